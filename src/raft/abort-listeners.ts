@@ -1,9 +1,9 @@
 /**
- * Many waiting callers on few abort signals: one listener a signal, since adding a listener to an EventTarget
- * costs time proportional to the listeners it has.
+ * Shares one abort listener among all callers waiting on the same signal, because adding a listener to an EventTarget
+ * takes time linear in the listeners it already has.
  */
 
-/** Calls back for every item of a signal that aborts. */
+/** Calls `onAbort` for each item registered with a signal when that signal aborts. */
 export class AbortListeners<T extends object> {
   readonly #onAbort: (item: T, reason: unknown) => void;
   readonly #watched = new Map<AbortSignal, { readonly items: Set<T>; readonly stop: () => void }>();
@@ -12,7 +12,7 @@ export class AbortListeners<T extends object> {
     this.#onAbort = onAbort;
   }
 
-  /** Watches `signal`, which must not be aborted yet, for `item`. */
+  /** Registers `item` with `signal`, which must not be aborted yet. */
   add(signal: AbortSignal, item: T): void {
     const watched = this.#watched.get(signal);
     if (watched !== undefined) {
@@ -28,7 +28,6 @@ export class AbortListeners<T extends object> {
     this.#watched.set(signal, { items, stop: () => signal.removeEventListener('abort', onAbort) });
   }
 
-  /** Stops watching for `item`. */
   remove(signal: AbortSignal, item: T): void {
     const watched = this.#watched.get(signal);
     if (watched === undefined || !watched.items.delete(item) || watched.items.size > 0) return;

@@ -1,10 +1,10 @@
 /**
- * Committed entries on their way to the state machine, and snapshots of what it then holds.
+ * Sends committed entries to the state machine, and decides when to snapshot it.
  *
- * Data owned: the queue of committed entries, how far they were sent and how far they are applied, the snapshot
- * being taken.
- * Invariants: every entry is sent once, in order; a change of the group takes effect only when it is durable
- * here that it is committed; one snapshot is taken at a time.
+ * Invariants:
+ * - Every entry is sent once, in order.
+ * - A configuration change takes effect only after a commit index that covers it is on the local disk.
+ * - One snapshot is taken at a time.
  */
 import { assert } from '../base/assert.ts';
 import { DurationHistogram } from '../base/duration-stats.ts';
@@ -22,7 +22,6 @@ import type { Proposals } from './proposals.ts';
 import { sizeOf } from './storage/interface.ts';
 import type { RaftMetrics } from './types.ts';
 
-/** What the applier works with. */
 export interface ApplierDependencies {
   readonly core: RaftCore;
   readonly stable: StableLog;
@@ -36,17 +35,19 @@ export interface ApplierDependencies {
   onFailed(error: unknown): void;
 }
 
-/** A snapshot is taken for a log of half its size in any case, and for one of less than a quarter in none. */
+/**
+ * Amortizes snapshots: one is due once the log reaches `snapshotBytes` and half the state's size, and never below a
+ * quarter.
+ */
 const LOG_SHARE_MAX = 2;
 const LOG_SHARE_MIN = 4;
 
-/** Entries that were sent and are not known to be applied. */
+/** A batch of entries sent to the state machine and not yet reported as applied. */
 interface Sent {
   readonly last: number;
   readonly responses: readonly Message[];
 }
 
-/** Sends entries to be applied, and takes snapshots, for one driver. */
 export class Applier {
   readonly #options: ResolvedOptions;
   readonly #deps: ApplierDependencies;
@@ -56,13 +57,13 @@ export class Applier {
   #snapshotIndex: number;
   #snapshotAtMs: number;
   #bytesSinceSnapshot = 0;
-  /** What went from the state since then: the snapshot keeps it on disk. */
+  /** Bytes deleted from the state since the last snapshot, which still occupy disk space in that snapshot. */
   #removedBytes = 0;
-  /** Size of the newest snapshot's state, as far as it is known. */
+  /** Size of the newest snapshot's state; 0 while unknown. */
   #stateBytes = 0;
-  /** The snapshot whose state was asked for. */
-  #wanted: Snapshot | null = null;
-  /** What came of that state so far. */
+  /** The snapshot whose state has been requested from the state machine. */
+  #requested: Snapshot | null = null;
+  /** The pieces of that state received so far. */
   #pieces: Uint8Array[] = [];
   #saving: Promise<void> | null = null;
   readonly #durations = new DurationHistogram();
@@ -76,29 +77,29 @@ export class Applier {
     this.#snapshotAtMs = deps.monotonicMs();
   }
 
-  /** Takes a `storage-apply` message. */
+  /** Queues a `storage-apply` message. */
   push(request: Message): void {
     this.#queue.push(request);
   }
 
   /**
-   * Sends what may be applied. A change of the group waits until this member cannot forget in a crash that
-   * it is committed: otherwise it would come back with the old group, whose other members know of the change
-   * and may neither vote for it nor stand themselves.
+   * Sends the queued entries that may be applied. A configuration change waits until its commit is durable here.
+   * Otherwise a crash would bring this member back with the old configuration, and the members that know the new one
+   * might neither vote for it nor be electable themselves.
    */
   drain(): void {
     for (let request = this.#queue[0]; request !== undefined; request = this.#queue[0]) {
       const change = request.entries.findLast((entry) => entry.kind === 'config');
       if (change !== undefined && !this.#deps.ensureCommit(change.index)) return;
       this.#queue.shift();
-      const entries = request.entries.map((entry) => this.#take(entry));
+      const entries = request.entries.map((entry) => this.#prepare(entry));
       this.#sent.push({ last: this.#sentIndex, responses: request.responses });
       const commitIndex = this.#deps.core.state.log.committed;
       this.#deps.emit({ kind: 'apply', entries, commitIndex });
     }
   }
 
-  #take(entry: Entry): CommittedEntry {
+  #prepare(entry: Entry): CommittedEntry {
     const { index, term } = entry;
     assert(index === this.#sentIndex + 1, 'entries are applied one after another');
     this.#sentIndex = index;
@@ -107,16 +108,17 @@ export class Applier {
     if (isChange) {
       const { core, members } = this.#deps;
       const change = configChangeOf(entry.data);
-      // A snapshot may have come in while this change waited for the disk: its group is in force already.
+      // A snapshot may have arrived while this change waited for the disk. Its configuration already includes the
+      // change.
       const isCovered = index <= (core.state.log.pendingSnapshot?.index ?? 0);
       members.apply(change, isCovered ? core.config() : core.applyConfigChange(change), index);
     }
     const proposal = this.#deps.proposals.committed(index, term);
-    // An empty entry is the mark of a new leader, or a change of the group that was refused.
+    // An empty entry is a new leader's no-op or a rejected configuration change.
     return { index, data: isChange ? EMPTY_BYTES : entry.data, proposal };
   }
 
-  /** Notes that everything up to `index` is applied, and how much went from the state since the last snapshot. */
+  /** Records that everything up to `index` is applied, and the bytes deleted from the state since the last snapshot. */
   applied(index: number, removedBytes: number): void {
     this.#removedBytes = removedBytes;
     for (let sent = this.#sent[0]; sent !== undefined && sent.last <= index; sent = this.#sent[0]) {
@@ -125,35 +127,35 @@ export class Applier {
     }
   }
 
-  /** Has the state of a snapshot that replaced the log taken over. */
+  /** Restores the state machine from a snapshot that replaced the log. */
   installed(snapshot: Snapshot, state: Uint8Array): void {
     assert(this.#queue.length === 0, 'what was committed before a snapshot is applied before it');
     const { index } = snapshot;
     this.#sentIndex = index;
-    this.#wanted = null;
+    this.#requested = null;
     this.#stateBytes = state.length;
-    this.#noteSnapshot(index);
+    this.#resetSnapshotTriggers(index);
     this.#deps.members.restore(snapshot.config, snapshot.data, index);
     this.#deps.proposals.abandon('a snapshot replaced the log');
     this.#deps.emit({ kind: 'restore', index, state });
   }
 
-  #noteSnapshot(index: number): void {
+  #resetSnapshotTriggers(index: number): void {
     this.#snapshotIndex = index;
     this.#snapshotAtMs = this.#deps.monotonicMs();
     this.#bytesSinceSnapshot = 0;
   }
 
-  /** Takes a snapshot when enough was applied since the last one. */
+  /** Starts a snapshot if enough has been applied since the last one. */
   snapshotIfDue(): void {
     const index = this.#sentIndex;
-    if (this.#wanted !== null || this.#saving !== null || index <= this.#snapshotIndex) return;
+    if (this.#requested !== null || this.#saving !== null || index <= this.#snapshotIndex) return;
     if (!this.#isDue(index) || this.#waitsForTransfer(index)) return;
     const { core, stable, members } = this.#deps;
     const term = stable.term(index);
     if (term === null || core.state.log.pendingSnapshot !== null) return;
-    this.#noteSnapshot(index);
-    this.#wanted = { index, term, config: core.config(), data: members.encode() };
+    this.#resetSnapshotTriggers(index);
+    this.#requested = { index, term, config: core.config(), data: members.encode() };
     this.#pieces = [];
     this.#deps.emit({ kind: 'take-snapshot', index });
   }
@@ -161,24 +163,24 @@ export class Applier {
   #isDue(index: number): boolean {
     const { snapshotBytes, snapshotEntries, snapshotIntervalMs } = this.#options;
     const bytes = this.#bytesSinceSnapshot + this.#removedBytes;
-    // A large state is not written again for a little log.
+    // Do not rewrite a large state to save a small log.
     if (bytes >= Math.max(snapshotBytes, this.#stateBytes / LOG_SHARE_MAX)) return true;
     if (index - this.#snapshotIndex < snapshotEntries || bytes < this.#stateBytes / LOG_SHARE_MIN)
       return false;
     return this.#deps.monotonicMs() - this.#snapshotAtMs >= snapshotIntervalMs;
   }
 
-  /** Takes a piece of the state that `take-snapshot` asked for; one that a newer snapshot replaced is dropped. */
-  taken(index: number, piece: Uint8Array, isLast: boolean): void {
-    const snapshot = this.#wanted;
+  /** Receives a piece of the state that `take-snapshot` requested. Pieces of a superseded snapshot are dropped. */
+  onSnapshotPiece(index: number, piece: Uint8Array, isLast: boolean): void {
+    const snapshot = this.#requested;
     if (snapshot?.index !== index) return;
-    // What was told before the first piece went before the snapshot.
+    // Deletions reported before the first piece are already reflected in this snapshot.
     if (this.#pieces.length === 0) this.#removedBytes = 0;
     this.#pieces.push(piece);
     if (!isLast) return;
     const state = this.#pieces;
     this.#pieces = [];
-    this.#wanted = null;
+    this.#requested = null;
     this.#stateBytes = sizeOf(state).bytes;
     const beganMs = this.#snapshotAtMs;
     this.#saving = this.#save(snapshot, state).finally(() => {
@@ -187,7 +189,9 @@ export class Applier {
     });
   }
 
-  /** A snapshot on its way to a follower stays until it arrived, unless that takes very long. */
+  /**
+   * Whether to postpone the next snapshot because the current one is being sent to a follower. The delay is bounded.
+   */
   #waitsForTransfer(index: number): boolean {
     const { snapshotEntries, snapshotBytes } = this.#options;
     const { dueSnapshots } = catchUpLimits;
@@ -197,7 +201,7 @@ export class Applier {
     return !isOverdue && isBeingSent(this.#followers(), this.#snapshotIndex);
   }
 
-  /** Those this member feeds; nobody unless it leads. */
+  /** The other members' replication records; empty unless this member leads. */
   #followers(): Replica[] {
     const { id, replicas } = this.#deps.core.state;
     return [...replicas.values()].filter((replica) => replica.id !== id);
@@ -220,7 +224,7 @@ export class Applier {
     log.info('raft snapshot saved', { index: snapshot.index, bytes: this.#stateBytes });
   }
 
-  /** How far the followers are behind, and how long snapshots took. */
+  /** Follower lag and snapshot durations. */
   measure(): Pick<RaftMetrics, 'followers' | 'snapshots'> {
     const lastIndex = this.#deps.core.state.log.lastIndex();
     const followers = this.#followers().map(({ id, matchIndex }) => ({

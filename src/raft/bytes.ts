@@ -1,12 +1,10 @@
-/**
- * Numbers and bytes in binary records, on the wire and on disk. Big-endian; ids, terms and indexes take 6 bytes.
- */
+/** Binary encoding for wire frames and disk records. Numbers are big-endian; ids, terms and indexes take 6 bytes. */
 import { EMPTY_BYTES } from './core/types.ts';
 
 /** Bytes of an id, a term or an index. */
 export const U48_BYTES = 6;
 
-/** Writes numbers and bytes one after another into a buffer of known length. */
+/** Writes sequentially into a buffer of known length. */
 export class ByteWriter {
   readonly bytes: Uint8Array;
   readonly #view: DataView;
@@ -39,10 +37,10 @@ export class ByteWriter {
   }
 }
 
-/** Thrown by a reader at bytes that end early or lie. Decoders catch it; it never leaves this folder. */
+/** Thrown on truncated or inconsistent input. Decoders catch it, so it never leaves `src/raft`. */
 export class Malformed extends Error {}
 
-/** Reads what a {@link ByteWriter} wrote, throwing {@link Malformed} where it cannot be. */
+/** Reads the output of a {@link ByteWriter}; throws {@link Malformed} past the end. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
@@ -78,15 +76,15 @@ export class ByteReader {
     this.#need(length);
     if (length === 0) return EMPTY_BYTES;
     this.#at += length;
-    // Not `slice`: on a Buffer that would be a view into the receiver's memory.
+    // Not `slice`, which on a Buffer returns a view instead of a copy.
     return new Uint8Array(this.#bytes.subarray(this.#at - length, this.#at));
   }
 
-  /** As {@link raw}, not copied: a part of what is read, which must stay as it is. */
+  /** Like {@link raw}, but returns a view, so the input must not change afterwards. */
   view(length: number): Uint8Array {
     this.#need(length);
     this.#at += length;
-    // Not `subarray`: on a Buffer that would be a Buffer.
+    // Not `subarray`, which on a Buffer returns a Buffer.
     const { buffer, byteOffset } = this.#bytes;
     return new Uint8Array(buffer, byteOffset + this.#at - length, length);
   }

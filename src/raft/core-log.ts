@@ -1,9 +1,8 @@
-/** What the core noted, as log lines. */
+/** Turns the consensus core's notes into log lines. */
 import { assertNever } from '../base/assert.ts';
 import type { Logger } from '../base/log.ts';
 import type { Note } from './core/types.ts';
 
-/** Logs the core's notes. */
 export function logNotes(log: Logger, notes: readonly Note[]): void {
   for (const note of notes) logNote(log, note);
 }
@@ -17,7 +16,7 @@ function logNote(log: Logger, note: Note): void {
       return;
     }
     case 'quorum-lost':
-      log.warn('raft leadership given up: no quorum answers', { term: note.term });
+      log.warn('raft leader stepped down: no response from a quorum', { term: note.term });
       return;
     case 'config-switched':
       log.info('raft configuration changed', { ...note.config });
@@ -32,7 +31,7 @@ function logNote(log: Logger, note: Note): void {
       log.debug('raft snapshot ignored', { index: note.index, reason: note.reason });
       return;
     case 'transfer-aborted':
-      log.warn('raft leadership transfer given up', { to: note.to });
+      log.warn('raft leadership transfer aborted', { to: note.to });
       return;
     default:
       assertNever(note);

@@ -1,13 +1,15 @@
 /**
- * The raft loop: the only place where the consensus core meets time, disk and network.
+ * The Raft event loop, which connects the consensus core to the clock, the disk and the network.
  *
- * Everything that happens (a proposal, a message, a tick, a finished write) changes the core at once and asks
- * for a turn; a turn takes one ready set and hands out its work. So what arrives together is written and sent
- * together, and the leader's write runs beside its sends. The state machine and everybody who uses it are on the
- * other side of the messages (see `transport/thread-messages.ts`), in the same thread or in another.
+ * Each event (a proposal, a message, a tick, a completed write) updates the core at once and schedules an iteration. An
+ * iteration takes one `Ready` batch and distributes its work, so events that arrive together are written and sent
+ * together, and the leader writes in parallel with sending. The state machine and its users, in this thread or another,
+ * are reached only through `transport/thread-messages.ts`.
  *
- * Invariants: the core is touched only from this thread; entries are sent to be applied once, in order; after a
- * failure of the disk or of an invariant nothing is acknowledged any more.
+ * Invariants:
+ * - Only this thread touches the core.
+ * - Entries are sent to the state machine once, in order.
+ * - Nothing is acknowledged after a disk failure or a failed assertion.
  */
 import { assert, assertNever } from '../base/assert.ts';
 import type { Timer } from '../base/clock.ts';
@@ -23,6 +25,7 @@ import { MessageSender, transmit } from './transport/message-sender.ts';
 import type { MemberTable } from './members.ts';
 import type {
   DriverStatus,
+  FromDriver,
   MembershipCall,
   NotCommitted,
   RefusedFrames,
@@ -43,9 +46,14 @@ import { FastFailover } from './fast-failover.ts';
 import { SnapshotReceiver, SnapshotSender } from './snapshot/transfer.ts';
 import { prepareStorage, type Started } from './startup.ts';
 import type { RaftStorage } from './storage/interface.ts';
-import type { RaftDriverDependencies, RaftNodeOptions } from './types.ts';
+import type { RaftEnvironment, RaftNodeOptions } from './types.ts';
 
-/** The consensus of one member: log, elections, peers. */
+export interface RaftDriverDependencies extends RaftEnvironment {
+  /** Sends a message to the node. */
+  emit(message: FromDriver): void;
+}
+
+/** Runs one member's consensus: its log, its elections and its traffic with peers. */
 export class RaftDriver {
   readonly #options: ResolvedOptions;
   readonly #deps: RaftDriverDependencies;
@@ -55,21 +63,21 @@ export class RaftDriver {
   readonly #writer: LogWriter;
   readonly #proposals: Proposals;
   readonly #reads: Reads;
-  /** Calls under way, by id. */
+  /** Membership calls in progress, by id. */
   readonly #calls = new Map<number, AbortController>();
   readonly #conditions = new Waiters();
   readonly #applier: Applier;
-  readonly #mail: MessageSender;
-  readonly #sender: SnapshotSender;
-  readonly #receiver: SnapshotReceiver;
+  readonly #messages: MessageSender;
+  readonly #snapshotSender: SnapshotSender;
+  readonly #snapshotReceiver: SnapshotReceiver;
   readonly #control: MembershipControl;
-  readonly #succession: FastFailover;
+  readonly #failover: FastFailover;
   readonly #defer: (run: () => void) => void;
-  #life: 'running' | 'stopping' | 'stopped' | 'failed' = 'running';
-  #turnQueued = false;
+  #phase: 'running' | 'stopping' | 'stopped' | 'failed' = 'running';
+  #iterationQueued = false;
   #tickTimer: Timer | null = null;
   #status: DriverStatus;
-  /** A lone voter need not wait for anybody: it campaigns once it applied what it knows to be committed. */
+  /** A sole voter skips the election timeout: it campaigns as soon as it has applied its committed entries. */
   #campaignWhenCaughtUp = true;
   #refusedFrames: RefusedFrames = {
     malformed: 0,
@@ -137,24 +145,24 @@ export class RaftDriver {
       applied,
     );
     const sendTo = (to: number, frame: Uint8Array): void => transmit(deps.transport, members, to, [frame]);
-    this.#sender = new SnapshotSender(storage, sendTo, (to, outcome) => {
+    this.#snapshotSender = new SnapshotSender(storage, sendTo, (to, outcome) => {
       this.#guard(() => this.#core.reportSnapshot(to, outcome));
     });
-    this.#receiver = new SnapshotReceiver(memberId, sendTo);
-    this.#mail = new MessageSender(this.#core.state, members, deps.transport, this.#sender);
-    this.#control = this.#makeControl();
-    this.#succession = new FastFailover(this.#core, deps, () => this.#guard(() => this.#core.campaign()));
+    this.#snapshotReceiver = new SnapshotReceiver(memberId, sendTo);
+    this.#messages = new MessageSender(this.#core.state, members, deps.transport, this.#snapshotSender);
+    this.#control = this.#createControl();
+    this.#failover = new FastFailover(this.#core, deps, () => this.#guard(() => this.#core.campaign()));
     this.#status = this.#computeStatus();
   }
 
-  /** Takes what the node says. */
+  /** Handles a message from the node. */
   take(message: ToDriver): void {
     if (message.kind === 'stop') return void this.#stop();
-    if (this.#life !== 'running') return this.#refuse(message);
+    if (this.#phase !== 'running') return this.#refuse(message);
     this.#guard(() => this.#onMessage(message));
   }
 
-  /** Answers what came too late. */
+  /** Fails a request that arrived after the driver stopped. */
   #refuse(message: ToDriver): void {
     switch (message.kind) {
       case 'propose':
@@ -186,14 +194,14 @@ export class RaftDriver {
         this.#members.moved(message.memberId, message.address);
         return this.#publish();
       case 'ended':
-        return this.#succession.ended(message.memberId);
+        return this.#failover.onProcessExit(message.memberId);
       case 'applied':
         return this.#applier.applied(message.index, message.removedBytes);
       case 'snapshot':
-        return this.#applier.taken(message.index, message.state, message.isLast);
+        return this.#applier.onSnapshotPiece(message.index, message.state, message.isLast);
       case 'measure': {
-        const figures = { ...this.#applier.measure(), logWrites: this.#writer.durations.read() };
-        return this.#deps.emit({ kind: 'measured', id: message.id, figures });
+        const metrics = { ...this.#applier.measure(), logWrites: this.#writer.durations.read() };
+        return this.#deps.emit({ kind: 'measured', id: message.id, metrics });
       }
       case 'failed':
         throw message.error;
@@ -232,7 +240,7 @@ export class RaftDriver {
     this.#deps.emit({ kind: 'called', id, error });
   }
 
-  /** What is malformed, from who was expelled, or for another member is counted and dropped. */
+  /** Counts and drops frames that are malformed, from a force-removed member, or addressed to another member. */
   #onFrame(data: Uint8Array): void {
     const frame = decodeFrame(data);
     if (frame === null) {
@@ -242,24 +250,24 @@ export class RaftDriver {
       return this.#countRefused('expelled');
     }
     if (receiverOf(frame) !== this.#options.memberId) return this.#countRefused('misaddressed');
-    if (frame.kind === 'snapshot-ack') this.#sender.onAck(frame.ack);
+    if (frame.kind === 'snapshot-ack') this.#snapshotSender.onAck(frame.ack);
     else if (frame.kind === 'contacts') this.#members.learn(frame.list.contacts, frame.list.index);
     else if (frame.kind === 'snapshot-chunk') this.#onChunk(frame.chunk);
     else if (frame.message.type !== 'snapshot') this.#core.receive(frame.message);
   }
 
-  #countRefused(why: keyof RefusedFrames): void {
-    this.#refusedFrames = { ...this.#refusedFrames, [why]: this.#refusedFrames[why] + 1 };
+  #countRefused(reason: keyof RefusedFrames): void {
+    this.#refusedFrames = { ...this.#refusedFrames, [reason]: this.#refusedFrames[reason] + 1 };
     this.#publish();
   }
 
-  /** Stops and closes the storage; what is in flight is answered "unknown". */
+  /** Stops and closes the storage. Proposals in flight get the outcome `unknown`. */
   async #stop(): Promise<void> {
-    if (this.#life === 'stopping' || this.#life === 'stopped') return;
-    if (this.#life === 'running') this.#life = 'stopping';
+    if (this.#phase === 'stopping' || this.#phase === 'stopped') return;
+    if (this.#phase === 'running') this.#phase = 'stopping';
     this.#tickTimer?.cancel();
-    this.#succession.stop();
-    this.#sender.stopAll();
+    this.#failover.stop();
+    this.#snapshotSender.stopAll();
     this.#proposals.refuseQueued('stopping', null);
     this.#proposals.abandon('the node is stopping');
     this.#failReads(noLeader('read'));
@@ -267,11 +275,11 @@ export class RaftDriver {
     try {
       await this.#writer.idle();
       await this.#applier.idle();
-      if (this.#life === 'stopping') {
+      if (this.#phase === 'stopping') {
         this.#writer.flushCommit();
         await this.#writer.idle();
       }
-      this.#life = 'stopped';
+      this.#phase = 'stopped';
       await this.#storage.close();
     } catch (error) {
       this.#deps.log.warn('the raft log was not closed', { error: errorMessage(error) });
@@ -280,11 +288,11 @@ export class RaftDriver {
     }
   }
 
-  // Turns.
+  // The event loop.
 
-  /** Runs something that may change the core, then asks for a turn. A broken invariant ends the node. */
+  /** Runs an action that may change the core, then schedules an iteration. An exception fails the driver. */
   #guard(run: () => void): void {
-    if (this.#life !== 'running') return;
+    if (this.#phase !== 'running') return;
     try {
       run();
     } catch (error) {
@@ -295,20 +303,20 @@ export class RaftDriver {
   }
 
   #wake(): void {
-    if (this.#turnQueued || this.#life !== 'running') return;
-    this.#turnQueued = true;
+    if (this.#iterationQueued || this.#phase !== 'running') return;
+    this.#iterationQueued = true;
     this.#defer(() => {
-      this.#turnQueued = false;
-      if (this.#life !== 'running') return;
+      this.#iterationQueued = false;
+      if (this.#phase !== 'running') return;
       try {
-        this.#turn();
+        this.#iterate();
       } catch (error) {
         this.#fail(error);
       }
     });
   }
 
-  #turn(): void {
+  #iterate(): void {
     this.#submitProposals();
     if (this.#reads.queued > 0 && this.#core.state.leader !== 0) {
       const context = this.#reads.startBatch();
@@ -336,7 +344,7 @@ export class RaftDriver {
       (payloads) => this.#core.propose(payloads) === 'ok',
       () => ({ term: state.term, lastIndex: state.log.lastIndex() }),
       () => ({
-        // One that hands over takes nothing more: the next leader does.
+        // A leader that is transferring accepts no proposals, so the caller should try the next leader.
         reason: state.role === 'leader' && state.transferee === NOBODY ? 'busy' : 'not-leader',
         leaderId: state.leader === 0 ? null : state.leader,
       }),
@@ -350,34 +358,34 @@ export class RaftDriver {
       else if (each.to === APPLY_THREAD) this.#applier.push(each);
       else forPeers.push(each);
     }
-    // First what callers wait for; sending to peers takes its time.
+    // Serve local callers first, since sending to peers takes time.
     this.#applier.drain();
     for (const { context, index } of ready.readStates) {
       const ids = this.#reads.confirmed(context);
       if (ids.length > 0) this.#deps.emit({ kind: 'read', ids, index });
     }
-    this.#mail.post(forPeers);
+    this.#messages.post(forPeers);
   }
 
-  /** Delivers what waited for durability: to the core itself, and to peers. */
+  /** Delivers the messages that waited for a write, to the core and to peers. */
   #deliver(responses: readonly Message[]): void {
     const { memberId } = this.#options;
     for (const response of responses) {
       if (response.to === memberId) this.#core.receive(response);
     }
-    this.#mail.post(responses.filter((response) => response.to !== memberId));
+    this.#messages.post(responses.filter((response) => response.to !== memberId));
   }
 
-  // Time.
+  // Timers.
 
   #armTick(): void {
-    if (this.#life !== 'running') return;
+    if (this.#phase !== 'running') return;
     const { state } = this.#core;
-    // A leader has nothing to do between its heartbeats, and to wake up for each tick was a third of its work.
+    // A leader has no work between heartbeats, and waking for every tick would be a third of its idle CPU time.
     const ticks = state.role === 'leader' ? state.config.heartbeatTicks : 1;
-    // A late timer counts as if in time: after a pause the leader's messages are given a chance to arrive.
+    // Missed ticks are not made up, so after a pause the leader's messages can arrive before an election starts.
     this.#tickTimer = this.#deps.clock.setTimer(ticks * this.#options.tickMs, () => {
-      // One that was deposed meanwhile waits as long as the others for its successor.
+      // A leader deposed during the wait counts one tick, so that it does not time out before the other followers.
       const passed = state.role === 'leader' ? ticks : 1;
       this.#guard(() => this.#onTicks(passed));
       this.#armTick();
@@ -388,7 +396,7 @@ export class RaftDriver {
     const { electionTicks, tickMs } = this.#options;
     for (let tick = 0; tick < passed; tick++) {
       this.#core.tick();
-      this.#sender.tick(electionTicks);
+      this.#snapshotSender.tick(electionTicks);
       this.#reads.tick(electionTicks);
     }
     const { state } = this.#core;
@@ -404,8 +412,8 @@ export class RaftDriver {
     const { message } = chunk;
     const { state } = this.#core;
     if (message.snapshot === null || message.term < state.term) return;
-    const wanted = message.snapshot.index > state.log.committed;
-    const whole = this.#receiver.onChunk(chunk, wanted);
+    const needed = message.snapshot.index > state.log.committed;
+    const whole = this.#snapshotReceiver.onChunk(chunk, needed);
     if (whole === null) return;
     const { index } = message.snapshot;
     const isPending = (): boolean => state.log.pendingSnapshot?.index === index;
@@ -436,18 +444,18 @@ export class RaftDriver {
   #publish(): void {
     const previous = this.#status;
     const status = this.#computeStatus();
-    const isNews =
+    const changed =
       status.role !== previous.role ||
       status.term !== previous.term ||
       status.leaderId !== previous.leaderId ||
       status.members !== previous.members ||
       status.reach !== previous.reach ||
       status.refusedFrames !== previous.refusedFrames;
-    if (!isNews) return;
+    if (!changed) return;
     this.#status = status;
     if (previous.role === 'leader' && (status.role !== 'leader' || status.term !== previous.term)) {
       this.#proposals.abandon('leadership was lost while the change was in flight');
-      this.#sender.stopAll();
+      this.#snapshotSender.stopAll();
     }
     if (status.leaderId === null) this.#failReads(noLeader('read'));
     this.#deps.emit({ kind: 'status', status });
@@ -458,14 +466,14 @@ export class RaftDriver {
     if (ids.length > 0) this.#deps.emit({ kind: 'read-failed', ids, error });
   }
 
-  #makeControl(): MembershipControl {
+  #createControl(): MembershipControl {
     const { state } = this.#core;
     return {
       adding: new Set(),
       state,
       members: this.#members,
       assertRunning: () => {
-        if (this.#life !== 'running') throw stopping();
+        if (this.#phase !== 'running') throw stopping();
       },
       until: (check, signal) => {
         const done = this.#conditions.until(check, signal);
@@ -484,11 +492,11 @@ export class RaftDriver {
   }
 
   #fail(error: unknown): void {
-    if (this.#life === 'failed' || this.#life === 'stopped') return;
-    assert(this.#life === 'running' || this.#life === 'stopping', 'a node fails while it lives');
-    this.#life = 'failed';
+    if (this.#phase === 'failed' || this.#phase === 'stopped') return;
+    assert(this.#phase === 'running' || this.#phase === 'stopping', 'a node fails while it lives');
+    this.#phase = 'failed';
     this.#tickTimer?.cancel();
-    this.#sender.stopAll();
+    this.#snapshotSender.stopAll();
     this.#proposals.refuseQueued('stopping', null);
     this.#proposals.abandon(logFailed(error));
     this.#failReads(noLeader('read'));

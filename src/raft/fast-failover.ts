@@ -1,8 +1,8 @@
 /**
- * The successor of a leader whose process ended: it need not wait until the silence shows that.
+ * Starts an election as soon as the leader's process is reported to have exited, instead of after the election timeout.
  *
- * Invariants: only who followed that leader campaigns, and only while it hears no other; who votes for it is a matter of
- * the usual rules, so a wrong hint costs an election that fails and no more.
+ * Only that leader's followers campaign, and only while they know no other leader. The usual voting rules apply, so a
+ * false report costs no more than a failed election.
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
@@ -10,11 +10,11 @@ import { type Random, randomBelow } from '../base/random.ts';
 import type { RaftCore } from './core/node.ts';
 import { NOBODY } from './core/types.ts';
 
-/** Until then every member hears of the end, milliseconds: those that did not would not vote. */
-const HEARD_MS = 20;
-/** Members that campaign at the same moment take each other's votes: each waits up to so much longer. */
-const SPREAD_MS = 100;
-/** Then the usual timeout decides. */
+/** Time for the report to reach the other members, which would otherwise ignore the vote request. Milliseconds. */
+const PROPAGATION_MS = 20;
+/** Maximum random jitter added to that delay, to avoid split votes. Milliseconds. */
+const JITTER_MS = 100;
+/** Campaigns before falling back to the election timeout. */
 const ATTEMPTS_MAX = 5;
 
 export class FastFailover {
@@ -25,7 +25,7 @@ export class FastFailover {
   readonly #campaign: () => void;
   #timer: Timer | null = null;
 
-  /** `campaign` is called when it is this member's turn. */
+  /** `campaign` is called when this member should start an election. */
   constructor(
     core: Pick<RaftCore, 'state' | 'forgetLeader'>,
     { clock, random, log }: { readonly clock: Clock; readonly random: Random; readonly log: Logger },
@@ -38,24 +38,24 @@ export class FastFailover {
     this.#campaign = campaign;
   }
 
-  /** The process of that member ended. */
-  ended(memberId: number): void {
+  /** Reports that the process of `memberId` has exited. */
+  onProcessExit(memberId: number): void {
     const { role, leader } = this.#core.state;
     if (role !== 'follower' || leader !== memberId) return;
-    this.#log.info('the process of the leader ended', { leader });
+    this.#log.info('raft leader process exited', { leader });
     this.#core.forgetLeader();
-    this.#plan(ATTEMPTS_MAX);
+    this.#schedule(ATTEMPTS_MAX);
   }
 
-  #plan(attempts: number): void {
+  #schedule(attempts: number): void {
     if (attempts === 0) return;
     this.#timer?.cancel();
-    this.#timer = this.#clock.setTimer(HEARD_MS + randomBelow(this.#random, SPREAD_MS), () => {
+    this.#timer = this.#clock.setTimer(PROPAGATION_MS + randomBelow(this.#random, JITTER_MS), () => {
       const { role, leader } = this.#core.state;
-      // One that asked whether it may be a candidate asks again: another may have heard later.
+      // A pre-candidate retries, since the report may have reached another voter late.
       if (leader !== NOBODY || (role !== 'follower' && role !== 'pre-candidate')) return;
       this.#campaign();
-      this.#plan(attempts - 1);
+      this.#schedule(attempts - 1);
     });
   }
 

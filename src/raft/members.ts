@@ -1,8 +1,6 @@
 /**
- * Who the members are beyond their ids: their nodes and addresses.
- *
- * Data owned: a table that follows the configuration. It travels in the context of configuration changes and
- * in the `data` of snapshots, so that every member that knows the configuration knows the addresses.
+ * The node id and address of each Raft member. They travel in the `context` of configuration changes and the `data` of
+ * snapshots, so every member that knows a configuration also knows its addresses.
  */
 import { SwarmdError } from '../base/errors.ts';
 import type { ConfigChange } from './core/membership.ts';
@@ -11,18 +9,17 @@ import type { RaftMember } from './types.ts';
 
 /** How to reach a member. */
 export interface PeerAddress extends Pick<RaftMember, 'id' | 'nodeId' | 'address'> {
-  /** The group was forced to go on without it: it is never listened to again. */
+  /** Set if the member was force-removed; its messages are ignored from then on. */
   readonly expelled?: true;
 }
 
 const MEMBER_ID_MAX = 2 ** 48 - 1;
 
-/** Whether `id` can be a member's: a positive integer of at most 48 bits. */
+/** Whether `id` is a valid member id: a positive integer of at most 48 bits. */
 export function isMemberId(id: unknown): id is number {
   return typeof id === 'number' && Number.isInteger(id) && id > 0 && id <= MEMBER_ID_MAX;
 }
 
-/** Encodes how to reach members. */
 export function encodePeerAddresses(contacts: readonly PeerAddress[]): Uint8Array {
   const rows = contacts.map(({ id, nodeId, address, expelled }) =>
     expelled === true ? { id, nodeId, address, expelled } : { id, nodeId, address },
@@ -30,7 +27,7 @@ export function encodePeerAddresses(contacts: readonly PeerAddress[]): Uint8Arra
   return new TextEncoder().encode(JSON.stringify(rows));
 }
 
-/** Decodes what {@link encodePeerAddresses} wrote; null when it is something else. */
+/** Decodes the output of {@link encodePeerAddresses}; null for malformed input. */
 export function parsePeerAddresses(bytes: Uint8Array): readonly PeerAddress[] | null {
   try {
     const rows = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes)) as unknown;
@@ -40,7 +37,7 @@ export function parsePeerAddresses(bytes: Uint8Array): readonly PeerAddress[] | 
   }
 }
 
-/** Decodes stored contacts; CORRUPT when that cannot be done. */
+/** Decodes stored addresses; throws CORRUPT for malformed input. */
 export function decodePeerAddresses(bytes: Uint8Array): readonly PeerAddress[] {
   if (bytes.length === 0) return [];
   const contacts = parsePeerAddresses(bytes);
@@ -58,16 +55,16 @@ function isContact(row: unknown): row is PeerAddress {
   return isMemberId(id) && typeof nodeId === 'string' && typeof address === 'string';
 }
 
-/** The members and how to reach them. */
+/** The members of the current configuration and their addresses. */
 export class MemberTable {
   #contacts = new Map<number, PeerAddress>();
   readonly #expelled = new Map<number, PeerAddress>();
   #expelledIds: readonly number[] = [];
-  /** Where members say they are by now; the log may not say so yet. */
+  /** Addresses that members have announced and that may not be in the log yet. */
   readonly #moved = new Map<number, string>();
-  /** The entry that last changed the group, or stands for it: the table follows the log up to there. */
+  /** Index of the last configuration change or snapshot that the table reflects. */
   #index = 0;
-  /** What a leader or candidate says of a log that is further, until the own log is as far. */
+  /** Addresses from a leader or candidate with a newer configuration, used until the local log catches up. */
   #learned: { readonly index: number; readonly contacts: ReadonlyMap<number, PeerAddress> } | null = null;
   #config: ConfigState;
   #list: readonly RaftMember[] = [];
@@ -75,26 +72,25 @@ export class MemberTable {
 
   constructor(config: ConfigState, contacts: readonly PeerAddress[]) {
     this.#config = config;
-    this.#take(contacts);
+    this.#record(contacts);
     this.#rebuild();
   }
 
-  /** Every member, by ascending id. The same array until something changes. */
+  /** All members in ascending id order, with their logged addresses. The array is replaced only on a change. */
   get list(): readonly RaftMember[] {
     return this.#list;
   }
 
-  /** Every member where it is by now, by ascending id. The same array until something changes. */
+  /** Like {@link list}, but with the most recent known addresses. */
   get reach(): readonly RaftMember[] {
     return this.#reach;
   }
 
-  /** The configuration the table follows. */
   get config(): ConfigState {
     return this.#config;
   }
 
-  /** Index of the entry up to which the table follows the log; 0 before any. */
+  /** Index of the last configuration change or snapshot that the table reflects; 0 before the first. */
   get index(): number {
     return this.#index;
   }
@@ -103,7 +99,7 @@ export class MemberTable {
     return this.#list.find((member) => member.id === id) ?? null;
   }
 
-  /** How to reach `id`, also shortly after it left (its last messages are still under way). */
+  /** The most recent address of `id`. It outlives the member's removal, since messages may still be in flight. */
   contact(id: number): RaftMember | null {
     const known = this.#learned?.contacts.get(id) ?? this.#contacts.get(id);
     if (known === undefined) return null;
@@ -112,17 +108,17 @@ export class MemberTable {
     return { id, nodeId, address, voter: this.get(id)?.voter ?? false };
   }
 
-  /** Whether the group was forced to go on without `id`. */
+  /** Whether `id` was force-removed. */
   isExpelled(id: number): boolean {
     return this.#expelled.has(id);
   }
 
-  /** The members the group was forced to go on without, by ascending id. */
+  /** The ids of force-removed members, in ascending order. */
   get expelled(): readonly number[] {
     return this.#expelledIds;
   }
 
-  /** Notes where a member says it is, until the log says where. */
+  /** Records an announced address, which holds until the log sets that member's address. */
   moved(id: number, address: string): void {
     if (!this.#contacts.has(id)) return;
     this.#moved.set(id, address);
@@ -130,8 +126,8 @@ export class MemberTable {
   }
 
   /**
-   * Takes what another member's log says up to `index`. Where that is further than the own log it counts instead: what
-   * is still to be received may say that the leader moved, and could not be acknowledged at its old address.
+   * Records another member's addresses as of `index`. They take precedence while they are newer than the local log: the
+   * missing entries may change the leader's address, and could not be acknowledged at the old one.
    */
   learn(contacts: readonly PeerAddress[], index: number): void {
     if (index <= Math.max(this.#index, this.#learned?.index ?? 0)) return;
@@ -141,27 +137,27 @@ export class MemberTable {
     this.#rebuildReach();
   }
 
-  /** Takes the change at `index` that was applied, and the configuration it led to. */
+  /** Records the change applied at `index` and the resulting configuration. */
   apply(change: ConfigChange, config: ConfigState, index: number): void {
-    this.#take(decodePeerAddresses(change.context));
-    this.#follow(config, index);
+    this.#record(decodePeerAddresses(change.context));
+    this.#setConfig(config, index);
   }
 
-  /** Replaces everything by what a snapshot of the state after entry `index` says. */
+  /** Replaces the table with the one in the snapshot at `index`. */
   restore(config: ConfigState, data: Uint8Array, index: number): void {
     this.#contacts = new Map();
-    this.#take(decodePeerAddresses(data));
-    this.#follow(config, index);
+    this.#record(decodePeerAddresses(data));
+    this.#setConfig(config, index);
   }
 
-  #follow(config: ConfigState, index: number): void {
+  #setConfig(config: ConfigState, index: number): void {
     this.#config = config;
     this.#index = index;
     if (this.#learned !== null && this.#learned.index <= index) this.#learned = null;
     this.#rebuild();
   }
 
-  /** The contacts of the present members, and who was expelled, for a snapshot. */
+  /** Encodes the current and the force-removed members for a snapshot. */
   encode(): Uint8Array {
     return encodePeerAddresses([
       ...this.#list,
@@ -169,7 +165,7 @@ export class MemberTable {
     ]);
   }
 
-  #take(contacts: readonly PeerAddress[]): void {
+  #record(contacts: readonly PeerAddress[]): void {
     for (const contact of contacts) {
       this.#moved.delete(contact.id);
       if (contact.expelled === true) {

@@ -1,10 +1,10 @@
 /**
- * One member of the consensus group, as the rest of swarmd uses it: the state machine, and everybody who waits for
- * the log.
+ * The interface to Raft for the rest of swarmd. It runs the state machine and tracks the callers waiting on the driver.
  *
- * Data owned: how far the state machine is, the callers that wait.
- * Invariants: entries are applied once, in the driver's order; every caller is answered exactly once; a read is
- * answered when everything it must see is applied.
+ * Invariants:
+ * - Entries are applied once, in the driver's order.
+ * - Every caller gets exactly one result.
+ * - A read resolves only after its read index is applied.
  */
 import { assert, assertNever } from '../base/assert.ts';
 import { SwarmdError } from '../base/errors.ts';
@@ -46,7 +46,7 @@ interface Read {
 const NOTHING = new Uint8Array(0);
 const GAVE_UP = 'the caller gave up';
 
-/** One member of the consensus group. */
+/** One member of the Raft cluster. */
 export class RaftNode {
   readonly #events: RaftNodeEvents;
   readonly #post: (message: ToDriver) => void;
@@ -54,7 +54,7 @@ export class RaftNode {
   readonly #proposals = new Map<number, Proposal>();
   readonly #reads = new Map<number, Read>();
   readonly #calls = new Map<number, (error: Error | null) => void>();
-  readonly #measures = new Map<number, (figures: RaftMetrics | null) => void>();
+  readonly #measures = new Map<number, (metrics: RaftMetrics | null) => void>();
   readonly #proposalAborts = new AbortListeners<Proposal>((proposal) => {
     this.#settle(proposal.id, { kind: 'unknown', reason: GAVE_UP });
   });
@@ -66,17 +66,17 @@ export class RaftNode {
   #unapplied: { readonly index: number; readonly ids: readonly number[] }[] = [];
   #lastId = 0;
   #applied = 0;
-  /** The rest of the snapshot that is being taken. */
+  /** The remaining pieces of the snapshot in progress. */
   #snapshot: Iterator<Uint8Array> | null = null;
-  /** `removedBytes` of the state machine when the last snapshot was begun, or the state replaced. */
+  /** The state machine's `removedBytes` at the start of the last snapshot or at the last restore. */
   #removedBefore = 0;
   #commitIndex = 0;
   #status: DriverStatus | null = null;
-  #life: 'running' | 'stopping' | 'ended' = 'running';
+  #phase: 'running' | 'stopping' | 'ended' = 'running';
   #stopped: Promise<void> | null = null;
   #onStopped: () => void = () => {};
 
-  /** `post` tells the driver. */
+  /** `post` sends a message to the driver. */
   constructor(events: RaftNodeEvents, post: (message: ToDriver) => void) {
     this.#events = events;
     this.#post = post;
@@ -100,7 +100,7 @@ export class RaftNode {
     return node;
   }
 
-  /** Takes what the driver says. Throws what the state machine throws. */
+  /** Handles a message from the driver. Exceptions of the state machine propagate. */
   take(message: FromDriver): void {
     switch (message.kind) {
       case 'status':
@@ -125,26 +125,26 @@ export class RaftNode {
         return;
       case 'read':
         this.#unapplied.push(message);
-        return this.#answerReads();
+        return this.#resolveReads();
       case 'read-failed':
         for (const id of message.ids) this.#failRead(id, message.error);
         return;
       case 'called':
         return this.#calls.get(message.id)?.(message.error);
       case 'measured':
-        return this.#measures.get(message.id)?.(message.figures);
+        return this.#measures.get(message.id)?.(message.metrics);
       case 'fatal':
         return this.#onFatal(message.error);
       case 'stopped':
-        return this.#end(new SwarmdError('CANCELLED', 'the node is stopping'), 'the node is stopping');
+        return this.#terminate(new SwarmdError('CANCELLED', 'the node is stopping'), 'the node is stopping');
       default:
         return assertNever(message);
     }
   }
 
-  /** Proposes one entry. Never rejects: a refusal and an unknown fate are outcomes. */
+  /** Proposes one entry. Never rejects: a refusal and an unknown result are both outcomes. */
   propose(data: Uint8Array, signal: AbortSignal): Promise<ProposeOutcome> {
-    if (this.#life !== 'running')
+    if (this.#phase !== 'running')
       return Promise.resolve({ kind: 'refused', reason: 'stopping', leaderId: null });
     if (signal.aborted) return Promise.resolve({ kind: 'unknown', reason: GAVE_UP });
     return new Promise((resolve) => {
@@ -161,7 +161,7 @@ export class RaftNode {
    * every write acknowledged before this call. Rejects with NO_LEADER, or the signal's reason.
    */
   readIndex(signal: AbortSignal): Promise<number> {
-    if (this.#life !== 'running' || this.#status?.leaderId === null) return Promise.reject(noLeader('read'));
+    if (this.#phase !== 'running' || this.#status?.leaderId === null) return Promise.reject(noLeader('read'));
     if (signal.aborted) return Promise.reject(signal.reason as Error);
     return new Promise((resolve, reject) => {
       const id = ++this.#lastId;
@@ -172,49 +172,48 @@ export class RaftNode {
     });
   }
 
-  /** Takes a frame from a peer. A malformed one, or one for another member, is counted and dropped. */
+  /** Handles a frame from a peer. A malformed or misaddressed one is counted and dropped. */
   receive(frame: Uint8Array): void {
-    if (this.#life === 'running') this.#post({ kind: 'frame', frame });
+    if (this.#phase === 'running') this.#post({ kind: 'frame', frame });
   }
 
-  /** Counts a frame that was dropped unread: who sent it is no manager of this cluster (any more). */
+  /** Counts a frame that was dropped unread because its sender is not a manager of this cluster. */
   refuseFrame(): void {
-    if (this.#life === 'running') this.#post({ kind: 'uninvited' });
+    if (this.#phase === 'running') this.#post({ kind: 'uninvited' });
   }
 
-  /** Notes that a member is at another address by now, before a leader could write it into the log. */
+  /** Records a member's new address before a leader has written it to the log. */
   noteAddress(memberId: number, address: string): void {
-    if (this.#life === 'running') this.#post({ kind: 'moved', memberId, address });
+    if (this.#phase === 'running') this.#post({ kind: 'moved', memberId, address });
   }
 
-  /** The members where this one reaches them: by the log, or by {@link noteAddress}. */
+  /** The members with their most recent addresses, from the log or {@link noteAddress}. */
   reach(): readonly RaftMember[] {
-    return this.#known().reach;
+    return this.#driverStatus().reach;
   }
 
-  /** Frames of peers that were dropped. */
+  /** Counts of dropped frames. */
   refusedFrames(): RefusedFrames {
-    return this.#known().refusedFrames;
+    return this.#driverStatus().refusedFrames;
   }
 
-  /** Adds a member: as a learner first, promoted (when it is to vote) once it caught up. Leader only. */
+  /** Adds a member as a learner and, if it is to vote, promotes it once it has caught up. Leader only. */
   addMember(member: RaftMember, signal: AbortSignal): Promise<void> {
     return this.#call({ kind: 'add', member }, signal);
   }
 
-  /** Removes a member; resolves when the group without it is in force. Leader only. */
+  /** Removes a member, and resolves once the change is applied. Leader only. */
   removeMember(memberId: number, signal: AbortSignal): Promise<void> {
     return this.#call({ kind: 'remove', memberId }, signal);
   }
 
-  /** Hands leadership to `to`, or to the voter whose log is furthest. Leader only. */
+  /** Transfers leadership to `to`, or if null to the most up-to-date voter. Leader only. */
   transferLeadership(to: number | null, signal: AbortSignal): Promise<void> {
     return this.#call({ kind: 'transfer', to }, signal);
   }
 
-  /** What this node knows of its group. */
   status(): RaftStatus {
-    const { role, term, leaderId, memberId, commitIndex, members, expelled } = this.#known();
+    const { role, term, leaderId, memberId, commitIndex, members, expelled } = this.#driverStatus();
     return {
       role,
       term,
@@ -227,15 +226,15 @@ export class RaftNode {
     };
   }
 
-  /** What the driver measured; null when it does not say so before the signal aborts. */
+  /** The driver's metrics; null if the node is stopping or the signal aborts first. */
   measure(signal: AbortSignal): Promise<RaftMetrics | null> {
-    if (this.#life !== 'running' || signal.aborted) return Promise.resolve(null);
+    if (this.#phase !== 'running' || signal.aborted) return Promise.resolve(null);
     return new Promise((resolve) => {
       const id = ++this.#lastId;
-      const settle = (figures: RaftMetrics | null): void => {
+      const settle = (metrics: RaftMetrics | null): void => {
         this.#measures.delete(id);
         signal.removeEventListener('abort', onAbort);
-        resolve(figures);
+        resolve(metrics);
       };
       const onAbort = (): void => settle(null);
       signal.addEventListener('abort', onAbort, { once: true });
@@ -244,22 +243,22 @@ export class RaftNode {
     });
   }
 
-  /** The state machine cannot go on: ends the driver, and with it this node. */
+  /** Reports a fatal error of the state machine, which stops the driver and this node. */
   fail(error: Error): void {
     this.#post({ kind: 'failed', error });
   }
 
-  /** Stops the driver, which closes the storage. What is in flight is answered "unknown"; safe to call twice. */
+  /** Stops the driver, which closes the storage. Proposals in flight get the outcome `unknown`. Idempotent. */
   stop(): Promise<void> {
     this.#stopped ??= new Promise((resolve) => {
       this.#onStopped = resolve;
-      if (this.#life === 'running') this.#life = 'stopping';
+      if (this.#phase === 'running') this.#phase = 'stopping';
       this.#post({ kind: 'stop' });
     });
     return this.#stopped;
   }
 
-  #known(): DriverStatus {
+  #driverStatus(): DriverStatus {
     assert(this.#status !== null, 'a node is used once it is open');
     return this.#status;
   }
@@ -267,7 +266,7 @@ export class RaftNode {
   #onStatus(status: DriverStatus): void {
     const isFirst = this.#status === null;
     this.#status = status;
-    if (!isFirst && this.#life !== 'ended') this.#events.onStatus(this.status());
+    if (!isFirst && this.#phase !== 'ended') this.#events.onStatus(this.status());
   }
 
   #apply(entries: readonly CommittedEntry[], commitIndex: number): void {
@@ -285,9 +284,9 @@ export class RaftNode {
     return this.#events.stateMachine.removedBytes ?? 0;
   }
 
-  /** Sends a snapshot piece by piece, until another one or another state takes its place. */
+  /** Sends one piece of a snapshot per event loop iteration, until it is complete or superseded. */
   #sendSnapshot(index: number, pieces: Iterator<Uint8Array>): void {
-    if (this.#snapshot !== pieces || this.#life !== 'running') return;
+    if (this.#snapshot !== pieces || this.#phase !== 'running') return;
     const { value: state = NOTHING, done: isLast = false } = pieces.next() as IteratorResult<
       Uint8Array,
       undefined
@@ -300,10 +299,10 @@ export class RaftNode {
   #noteApplied(index: number): void {
     this.#applied = index;
     this.#post({ kind: 'applied', index, removedBytes: this.#removedBytes() - this.#removedBefore });
-    this.#answerReads();
+    this.#resolveReads();
   }
 
-  #answerReads(): void {
+  #resolveReads(): void {
     if (this.#unapplied.length === 0) return;
     const ready = this.#unapplied.filter(({ index }) => index <= this.#applied);
     this.#unapplied = this.#unapplied.filter(({ index }) => index > this.#applied);
@@ -333,7 +332,8 @@ export class RaftNode {
   }
 
   #call(call: MembershipCall, signal: AbortSignal): Promise<void> {
-    if (this.#life !== 'running') return Promise.reject(new SwarmdError('CANCELLED', 'the node is stopping'));
+    if (this.#phase !== 'running')
+      return Promise.reject(new SwarmdError('CANCELLED', 'the node is stopping'));
     if (signal.aborted) return Promise.reject(signal.reason as Error);
     return new Promise((resolve, reject) => {
       const id = ++this.#lastId;
@@ -353,14 +353,14 @@ export class RaftNode {
   }
 
   #onFatal(error: Error): void {
-    if (this.#life === 'ended') return;
-    this.#end(error, logFailed(error));
+    if (this.#phase === 'ended') return;
+    this.#terminate(error, logFailed(error));
     this.#events.onFatal(error);
   }
 
-  /** Answers everybody who still waits. */
-  #end(error: Error, reason: string): void {
-    this.#life = 'ended';
+  /** Fails every waiting caller. */
+  #terminate(error: Error, reason: string): void {
+    this.#phase = 'ended';
     for (const id of [...this.#proposals.keys()]) this.#settle(id, { kind: 'unknown', reason });
     for (const id of [...this.#reads.keys()]) this.#failRead(id, noLeader('read'));
     for (const done of [...this.#calls.values()]) done(error);

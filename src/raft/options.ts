@@ -1,15 +1,13 @@
-/**
- * The options of a member, with their defaults filled in.
- */
+/** Defaults for a member's options. */
 import { type CoreConfig, coreDefaults } from './core/config.ts';
 import type { RaftNodeOptions } from './types.ts';
 
-/** Every option but those that only matter to an empty storage. */
+/** All options except those that only affect startup. */
 export type ResolvedOptions = Required<Omit<RaftNodeOptions, 'bootstrap' | 'join' | 'forceNewCluster'>>;
 
 const MEBIBYTE = 1024 * 1024;
 
-/** Defaults of a member's options. */
+/** The default options. */
 export const raftLimits = {
   tickMs: 100,
   electionTicks: 10,
@@ -21,17 +19,16 @@ export const raftLimits = {
   maxEntryBytes: 1.5 * MEBIBYTE,
   maxUncommittedBytes: 64 * MEBIBYTE,
   promotionLagEntries: 1_000,
-  /** Entries applied in one turn: more would keep heartbeats waiting. */
+  /** Bytes of entries applied per iteration; more would delay heartbeats. */
   maxApplyBytes: MEBIBYTE,
 } as const;
 
 /**
- * Heartbeats that a follower may miss, one less: more of them are most of what an idle leader does. One that is lost on
- * the way costs no term: TCP sends it again in time.
+ * Heartbeats per election timeout. They are most of an idle leader's work, and three suffice because TCP retransmits a
+ * lost one in time.
  */
-const HEARTBEATS_A_TIMEOUT = 3;
+const HEARTBEATS_PER_TIMEOUT = 3;
 
-/** Fills in the defaults. */
 export function resolveOptions(options: RaftNodeOptions): ResolvedOptions {
   return {
     storage: options.storage,
@@ -57,9 +54,9 @@ export function coreConfig(options: ResolvedOptions, applied: number): CoreConfi
     ...coreDefaults,
     id: options.memberId,
     electionTicks: options.electionTicks,
-    heartbeatTicks: Math.max(1, Math.floor(options.electionTicks / HEARTBEATS_A_TIMEOUT)),
+    heartbeatTicks: Math.max(1, Math.floor(options.electionTicks / HEARTBEATS_PER_TIMEOUT)),
     applied,
-    // A removed leader hands over first; see the driver.
+    // A removed leader transfers leadership instead; see `transferWhenRemoved`.
     stepDownOnRemoval: false,
     maxMessageBytes: options.maxMessageBytes,
     maxInflightMessages: options.maxInflightMessages,

@@ -1,8 +1,10 @@
 /**
- * Proposals on their way: queued until the driver's next turn, then in flight until their entry is committed.
+ * Tracks proposals, which are queued until the driver's next iteration and then in flight until their entry commits.
  *
- * Invariants: every proposal is answered exactly once; one that entered the log is never answered "refused"
- * unless another entry took its place; the queue is bounded in number and bytes.
+ * Invariants:
+ * - Every proposal gets exactly one outcome.
+ * - A proposal that entered the log is `refused` only if another entry was committed at its index.
+ * - The queue is bounded in entries and bytes.
  */
 import { errorMessage } from '../base/errors.ts';
 import type { NotCommitted } from './transport/thread-messages.ts';
@@ -13,36 +15,35 @@ interface Queued {
   readonly data: Uint8Array;
 }
 
-/** An entry in the log whose end somebody waits for: the proposer `id`, or the driver itself. */
+/** An appended entry whose outcome is awaited, by the node's proposal `id` or by the driver through `resolve`. */
 interface InFlight {
   readonly term: number;
   readonly id: number;
   readonly resolve: ((outcome: ProposeOutcome) => void) | null;
 }
 
-/** Bounds of the proposal queue: beyond them proposals are refused as busy. */
+/** Limits of the proposal queue, beyond which proposals are refused as `busy`. */
 export const proposalLimits = {
   queueEntries: 16_384,
   queueBytes: 64 * 1024 * 1024,
-  /** Payload bytes handed to the core at once, all or none. */
+  /** Payload bytes per batch; the core accepts all of a batch or none. */
   batchBytes: 1024 * 1024,
 } as const;
 
-/** Why the fate of a proposal is unknown after the log failed with `error`. */
+/** The reason given with the outcome `unknown` after the log failed with `error`. */
 export function logFailed(error: unknown): string {
   return `the raft log failed while the change was in flight: ${errorMessage(error)}`;
 }
 
-/** The proposals of one driver. */
 export class Proposals {
-  readonly #answer: (ids: readonly number[], outcome: NotCommitted) => void;
+  readonly #report: (ids: readonly number[], outcome: NotCommitted) => void;
   #queue: Queued[] = [];
   #queuedBytes = 0;
   readonly #inFlight = new Map<number, InFlight>();
 
-  /** `answer` is called with those that did not commit. */
-  constructor(answer: (ids: readonly number[], outcome: NotCommitted) => void) {
-    this.#answer = answer;
+  /** `report` is called with the proposals that did not commit. */
+  constructor(report: (ids: readonly number[], outcome: NotCommitted) => void) {
+    this.#report = report;
   }
 
   get queued(): number {
@@ -53,7 +54,7 @@ export class Proposals {
   enqueue(id: number, data: Uint8Array, leaderId: number | null): void {
     const bytes = this.#queuedBytes + data.length;
     if (this.#queue.length >= proposalLimits.queueEntries || bytes > proposalLimits.queueBytes) {
-      this.#answer([id], { kind: 'refused', reason: 'busy', leaderId });
+      this.#report([id], { kind: 'refused', reason: 'busy', leaderId });
       return;
     }
     this.#queue.push({ id, data });
@@ -61,8 +62,8 @@ export class Proposals {
   }
 
   /**
-   * Hands the queue to the core in batches. `propose` says whether the core took a batch; `place` gives the
-   * term and index of the last entry it took.
+   * Passes the queue to the core in batches. `propose` returns whether the core accepted a batch, and `place` the term
+   * and index of its last entry.
    */
   submit(
     propose: (payloads: readonly Uint8Array[]) => boolean,
@@ -75,7 +76,7 @@ export class Proposals {
       const batch = queue.slice(start, end);
       start = end;
       if (!propose(batch.map(({ data }) => data))) {
-        this.#answer(idsOf(batch), { kind: 'refused', ...refusal() });
+        this.#report(idsOf(batch), { kind: 'refused', ...refusal() });
         continue;
       }
       const { term, lastIndex } = place();
@@ -84,14 +85,14 @@ export class Proposals {
     }
   }
 
-  /** Follows an entry that is in the log already; resolves when it is committed, or its fate is unknown. */
+  /** Tracks an entry that is already in the log, and resolves with its outcome. */
   track(index: number, term: number): Promise<ProposeOutcome> {
     return new Promise((resolve) => {
       this.#inFlight.set(index, { term, id: 0, resolve });
     });
   }
 
-  /** The proposal that the committed entry at `index` is, or 0. One whose place it took is refused. */
+  /** Returns the id of the proposal committed at `index`, or 0. A proposal that this entry replaced is refused. */
   committed(index: number, term: number): number {
     const waiting = this.#inFlight.get(index);
     if (waiting === undefined) return 0;
@@ -104,13 +105,13 @@ export class Proposals {
     return waiting.id;
   }
 
-  /** Answers everything queued. */
+  /** Refuses every queued proposal. */
   refuseQueued(reason: RefusalReason, leaderId: number | null): void {
     const queue = this.#takeQueue();
-    if (queue.length > 0) this.#answer(idsOf(queue), { kind: 'refused', reason, leaderId });
+    if (queue.length > 0) this.#report(idsOf(queue), { kind: 'refused', reason, leaderId });
   }
 
-  /** Answers everything in flight: nobody here will learn what becomes of it. */
+  /** Gives every proposal in flight the outcome `unknown`. */
   abandon(reason: string): void {
     const waiting = [...this.#inFlight.values()];
     this.#inFlight.clear();
@@ -130,7 +131,7 @@ export class Proposals {
       if (resolve === null) ids.push(id);
       else resolve(outcome);
     }
-    if (ids.length > 0) this.#answer(ids, outcome);
+    if (ids.length > 0) this.#report(ids, outcome);
   }
 }
 

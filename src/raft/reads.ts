@@ -1,8 +1,8 @@
 /**
- * Linearizable reads on their way: batched a turn, confirmed by the leader.
+ * Batches linearizable reads, one batch per iteration, and tracks them until the leader confirms them.
  *
- * Invariants: a batch's context is never used twice by any member (an old answer must not confirm a new read);
- * every read is answered once, with an index or an error.
+ * Invariants: no member reuses a batch's context, so an old response cannot confirm a new read; every read gets exactly
+ * one index or error.
  */
 import { SwarmdError } from '../base/errors.ts';
 import type { Random } from '../base/random.ts';
@@ -14,23 +14,23 @@ interface Batch {
 
 const CONTEXT_LIMIT = 2 ** 48;
 
-/** The error of a read that cannot be served now. */
+/** The error for an operation that needs a leader while none is known. */
 export function noLeader(what: string): SwarmdError {
   return new SwarmdError('NO_LEADER', `${what}: this node knows no leader; try again when one is elected`);
 }
 
-/** The reads of one driver, by their ids. */
+/** The pending reads of one driver, by id. */
 export class Reads {
   #queue: number[] = [];
   readonly #batches = new Map<number, Batch>();
   #context: number;
 
   constructor(random: Random) {
-    // 48 random bits, then counting: no other member, nor this one before a restart, is likely near.
+    // A counter with a random 48-bit start is unlikely to collide with another member's, or with its own before a
+    // restart.
     this.#context = (random.uint32() % 0x1_0000) * 0x1_0000_0000 + random.uint32();
   }
 
-  /** Queues a read. */
   enqueue(id: number): void {
     this.#queue.push(id);
   }
@@ -46,14 +46,14 @@ export class Reads {
     return this.#context;
   }
 
-  /** The reads of a batch that the leader confirmed; none when it is not known here (any more). */
+  /** Removes a confirmed batch and returns its reads; empty if the batch is unknown or expired. */
   confirmed(context: number): readonly number[] {
     const batch = this.#batches.get(context);
     this.#batches.delete(context);
     return batch?.ids ?? [];
   }
 
-  /** Counts a tick; batches unanswered for `maxTicks` are queued again (their message may be lost). */
+  /** Requeues batches that have had no response for `maxTicks`, since their message may be lost. */
   tick(maxTicks: number): void {
     for (const [context, batch] of this.#batches) {
       batch.ticks++;
@@ -67,7 +67,7 @@ export class Reads {
     return this.#queue.length;
   }
 
-  /** Takes out every read that is not confirmed yet. */
+  /** Removes and returns every unconfirmed read. */
   takeUnconfirmed(): number[] {
     const ids = [...this.#queue];
     for (const batch of this.#batches.values()) ids.push(...batch.ids);

@@ -1,8 +1,9 @@
 /**
- * Changes of the group as operations: add, remove, hand over. Leader only, one at a time, one step each.
+ * Membership operations on the leader: add, remove and transfer leadership. Changes are made one step at a time.
  *
- * Invariants: a joiner is a learner until it nearly has the whole log, so that it never counts for a quorum it
- * cannot help; every operation ends with the change applied here, or with an error that says what is known.
+ * Invariants:
+ * - A new member stays a learner until it has nearly caught up, so that it cannot stall a quorum (thesis §4.2.1).
+ * - Every operation ends with the change applied locally, or with an error that says what is known of its outcome.
  */
 import { SwarmdError } from '../base/errors.ts';
 import type { ConfigChange, ConfigChangeStep } from './core/membership.ts';
@@ -12,19 +13,19 @@ import { encodePeerAddresses, isMemberId, type MemberTable } from './members.ts'
 import { noLeader } from './reads.ts';
 import type { ProposeOutcome, RaftMember } from './types.ts';
 
-/** An addition under way; a removal of the same member withdraws it. */
+/** An addition in progress. Removing the same member withdraws it. */
 export interface PendingAdd {
   readonly id: number;
   isWithdrawn: boolean;
 }
 
-/** What the operations need of the running node. */
+/** The operations' interface to the driver. */
 export interface MembershipControl {
   readonly adding: Set<PendingAdd>;
   readonly state: Readonly<Member>;
   readonly members: MemberTable;
   assertRunning(): void;
-  /** Resolves when `check`, called once a turn, returns true; rejects when it throws. */
+  /** Resolves when `check`, called once per iteration, returns true; rejects if it throws. */
   until(check: () => boolean, signal: AbortSignal): Promise<void>;
   /** Why the change may not be proposed now, or null. */
   refusal(change: ConfigChange): string | null;
@@ -37,13 +38,17 @@ function assertLeader(control: MembershipControl): void {
   control.assertRunning();
   const { role, leader } = control.state;
   if (role === 'leader') return;
-  if (leader === 0) throw noLeader('change of the raft group');
-  throw new SwarmdError('NO_LEADER', 'only the leader changes the raft group; ask it', {
-    details: { leaderId: leader },
-  });
+  if (leader === 0) throw noLeader('raft membership change');
+  throw new SwarmdError(
+    'NO_LEADER',
+    'only the leader can change raft membership; send the request to the leader',
+    {
+      details: { leaderId: leader },
+    },
+  );
 }
 
-/** Adds `member`, or promotes it, or changes its address, until it is as given. A voter is never demoted. */
+/** Adds, updates or promotes `member` until it matches the argument. A voter is never demoted. */
 export async function addMember(
   control: MembershipControl,
   member: RaftMember,
@@ -53,14 +58,14 @@ export async function addMember(
   if (!isMemberId(member.id)) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      `${String(member.id)} is not a member id: a positive integer below 2^48`,
+      `invalid member id ${String(member.id)}: must be a positive integer below 2^48`,
     );
   }
   assertLeader(control);
   if (control.members.isExpelled(member.id)) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `member ${member.id} was left behind when the cluster was forced to go on without it; let its node leave and join again`,
+      `member ${member.id} was removed when a new cluster was forced; its node must leave and join again`,
     );
   }
   const add: PendingAdd = { id: member.id, isWithdrawn: false };
@@ -72,7 +77,7 @@ export async function addMember(
   }
 }
 
-/** Each step looks again at what became of the member meanwhile: a removal must not be undone by a late promotion. */
+/** Each step checks the member's state again, so that a late promotion cannot undo a removal. */
 async function addInSteps(
   control: MembershipControl,
   member: RaftMember,
@@ -101,7 +106,7 @@ async function addInSteps(
 function removedMeanwhile(id: number): SwarmdError {
   return new SwarmdError(
     'CONFLICT',
-    `member ${id} was removed before it was promoted; add it again if it is wanted`,
+    `member ${id} was removed before it was promoted; add it again if needed`,
   );
 }
 
@@ -110,11 +115,11 @@ function caughtUp(control: MembershipControl, id: number, lagEntries: number): b
   const replica = control.state.replicas.get(id);
   if (replica === undefined) throw removedMeanwhile(id);
   const lag = control.state.log.lastIndex() - replica.matchIndex;
-  // A learner that was never heard from has match 0, which in a short log is within the lag.
+  // A learner that has never responded has match index 0, which in a short log is within the allowed lag.
   return replica.active && replica.matchIndex > 0 && replica.mode.kind === 'streaming' && lag <= lagEntries;
 }
 
-/** Removes a member, also one whose addition is still under way. */
+/** Removes a member, even one that is still being added. */
 export async function removeMember(
   control: MembershipControl,
   id: number,
@@ -135,7 +140,7 @@ export async function removeMember(
   await change(control, { kind: 'remove', id }, null, isDue, signal);
 }
 
-/** Makes one change, unless `isDue` says at the moment it could be proposed that there is nothing to do. */
+/** Makes one change, unless `isDue` returns false at the moment it could be proposed. */
 async function change(
   control: MembershipControl,
   step: ConfigChangeStep,
@@ -144,25 +149,25 @@ async function change(
   signal: AbortSignal,
 ): Promise<void> {
   const context = encodePeerAddresses(member === null ? [] : [member]);
-  const wanted: ConfigChange = { transition: 'auto', steps: [step], context };
+  const proposal: ConfigChange = { transition: 'auto', steps: [step], context };
   const isFree = (): boolean => {
     assertLeader(control);
-    return control.refusal(wanted) === null;
+    return control.refusal(proposal) === null;
   };
   let pending: Promise<ProposeOutcome> | null = null;
   while (pending === null) {
     await control.until(isFree, signal);
-    // Another caller may have been first in the same turn.
+    // Another caller may have proposed a change in the same iteration.
     if (!isFree()) continue;
-    // No change is under way now, so the list of members is what all changes so far led to.
+    // No change is pending, so the member list is current.
     if (!isDue()) return;
-    pending = control.propose(wanted) ?? refusedNow(control);
+    pending = control.propose(proposal) ?? refusedNow(control);
   }
   const outcome = await pending;
   if (outcome.kind === 'committed') return;
   throw new SwarmdError(
     'OUTCOME_UNKNOWN',
-    `leadership was lost while raft member ${step.id} was being changed; look at the members and ask the new leader`,
+    `leadership was lost while raft member ${step.id} was being changed; check the member list and retry on the new leader`,
   );
 }
 
@@ -170,11 +175,11 @@ function refusedNow(control: MembershipControl): never {
   assertLeader(control);
   throw new SwarmdError(
     'UNAVAILABLE',
-    'the leader takes no changes now (handing over, or overloaded); try again',
+    'the leader is not accepting changes (transferring leadership, or overloaded); try again',
   );
 }
 
-/** Hands leadership over. */
+/** Transfers leadership, and resolves once a new leader is known. */
 export async function transferLeadership(
   control: MembershipControl,
   to: number | null,
@@ -183,13 +188,10 @@ export async function transferLeadership(
   assertLeader(control);
   const { state, members } = control;
   const self = state.config.id;
-  const target = to ?? furthestVoter(control);
+  const target = to ?? bestTransferTarget(control);
   if (target === self) return;
   if (target === null || members.get(target)?.voter !== true) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
-      'leadership can only be handed to another voter of the group',
-    );
+    throw new SwarmdError('FAILED_PRECONDITION', 'leadership can only be transferred to another voter');
   }
   const { term } = state;
   control.transfer(target);
@@ -204,17 +206,19 @@ export async function transferLeadership(
   }, signal);
 }
 
-/** A leader that is no voter any more hands over: it leads on until another can, so that nobody is left behind. */
+/**
+ * A leader that is no longer a voter transfers leadership. It leads until then, so that the others learn of the change.
+ */
 export function transferWhenRemoved(control: MembershipControl): void {
   const { state, members } = control;
   if (state.role !== 'leader' || state.transferee !== NOBODY) return;
   if (members.get(state.config.id)?.voter === true) return;
-  const target = furthestVoter(control);
+  const target = bestTransferTarget(control);
   if (target !== null) control.transfer(target);
 }
 
-/** The other voter that answered last round (a new leader knows of none) and has the longest log. */
-function furthestVoter(control: MembershipControl): number | null {
+/** The best transfer target: another voter, preferring recently active ones and then the longest log. */
+function bestTransferTarget(control: MembershipControl): number | null {
   let best: { readonly id: number; readonly rank: number } | null = null;
   for (const member of control.members.list) {
     const replica = control.state.replicas.get(member.id);

@@ -1,8 +1,8 @@
 /**
- * From an opened storage to the state a member starts with.
+ * Loads or initializes a member's storage.
  *
- * Invariant: an empty storage is used only when the caller said what it is to become, so that a lost folder is
- * never mistaken for a new group.
+ * Invariant: an empty storage is used only with `bootstrap` or `join`, so a lost directory is never mistaken for a new
+ * cluster.
  */
 import { SwarmdError } from '../base/errors.ts';
 import { encodeConfigChange } from './core/config-codec.ts';
@@ -13,14 +13,14 @@ import { encodePeerAddresses, isMemberId, MemberTable } from './members.ts';
 import { type LogBatch, readSnapshotState, type StoredState } from './storage/interface.ts';
 import type { RaftMember, RaftNodeOptions } from './types.ts';
 
-/** What a member starts with. */
+/** The state that a driver starts from. */
 export interface Started {
   readonly stable: StableLog;
   readonly members: MemberTable;
   readonly hardState: HardState;
 }
 
-/** Takes over the state of a snapshot at `index`. */
+/** Restores the state machine from the snapshot at `index`. */
 export type RestoreState = (state: Uint8Array, index: number) => void;
 
 /** Loads the storage, initialises an empty one, and restores the state machine from the snapshot. */
@@ -29,7 +29,7 @@ export async function prepareStorage(options: RaftNodeOptions, restoreState: Res
   if (!isMemberId(memberId)) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      `${String(memberId)} is not a member id: a positive integer below 2^48`,
+      `invalid member id ${String(memberId)}: must be a positive integer below 2^48`,
     );
   }
   const stored = await storage.load();
@@ -37,13 +37,13 @@ export async function prepareStorage(options: RaftNodeOptions, restoreState: Res
     if (options.forceNewCluster !== true) return initialise(options);
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      'the raft folder is empty, so there is no cluster to go on with; start a new one with "swarmd init"',
+      'the raft directory is empty, so there is no cluster to recover; start a new one with "swarmd init"',
     );
   }
   if (stored.memberId !== memberId) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `the raft folder belongs to member ${stored.memberId}, not ${memberId}; give this node its own state folder`,
+      `the raft directory belongs to member ${stored.memberId}, not ${memberId}; give this node its own data directory`,
     );
   }
   if (options.forceNewCluster !== true) return restore(options, stored, restoreState);
@@ -58,7 +58,7 @@ async function initialise(options: RaftNodeOptions): Promise<Started> {
   if (bootstrap === undefined && options.join !== true) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      'the raft folder is empty; start a new cluster or join one (a lost folder cannot be replaced by an empty one)',
+      'the raft directory is empty; start a new cluster or join one (a lost directory cannot be replaced by an empty one)',
     );
   }
   const batch = bootstrap === undefined ? emptyBatch : firstBatch(bootstrap, memberId);
@@ -73,10 +73,10 @@ type FirstBatch = LogBatch & { readonly hardState: HardState };
 
 const emptyBatch: FirstBatch = { hardState: { term: 0, vote: 0, commit: 0 }, entries: [] };
 
-/** A new group's log begins with the entry that makes its first member a voter. */
+/** A new cluster's log begins with the entry that makes its first member a voter. */
 function firstBatch(member: RaftMember, memberId: number): FirstBatch {
   if (member.id !== memberId) {
-    throw new SwarmdError('INVALID_ARGUMENT', 'a new cluster begins with this node itself as its member');
+    throw new SwarmdError('INVALID_ARGUMENT', 'the first member of a new cluster must be this node');
   }
   const data = encodeConfigChange({
     transition: 'auto',
@@ -100,12 +100,12 @@ async function restore(
   if (state === null) {
     throw new SwarmdError(
       'CORRUPT',
-      'the raft snapshot has no state; remove this node from the cluster, empty its data folder and join again',
+      'the raft snapshot has no state; remove this node from the cluster, empty its data directory and join again',
     );
   }
   restoreState(state, snapshot.index);
   members.restore(snapshot.config, snapshot.data, snapshot.index);
-  // The commit index is written lazily; a snapshot holds committed entries only.
+  // The commit index is written lazily and may lag, but everything in a snapshot is committed.
   const commit = Math.max(stored.hardState.commit, snapshot.index);
   return { stable, members, hardState: { ...stored.hardState, commit } };
 }

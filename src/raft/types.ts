@@ -1,47 +1,47 @@
 /**
- * The contract between the consensus driver and the rest of swarmd.
+ * The contract between Raft and the rest of swarmd.
  *
- * Invariants: a state machine is deterministic and total (it refuses by value, never by throwing); everything
- * that crosses this border is plain data, so that the driver can live in a worker thread of its own.
+ * A state machine is deterministic, and rejects a command by returning a value, never by throwing. Only plain data
+ * passes to and from the driver, so that it can run in its own thread.
  */
 import type { Clock } from '../base/clock.ts';
 import type { DurationCounts } from '../base/duration-stats.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
-import type { FromDriver } from './transport/thread-messages.ts';
 import type { RaftStorage } from './storage/interface.ts';
 
-/** What the log drives: one replica of the replicated state. */
+/** One replica of the replicated state. */
 export interface StateMachine {
-  /** Applies one committed entry. Deterministic and total; the result is handed to the proposer on this node. */
+  /**
+   * Applies one committed entry. Must be deterministic and not throw. The result goes to the proposer, if it is local.
+   */
   apply(index: number, data: Uint8Array): unknown;
   /**
-   * The whole state as it is at the call: pieces that together are what `restore` accepts. Each is made when it is asked
-   * for, so that other work can be done between them.
+   * The state at the time of the call, as pieces whose concatenation `restore` accepts. Pieces are produced lazily, so
+   * that other work can run between them.
    */
   snapshot(): Iterable<Uint8Array>;
-  /** Bytes that entries removed from the state so far, about: older snapshots keep them. Absent: next to none. */
+  /** Approximate total bytes deleted from the state, which older snapshots still hold. Omit if negligible. */
   readonly removedBytes?: number;
-  /** Replaces the whole state by a snapshot taken after entry `index` was applied. */
+  /** Replaces the whole state with a snapshot taken after entry `index` was applied. */
   restore(data: Uint8Array, index: number): void;
 }
 
-/** Why a proposal was not taken. All of them are safe to try again. */
+/** Why a proposal was refused. It was not applied, so a retry is safe. */
 export type RefusalReason = 'not-leader' | 'busy' | 'too-large' | 'stopping';
 
-/** What became of a proposal. */
 export type ProposeOutcome =
   | { readonly kind: 'committed'; readonly index: number; readonly result: unknown }
   | { readonly kind: 'refused'; readonly reason: RefusalReason; readonly leaderId: number | null }
   /** Leadership was lost, or the caller gave up, while the entry was in flight: it may or may not be applied. */
   | { readonly kind: 'unknown'; readonly reason: string };
 
-/** One member of the consensus group. */
+/** One member of the Raft cluster. */
 export interface RaftMember {
   /** A random positive integer of at most 48 bits, never reused. */
   readonly id: number;
   readonly nodeId: string;
-  /** Where its peers reach it, as `host:port`. */
+  /** The address that peers connect to, as `host:port`. */
   readonly address: string;
   /** False for a learner, which receives the log but has no vote. */
   readonly voter: boolean;
@@ -49,11 +49,11 @@ export interface RaftMember {
 
 /** Carries encoded messages to peers. Best effort: it may lose, duplicate or reorder them. */
 export interface RaftTransport {
-  /** Hands over messages for one member; never throws, never blocks. */
+  /** Queues messages for one member. Never throws or blocks. */
   send(to: RaftMember, messages: readonly Uint8Array[]): void;
 }
 
-/** What a node knows of its group. */
+/** A member's view of the cluster. */
 export interface RaftStatus {
   readonly role: 'leader' | 'follower' | 'candidate' | 'learner';
   readonly term: number;
@@ -62,85 +62,82 @@ export interface RaftStatus {
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly members: readonly RaftMember[];
-  /** Members that the group was forced to go on without: their ids are never listened to again. */
+  /** The ids of force-removed members, whose messages are ignored. */
   readonly expelled: readonly number[];
 }
 
-/** What a member measured of its part in the group. */
 export interface RaftMetrics {
   /** Log entries that each other member lacks; empty unless this one leads. */
   readonly followers: readonly { readonly memberId: number; readonly lagEntries: number }[];
-  /** Writes of log entries, synced. */
+  /** Durations of synced log writes. */
   readonly logWrites: DurationCounts;
-  /** Snapshots of the state, from their beginning until they are on disk. */
+  /** Durations of snapshots, from their start until they are on disk. */
   readonly snapshots: DurationCounts;
 }
 
-/** How to run one member. Only `storage`, `memberId` and one of `bootstrap` and `join` must be given. */
+/** A member's options. An empty storage also requires `bootstrap` or `join`. */
 export interface RaftNodeOptions {
   /** Opened by the caller; closed by `stop`, and when opening the node fails. */
   readonly storage: RaftStorage;
   readonly memberId: number;
-  /** On an empty storage: begin a new group with this member, itself, as the only voter. */
+  /** On an empty storage: start a new cluster with this member as its only voter. */
   readonly bootstrap?: RaftMember;
-  /** On an empty storage: wait for a leader that added this member to its group. */
+  /** On an empty storage: wait for a leader that has added this member. */
   readonly join?: boolean;
   /**
-   * On a storage in use: go on as the only member of the group, for good. For a majority that is lost: what only
-   * the others knew is lost with them, and none of them may come back. Without effect on a group of one.
+   * On a non-empty storage: permanently become the only member, to recover from a lost majority. Entries that only the
+   * others had are lost, and none of them can return. No effect on a single-member cluster.
    */
   readonly forceNewCluster?: boolean;
-  /** Milliseconds a tick; 100. Heartbeats go every tick. */
+  /** Milliseconds per tick. Default 100. */
   readonly tickMs?: number;
-  /** Ticks without a leader before an election; drawn from 1 to 2 times this; 10. */
+  /** The minimum election timeout in ticks; each actual one is 1 to 2 times this. Default 10. */
   readonly electionTicks?: number;
-  /** Entries applied since the last snapshot that make a new one; 10,000. */
+  /** Applied entries that trigger a snapshot. Default 10,000. */
   readonly snapshotEntries?: number;
-  /** Payload bytes applied, and removed from the state, since the last snapshot that make a new one; 64 MB. */
+  /** Payload bytes applied, plus bytes deleted from the state, that trigger a snapshot. Default 64 MiB. */
   readonly snapshotBytes?: number;
   /**
-   * Milliseconds between snapshots that the number of entries asks for; 5,000. At thousands of changes a second,
-   * writing the state again and again would cost more than replaying the log.
+   * Minimum milliseconds between snapshots triggered by `snapshotEntries`. At thousands of changes per second,
+   * rewriting the state that often would cost more than replaying the log. Default 5,000.
    */
   readonly snapshotIntervalMs?: number;
-  /** Entries kept behind a snapshot, so that a slow follower need not be sent one; 5,000. */
+  /** Entries kept before a snapshot, so that a slow follower does not need the snapshot. Default 5,000. */
   readonly snapshotKeepEntries?: number;
-  /** Payload bytes of those entries at most; 32 MB. They are held in memory, too. */
+  /** Maximum payload bytes of the entries kept before a snapshot, which also stay in memory. Default 32 MiB. */
   readonly snapshotKeepBytes?: number;
-  /** Bytes of one proposal; 1.5 MB. */
+  /** Maximum bytes of one proposal. Default 1.5 MiB. */
   readonly maxEntryBytes?: number;
-  /** Payload bytes not yet applied before proposals are refused as busy; 64 MB. */
+  /** Unapplied payload bytes beyond which proposals are refused as `busy`. Default 64 MiB. */
   readonly maxUncommittedBytes?: number;
-  /** Bytes of entries in one message to a peer (at least one entry always goes); 1 MB. */
+  /** Bytes of entries per message to a peer; a larger entry is sent alone. Default 1 MiB. */
   readonly maxMessageBytes?: number;
-  /** Messages with entries in flight to one peer; 256. */
+  /** Append messages in flight to one peer. Default 256. */
   readonly maxInflightMessages?: number;
-  /** Entries a learner may lack when it is promoted; 1,000. */
+  /** Entries that a learner may lag by when it is promoted. Default 1,000. */
   readonly promotionLagEntries?: number;
 }
 
-/** What the driver works with; each is a port with a test double. */
-export interface RaftDriverDependencies {
+/** What the driver uses of the outside world; the simulator replaces all of it. */
+export interface RaftEnvironment {
   readonly transport: RaftTransport;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  /** Tells the node; see `transport/thread-messages.ts`. */
-  emit(message: FromDriver): void;
-  /** Runs a function after the events at hand; `setImmediate` unless a simulator gives its own. */
+  /** Runs a function after the pending events. Defaults to `setImmediate`. */
   readonly defer?: (run: () => void) => void;
 }
 
-/** What a node works with. */
+/** The node's state machine and callbacks. */
 export interface RaftNodeEvents {
   readonly stateMachine: StateMachine;
   /** Called when the role, term, leader or membership changed (not on every commit). */
   onStatus(status: RaftStatus): void;
-  /** Called once when storage or an invariant failed. The node acknowledges nothing afterwards. */
+  /** Called once if the storage or an assertion fails. The node acknowledges nothing afterwards. */
   onFatal(error: Error): void;
-  /** Runs a function after the events at hand; `setImmediate` unless a simulator gives its own. */
+  /** Runs a function after the pending events. Defaults to `setImmediate`. */
   readonly defer?: (run: () => void) => void;
 }
 
-/** What a node and a driver in one thread work with. */
-export interface RaftNodeDependencies extends Omit<RaftDriverDependencies, 'emit'>, RaftNodeEvents {}
+/** The dependencies of a node and a driver that share a thread. */
+export interface RaftNodeDependencies extends RaftEnvironment, RaftNodeEvents {}

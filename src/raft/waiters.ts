@@ -1,6 +1,4 @@
-/**
- * Callers that wait for the node to reach some state, checked once a turn.
- */
+/** Promises that wait for a condition, which the driver polls once per iteration. */
 
 interface Condition {
   readonly check: () => boolean;
@@ -8,7 +6,6 @@ interface Condition {
   readonly reject: (error: unknown) => void;
 }
 
-/** The waiting callers of one node. */
 export class Waiters {
   #waiting: Condition[] = [];
 
@@ -44,13 +41,11 @@ export class Waiters {
     });
   }
 
-  /** Checks every waiting condition. */
   poll(): void {
     if (this.#waiting.length === 0) return;
     for (const condition of [...this.#waiting]) this.#try(condition);
   }
 
-  /** Rejects every caller. */
   rejectAll(error: Error): void {
     for (const condition of [...this.#waiting]) condition.reject(error);
   }

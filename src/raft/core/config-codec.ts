@@ -1,7 +1,7 @@
 /**
- * How a configuration change is written into an entry. Deterministic: every member decodes the same bytes.
+ * The binary encoding of a configuration change in a log entry.
  *
- * Layout: version 1, transition, step count (2 bytes), then kind and id (1 + 6 bytes) a step, then the context.
+ * Layout: version (1), transition, step count (2 bytes), kind and id of each step (1 + 6 bytes), context.
  */
 import { assertDefined } from '../../base/assert.ts';
 import type { ConfigChange, ConfigChangeStep } from './membership.ts';
@@ -16,7 +16,7 @@ const kinds = ['add-voter', 'add-learner', 'remove', 'update'] as const;
 /** The change that leaves a joint configuration. */
 export const leaveJointChange: ConfigChange = { transition: 'auto', steps: [], context: EMPTY_BYTES };
 
-/** Encodes a change; the one that leaves a joint configuration is empty. */
+/** Encodes a change. The change that leaves a joint configuration encodes as zero bytes. */
 export function encodeConfigChange(change: ConfigChange): Uint8Array {
   if (change.transition === 'auto' && change.steps.length === 0 && change.context.length === 0)
     return EMPTY_BYTES;
@@ -36,7 +36,7 @@ export function encodeConfigChange(change: ConfigChange): Uint8Array {
   return bytes;
 }
 
-/** Decodes what {@link encodeConfigChange} wrote; null when it is something else. */
+/** Decodes the output of {@link encodeConfigChange}; null for malformed input. */
 export function decodeConfigChange(bytes: Uint8Array): ConfigChange | null {
   if (bytes.length === 0) return leaveJointChange;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -53,7 +53,7 @@ export function decodeConfigChange(bytes: Uint8Array): ConfigChange | null {
   return { transition, steps, context: bytes.slice(contextAt) };
 }
 
-/** Decodes the change in an entry of the log, where anything else is a defect: it was checked on its way in. */
+/** Decodes the change in a log entry. Entries are validated on receipt, so malformed data fails an assertion. */
 export function configChangeOf(data: Uint8Array): ConfigChange {
   return assertDefined(decodeConfigChange(data), 'a configuration entry holds a configuration change');
 }

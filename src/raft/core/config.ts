@@ -1,56 +1,54 @@
-/**
- * The knobs of the consensus core. Every field says its unit, its range and what it costs to get it wrong.
- */
+/** The options of the consensus core. */
 import { assert } from '../../base/assert.ts';
 import type { Tracer } from './trace.ts';
 import { NOBODY } from './types.ts';
 
-/** Configuration of one consensus core. */
 export interface CoreConfig {
-  /** This member. Positive; never reused by another member. */
+  /** This member's id: positive, and never reused by another member. */
   readonly id: number;
-  /** Ticks without news from a leader before a follower campaigns; each wait is drawn from 1 to 2 times this. */
+  /** The minimum election timeout in ticks. Each actual timeout is random, between 1 and 2 times this. */
   readonly electionTicks: number;
   /** Ticks between heartbeats; less than `electionTicks`. */
   readonly heartbeatTicks: number;
-  /** Index up to which the state machine was applied before the restart; 0 or the snapshot's index. */
+  /** The index that the state machine starts from: 0 or the snapshot's index. */
   readonly applied: number;
-  /** Ask before raising the term, so that a cut-off member cannot disturb a working group when it returns. */
+  /** Poll the voters before raising the term, so that a partitioned member cannot disrupt the cluster on its return. */
   readonly preVote: boolean;
-  /** A leader that hears from no quorum for one election timeout steps down; members ignore votes meanwhile. */
+  /**
+   * A leader without a quorum for one election timeout steps down, and members with a live leader ignore vote requests.
+   */
   readonly checkQuorum: boolean;
   /** A leader that removes or demotes itself becomes a follower at once. */
   readonly stepDownOnRemoval: boolean;
-  /** Who asks for a vote, or refuses one, says what it knows to be committed: the other may lack a change of the group. */
-  readonly shareCommitInElections: boolean;
   /**
-   * A heartbeat whose answer would tell the leader nothing new says so, and is not answered: of an idle group one in an
-   * election timeout is.
+   * Vote requests and rejections carry the commit point, since the recipient may not know that a change is committed.
    */
+  readonly shareCommitInElections: boolean;
+  /** Followers that are up to date are told not to respond to heartbeats, except about once per election timeout. */
   readonly quietHeartbeats: boolean;
-  /** `safe` asks a quorum for every batch of reads; `lease` trusts clocks and needs `checkQuorum`. */
+  /** `safe` confirms each batch of reads with a quorum; `lease` relies on clocks and requires `checkQuorum`. */
   readonly readOnly: 'safe' | 'lease';
-  /** The driver answers storage messages itself (pipelined); otherwise it calls `advance` after each ready set. */
+  /** Pipeline writes and applies as storage messages. If false, the driver calls `advance` after each batch. */
   readonly asyncStorage: boolean;
-  /** A follower drops proposals instead of passing them to the leader. */
+  /** A follower drops proposals instead of forwarding them to the leader. */
   readonly disableProposalForwarding: boolean;
-  /** For test scripts only: take any configuration change at any time. */
+  /** For tests only: accept any configuration change at any time. */
   readonly disableConfigValidation: boolean;
-  /** Bytes of entries in one append message (at least one entry always goes). */
+  /** Bytes of entries per append message. A larger entry is sent alone. */
   readonly maxMessageBytes: number;
   /** Append messages in flight to one follower. */
   readonly maxInflightMessages: number;
   /** Payload bytes in flight to one follower; 0 for no limit. */
   readonly maxInflightBytes: number;
-  /** Payload bytes a leader holds uncommitted before it refuses proposals. */
+  /** Payload bytes that a leader may have appended but not applied before it drops proposals. */
   readonly maxUncommittedBytes: number;
-  /** Bytes of committed entries handed out and not yet applied. */
+  /** Bytes of committed entries handed to the applier and not yet applied. */
   readonly maxApplyingBytes: number;
-  /** Is told of every transition, for checks against the specification; null for nobody. */
+  /** Receives every state transition, for checking against the TLA+ specification; null disables tracing. */
   readonly tracer: Tracer | null;
 }
 
-/** The defaults of swarmd; only the id has none. */
+/** Defaults for every option except the id. */
 export const coreDefaults: Omit<CoreConfig, 'id'> = {
   electionTicks: 10,
   heartbeatTicks: 1,
@@ -72,7 +70,7 @@ export const coreDefaults: Omit<CoreConfig, 'id'> = {
   tracer: null,
 };
 
-/** Checks a configuration; a wrong one is a defect of the caller. */
+/** Asserts that the options are consistent. */
 export function checkConfig(config: CoreConfig): void {
   assert(config.id > NOBODY, 'the member id is positive');
   assert(config.heartbeatTicks > 0, 'heartbeatTicks is positive');

@@ -1,30 +1,28 @@
 /**
- * The durable part of the log, mirrored in memory so that the core can read it without waiting.
+ * An in-memory mirror of the durable log, so that the core can read it synchronously. It holds the entries after the
+ * compaction point and the newest snapshot's metadata.
  *
- * Data owned: the entries on disk after the compaction point, and the newest snapshot's description.
- * Invariants: entries are dense from `firstIndex` to `lastIndex`, terms never decrease; only the driver changes
- * it, and only after the disk did.
+ * Invariants: indexes are consecutive and terms never decrease; only the driver changes it, after the disk has changed.
  */
 import { assert } from '../../base/assert.ts';
-import { EMPTY_CONFIG, type Entry, limitEntries, type Snapshot, EMPTY_BYTES } from './types.ts';
+import { EMPTY_CONFIG, type Entry, limitEntries, type Snapshot } from './types.ts';
 
-/** What the core reads of the durable log. */
+/** The core's read-only view of the durable log. */
 export interface LogReader {
-  /** Index of the first entry still held. */
+  /** Index of the first entry that is not compacted. */
   firstIndex(): number;
   lastIndex(): number;
-  /** The term at `index`, also just before the first entry; null when compacted or not there. */
+  /** The term at `index`, which may be the last compacted entry; null for any other index outside the log. */
   term(index: number): number | null;
-  /** Entries `low <= index < high`, all of them held, cut to `maxBytes` (at least one). */
+  /** Entries `low <= index < high`, cut to `maxBytes` but at least one. The range must be inside the log. */
   entries(low: number, high: number, maxBytes: number): readonly Entry[];
-  /** The newest snapshot; null when there is none to send now. */
+  /** The newest snapshot; null if none is available. */
   snapshot(): Snapshot | null;
 }
 
-/** The mirror of the durable log. */
 export class StableLog implements LogReader {
   #entries: Entry[];
-  /** Where the held entries begin: the index and term of the entry before the first. */
+  /** Index and term of the last compacted entry. */
   #compactedIndex: number;
   #compactedTerm: number;
   #snapshot: Snapshot | null;
@@ -41,7 +39,6 @@ export class StableLog implements LogReader {
     this.#snapshot = initial.snapshot;
   }
 
-  /** A log that holds nothing. */
   static empty(): StableLog {
     return new StableLog({ compactedIndex: 0, compactedTerm: 0, entries: [], snapshot: null });
   }
@@ -69,7 +66,7 @@ export class StableLog implements LogReader {
     return this.#snapshot;
   }
 
-  /** Takes entries that became durable, dropping held ones from the first of them on. */
+  /** Appends entries that became durable, first deleting any at or after their first index. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -79,7 +76,7 @@ export class StableLog implements LogReader {
     for (const entry of entries) this.#entries.push(entry);
   }
 
-  /** Replaces everything by a snapshot received from the leader. */
+  /** Replaces the whole log with a snapshot received from the leader. */
   install(snapshot: Snapshot): void {
     this.#entries = [];
     this.#compactedIndex = snapshot.index;
@@ -87,12 +84,12 @@ export class StableLog implements LogReader {
     this.#snapshot = snapshot;
   }
 
-  /** Notes a snapshot of this node's own state; the entries stay until {@link compact}. */
+  /** Records a snapshot of this member's own state. The entries stay until {@link compact}. */
   noteSnapshot(snapshot: Snapshot): void {
     if (snapshot.index > (this.#snapshot?.index ?? 0)) this.#snapshot = snapshot;
   }
 
-  /** Drops entries up to and including `index`, which must be held. */
+  /** Drops entries up to and including `index`, which must not be past the end. */
   compact(index: number): void {
     if (index <= this.#compactedIndex) return;
     const term = this.term(index);
@@ -102,13 +99,8 @@ export class StableLog implements LogReader {
     this.#compactedTerm = term;
   }
 
-  /** The configuration of the newest snapshot: what a restart begins with. */
+  /** The configuration in the newest snapshot, which a restart begins with. */
   snapshotConfig(): Snapshot['config'] {
     return this.#snapshot?.config ?? EMPTY_CONFIG;
   }
-}
-
-/** A description of the state before the log, for scripts and tests that begin in the middle. */
-export function bareSnapshot(index: number, term: number, config: Snapshot['config']): Snapshot {
-  return { index, term, config, data: EMPTY_BYTES };
 }

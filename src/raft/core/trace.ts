@@ -1,15 +1,14 @@
 /**
- * What a core does, told in the words of etcd-raft's TLA+ trace specification, so that a run can be checked against
- * it. Costs one comparison an event where nobody listens.
+ * Trace events with the names and shapes of etcd-io/raft's TLA+ trace specification, so that a run can be checked
+ * against it. Without a tracer, an event costs one comparison.
  *
- * Shapes: as in that specification, ids as decimal strings; `log` is the index of the last entry; `conf` is the
- * incoming and the outgoing half of the configuration.
+ * Ids are decimal strings, `log` is the last index, and `conf` holds the incoming and the outgoing voters.
  * @see https://github.com/etcd-io/raft/tree/main/tla
  */
 import type { ConfigChangeStep } from './membership.ts';
 import type { ConfigState, Message, MessageType, Role } from './types.ts';
 
-/** The kinds of event. The last two are in the specification; etcd and this core tell of snapshots as appends. */
+/** The event names. The last two are in the specification but never emitted: snapshots are traced as appends. */
 export const traceNames = [
   'InitState',
   'BecomeCandidate',
@@ -48,7 +47,7 @@ export interface TraceMessage {
   readonly rejectHint: number;
 }
 
-/** A change of the configuration: proposed (`changes`) or taking effect (`newconf`, its voters). */
+/** A configuration change that is proposed (`changes`) or taking effect (`newconf`, its voters). */
 export interface TraceChange {
   readonly changes?: readonly { readonly nid: string; readonly action: string }[];
   readonly newconf?: readonly string[];
@@ -65,7 +64,7 @@ export interface TraceEvent {
   readonly prop?: { readonly cc?: TraceChange; readonly match?: number; readonly next?: number };
 }
 
-/** Takes events as they happen. */
+/** Receives events synchronously. */
 export type Tracer = (event: TraceEvent) => void;
 
 /** The part of a member's state that events describe. */
@@ -86,7 +85,7 @@ const roles: Readonly<Record<Role, string>> = {
   'pre-candidate': 'StatePreCandidate',
 };
 
-/** Messages that are told of, by their etcd names; pre-votes are not part of the specification. */
+/** The traced message types and their names in the specification, which has no pre-votes. */
 const messages: Partial<Record<MessageType, { readonly type: string; readonly what: string }>> = {
   append: { type: 'MsgApp', what: 'AppendEntriesRequest' },
   heartbeat: { type: 'MsgHeartbeat', what: 'AppendEntriesRequest' },
@@ -116,12 +115,12 @@ function emit(member: Traced, name: TraceName, more: Pick<TraceEvent, 'msg' | 'p
   });
 }
 
-/** Tells of something that concerns this member alone. */
+/** Traces a local event. */
 export function trace(member: Traced, name: TraceName): void {
   if (member.config.tracer !== null) emit(member, name);
 }
 
-/** Tells of a message, sent or received. */
+/** Traces a sent or received message. */
 export function traceMessage(member: Traced, direction: 'Send' | 'Receive', message: Message): void {
   if (member.config.tracer === null) return;
   const known = messages[message.type];
@@ -133,7 +132,7 @@ export function traceMessage(member: Traced, direction: 'Send' | 'Receive', mess
     term,
     from: String(from),
     to: String(to),
-    // A snapshot is told of as an append of everything it covers.
+    // A snapshot is traced as an append of everything it covers.
     entries: isSnapshot ? snapshot.index : message.entries.length,
     logTerm: isSnapshot ? 0 : message.logTerm,
     index: isSnapshot ? 0 : message.index,
@@ -147,7 +146,7 @@ export function traceMessage(member: Traced, direction: 'Send' | 'Receive', mess
   emit(member, `${direction}${known.what}` as TraceName, { msg, ...prop });
 }
 
-/** Tells of a change that a leader is about to append. */
+/** Traces a change that the leader is about to append. */
 export function traceChange(member: Traced, steps: readonly ConfigChangeStep[]): void {
   if (member.config.tracer === null) return;
   const changes = steps.flatMap(({ kind, id }) => {
@@ -157,7 +156,7 @@ export function traceChange(member: Traced, steps: readonly ConfigChangeStep[]):
   if (changes.length > 0) emit(member, 'ChangeConf', { prop: { cc: { changes, newconf: [] } } });
 }
 
-/** Tells of a configuration with these voters that is about to take effect. */
+/** Traces a configuration with these voters that is about to take effect. */
 export function traceSwitch(member: Traced, voters: readonly number[]): void {
   if (member.config.tracer !== null)
     emit(member, 'ApplyConfChange', { prop: { cc: { newconf: voters.map(String) } } });

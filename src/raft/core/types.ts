@@ -1,18 +1,17 @@
 /**
- * The vocabulary of the consensus core: entries, snapshots, hard state and messages.
+ * The data types of the consensus core. Values are immutable once shared.
  *
- * Invariants: member ids are positive; 0 stands for "nobody"; terms and indexes start at 1, and 0 stands for
- * "before the log". Nothing here is ever mutated after it was handed over.
+ * Member ids, terms and indexes start at 1; 0 means no member, or the position before the log.
  */
 
-/** "No member": no leader known, no vote cast, a message from this node's own driver. */
+/** The id of no member: no known leader, or no vote cast. */
 export const NOBODY = 0;
 /** The address of the driver's log writer, in asynchronous-storage mode. */
 export const APPEND_THREAD = -1;
 /** The address of the driver's applier, in asynchronous-storage mode. */
 export const APPLY_THREAD = -2;
 
-/** What an entry carries: bytes for the state machine, or an encoded configuration change. */
+/** A `normal` entry holds a state machine command, and a `config` entry an encoded configuration change. */
 export type EntryKind = 'normal' | 'config';
 
 /** One entry of the replicated log. */
@@ -23,21 +22,20 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
-/** The empty payload, shared. */
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
-/** What must reach the disk before any promise based on it leaves this node. */
+/** The persistent state. Term and vote must be on disk before any response that depends on them is sent. */
 export interface HardState {
   readonly term: number;
-  /** Who this node voted for in `term`, or {@link NOBODY}. */
+  /** The candidate that this member voted for in `term`, or {@link NOBODY}. */
   readonly vote: number;
   readonly commit: number;
 }
 
-/** The members of the group as sets of ids, each ascending. */
+/** A cluster configuration. Each list of ids is in ascending order. */
 export interface ConfigState {
   readonly voters: readonly number[];
-  /** The voters of the configuration being left, while a joint configuration is in force; else empty. */
+  /** The previous voters during a joint configuration; otherwise empty. */
   readonly votersOutgoing: readonly number[];
   readonly learners: readonly number[];
   /** Voters that become learners when the joint configuration is left. */
@@ -46,7 +44,7 @@ export interface ConfigState {
   readonly autoLeave: boolean;
 }
 
-/** Nobody at all: the configuration of a node that has not joined yet. */
+/** The configuration of a member that has not joined yet. */
 export const EMPTY_CONFIG: ConfigState = {
   voters: [],
   votersOutgoing: [],
@@ -55,19 +53,18 @@ export const EMPTY_CONFIG: ConfigState = {
   autoLeave: false,
 };
 
-/** The state after entry `index`, and who the members were then. */
+/** Metadata of a snapshot of the state after entry `index`. */
 export interface Snapshot {
   readonly index: number;
   readonly term: number;
   readonly config: ConfigState;
-  /** The driver's own bytes. The core never looks inside. */
+  /** Opaque to the core; the driver stores member addresses here. */
   readonly data: Uint8Array;
 }
 
-/** What a node does in its group. */
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
-/** The volatile part of a node's state that a driver may want to publish. */
+/** The volatile state that a driver may publish. */
 export interface SoftState {
   readonly leader: number;
   readonly role: Role;
@@ -93,7 +90,7 @@ export type Note =
   | { readonly kind: 'snapshot-ignored'; readonly index: number; readonly reason: string }
   | { readonly kind: 'transfer-aborted'; readonly to: number };
 
-/** What members say to each other. */
+/** Messages between members. */
 export type WireMessageType =
   | 'propose'
   | 'append'
@@ -114,33 +111,33 @@ export type WireMessageType =
 export type MessageType = LocalMessageType | WireMessageType;
 
 /**
- * One message. A single flat shape for all types keeps the hot path monomorphic and the codec one table;
- * fields a type does not use hold their zero.
+ * All message types share one flat shape, which keeps the hot path monomorphic and the codec simple. Unused fields are
+ * zero or empty.
  */
 export interface Message {
   readonly type: MessageType;
   readonly to: number;
   readonly from: number;
-  /** The sender's term; 0 for local messages and forwarded requests. */
+  /** The sender's term; 0 for proposals, read requests and other local requests. */
   readonly term: number;
   /** Term of the entry at `index`; in a rejection, term of the entry at `rejectHint`. */
   readonly logTerm: number;
   readonly index: number;
   readonly commit: number;
   readonly vote: number;
-  /** A refusal. On a heartbeat: no answer is wanted. */
+  /** Marks a rejection. On a heartbeat: the leader needs no response. */
   readonly reject: boolean;
-  /** In a rejection: the highest index at which the sender's log may match. On a vote: the term at `commit`. */
+  /** In an append rejection: the highest index at which the logs may match. In a vote request: the term at `commit`. */
   readonly rejectHint: number;
-  /** Identifies a batch of reads (read-index, heartbeats); on a vote, 1 asks to ignore a live leader. */
+  /** Identifies a batch of reads or a heartbeat round. In a vote request: {@link FORCED_CAMPAIGN} or 0. */
   readonly context: number;
   readonly entries: readonly Entry[];
   readonly snapshot: Snapshot | null;
-  /** For the log writer: what to deliver once the write is durable. */
+  /** In a storage request: the messages to deliver on completion. */
   readonly responses: readonly Message[];
 }
 
-/** The `context` of a vote that a leader asked for by handing over. */
+/** The `context` of a vote request that results from a leadership transfer, and so overrides the leader's lease. */
 export const FORCED_CAMPAIGN = 1;
 
 export const NO_ENTRIES: readonly Entry[] = [];
@@ -174,23 +171,23 @@ export function message(
   };
 }
 
-/** The answer to a read request: everything up to `index` must be applied before the read. */
+/** The response to a read request: everything up to `index` must be applied before the read. */
 export interface ReadState {
   readonly index: number;
   readonly context: number;
 }
 
-/** Payload bytes of entries: what counts against the uncommitted limit. */
+/** The size that counts against `maxUncommittedBytes` and `maxInflightBytes`. */
 export function payloadBytes(entries: readonly Entry[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.length;
   return bytes;
 }
 
-/** Bytes an entry costs in memory and on the wire, about. */
+/** Approximate overhead of an entry in memory and on the wire, in bytes. */
 export const ENTRY_OVERHEAD_BYTES = 24;
 
-/** Payload and overhead of entries: what counts against message and apply limits. */
+/** Payload plus overhead: the size that counts against `maxMessageBytes` and `maxApplyingBytes`. */
 export function entriesBytes(entries: readonly Entry[]): number {
   return payloadBytes(entries) + entries.length * ENTRY_OVERHEAD_BYTES;
 }

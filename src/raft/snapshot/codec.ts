@@ -1,6 +1,4 @@
-/**
- * Snapshots' descriptions (index, term, members) as bytes, on the wire and on disk.
- */
+/** The binary encoding of snapshot metadata (index, term, members), on the wire and on disk. */
 import { type ByteReader, type ByteWriter, Malformed, U48_BYTES } from '../bytes.ts';
 import type { ConfigState, Snapshot } from '../core/types.ts';
 
@@ -28,12 +26,11 @@ function readConfig(reader: ByteReader): ConfigState {
   return { voters, votersOutgoing, learners, learnersNext, autoLeave: reader.u8() === 1 };
 }
 
-/** Length of what {@link writeSnapshot} writes. */
+/** The encoded length of a snapshot's metadata. */
 export function snapshotBytes(snapshot: Snapshot): number {
   return 2 * U48_BYTES + configBytes(snapshot.config) + 4 + snapshot.data.length;
 }
 
-/** Writes a snapshot's description. */
 export function writeSnapshot(writer: ByteWriter, snapshot: Snapshot): void {
   writer.u48(snapshot.index);
   writer.u48(snapshot.term);
@@ -42,7 +39,6 @@ export function writeSnapshot(writer: ByteWriter, snapshot: Snapshot): void {
   writer.raw(snapshot.data);
 }
 
-/** Reads a snapshot's description. */
 export function readSnapshot(reader: ByteReader): Snapshot {
   const index = reader.u48();
   const term = reader.u48();

@@ -1,18 +1,18 @@
 /**
- * PURE: when a leader may take its next snapshot, and how much of the log that snapshot may drop.
+ * Decides how much of the log a snapshot may drop.
  *
- * Invariants: a snapshot that is on its way to a follower is not replaced under it, and what a follower needs after
- * it (or lacks while it answers) is not dropped before it got it; otherwise a follower would never catch up with a
- * leader that writes faster than it receives. Both are bounded: a follower that takes too long is sent a newer one.
+ * A snapshot is not replaced while it is being sent, and entries that a responsive follower still needs are kept.
+ * Otherwise a follower could never catch up with a busy leader. Both are bounded: a follower that takes too long gets a
+ * newer snapshot.
  */
 import type { Replica } from '../core/replica.ts';
 import type { LogReader } from '../core/stable-log.ts';
 
-/** Bounds of what is kept for followers that are catching up. */
+/** Limits on what is retained for followers that are catching up. */
 export const catchUpLimits = {
-  /** Snapshots that may fall due while one is being sent. */
+  /** Snapshots that may be skipped while one is being sent. */
   dueSnapshots: 50,
-  /** Payload bytes of entries kept for them. */
+  /** Payload bytes of entries retained for followers. */
   keptBytes: 256 * 1024 * 1024,
 } as const;
 
@@ -28,8 +28,8 @@ function expectedIndex({ mode, matchIndex, nextIndex }: Replica): number {
 }
 
 /**
- * The entry before the first of those that are kept behind a snapshot at `index`, so that a follower that was away for a
- * moment need not be sent one: the newest, up to `entriesMax` with `bytesMax` of payload.
+ * The compaction index that keeps the newest entries up to a snapshot at `index`, at most `entriesMax` and `bytesMax`
+ * of payload, so that a briefly absent follower needs no snapshot.
  */
 export function keptBehind(
   log: Pick<LogReader, 'firstIndex' | 'entries'>,
@@ -46,25 +46,22 @@ export function keptBehind(
   return from - 1;
 }
 
-/**
- * The last entry to drop, at most `wanted`: less while a follower that answers, and can be served from the log,
- * still needs older ones.
- */
+/** The last index to drop: `target`, or less if a responsive follower can still be served from older entries. */
 export function compactionIndex(
   log: Pick<LogReader, 'firstIndex' | 'entries'>,
   followers: readonly Replica[],
-  wanted: number,
+  target: number,
   keptBytesMax: number = catchUpLimits.keptBytes,
 ): number {
   const first = log.firstIndex();
-  let index = wanted;
+  let index = target;
   for (const follower of followers) {
     const has = expectedIndex(follower);
     const isServed = follower.active || follower.mode.kind === 'restoring';
     if (isServed && has >= first - 1 && has < index) index = has;
   }
-  if (index >= wanted) return wanted;
+  if (index >= target) return target;
   let bytes = 0;
-  for (const entry of log.entries(index + 1, wanted + 1, Number.MAX_SAFE_INTEGER)) bytes += entry.data.length;
-  return bytes > keptBytesMax ? wanted : index;
+  for (const entry of log.entries(index + 1, target + 1, Number.MAX_SAFE_INTEGER)) bytes += entry.data.length;
+  return bytes > keptBytesMax ? target : index;
 }

@@ -1,42 +1,43 @@
 /**
- * The states of snapshots on disk: each in a file of its own beside the database, which ignores it.
+ * Stores each snapshot's state in its own file in the database directory. Inside LevelDB, a large state would be
+ * rewritten by compactions, free its space late, and delay log writes.
  *
- * In the database a large state would be written several times over, would leave its room long after it was replaced,
- * and would hold up the log for as long as that took.
- * Invariants: a file is written once, and durable before a record of the database names it; each of its chunks
- * carries a checksum; what is written between two syncs is little, because the log's own syncs wait for it. A sealed
- * state is in a file of another name.
+ * Invariants:
+ * - A file is written once, and is durable before a database record refers to it.
+ * - Each chunk has a checksum.
+ * - Little is written between syncs, because the log's own syncs wait for it.
+ * - An encrypted state has the suffix `.sealed`.
  */
 import { open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemErrorCode } from '../../base/errors.ts';
 import { SEAL_BYTES, Sealer } from '../storage/encryption.ts';
-import { CHUNK_RECORD_BYTES_MAX, CRC_BYTES, encodeChunkRecord, isChunkWhole } from '../storage/records.ts';
+import { CHUNK_RECORD_BYTES_MAX, CRC_BYTES, encodeChunkRecord, isChunkIntact } from '../storage/records.ts';
 import { chunksOf } from '../storage/interface.ts';
 
-/** Where the states of snapshots are kept, by the snapshot's id. */
+/** Storage for snapshot states, by snapshot id. */
 export interface SnapshotStates {
   /** Resolves once the state is durable. */
   write(id: number, state: readonly Uint8Array[]): Promise<void>;
-  /** A chunk of a state, in `into` where that is given and as long; null when it is missing or damaged. */
+  /** Reads one chunk, into `into` if that has the chunk's length; null if it is missing or damaged. */
   read(id: number, chunk: number, into?: Uint8Array): Promise<Uint8Array | null>;
-  /** Whether a state is as it would be written now: sealed by the newest key, or plain where nothing is sealed. */
+  /** Whether a state is encrypted with the newest key, or is plaintext while encryption is off. */
   isCurrent(id: number): Promise<boolean>;
-  /** Removes every state but that of `id`. */
+  /** Removes every state except that of `id`. */
   keepOnly(id: number): Promise<void>;
 }
 
 const NAME = /^snapshot-(\d+)(?:\.sealed)?$/;
-/** Chunks between two syncs. */
-const CHUNKS_A_SYNC = 8;
+/** Chunks written between syncs. */
+const CHUNKS_PER_SYNC = 8;
 
-/** The states in a folder. Rejects with the system's errors. */
+/** Snapshot states as files in a directory. Methods reject with system errors. */
 export class SnapshotFiles implements SnapshotStates {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #sealer: Sealer;
 
-  constructor(folder: string, sealer: Sealer = new Sealer()) {
-    this.#folder = folder;
+  constructor(directory: string, sealer: Sealer = new Sealer()) {
+    this.#directory = directory;
     this.#sealer = sealer;
   }
 
@@ -47,13 +48,13 @@ export class SnapshotFiles implements SnapshotStates {
       let chunk = 0;
       for (const plain of chunksOf(state)) {
         await file.writeFile(encodeChunkRecord(chunk, isSealed ? this.#sealer.seal(plain, chunk) : plain));
-        if (++chunk % CHUNKS_A_SYNC === 0) await file.datasync();
+        if (++chunk % CHUNKS_PER_SYNC === 0) await file.datasync();
       }
       await file.sync();
     } finally {
       await file.close();
     }
-    await syncFolder(this.#folder);
+    await syncDirectory(this.#directory);
   }
 
   async read(id: number, chunk: number, into?: Uint8Array): Promise<Uint8Array | null> {
@@ -64,8 +65,8 @@ export class SnapshotFiles implements SnapshotStates {
     return sealed === null ? null : this.#sealer.open(sealed, chunk);
   }
 
-  /** Whether a chunk is there as it was written, sealed or not. */
-  async isWhole(id: number, chunk: number): Promise<boolean> {
+  /** Whether a chunk exists and passes its checksum, without decrypting it. */
+  async isIntact(id: number, chunk: number): Promise<boolean> {
     const length = CHUNK_RECORD_BYTES_MAX;
     const plain = await this.#readRecord(this.#pathOf(id, false), chunk, length);
     return (
@@ -95,7 +96,7 @@ export class SnapshotFiles implements SnapshotStates {
         if (bytesRead < CRC_BYTES) return null;
         const found =
           bytesRead === CRC_BYTES + state.length ? state : state.subarray(0, bytesRead - CRC_BYTES);
-        return isChunkWhole(chunk, checksum, found) ? found : null;
+        return isChunkIntact(chunk, checksum, found) ? found : null;
       } finally {
         await file.close();
       }
@@ -106,20 +107,20 @@ export class SnapshotFiles implements SnapshotStates {
   }
 
   async keepOnly(id: number): Promise<void> {
-    for (const name of await readdir(this.#folder)) {
+    for (const name of await readdir(this.#directory)) {
       const found = NAME.exec(name);
-      if (found !== null && Number(found[1]) !== id) await rm(join(this.#folder, name), { force: true });
+      if (found !== null && Number(found[1]) !== id) await rm(join(this.#directory, name), { force: true });
     }
   }
 
   #pathOf(id: number, isSealed: boolean): string {
-    return join(this.#folder, `snapshot-${id}${isSealed ? '.sealed' : ''}`);
+    return join(this.#directory, `snapshot-${id}${isSealed ? '.sealed' : ''}`);
   }
 }
 
-/** Makes the names of new files in a folder durable. */
-async function syncFolder(folder: string): Promise<void> {
-  const handle = await open(folder, 'r');
+/** Makes new directory entries durable. */
+async function syncDirectory(directory: string): Promise<void> {
+  const handle = await open(directory, 'r');
   try {
     await handle.sync();
   } finally {

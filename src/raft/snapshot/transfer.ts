@@ -1,21 +1,23 @@
 /**
- * Snapshots between members: sent in chunks, a few in flight, resumed where the receiver stands.
+ * Transfers snapshots between members in chunks, with a sliding window and go-back-N retransmission.
  *
- * Invariants: one transfer a peer; a receiver takes chunks in order only, and says which it wants next; the
- * core sees the snapshot message only after the whole state arrived. A lost chunk or answer is made good by
- * the sender's timer; a sender that makes no progress for long reports failure, and the core starts over.
+ * Invariants:
+ * - There is at most one transfer per peer.
+ * - A receiver accepts chunks only in order, and acknowledges with the next chunk that it expects.
+ * - The core sees the snapshot message only after the whole state has arrived.
+ * - A sender that gets no acknowledgement for too long reports failure, and the core starts over.
  */
 import { encodeAck, encodeChunk, type SnapshotAck, type SnapshotChunk } from '../transport/codec.ts';
 import type { Message } from '../core/types.ts';
 import { chunkCount, type RaftStorage, SNAPSHOT_CHUNK_BYTES } from '../storage/interface.ts';
 
-/** Bounds of a snapshot's transfer. */
+/** Limits of a snapshot transfer. */
 export const snapshotTransferLimits = {
-  /** Chunks on the wire without an answer. */
+  /** Unacknowledged chunks in flight. */
   windowChunks: 4,
-  /** A state larger than this is refused by its receiver. */
+  /** The largest state that a receiver accepts. */
   stateBytes: 1024 * 1024 * 1024,
-  /** Election timeouts without an answer before a transfer fails. */
+  /** Election timeouts without an acknowledgement before a transfer fails. */
   quietRounds: 10,
 } as const;
 
@@ -23,7 +25,7 @@ interface Sending {
   readonly message: Message;
   chunks: number;
   bytes: number;
-  /** The next chunk the receiver wants. */
+  /** The next chunk that the receiver expects. */
   acked: number;
   /** The next chunk to send. */
   next: number;
@@ -32,7 +34,7 @@ interface Sending {
   pumping: boolean;
 }
 
-/** How a transfer ended. */
+/** Called with the result of a transfer. */
 export type TransferEnd = (to: number, outcome: 'sent' | 'failed') => void;
 
 /** The sending side, for all peers. */
@@ -48,7 +50,7 @@ export class SnapshotSender {
     this.#onEnd = onEnd;
   }
 
-  /** Starts sending the snapshot that `message` names to its receiver, in place of an older transfer. */
+  /** Starts sending the snapshot in `message`, replacing any earlier transfer to the same member. */
   start(message: Message): void {
     const sending: Sending = {
       message,
@@ -64,7 +66,6 @@ export class SnapshotSender {
     void this.#pump(sending);
   }
 
-  /** Takes the receiver's answer. */
   onAck(ack: SnapshotAck): void {
     const sending = this.#sending.get(ack.from);
     const snapshot = sending?.message.snapshot;
@@ -75,14 +76,16 @@ export class SnapshotSender {
       this.#finish(sending, 'sent');
       return;
     }
-    // Going back means that the receiver lost what it had (it restarted).
+    // A lower acknowledgement means that the receiver restarted and lost its chunks.
     if (ack.next < sending.acked) sending.next = ack.next;
     sending.acked = ack.next;
     sending.next = Math.max(sending.next, ack.next);
     void this.#pump(sending);
   }
 
-  /** Counts a tick; a transfer quiet for `maxTicks` sends again, and after ten times that fails. */
+  /**
+   * Retransmits after `maxTicks` without an acknowledgement, and fails the transfer after `quietRounds` such timeouts.
+   */
   tick(maxTicks: number): void {
     for (const sending of this.#sending.values()) {
       sending.quietTicks++;
@@ -95,7 +98,7 @@ export class SnapshotSender {
     }
   }
 
-  /** Ends every transfer without telling anybody: this node leads no more. */
+  /** Drops every transfer without reporting it, for when this member stops leading. */
   stopAll(): void {
     this.#sending.clear();
   }
@@ -106,7 +109,7 @@ export class SnapshotSender {
     try {
       await this.#sendWindow(sending);
     } catch {
-      // A read error concerns this follower only; a broken disk shows at the next write.
+      // A read error fails only this transfer. A broken disk is detected at the next write.
       this.#finish(sending, 'failed');
     } finally {
       sending.pumping = false;
@@ -147,28 +150,28 @@ export class SnapshotSender {
   }
 }
 
-/** The receiving side: at most one snapshot in the making. */
+/** The receiving side, which assembles one snapshot at a time. */
 export class SnapshotReceiver {
   readonly #self: number;
-  readonly #answer: (to: number, frame: Uint8Array) => void;
+  readonly #reply: (to: number, frame: Uint8Array) => void;
   #index = 0;
   #term = 0;
   #chunks = 0;
   #next = 0;
   #state: Uint8Array = new Uint8Array(0);
 
-  constructor(self: number, answer: (to: number, frame: Uint8Array) => void) {
+  constructor(self: number, reply: (to: number, frame: Uint8Array) => void) {
     this.#self = self;
-    this.#answer = answer;
+    this.#reply = reply;
   }
 
-  /** Takes a chunk; returns the whole state when this was the last one. `wanted` false answers "enough". */
-  onChunk(received: SnapshotChunk, wanted: boolean): Uint8Array | null {
+  /** Returns the whole state after its last chunk, otherwise null. If not `needed`, acknowledges all chunks at once. */
+  onChunk(received: SnapshotChunk, needed: boolean): Uint8Array | null {
     const { message, chunk, chunks, bytes, payload } = received;
     const { snapshot } = message;
     if (snapshot === null || bytes > snapshotTransferLimits.stateBytes || chunks !== chunkCount(bytes))
       return null;
-    if (!wanted) {
+    if (!needed) {
       this.#ack(message.from, snapshot.index, snapshot.term, chunks);
       return null;
     }
@@ -194,6 +197,6 @@ export class SnapshotReceiver {
   }
 
   #ack(to: number, index: number, term: number, next: number): void {
-    this.#answer(to, encodeAck({ from: this.#self, to, index, term, next }));
+    this.#reply(to, encodeAck({ from: this.#self, to, index, term, next }));
   }
 }

@@ -1,22 +1,24 @@
-/** Entries as a log writes them where it seals: only their data, so that terms and changes of the group stay readable. */
+/** Encrypts log entries. Only payloads are encrypted, so terms and configuration changes stay readable. */
 import type { Entry } from '../core/types.ts';
 import { decodeEntry, encodeEntry } from './records.ts';
 import type { Sealer } from './encryption.ts';
 
-/** The record of an entry. Changes of the group hold addresses alone, and are looked at while the keys are locked. */
+/**
+ * Encodes an entry's record. Configuration changes hold only addresses, and must be readable while the keys are locked.
+ */
 export function entryRecord(sealer: Sealer, entry: Entry, previousTerm: number): Uint8Array {
   if (!sealer.isSealing || entry.kind === 'config') return encodeEntry({ entry, previousTerm });
   const data = sealer.seal(entry.data, entry.index);
   return encodeEntry({ entry: { ...entry, data }, previousTerm, isSealed: true });
 }
 
-/** An entry with its data as they were; null where no key opens them. */
+/** The entry with its payload decrypted; null if no key decrypts it. */
 export function decryptedEntry(sealer: Sealer, entry: Entry): Entry | null {
   const data = sealer.open(entry.data, entry.index);
   return data === null ? null : { ...entry, data };
 }
 
-/** The record anew, sealed by the newest key: `same` where it is already, null where it cannot be read. */
+/** The record encrypted with the newest key; `same` if it needs no rewrite, null if it cannot be read. */
 export function reencryptedRecord(
   sealer: Sealer,
   index: number,

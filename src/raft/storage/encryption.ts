@@ -1,8 +1,9 @@
 /**
- * Encryption of what a log holds of the state: entries' data and snapshots' states. AES-256-GCM, a key of 32 bytes.
+ * Encryption at rest for entry payloads and snapshot states, with AES-256-GCM. "Seal" and "open" are the usual AEAD
+ * terms.
  *
- * Invariants: what is sealed names its key, so that older keys open what they sealed; it is bound to its place, so that it
- * opens nowhere else; without a key to seal with, everything is written as it is.
+ * A ciphertext names its key, so data stays readable across key rotation. Its position is authenticated as associated
+ * data, so it cannot be moved.
  */
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
 import { SwarmdError } from '../../base/errors.ts';
@@ -11,20 +12,20 @@ const CIPHER = 'aes-256-gcm';
 const KEY_ID_BYTES = 4;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
-/** What sealing adds. */
+/** The bytes that encryption adds: key id, nonce and tag. */
 export const SEAL_BYTES = KEY_ID_BYTES + NONCE_BYTES + TAG_BYTES;
 
-/** The keys of a log. */
+/** A log's encryption keys, 32 bytes each. */
 export interface LogKeys {
-  /** Everything that was ever sealed opens with one of them; the newest first. */
+  /** Every key that stored data may be encrypted with, newest first. */
   readonly keys: readonly Uint8Array[];
-  /** Whether what is written from now on is sealed, by the newest. */
+  /** Whether new writes are encrypted, with the newest key. */
   readonly isSealing: boolean;
 }
 
 export const NO_KEYS: LogKeys = { keys: [], isSealing: false };
 
-/** Seals and opens with the keys it was given last. */
+/** Encrypts and decrypts with a replaceable set of keys. */
 export class Sealer {
   #keys: LogKeys = NO_KEYS;
   #byId = new Map<number, Uint8Array>();
@@ -42,18 +43,18 @@ export class Sealer {
     return this.#keys.isSealing;
   }
 
-  /** Whether bytes were sealed by the key that seals now. */
+  /** Whether `sealed` was encrypted with the newest key. */
   isCurrent(sealed: Uint8Array): boolean {
     const [newest] = this.#keys.keys;
     return newest !== undefined && keyIdIn(sealed) === idOf(newest);
   }
 
-  /** @param place what the bytes are bound to, such as an index. */
-  seal(data: Uint8Array, place: number): Uint8Array {
+  /** Encrypts `data` and binds it to `position`, such as an entry's index. */
+  seal(data: Uint8Array, position: number): Uint8Array {
     const [key] = this.#keys.keys;
-    if (key === undefined) throw new SwarmdError('INTERNAL', 'there is no key to seal the log with');
+    if (key === undefined) throw new SwarmdError('INTERNAL', 'no key to encrypt the raft log with');
     const nonce = randomBytes(NONCE_BYTES);
-    const cipher = createCipheriv(CIPHER, key, nonce).setAAD(placeBytes(place));
+    const cipher = createCipheriv(CIPHER, key, nonce).setAAD(positionBytes(position));
     const body = cipher.update(data);
     cipher.final();
     const id = Buffer.alloc(KEY_ID_BYTES);
@@ -61,13 +62,13 @@ export class Sealer {
     return Buffer.concat([id, nonce, cipher.getAuthTag(), body]);
   }
 
-  /** The bytes as they were; null where no key opens them there. */
-  open(sealed: Uint8Array, place: number): Uint8Array | null {
+  /** Decrypts `sealed`; null if its key is unknown, or it is damaged or from another position. */
+  open(sealed: Uint8Array, position: number): Uint8Array | null {
     const key = this.#byId.get(keyIdIn(sealed));
     if (key === undefined || sealed.length < SEAL_BYTES) return null;
     const body = KEY_ID_BYTES + NONCE_BYTES;
     const decipher = createDecipheriv(CIPHER, key, sealed.subarray(KEY_ID_BYTES, body));
-    decipher.setAAD(placeBytes(place)).setAuthTag(sealed.subarray(body, SEAL_BYTES));
+    decipher.setAAD(positionBytes(position)).setAuthTag(sealed.subarray(body, SEAL_BYTES));
     const data = decipher.update(sealed.subarray(SEAL_BYTES));
     try {
       decipher.final();
@@ -88,8 +89,8 @@ function keyIdIn(sealed: Uint8Array): number {
     : new DataView(sealed.buffer, sealed.byteOffset, KEY_ID_BYTES).getUint32(0);
 }
 
-function placeBytes(place: number): Uint8Array {
+function positionBytes(position: number): Uint8Array {
   const bytes = Buffer.alloc(8);
-  bytes.writeBigUInt64BE(BigInt(place));
+  bytes.writeBigUInt64BE(BigInt(position));
   return bytes;
 }

@@ -1,62 +1,62 @@
 /**
- * The port between the consensus driver and its disk.
+ * The interface between the driver and its disk.
  *
- * Invariants: when the promise of a write resolves, what it wrote survives a crash; a write is atomic (all of
- * it or nothing survives); writes survive in the order they were made. After a failed write the storage is not
- * used again: what is on the disk is unknown until it is opened anew.
+ * Invariants:
+ * - A write is atomic, and durable once its promise resolves.
+ * - Writes become durable in order.
+ * - After a failed write, the disk's content is unknown, and the storage must be reopened before further use.
  */
 import type { Entry, HardState, Snapshot } from '../core/types.ts';
 
 /** Bytes of the state in one chunk of a snapshot, on disk and on the wire. */
 export const SNAPSHOT_CHUNK_BYTES = 512 * 1024;
 
-/** Chunks asked of the disk at a time when a whole state is read. */
+/** Concurrent chunk reads when loading a whole state. */
 const CHUNKS_READ_AT_ONCE = 4;
 
-/** What an opened storage holds. */
+/** The content of a storage. */
 export interface StoredState {
-  /** Whose log this is; null for an empty storage. */
+  /** The member that owns the log; null for an empty storage. */
   readonly memberId: number | null;
   readonly hardState: HardState;
-  /** Index and term of the entry just before the first one held; 0 and 0 when none was dropped. */
+  /** Index and term of the last compacted entry; both 0 if there is none. */
   readonly compactedIndex: number;
   readonly compactedTerm: number;
   readonly entries: readonly Entry[];
   readonly snapshot: Snapshot | null;
 }
 
-/** One atomic addition to the log. Entries replace every held entry at or after the first of them. */
+/** One atomic write. Its entries replace all stored entries at or after their first index. */
 export interface LogBatch {
   readonly hardState: HardState | null;
   readonly entries: readonly Entry[];
 }
 
-/** The stored snapshot's size. */
 export interface SnapshotSize {
   readonly chunks: number;
   readonly bytes: number;
 }
 
-/** Where one member's consensus state lives. Failures are SwarmdErrors that name the place. */
+/** One member's persistent Raft state. Failures are SwarmdErrors that name the location. */
 export interface RaftStorage {
-  /** Reads and checks everything; CORRUPT when it is damaged. Called once, first. */
+  /** Reads and verifies everything; rejects with CORRUPT on damage. Call it once, before any other method. */
   load(): Promise<StoredState>;
-  /** Marks an empty storage as this member's, with its first entries. */
+  /** Records the owner of an empty storage, together with its first batch. */
   initialise(memberId: number, batch: LogBatch): Promise<void>;
   append(batch: LogBatch): Promise<void>;
-  /** Stores a snapshot of this member's own state, given in pieces, and drops entries up to `compactedIndex`. */
+  /** Stores a snapshot of this member's own state, given in pieces, and drops entries up to `compacted.index`. */
   saveSnapshot(
     snapshot: Snapshot,
     state: readonly Uint8Array[],
     compacted: { readonly index: number; readonly term: number },
   ): Promise<void>;
-  /** Replaces the whole log by a snapshot received from the leader, together with the hard state. */
+  /** Atomically replaces the whole log with a snapshot from the leader, and writes the hard state. */
   installSnapshot(snapshot: Snapshot, state: Uint8Array, hardState: HardState): Promise<void>;
-  /** The size of the stored snapshot of that index and term; null when another one is stored by now. */
+  /** The size of the snapshot with this index and term; null if it has been replaced. */
   snapshotSize(index: number, term: number): Promise<SnapshotSize | null>;
   /**
-   * Chunk `chunk` (from 0) of that snapshot's state; null when another one is stored by now. `into`, as long as the
-   * chunk, may be given to save memory: where it is used it is returned.
+   * Reads a chunk (numbered from 0) of that snapshot's state; null if the snapshot has been replaced. `into` is an
+   * optional buffer of the chunk's length, which is returned if it was used.
    */
   readSnapshotChunk(
     index: number,
@@ -72,13 +72,13 @@ export function chunkCount(bytes: number): number {
   return Math.max(1, Math.ceil(bytes / SNAPSHOT_CHUNK_BYTES));
 }
 
-/** The size of a state in pieces. */
+/** The total size of a state given in pieces. */
 export function sizeOf(state: readonly Uint8Array[]): SnapshotSize {
   const bytes = state.reduce((sum, piece) => sum + piece.length, 0);
   return { chunks: chunkCount(bytes), bytes };
 }
 
-/** The chunks of a state in pieces of any length. */
+/** Regroups pieces of any length into chunks. */
 export function* chunksOf(state: readonly Uint8Array[]): Generator<Uint8Array, undefined> {
   let parts: Uint8Array[] = [];
   let left = SNAPSHOT_CHUNK_BYTES;
@@ -97,7 +97,7 @@ export function* chunksOf(state: readonly Uint8Array[]): Generator<Uint8Array, u
   if (parts.length > 0 || sizeOf(state).bytes === 0) yield Buffer.concat(parts);
 }
 
-/** Chunk `chunk` of `state`. */
+/** A view of one chunk of `state`. */
 export function chunkOf(state: Uint8Array, chunk: number): Uint8Array {
   return state.subarray(chunk * SNAPSHOT_CHUNK_BYTES, (chunk + 1) * SNAPSHOT_CHUNK_BYTES);
 }
@@ -112,16 +112,16 @@ export async function readSnapshotState(
   if (size === null) return null;
   const state = new Uint8Array(size.bytes);
   let next = 0;
-  let isWhole = true;
+  let isComplete = true;
   const read = async (): Promise<void> => {
-    while (isWhole && next < size.chunks) {
+    while (isComplete && next < size.chunks) {
       const chunk = next++;
-      const place = chunkOf(state, chunk);
-      const bytes = await storage.readSnapshotChunk(index, term, chunk, place);
-      if (bytes === null) isWhole = false;
-      else if (bytes !== place) place.set(bytes);
+      const target = chunkOf(state, chunk);
+      const bytes = await storage.readSnapshotChunk(index, term, chunk, target);
+      if (bytes === null) isComplete = false;
+      else if (bytes !== target) target.set(bytes);
     }
   };
   await Promise.all(Array.from({ length: CHUNKS_READ_AT_ONCE }, read));
-  return isWhole ? state : null;
+  return isComplete ? state : null;
 }

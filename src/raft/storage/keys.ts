@@ -1,29 +1,26 @@
 /**
- * The registry of keys in the raft log's database. Every key the storage writes is made here.
+ * All keys of the raft log's database.
  *
- * | key                   | value                                                            |
- * | `m`                   | format version, member id                                        |
- * | `h`                   | hard state, index of the last entry, number of this write        |
- * | `l` + index (8 bytes) | one entry                                                        |
- * | `s`                   | the newest snapshot's description, and where the log begins      |
+ * | key                   | value                                                     |
+ * | `m`                   | format version, member id                                 |
+ * | `h`                   | hard state, last index, sequence number of this write     |
+ * | `l` + index (8 bytes) | one entry                                                 |
+ * | `s`                   | the newest snapshot's metadata, and the compaction point  |
  *
- * A snapshot's state is in a file of its own (`snapshot/files.ts`). The configuration has no key of its own: it is
- * in the snapshot and in the entries after it, and what is kept once cannot disagree.
+ * A snapshot's state is in its own file (`../snapshot/files.ts`). The configuration has no key: it follows from the
+ * snapshot and the later entries, so there is no second copy to disagree with them.
  */
 
 const code = (letter: string): number => letter.charCodeAt(0);
 
-/** Format and owner. */
 export const META_KEY = Uint8Array.of(code('m'));
-/** Hard state. */
 export const HARD_STATE_KEY = Uint8Array.of(code('h'));
-/** Newest snapshot. */
 export const SNAPSHOT_KEY = Uint8Array.of(code('s'));
 
 const ENTRY_PREFIX = code('l');
 const ENTRY_KEY_BYTES = 9;
 
-/** The key of the entry at `index`; keys sort as indexes do. */
+/** The key of the entry at `index`. Keys sort in index order. */
 export function entryKey(index: number): Uint8Array {
   const key = new Uint8Array(ENTRY_KEY_BYTES);
   key[0] = ENTRY_PREFIX;
@@ -31,7 +28,7 @@ export function entryKey(index: number): Uint8Array {
   return key;
 }
 
-/** The index in an entry's key; null when it is no such key. */
+/** The index in an entry's key; null for any other key. */
 export function entryIndexOf(key: Uint8Array): number | null {
   if (key.length !== ENTRY_KEY_BYTES || key[0] !== ENTRY_PREFIX) return null;
   return Number(new DataView(key.buffer, key.byteOffset).getBigUint64(1));

@@ -1,7 +1,7 @@
 /**
- * Opening the database that a raft log is kept in. The only file that knows the database library.
+ * Opens the LevelDB database of a raft log. No other file imports the database library.
  *
- * Invariant: a folder whose files are not what the database's own records say is refused; nothing is made anew in it.
+ * Invariant: a directory whose files contradict the database's manifest is rejected, never reinitialized.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';
@@ -11,18 +11,18 @@ import { damaged, openError } from './storage-error.ts';
 import { damageInTables, listTables } from './table-check.ts';
 
 type Database = Level<Uint8Array, Uint8Array> & Pick<LogDatabase, 'compactRange'>;
-/** One part of a batch. */
+/** One operation of a batch. */
 export type Operation =
   | { type: 'put'; key: Uint8Array; value: Uint8Array }
   | { type: 'del'; key: Uint8Array };
 
-/** What is read in pages; an empty page is the end. */
+/** A paged iterator; an empty page marks the end. */
 interface Pages<T> {
   nextv(count: number): Promise<T[]>;
   close(): Promise<void>;
 }
 
-/** The part of a database that a log is kept in. Keys come in order; a batch is written whole or not at all. */
+/** The database operations that the log uses. Keys iterate in order, and batches are atomic. */
 export interface LogDatabase {
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
   batch(operations: Operation[], options: object): Promise<void>;
@@ -32,12 +32,12 @@ export interface LogDatabase {
   close(): Promise<void>;
 }
 
-/** Bytes of log gathered before they are sorted into a table, which competes with the log's own writes. */
+/** The memtable size. Flushing it to a table competes with log writes. */
 const WRITE_BUFFER_BYTES = 8 * 1024 * 1024;
-/** Bytes read ahead when many records are read. */
+/** Read-ahead for range scans, in bytes. */
 export const READ_AHEAD_BYTES = 4 * 1024 * 1024;
 
-/** The records of a log as they stand, for who looks at it while no member runs. */
+/** Raw read access to a log, for offline inspection. */
 export interface LogRecords {
   get(key: Uint8Array): Promise<Uint8Array | null>;
   /** Records in a range of keys, in order. */
@@ -49,15 +49,15 @@ export interface LogRecords {
 }
 
 /**
- * Opens the database, and checks of its files what it does not check itself.
+ * Opens the database and runs the integrity checks that LevelDB omits.
  * @throws SwarmdError LOCKED, CORRUPT, PERMISSION_DENIED, RESOURCE_EXHAUSTED or UNAVAILABLE
  */
-export async function openDatabase(folder: string, createIfMissing: boolean): Promise<Database> {
+export async function openDatabase(directory: string, createIfMissing: boolean): Promise<Database> {
   try {
-    // First, because a database object opens itself in its own time.
-    assertRoot(folder);
-    const tables = listTables(folder);
-    const db = new Level(folder, {
+    // Check first, because a `Level` object starts opening as soon as it is constructed.
+    assertRoot(directory);
+    const tables = listTables(directory);
+    const db = new Level(directory, {
       keyEncoding: 'view',
       valueEncoding: 'view',
       createIfMissing,
@@ -65,29 +65,29 @@ export async function openDatabase(folder: string, createIfMissing: boolean): Pr
       writeBufferSize: WRITE_BUFFER_BYTES,
     }) as Level<Uint8Array, Uint8Array> as Database;
     await db.open();
-    // LevelDB lets everybody read; the folder around may have to let users of process tasks through.
-    if (createIfMissing) await chmod(folder, 0o700);
-    const damage = damageInTables(folder, tables);
+    // LevelDB's files are world-readable, and the parent directory may be traversable by the users of process tasks.
+    if (createIfMissing) await chmod(directory, 0o700);
+    const damage = damageInTables(directory, tables);
     if (damage === null) return db;
     await db.close();
-    throw damaged(folder, damage);
+    throw damaged(directory, damage);
   } catch (error) {
-    throw openError(folder, error);
+    throw openError(directory, error);
   }
 }
 
-/** Before and after every key of a log. */
+/** Keys that sort before and after every key of a log. */
 const [BEFORE, AFTER] = [Uint8Array.of(0), Uint8Array.of(0xff, 0xff)];
 
-/** Rounds in which {@link eraseReplaced} tries; two do unless the database tidies up by itself meanwhile. */
+/** Maximum rounds of {@link eraseReplaced}. Two suffice unless a background compaction interferes. */
 const ERASE_ROUNDS_MAX = 10;
 
 /**
- * Leaves nothing on disk of values that were replaced. A table is written anew only where a newer one overlaps it: that
- * is what the removals are for, which remove nothing; the first time they put what is in memory into a table. It is done
- * when no table is left that was there before a round: one that the database just moves to another level stays as it is.
+ * Removes overwritten values from the disk. LevelDB rewrites a table only if a newer one overlaps it, so each round
+ * deletes two keys that span the whole range and then compacts; the first round also flushes the memtable. A table that
+ * is only moved to another level is not rewritten, so rounds repeat until none survives from the previous one.
  */
-export async function eraseReplaced(db: LogDatabase, folder: string): Promise<void> {
+export async function eraseReplaced(db: LogDatabase, directory: string): Promise<void> {
   let old: readonly string[] = [];
   for (let round = 0; round < ERASE_ROUNDS_MAX; round++) {
     await db.batch(
@@ -95,23 +95,23 @@ export async function eraseReplaced(db: LogDatabase, folder: string): Promise<vo
       { sync: true },
     );
     await db.compactRange(BEFORE, AFTER);
-    const tables = listTables(folder);
+    const tables = listTables(directory);
     if (round > 0 && !old.some((name) => tables.has(name))) return;
     old = [...tables.keys()];
   }
 }
 
-/** Without its root file the database would make a new one, and remove what is left of the old. */
-function assertRoot(folder: string): void {
-  if (!existsSync(folder) || existsSync(join(folder, 'CURRENT'))) return;
-  // These are made after it; a crash in the middle of the very first opening leaves none of them.
-  const left = readdirSync(folder).filter((name) => /^(.*\.(ldb|log)|witness)$/.test(name));
-  if (left.length > 0) throw damaged(folder, `the file CURRENT is missing, beside ${left.join(', ')}`);
+/** Without its CURRENT file, LevelDB would create a new database and delete the remains of the old one. */
+function assertRoot(directory: string): void {
+  if (!existsSync(directory) || existsSync(join(directory, 'CURRENT'))) return;
+  // These files are created after CURRENT, so a crash during the very first open leaves none of them.
+  const left = readdirSync(directory).filter((name) => /^(.*\.(ldb|log)|witness)$/.test(name));
+  if (left.length > 0) throw damaged(directory, `the file CURRENT is missing, beside ${left.join(', ')}`);
 }
 
-/** Opens the records of an existing folder. Rejects as {@link LevelStorage.open} does. */
-export async function openRecords(folder: string): Promise<LogRecords> {
-  const db = await openDatabase(folder, false);
+/** Opens an existing log for inspection. Rejects like {@link openDatabase}. */
+export async function openRecords(directory: string): Promise<LogRecords> {
+  const db = await openDatabase(directory, false);
   return {
     get: async (key) => ((await db.get(key)) as Uint8Array | undefined) ?? null,
     range: (range) => db.iterator({ ...range, highWaterMarkBytes: READ_AHEAD_BYTES } as object),

@@ -1,13 +1,14 @@
 /**
- * The raft log in LevelDB.
+ * The raft log in LevelDB, in a directory of its own.
  *
- * Data owned: one database folder, for the log alone.
- * Invariants: every batch is synced, and term, vote, new entries and the removal of replaced ones go in one
- * batch; a snapshot's state is durable before the record that names it; entries before the beginning of
- * the log are ignored. A batch that was cut short by a crash is dropped whole by the database; that nothing of it
- * was acknowledged, the witness says (`write-watermark.ts`). Anything else missing or damaged makes this member refuse to
- * start, because it may have voted or acknowledged what it no longer knows: the database itself skips damaged parts
- * of its journal in silence.
+ * Invariants:
+ * - Every batch is synced. Term, vote, new entries and the deletion of replaced entries share one batch.
+ * - A snapshot's state is durable before the record that refers to it.
+ * - Entries at or before the compaction point are ignored.
+ * - LevelDB drops a batch torn by a crash, and the write watermark (`write-watermark.ts`) checks that it was never
+ *   acknowledged.
+ * - Any other loss or damage prevents startup, because the member may have forgotten a vote or an acknowledgement.
+ *   LevelDB itself silently skips damaged parts of its journal.
  */
 import type { SwarmdError } from '../../base/errors.ts';
 import type { Entry, HardState, Snapshot } from '../core/types.ts';
@@ -55,78 +56,79 @@ import {
 } from './interface.ts';
 import { TermRuns } from './term-runs.ts';
 
-/** Keys removed in one batch: a removal must not hold up the writes of the log for long. */
-const REMOVALS_A_BATCH = 500;
+/** Keys deleted per batch, so that deletions do not delay log writes for long. */
+const DELETES_PER_BATCH = 500;
 const READ_AHEAD = 1000;
-/** Entries written anew at a time: appends wait for that long. */
-const RESEALED_AT_ONCE = 100;
+/** Entries re-encrypted per batch. Appends wait during each batch. */
+const RESEALS_PER_BATCH = 100;
 
 const NO_HARD_STATE: HardState = { term: 0, vote: 0, commit: 0 };
 
-/** One member's log in a LevelDB folder. */
 export class LevelStorage implements RaftStorage {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #db: LogDatabase;
   readonly #states: SnapshotStates;
-  /** Null where there is no folder to keep it in. */
-  readonly #witness: WriteWatermark | null;
+  /** Null for a storage without a real directory. */
+  readonly #watermark: WriteWatermark | null;
   readonly #sealer: Sealer;
   readonly #terms = new TermRuns();
-  /** Writes of the log so far, one under way included. */
+  /** The number of log writes so far, including one in progress. */
   #writes = 0;
   #hardState: HardState = NO_HARD_STATE;
   #lastIndex = 0;
   #snapshot: SnapshotRecord | null = null;
   #nextSnapshotId = 1;
-  /** Snapshot work is done one after another; appends run beside it. */
+  /** Serializes snapshot operations. Appends run concurrently with them. */
   #snapshotWork: Promise<void> = Promise.resolve();
-  /** The latest append, and what appends have to wait for: entries are being written anew. */
+  /** The latest append and the current re-encryption batch, which exclude each other. */
   #appending: Promise<void> = Promise.resolve();
   #resealing: Promise<void> | null = null;
   #failure: SwarmdError | null = null;
 
   /**
-   * Opens (and creates) the folder. Rejects with LOCKED, CORRUPT, PERMISSION_DENIED or RESOURCE_EXHAUSTED.
-   * @param keys what is sealed in it opens with, and whether what is written is sealed.
+   * Opens the log, creating the directory if needed. Rejects with LOCKED, CORRUPT, PERMISSION_DENIED or
+   * RESOURCE_EXHAUSTED.
    */
-  static async open(folder: string, keys?: LogKeys): Promise<LevelStorage> {
-    const db = await openDatabase(folder, true);
+  static async open(directory: string, keys?: LogKeys): Promise<LevelStorage> {
+    const db = await openDatabase(directory, true);
     const sealer = new Sealer(keys);
     try {
       return new LevelStorage(
-        folder,
+        directory,
         db,
-        new SnapshotFiles(folder, sealer),
-        new WriteWatermark(folder),
+        new SnapshotFiles(directory, sealer),
+        new WriteWatermark(directory),
         sealer,
       );
     } catch (error) {
       await db.close();
-      throw openError(folder, error);
+      throw openError(directory, error);
     }
   }
 
-  /** A storage on an open database; `folder` is its name in messages. */
-  static over(folder: string, db: LogDatabase, states: SnapshotStates): LevelStorage {
-    return new LevelStorage(folder, db, states, null, new Sealer());
+  /** Wraps an open database; `directory` is used only in messages. */
+  static over(directory: string, db: LogDatabase, states: SnapshotStates): LevelStorage {
+    return new LevelStorage(directory, db, states, null, new Sealer());
   }
 
   private constructor(
-    folder: string,
+    directory: string,
     db: LogDatabase,
     states: SnapshotStates,
-    witness: WriteWatermark | null,
+    watermark: WriteWatermark | null,
     sealer: Sealer,
   ) {
-    this.#folder = folder;
+    this.#directory = directory;
     this.#db = db;
     this.#states = states;
-    this.#witness = witness;
+    this.#watermark = watermark;
     this.#sealer = sealer;
   }
 
   load(): Promise<StoredState> {
-    return this.#load().catch((error: unknown) => Promise.reject(storageError(this.#folder, 'read', error)));
+    return this.#load().catch((error: unknown) =>
+      Promise.reject(storageError(this.#directory, 'read', error)),
+    );
   }
 
   async initialise(memberId: number, batch: LogBatch): Promise<void> {
@@ -144,17 +146,17 @@ export class LevelStorage implements RaftStorage {
   }
 
   /**
-   * Seals with other keys from now on. Where they seal, resolves once nothing is on disk any more that is not sealed by the
-   * newest; appends go on meanwhile.
+   * Switches keys. If encryption is on, resolves once everything on disk is encrypted with the newest key. Appends
+   * continue meanwhile.
    */
   setKeys(keys: LogKeys): Promise<void> {
     this.#sealer.setKeys(keys);
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       if (!this.#sealer.isSealing) return;
       let next = (this.#snapshot?.compactedIndex ?? 0) + 1;
       while (next <= this.#lastIndex) next = await this.#resealFrom(next);
       await this.#resealSnapshot();
-      await this.#guarded(() => eraseReplaced(this.#db, this.#folder));
+      await this.#guarded(() => eraseReplaced(this.#db, this.#directory));
     });
   }
 
@@ -163,7 +165,7 @@ export class LevelStorage implements RaftStorage {
     state: readonly Uint8Array[],
     compacted: { readonly index: number; readonly term: number },
   ): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       if (snapshot.index <= (this.#snapshot?.snapshot.index ?? 0)) return;
       const record = await this.#writeState(snapshot, state, compacted);
       await this.#write([{ type: 'put', key: SNAPSHOT_KEY, value: encodeSnapshotRecord(record) }]);
@@ -172,7 +174,7 @@ export class LevelStorage implements RaftStorage {
   }
 
   installSnapshot(snapshot: Snapshot, state: Uint8Array, hardState: HardState): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       const record = await this.#writeState(snapshot, [state], snapshot);
       const flip: Operation[] = [
         { type: 'put', key: SNAPSHOT_KEY, value: encodeSnapshotRecord(record) },
@@ -182,7 +184,8 @@ export class LevelStorage implements RaftStorage {
           value: encodeHardState({ hardState, lastIndex: snapshot.index, writes: ++this.#writes }),
         },
       ];
-      // What stands after the snapshot contradicts it; what stands before is ignored, and removed below.
+      // Entries after the snapshot conflict with it, so they go in this batch. Earlier ones are ignored, and deleted
+      // below.
       for (let index = snapshot.index + 1; index <= this.#lastIndex; index++) {
         flip.push({ type: 'del', key: entryKey(index) });
       }
@@ -210,17 +213,17 @@ export class LevelStorage implements RaftStorage {
     const record = this.#snapshotAt(index, term);
     if (record === null) return null;
     const state = await this.#readState(record.id, chunk, into);
-    // It may have been replaced and removed while it was being read.
+    // The snapshot may have been replaced and deleted during the read.
     if (this.#snapshotAt(index, term) !== record) return null;
     if (state === null)
-      throw damaged(this.#folder, `chunk ${chunk} of snapshot ${index} is missing or damaged`);
+      throw damaged(this.#directory, `chunk ${chunk} of snapshot ${index} is missing or damaged`);
     return state;
   }
 
   async close(): Promise<void> {
     await this.#snapshotWork.catch(() => {});
     try {
-      this.#witness?.close();
+      this.#watermark?.close();
     } finally {
       await this.#db.close();
     }
@@ -228,10 +231,10 @@ export class LevelStorage implements RaftStorage {
 
   async #load(): Promise<StoredState> {
     const memberId = await this.#loadOwner();
-    const witness = this.#witness === null ? null : readWatermark(this.#folder);
+    const watermark = this.#watermark === null ? null : readWatermark(this.#directory);
     if (memberId === null) {
-      const loss = lossSince(witness, { writes: 0, lastIndex: 0 });
-      if (loss !== null) throw damaged(this.#folder, loss);
+      const loss = lossSince(watermark, { writes: 0, lastIndex: 0 });
+      if (loss !== null) throw damaged(this.#directory, loss);
       return {
         memberId,
         hardState: NO_HARD_STATE,
@@ -243,15 +246,15 @@ export class LevelStorage implements RaftStorage {
     }
     const record = await this.#loadSnapshot();
     const stored = await this.#loadHardState();
-    const loss = lossSince(witness, stored);
-    if (loss !== null) throw damaged(this.#folder, loss);
+    const loss = lossSince(watermark, stored);
+    if (loss !== null) throw damaged(this.#directory, loss);
     const compactedIndex = record?.compactedIndex ?? 0;
     const compactedTerm = record?.compactedTerm ?? 0;
     const entries = await this.#loadEntries(compactedIndex, compactedTerm, stored.lastIndex);
     const { hardState } = stored;
     const lastIndex = compactedIndex + entries.length;
     if (hardState.commit > lastIndex)
-      throw damaged(this.#folder, `committed entry ${hardState.commit} is missing`);
+      throw damaged(this.#directory, `committed entry ${hardState.commit} is missing`);
     this.#hardState = hardState;
     this.#lastIndex = lastIndex;
     this.#writes = stored.writes;
@@ -272,12 +275,12 @@ export class LevelStorage implements RaftStorage {
       const keys = this.#db.keys({ limit: 1 });
       const anything = await keys.nextv(1);
       await keys.close();
-      if (anything.length > 0) throw damaged(this.#folder, 'the record of its owner is missing');
+      if (anything.length > 0) throw damaged(this.#directory, 'the record of its owner is missing');
       return null;
     }
     const meta = decodeMeta(bytes);
-    if (meta === null) throw damaged(this.#folder, 'the record of its owner is damaged');
-    requireReadableFormat(this.#folder, meta.version);
+    if (meta === null) throw damaged(this.#directory, 'the record of its owner is damaged');
+    requireReadableFormat(this.#directory, meta.version);
     if (meta.version < STORAGE_FORMAT)
       await this.#write([{ type: 'put', key: META_KEY, value: encodeMeta(meta.memberId) }]);
     return meta.memberId;
@@ -287,7 +290,7 @@ export class LevelStorage implements RaftStorage {
     const bytes = await this.#get(SNAPSHOT_KEY);
     if (bytes === null) return null;
     const record = decodeSnapshotRecord(bytes);
-    if (record === null) throw damaged(this.#folder, 'the snapshot record is damaged');
+    if (record === null) throw damaged(this.#directory, 'the snapshot record is damaged');
     this.#snapshot = record;
     this.#nextSnapshotId = record.id + 1;
     return record;
@@ -296,7 +299,7 @@ export class LevelStorage implements RaftStorage {
   async #loadHardState(): Promise<HardStateRecord> {
     const bytes = await this.#get(HARD_STATE_KEY);
     const stored = bytes === null ? null : decodeHardState(bytes);
-    if (stored === null) throw damaged(this.#folder, 'the record of term and vote is missing or damaged');
+    if (stored === null) throw damaged(this.#directory, 'the record of term and vote is missing or damaged');
     return stored;
   }
 
@@ -315,21 +318,22 @@ export class LevelStorage implements RaftStorage {
         if (page.length === 0) break;
         for (const [key, value] of page) {
           const index = entryIndexOf(key);
-          if (index === null) throw damaged(this.#folder, 'a key of the log is damaged');
+          if (index === null) throw damaged(this.#directory, 'a key of the log is damaged');
           if (index > lastIndex) {
             // Never acknowledged: the record of the last index is written in the same batch.
             beyond.push(index);
             continue;
           }
           const expected = compactedIndex + entries.length + 1;
-          if (index !== expected) throw damaged(this.#folder, `entry ${expected} is missing`);
+          if (index !== expected) throw damaged(this.#directory, `entry ${expected} is missing`);
           const stored = decodeEntry(index, value);
-          if (stored === null) throw damaged(this.#folder, `entry ${index} fails its checksum`);
+          if (stored === null) throw damaged(this.#directory, `entry ${index} fails its checksum`);
           const { previousTerm } = stored;
           const entry = stored.isSealed ? decryptedEntry(this.#sealer, stored.entry) : stored.entry;
-          if (entry === null) throw damaged(this.#folder, `entry ${index} opens with none of the keys`);
+          if (entry === null)
+            throw damaged(this.#directory, `entry ${index} cannot be decrypted with any key`);
           const problem = termProblem(entry, previousTerm, term);
-          if (problem !== null) throw damaged(this.#folder, problem);
+          if (problem !== null) throw damaged(this.#directory, problem);
           term = entry.term;
           this.#terms.set(index, term);
           entries.push(entry);
@@ -339,7 +343,7 @@ export class LevelStorage implements RaftStorage {
       await iterator.close();
     }
     const found = compactedIndex + entries.length;
-    if (found < lastIndex) throw damaged(this.#folder, `entry ${found + 1} is missing`);
+    if (found < lastIndex) throw damaged(this.#directory, `entry ${found + 1} is missing`);
     await this.#remove(beyond.map(entryKey));
     return entries;
   }
@@ -348,7 +352,7 @@ export class LevelStorage implements RaftStorage {
     try {
       return await this.#states.read(id, chunk, into);
     } catch (error) {
-      throw storageError(this.#folder, 'read', error);
+      throw storageError(this.#directory, 'read', error);
     }
   }
 
@@ -378,18 +382,20 @@ export class LevelStorage implements RaftStorage {
     return operations;
   }
 
-  /** Writes some entries anew, with no append beside it: one may replace them. @returns the first one left. */
+  /**
+   * Re-encrypts one batch of entries and returns the next index. Appends are blocked, since they could replace them.
+   */
   async #resealFrom(first: number): Promise<number> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#resealing = promise;
     try {
       await this.#appending;
-      const end = Math.min(first + RESEALED_AT_ONCE, this.#lastIndex + 1);
+      const end = Math.min(first + RESEALS_PER_BATCH, this.#lastIndex + 1);
       const operations: Operation[] = [];
       for (let index = first; index < end; index++) {
         const key = entryKey(index);
         const value = reencryptedRecord(this.#sealer, index, (await this.#get(key)) ?? new Uint8Array());
-        if (value === null) throw damaged(this.#folder, `entry ${index} cannot be sealed anew`);
+        if (value === null) throw damaged(this.#directory, `entry ${index} cannot be re-encrypted`);
         if (value !== 'same') operations.push({ type: 'put', key, value });
       }
       await this.#write(operations);
@@ -400,13 +406,13 @@ export class LevelStorage implements RaftStorage {
     }
   }
 
-  /** The state of the snapshot under a new id, as if it had just been taken. */
+  /** Re-encrypts the snapshot's state into a file with a new id. */
   async #resealSnapshot(): Promise<void> {
     const old = this.#snapshot;
     if (old === null || (await this.#states.isCurrent(old.id))) return;
     const { index, term } = old.snapshot;
     const state = await readSnapshotState(this, index, term);
-    if (state === null) throw damaged(this.#folder, `the state of snapshot ${index} is missing`);
+    if (state === null) throw damaged(this.#directory, `the state of snapshot ${index} is missing`);
     const record = { ...old, id: this.#nextSnapshotId++ };
     await this.#guarded(() => this.#states.write(record.id, [state]));
     await this.#write([{ type: 'put', key: SNAPSHOT_KEY, value: encodeSnapshotRecord(record) }]);
@@ -421,12 +427,12 @@ export class LevelStorage implements RaftStorage {
     this.#noteWrite();
   }
 
-  /** Witnesses the latest write of the log, which is durable. */
+  /** Advances the watermark to the latest write, which must be durable. */
   #noteWrite(): void {
     try {
-      this.#witness?.note({ writes: this.#writes, lastIndex: this.#lastIndex });
+      this.#watermark?.note({ writes: this.#writes, lastIndex: this.#lastIndex });
     } catch (error) {
-      this.#failure = storageError(this.#folder, 'write', error);
+      this.#failure = storageError(this.#directory, 'write', error);
       throw this.#failure;
     }
   }
@@ -442,28 +448,28 @@ export class LevelStorage implements RaftStorage {
     return { snapshot, id, ...sizeOf(state), compactedIndex, compactedTerm };
   }
 
-  /** Makes `record` the snapshot, and removes what it made superfluous: entries up to `held`, older states. */
+  /** Makes `record` the current snapshot, then deletes entries up to `held` and older states. */
   async #replaceSnapshot(record: SnapshotRecord, held: number): Promise<void> {
     const old = this.#snapshot;
     this.#snapshot = record;
     this.#terms.forgetBefore(record.compactedIndex);
     const first = (old?.compactedIndex ?? 0) + 1;
-    for (let index = first; index <= held; index += REMOVALS_A_BATCH) {
-      const count = Math.min(REMOVALS_A_BATCH, held + 1 - index);
+    for (let index = first; index <= held; index += DELETES_PER_BATCH) {
+      const count = Math.min(DELETES_PER_BATCH, held + 1 - index);
       await this.#remove(Array.from({ length: count }, (_, i) => entryKey(index + i)));
     }
-    // By itself the database keeps up to a gigabyte of what was removed.
+    // Without a manual compaction, LevelDB keeps up to a gigabyte of deleted data.
     if (first <= held) await this.#guarded(() => this.#db.compactRange(entryKey(first), entryKey(held)));
     await this.#guarded(() => this.#states.keepOnly(record.id));
   }
 
-  /** Removes what a crash left: entries before the beginning of the log, states that no record names. */
+  /** Deletes what a crash may have left: compacted entries and unreferenced snapshot states. */
   async #removeLeftovers(): Promise<void> {
     const first = (this.#snapshot?.compactedIndex ?? 0) + 1;
     const keys = this.#db.keys(entriesBefore(first));
     try {
       for (;;) {
-        const page = await keys.nextv(REMOVALS_A_BATCH);
+        const page = await keys.nextv(DELETES_PER_BATCH);
         if (page.length === 0) break;
         await this.#remove(page);
       }
@@ -482,18 +488,18 @@ export class LevelStorage implements RaftStorage {
     await this.#guarded(() => this.#db.batch([...operations], { sync: true } as object));
   }
 
-  /** Writes to the disk; after a failure nothing is written any more. */
+  /** Runs a disk write. After one failure, all later writes fail too. */
   async #guarded(write: () => Promise<void>): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
     try {
       await write();
     } catch (error) {
-      this.#failure = storageError(this.#folder, 'write', error);
+      this.#failure = storageError(this.#directory, 'write', error);
       throw this.#failure;
     }
   }
 
-  #inTurn(work: () => Promise<void>): Promise<void> {
+  #serialized(work: () => Promise<void>): Promise<void> {
     const done = this.#snapshotWork.then(work);
     this.#snapshotWork = done.catch(() => {});
     return done;

@@ -1,8 +1,8 @@
 /**
- * Looking at a log while no member runs on it: what is there, and whether it passes its checks.
+ * Offline inspection of a raft log: its content and its integrity.
  *
- * Unlike opening a member, this goes on after damage, names it, and changes no record (the database may replay its
- * own journal, as every opening of it does).
+ * Unlike a member's startup, it reports damage and continues. It changes no record, although opening LevelDB may replay
+ * its journal.
  */
 import { configChangeOf, decodeConfigChange } from '../core/config-codec.ts';
 import type { ConfigChange } from '../core/membership.ts';
@@ -25,30 +25,29 @@ import { SnapshotFiles } from '../snapshot/files.ts';
 import { requireReadableFormat } from './storage-error.ts';
 import type { RaftMember } from '../types.ts';
 
-/** An entry as it is listed. */
 export interface InspectedEntry {
   readonly index: number;
-  /** False when it fails its checksum: nothing else of it is known then. */
+  /** False if the entry fails its checksum, in which case its content is unknown. */
   readonly crcOk: boolean;
   readonly term: number;
-  /** `sealed`: its data are encrypted. */
+  /** `sealed` means that the payload is encrypted. */
   readonly kind: 'normal' | 'config' | 'empty' | 'sealed' | 'damaged';
   readonly bytes: number;
-  /** Of a `normal` entry. */
+  /** The payload of a `normal` entry. */
   readonly data: Uint8Array | null;
-  /** Of a `config` entry. */
+  /** The content of a `config` entry. */
   readonly change: {
     readonly steps: ConfigChange['steps'];
     readonly contacts: readonly PeerAddress[];
   } | null;
 }
 
-/** What a log holds. */
+/** A summary of a log. */
 export interface LogInspection {
   /** Null when the log has no readable owner. */
   readonly memberId: number | null;
   readonly hardState: HardState | null;
-  /** The group as of the last entry known to be committed. */
+  /** The members as of the last entry known to be committed. */
   readonly members: readonly RaftMember[];
   readonly expelled: readonly number[];
   readonly snapshot: {
@@ -57,25 +56,25 @@ export interface LogInspection {
     readonly bytes: number;
     readonly chunks: number;
   } | null;
-  /** Of the entries held; 0 and 0 when there are none. */
+  /** The range of stored entries; both 0 if there are none. */
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly counts: Readonly<Record<InspectedEntry['kind'], number>>;
   readonly bytes: number;
-  /** What fails a check, in words; empty for a log in order. */
+  /** One description per failed check; empty for an intact log. */
   readonly damage: readonly string[];
 }
 
-/** Reads the log in `folder`; `onEntry` hears of every entry in order. Rejects when the folder cannot be opened. */
+/** Reads the log in `directory` and calls `onEntry` for each entry in order. Rejects if the log cannot be opened. */
 export async function inspectLog(
-  folder: string,
+  directory: string,
   onEntry: (entry: InspectedEntry) => void,
 ): Promise<LogInspection> {
-  const records = await openRecords(folder);
+  const records = await openRecords(directory);
   try {
     const meta = decodeMeta((await records.get(META_KEY)) ?? new Uint8Array());
-    if (meta !== null) requireReadableFormat(folder, meta.version);
-    return await inspect(records, new SnapshotFiles(folder), readWatermark(folder), onEntry);
+    if (meta !== null) requireReadableFormat(directory, meta.version);
+    return await inspect(records, new SnapshotFiles(directory), readWatermark(directory), onEntry);
   } finally {
     await records.close();
   }
@@ -84,21 +83,21 @@ export async function inspectLog(
 async function inspect(
   records: LogRecords,
   states: SnapshotFiles,
-  witness: WatermarkRecord | null,
+  watermark: WatermarkRecord | null,
   onEntry: (entry: InspectedEntry) => void,
 ): Promise<LogInspection> {
   const damage: string[] = [];
   const memberId = decoded(await records.get(META_KEY), decodeMeta, 'owner', damage)?.memberId ?? null;
   const stored = decoded(await records.get(HARD_STATE_KEY), decodeHardState, 'term and vote', damage);
-  const loss = lossSince(witness, stored ?? { writes: 0, lastIndex: 0 });
-  if (loss !== null) damage.push(`of the log ${loss}`);
+  const loss = lossSince(watermark, stored ?? { writes: 0, lastIndex: 0 });
+  if (loss !== null) damage.push(`the log is damaged: ${loss}`);
   const snapshot = await readSnapshot(records, states, damage);
   const held = await readEntries(records, snapshot, stored?.lastIndex ?? null, onEntry, damage);
   const hardState = stored?.hardState ?? null;
   const lastIndex = held.last === 0 ? (snapshot?.compactedIndex ?? 0) : held.last;
   if (hardState !== null && hardState.commit > lastIndex)
     damage.push(`committed entry ${hardState.commit} is missing`);
-  const group = committedMembers({
+  const table = committedMembers({
     snapshot: snapshot?.snapshot ?? null,
     hardState: hardState ?? { term: 0, vote: 0, commit: held.last },
     entries: held.config,
@@ -106,8 +105,8 @@ async function inspect(
   return {
     memberId,
     hardState,
-    members: group.list,
-    expelled: group.expelled,
+    members: table.list,
+    expelled: table.expelled,
     snapshot:
       snapshot === null
         ? null
@@ -149,7 +148,7 @@ async function readSnapshot(
   const record = bytes === null ? null : decoded(bytes, decodeSnapshotRecord, 'the snapshot', damage);
   if (record === null) return null;
   for (let chunk = 0; chunk < record.chunks; chunk++) {
-    if (!(await states.isWhole(record.id, chunk)))
+    if (!(await states.isIntact(record.id, chunk)))
       damage.push(`chunk ${chunk} of the snapshot is missing or fails its checksum`);
   }
   return record;
@@ -178,7 +177,7 @@ async function readEntries(
     config: [],
   };
   const begin = (snapshot?.compactedIndex ?? 0) + 1;
-  /** Of the entry before; null where that one is not known. */
+  /** The previous entry's term; null if that entry is missing or damaged. */
   let term: number | null = snapshot?.compactedTerm ?? 0;
   let expected = begin;
   for await (const [key, value] of records.range(entriesFrom(begin))) {
@@ -187,7 +186,7 @@ async function readEntries(
       damage.push('a key of the log is damaged');
       continue;
     }
-    // Left by a write that was cut short, and removed at the next start.
+    // Left by an interrupted write, and deleted at the next start.
     if (lastIndex !== null && index > lastIndex) break;
     if (index !== expected) {
       damage.push(`entries ${expected} to ${index - 1} are missing`);
@@ -202,7 +201,7 @@ async function readEntries(
     if (entry === null) damage.push(`entry ${index} fails its checksum`);
     else if (problem !== null) damage.push(problem);
     else if (entry.kind === 'config' && decodeConfigChange(entry.data) === null)
-      damage.push(`entry ${index} holds no readable change of the group`);
+      damage.push(`entry ${index} has an unreadable configuration change`);
     else if (entry.kind === 'config') held.config.push(entry);
     term = entry?.term ?? null;
     if (held.first === 0) held.first = index;

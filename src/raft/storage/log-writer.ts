@@ -1,11 +1,11 @@
 /**
- * The one writer of the log: it merges what the core wants persisted while a write is under way into the next
- * write (group commit), and hands back the answers that had to wait.
+ * Writes the log with group commit: requests that arrive during a write are merged into the next one.
  *
- * Invariants: one write at a time, in the core's order; an answer is released only when everything submitted
- * before it is durable; a change of the commit index alone needs no write unless somebody asks, but the next
- * write carries it (an entry is never durable without the commit index its leader sent along); after a failure
- * nothing is released.
+ * Invariants:
+ * - Writes run one at a time, in the core's order.
+ * - A response is released only when everything submitted before it is durable, and never after a failure.
+ * - A change of the commit index alone is written only on request, but every write includes it, so an entry is never
+ *   durable without the commit index that came with it.
  */
 import { assert } from '../../base/assert.ts';
 import { DurationHistogram } from '../../base/duration-stats.ts';
@@ -13,13 +13,12 @@ import type { Entry, HardState, Message, Snapshot } from '../core/types.ts';
 import type { StableLog } from '../core/stable-log.ts';
 import type { RaftStorage } from './interface.ts';
 
-/** What the writer tells its owner. */
 export interface LogWriterEvents {
-  /** Everything these answers promise is durable. */
+  /** Called with the responses whose writes are durable. */
   onDurable(responses: readonly Message[]): void;
-  /** The snapshot is durable and the log mirror replaced; called before the answers that depend on it. */
+  /** Called when a snapshot is durable and the log mirror is replaced, before the responses that depend on it. */
   onInstalled(snapshot: Snapshot, state: Uint8Array): void;
-  /** The commit index reached what {@link LogWriter.ensureCommit} was asked for. */
+  /** Called when the commit index requested through {@link LogWriter.ensureCommit} is durable. */
   onCommitDurable(): void;
   onFailed(error: unknown): void;
 }
@@ -39,7 +38,7 @@ function hardStateOf(submitted: Message): HardState | null {
   return { term: submitted.term, vote: submitted.vote, commit: submitted.commit };
 }
 
-/** Merges a later run of entries over an earlier one: it replaces whatever stands at or after its first. */
+/** Appends `later` to `earlier`, replacing entries at or after its first index. */
 function mergeEntries(earlier: Entry[], later: readonly Entry[]): Entry[] {
   const first = later[0];
   const head = earlier[0];
@@ -50,9 +49,8 @@ function mergeEntries(earlier: Entry[], later: readonly Entry[]): Entry[] {
   return earlier;
 }
 
-/** Writes the log of one member. */
 export class LogWriter {
-  /** Of writes to the disk, synced. */
+  /** Durations of synced writes. */
   readonly durations = new DurationHistogram();
   readonly #storage: RaftStorage;
   readonly #stable: StableLog;
@@ -60,10 +58,10 @@ export class LogWriter {
   readonly #now: () => number;
   #queue: Message[] = [];
   #durable: HardState;
-  /** The newest hard state handed over; ahead of `#durable` by a commit index at most, between writes. */
+  /** The newest hard state taken from the queue. Between writes, only its commit index can be ahead of `#durable`. */
   #latest: HardState;
   readonly #states = new Map<number, Uint8Array>();
-  #wantedCommit = 0;
+  #requestedCommit = 0;
   #running: Promise<void> | null = null;
   #writingSinceMs: number | null = null;
   #failed = false;
@@ -80,54 +78,55 @@ export class LogWriter {
     this.#events = events;
   }
 
-  /** How long the write under way has taken, in milliseconds; 0 when there is none. */
+  /** Milliseconds that the current write has taken so far; 0 if there is none. */
   busyMs(): number {
     return this.#writingSinceMs === null ? 0 : this.#now() - this.#writingSinceMs;
   }
 
-  /** Keeps the state of a snapshot that the core is about to have written. */
+  /** Holds a received snapshot's state until the core requests its write. */
   keepState(index: number, state: Uint8Array): void {
     this.#states.set(index, state);
   }
 
-  /** Drops a state that the core did not want after all. */
+  /** Drops the state of a snapshot that the core ignored. */
   dropState(index: number): void {
     this.#states.delete(index);
   }
 
-  /** Takes a `storage-append` message. */
+  /** Queues a `storage-append` message. */
   submit(submitted: Message): void {
     this.#queue.push(submitted);
     this.#start();
   }
 
   /**
-   * Whether it is durable that entries up to `index` are committed. If not, that is written soon, and
-   * `onCommitDurable` says when.
+   * Whether a commit index of at least `index` is durable. If not, schedules that write, and `onCommitDurable` follows.
    */
   ensureCommit(index: number): boolean {
     if (this.#durable.commit >= index) return true;
-    this.#wantedCommit = Math.max(this.#wantedCommit, index);
+    this.#requestedCommit = Math.max(this.#requestedCommit, index);
     this.#start();
     return false;
   }
 
-  /** Writes a commit index that no other write carried yet. */
+  /** Writes the latest commit index, unless another write has included it. */
   flushCommit(): void {
     this.ensureCommit(this.#latest.commit);
   }
 
-  /** Resolves when nothing is under way any more. */
+  /** Resolves when no write is in progress. */
   async idle(): Promise<void> {
     while (this.#running !== null) await this.#running;
   }
 
   #hasWork(): boolean {
-    return this.#queue.length > 0 || (this.#isCommitWanted() && this.#latest.commit > this.#durable.commit);
+    return (
+      this.#queue.length > 0 || (this.#isCommitRequested() && this.#latest.commit > this.#durable.commit)
+    );
   }
 
-  #isCommitWanted(): boolean {
-    return this.#wantedCommit > this.#durable.commit;
+  #isCommitRequested(): boolean {
+    return this.#requestedCommit > this.#durable.commit;
   }
 
   #start(): void {
@@ -136,14 +135,14 @@ export class LogWriter {
   }
 
   async #run(): Promise<void> {
-    // Yield first: everything submitted in this turn joins the first group.
+    // Yield first, so that everything submitted in this iteration joins the first group.
     await Promise.resolve();
     try {
       while (this.#hasWork()) {
         const group = this.#takeGroup();
-        const wasWanted = this.#isCommitWanted();
+        const wasRequested = this.#isCommitRequested();
         await this.#write(group);
-        if (wasWanted && !this.#isCommitWanted()) this.#events.onCommitDurable();
+        if (wasRequested && !this.#isCommitRequested()) this.#events.onCommitDurable();
         if (group.responses.length > 0) this.#events.onDurable(group.responses);
       }
     } catch (error) {
@@ -164,7 +163,7 @@ export class LogWriter {
     const responses: Message[] = [];
     let taken = 0;
     for (const submitted of this.#queue) {
-      // A snapshot begins a group: it replaces what was written before it.
+      // A snapshot starts a new group, because it replaces everything written before it.
       if (taken > 0 && (submitted.snapshot !== null || bytes > GROUP_BYTES_MAX)) break;
       snapshot ??= submitted.snapshot;
       entries = mergeEntries(entries, submitted.entries);
@@ -179,9 +178,9 @@ export class LogWriter {
 
   async #write(group: Group): Promise<void> {
     const { hardState } = group;
-    const promiseChanged = hardState.term !== this.#durable.term || hardState.vote !== this.#durable.vote;
-    const commitDue = this.#isCommitWanted() && hardState.commit > this.#durable.commit;
-    if (group.entries.length === 0 && group.snapshot === null && !promiseChanged && !commitDue) return;
+    const termOrVoteChanged = hardState.term !== this.#durable.term || hardState.vote !== this.#durable.vote;
+    const commitDue = this.#isCommitRequested() && hardState.commit > this.#durable.commit;
+    if (group.entries.length === 0 && group.snapshot === null && !termOrVoteChanged && !commitDue) return;
     this.#writingSinceMs = this.#now();
     if (group.snapshot !== null) await this.#install(group.snapshot, hardState);
     if (group.entries.length > 0 || group.snapshot === null) {
@@ -200,7 +199,7 @@ export class LogWriter {
       `the state of snapshot ${snapshot.index} was received before the core took it`,
     );
     await this.#storage.installSnapshot(snapshot, state, hardState);
-    // A later one may have been accepted while this one was being written.
+    // Keep newer states: the core may have accepted another snapshot during this write.
     for (const index of this.#states.keys()) {
       if (index <= snapshot.index) this.#states.delete(index);
     }

@@ -1,9 +1,8 @@
 /**
- * Storage in memory, with the same contract as the one on disk: for tests and the simulator.
+ * An in-memory {@link RaftStorage} for tests and the simulator.
  *
- * Data owned: a `MemoryDisk` outlives the storage opened on it, as a disk outlives a process. Every write asks
- * the disk's `beforeStep` hook first, where a test may crash the node (a promise that never settles) or fail
- * the disk (throw).
+ * A `MemoryDisk` outlives the storage opened on it, as a disk outlives a process. Each write first calls the disk's
+ * `beforeStep` hook, where a test can simulate a crash (never settle) or a disk failure (throw).
  */
 import { SwarmdError } from '../../base/errors.ts';
 import type { Entry, HardState, Snapshot } from '../core/types.ts';
@@ -40,12 +39,11 @@ export class MemoryDisk {
   beforeStep: (step: StorageStep) => Promise<void> | void = () => {};
 }
 
-/** A storage on a {@link MemoryDisk}. */
 export class MemoryStorage implements RaftStorage {
   readonly #disk: MemoryDisk;
   #closed = false;
 
-  /** LOCKED when another storage is open on the disk. */
+  /** Throws LOCKED if another storage is open on the disk. */
   constructor(disk: MemoryDisk) {
     if (disk.locked) {
       throw new SwarmdError('LOCKED', 'the memory disk is in use by another storage; close that one first');

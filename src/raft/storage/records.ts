@@ -1,9 +1,9 @@
 /**
- * The values in the raft log's database: what each record holds, and its checksum.
+ * The encodings of the records in the raft log's database. Decoders return null for damaged input.
  *
- * Invariants: every record begins with the CRC-32 of the rest; an entry's checksum also covers its index, so an
- * entry that landed under another key is noticed; an entry names the term of the one before it, so that a write
- * missing between two others is noticed even where it replaced entries; decoding gives null for anything damaged.
+ * - Every record begins with the CRC-32 of the rest.
+ * - An entry's checksum also covers its index, which detects an entry stored under the wrong key.
+ * - An entry includes the previous entry's term, which detects a lost write even if that write only replaced entries.
  */
 import { crc32 } from 'node:zlib';
 import { BASE_FEATURE_LEVEL, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
@@ -14,49 +14,49 @@ import { SNAPSHOT_CHUNK_BYTES } from './interface.ts';
 
 /** The format that swarmd 0.1.0 reads and writes. */
 export const OLDEST_FORMAT = 3;
-/** The same records as {@link OLDEST_FORMAT}. The number keeps out 0.1.0, which would ignore the cluster's feature level. */
+/**
+ * The same records as {@link OLDEST_FORMAT}. The higher number locks out 0.1.0, which would ignore the cluster's
+ * feature level.
+ */
 export const NEWEST_FORMAT = 4;
-/** The format this code writes. A program marks its log before it can report a level above the base. */
+/** The format that this version writes. It marks the log before it can report a feature level above the base. */
 export const STORAGE_FORMAT = SUPPORTED_FEATURE_LEVEL > BASE_FEATURE_LEVEL ? NEWEST_FORMAT : OLDEST_FORMAT;
 /** Length of the checksum that every record begins with. */
 export const CRC_BYTES = 4;
 
-/** The hard state as it is stored. */
 export interface HardStateRecord {
   readonly hardState: HardState;
-  /** Index of the last entry of the log when this was written: entries up to it must be there. */
+  /** The log's last index at the time of this write. All entries up to it must exist. */
   readonly lastIndex: number;
-  /** How many writes the log has had, this one included. */
+  /** The sequence number of this write. */
   readonly writes: number;
 }
 
-/** What is witnessed of a log: its latest write that was acknowledged. */
+/** The latest log write that may have been acknowledged. */
 export type WatermarkRecord = Pick<HardStateRecord, 'writes' | 'lastIndex'>;
 
-/** An entry as it is stored. */
 export interface EntryRecord {
   readonly entry: Entry;
-  /** The term of the entry before it; 0 before the first. */
+  /** The previous entry's term; 0 for the first entry of the log. */
   readonly previousTerm: number;
-  /** Whether the entry's data are sealed. */
+  /** Whether the payload is encrypted. */
   readonly isSealed?: boolean;
 }
 
 const kindCodes = { normal: 0, config: 1, sealed: 2 } as const;
 
-/** The newest snapshot as it is stored. */
 export interface SnapshotRecord {
   readonly snapshot: Snapshot;
-  /** Under which id its chunks are. */
+  /** The id in the name of the state's file. */
   readonly id: number;
   readonly chunks: number;
   readonly bytes: number;
-  /** The entries up to here are gone, or about to go. */
+  /** Entries up to this index are deleted or about to be. */
   readonly compactedIndex: number;
   readonly compactedTerm: number;
 }
 
-function seal(length: number, seed: number, write: (writer: ByteWriter) => void): Uint8Array {
+function withChecksum(length: number, seed: number, write: (writer: ByteWriter) => void): Uint8Array {
   const writer = new ByteWriter(CRC_BYTES + length);
   writer.u32(0);
   write(writer);
@@ -65,7 +65,7 @@ function seal(length: number, seed: number, write: (writer: ByteWriter) => void)
   return writer.bytes;
 }
 
-function unseal<T>(bytes: Uint8Array, seed: number, read: (reader: ByteReader) => T): T | null {
+function readChecked<T>(bytes: Uint8Array, seed: number, read: (reader: ByteReader) => T): T | null {
   try {
     const reader = new ByteReader(bytes);
     if (reader.u32() !== crc32(bytes.subarray(CRC_BYTES), seed)) return null;
@@ -77,19 +77,19 @@ function unseal<T>(bytes: Uint8Array, seed: number, read: (reader: ByteReader) =
   }
 }
 
-/** Encodes the owner. */
+/** Encodes the format version and the owning member. */
 export function encodeMeta(memberId: number): Uint8Array {
-  return seal(1 + U48_BYTES, 0, (writer) => {
+  return withChecksum(1 + U48_BYTES, 0, (writer) => {
     writer.u8(STORAGE_FORMAT);
     writer.u48(memberId);
   });
 }
 
-/** Decodes the owner; `version` tells a newer format from a damaged one. */
+/** Decodes the format version and the owner. For a newer format, only `version` is meaningful. */
 export function decodeMeta(
   bytes: Uint8Array,
 ): { readonly version: number; readonly memberId: number } | null {
-  return unseal(bytes, 0, (reader) => {
+  return readChecked(bytes, 0, (reader) => {
     const version = reader.u8();
     if (version <= NEWEST_FORMAT) return { version, memberId: reader.u48() };
     // The rest of a newer record may have any layout.
@@ -98,38 +98,34 @@ export function decodeMeta(
   });
 }
 
-/** Encodes the hard state. */
 export function encodeHardState(record: HardStateRecord): Uint8Array {
   const { term, vote, commit } = record.hardState;
-  return seal(5 * U48_BYTES, 0, (writer) => {
+  return withChecksum(5 * U48_BYTES, 0, (writer) => {
     for (const value of [term, vote, commit, record.lastIndex, record.writes]) writer.u48(value);
   });
 }
 
-/** Decodes the hard state. */
 export function decodeHardState(bytes: Uint8Array): HardStateRecord | null {
-  return unseal(bytes, 0, (reader) => {
+  return readChecked(bytes, 0, (reader) => {
     const hardState = { term: reader.u48(), vote: reader.u48(), commit: reader.u48() };
     return { hardState, lastIndex: reader.u48(), writes: reader.u48() };
   });
 }
 
-/** Encodes what is witnessed of a log. */
 export function encodeWatermark(record: WatermarkRecord): Uint8Array {
-  return seal(2 * U48_BYTES, 0, (writer) => {
+  return withChecksum(2 * U48_BYTES, 0, (writer) => {
     writer.u48(record.writes);
     writer.u48(record.lastIndex);
   });
 }
 
-/** Decodes what is witnessed of a log. */
 export function decodeWatermark(bytes: Uint8Array): WatermarkRecord | null {
-  return unseal(bytes, 0, (reader) => ({ writes: reader.u48(), lastIndex: reader.u48() }));
+  return readChecked(bytes, 0, (reader) => ({ writes: reader.u48(), lastIndex: reader.u48() }));
 }
 
-/** Encodes an entry: checksum, kind, term, term of the one before, length, payload. */
+/** Encodes an entry: checksum, kind, term, previous term, length, payload. */
 export function encodeEntry({ entry, previousTerm, isSealed }: EntryRecord): Uint8Array {
-  return seal(1 + 2 * U48_BYTES + 4 + entry.data.length, indexSeed(entry.index), (writer) => {
+  return withChecksum(1 + 2 * U48_BYTES + 4 + entry.data.length, indexSeed(entry.index), (writer) => {
     writer.u8(kindCodes[isSealed === true ? 'sealed' : entry.kind]);
     writer.u48(entry.term);
     writer.u48(previousTerm);
@@ -138,9 +134,9 @@ export function encodeEntry({ entry, previousTerm, isSealed }: EntryRecord): Uin
   });
 }
 
-/** Decodes the entry stored under `index`; its data are a part of `bytes`. */
+/** Decodes the entry stored under `index`. Its payload is a view into `bytes`. */
 export function decodeEntry(index: number, bytes: Uint8Array): Required<EntryRecord> | null {
-  return unseal(bytes, indexSeed(index), (reader) => {
+  return readChecked(bytes, indexSeed(index), (reader) => {
     const code = reader.u8();
     const kind = code === kindCodes.config ? 'config' : 'normal';
     const isSealed = code === kindCodes.sealed;
@@ -150,7 +146,9 @@ export function decodeEntry(index: number, bytes: Uint8Array): Required<EntryRec
   });
 }
 
-/** What is wrong with an entry after one of `term`; null: nothing. */
+/**
+ * Checks an entry and its recorded `previousTerm` against the actual term `before` it. Returns the problem, or null.
+ */
 export function termProblem({ index, term }: Entry, previousTerm: number, before: number): string | null {
   if (term < before) return `entry ${index} is of an older term than the one before`;
   if (previousTerm === before) return null;
@@ -161,9 +159,8 @@ function indexSeed(index: number): number {
   return (index ^ Math.floor(index / 0x1_0000_0000)) >>> 0;
 }
 
-/** Encodes the newest snapshot's description. */
 export function encodeSnapshotRecord(record: SnapshotRecord): Uint8Array {
-  return seal(snapshotBytes(record.snapshot) + 4 * U48_BYTES + 4, 0, (writer) => {
+  return withChecksum(snapshotBytes(record.snapshot) + 4 * U48_BYTES + 4, 0, (writer) => {
     writeSnapshot(writer, record.snapshot);
     for (const value of [record.id, record.bytes, record.compactedIndex, record.compactedTerm])
       writer.u48(value);
@@ -171,9 +168,8 @@ export function encodeSnapshotRecord(record: SnapshotRecord): Uint8Array {
   });
 }
 
-/** Decodes the newest snapshot's description. */
 export function decodeSnapshotRecord(bytes: Uint8Array): SnapshotRecord | null {
-  return unseal(bytes, 0, (reader) => {
+  return readChecked(bytes, 0, (reader) => {
     const snapshot = readSnapshot(reader);
     const [id, size, compactedIndex, compactedTerm] = [
       reader.u48(),
@@ -185,15 +181,14 @@ export function decodeSnapshotRecord(bytes: Uint8Array): SnapshotRecord | null {
   });
 }
 
-/** Bytes of every chunk's record but the last one's, which may be shorter. */
+/** The length of a chunk record; only the last one may be shorter. */
 export const CHUNK_RECORD_BYTES_MAX = CRC_BYTES + SNAPSHOT_CHUNK_BYTES;
 
-/** Encodes a chunk of a snapshot's state. */
 export function encodeChunkRecord(chunk: number, state: Uint8Array): Uint8Array {
-  return seal(state.length, chunk, (writer) => writer.raw(state));
+  return withChecksum(state.length, chunk, (writer) => writer.raw(state));
 }
 
-/** Whether a chunk's state, and the checksum before it in its record, belong together. */
-export function isChunkWhole(chunk: number, checksum: Uint8Array, state: Uint8Array): boolean {
+/** Whether a chunk matches the checksum stored before it. */
+export function isChunkIntact(chunk: number, checksum: Uint8Array, state: Uint8Array): boolean {
   return new ByteReader(checksum).u32() === crc32(state, chunk);
 }

@@ -1,9 +1,9 @@
 /**
- * Checks the checksums of the database's table files, which the database itself does not when it reads: on a damaged
- * index it ends the whole process with a failed assertion, and nobody is told why.
+ * Verifies the checksums of LevelDB's table files. LevelDB does not verify them on reads, and a damaged index aborts
+ * the process without an explanation.
  *
- * A table is a run of blocks, each followed by its type and a masked CRC-32C; its footer says where the index block
- * is, whose values say where the others are.
+ * A table is a sequence of blocks, each followed by its type and a masked CRC-32C. The footer locates the index block,
+ * whose values locate the other blocks.
  * @see https://github.com/google/leveldb/blob/main/doc/table_format.md
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
@@ -17,10 +17,10 @@ const MASK_DELTA = 0xa282ead8;
 const CASTAGNOLI = 0x82f63b78;
 
 const TABLE = 256;
-/** Eight tables one after another, so that eight bytes are taken in a step. */
-const TABLES = makeTables();
+/** The eight lookup tables of the slicing-by-8 algorithm, concatenated. */
+const TABLES = buildTables();
 
-function makeTables(): Int32Array {
+function buildTables(): Int32Array {
   const tables = new Int32Array(8 * TABLE);
   for (let byte = 0; byte < TABLE; byte++) {
     let crc = byte;
@@ -35,16 +35,16 @@ function makeTables(): Int32Array {
 }
 
 const NO_WORDS = new Int32Array(0);
-const look = (at: number): number => TABLES[at] as number;
+const lookup = (at: number): number => TABLES[at] as number;
 
 /** CRC-32C of `bytes` from `from` up to `to`. */
 export function crc32c(bytes: Uint8Array, from = 0, to = bytes.length): number {
   let crc = -1;
   let at = from;
   const takeBytes = (end: number): void => {
-    for (; at < end; at++) crc = look((crc ^ (bytes[at] as number)) & 255) ^ (crc >>> 8);
+    for (; at < end; at++) crc = lookup((crc ^ (bytes[at] as number)) & 255) ^ (crc >>> 8);
   };
-  // Whole words are read three times as fast as bytes, and lie at multiples of four.
+  // Advance to a 4-byte boundary, since reading aligned words is three times as fast as reading bytes.
   takeBytes(Math.min(to, at + (-(bytes.byteOffset + at) & 3)));
   const pairs = (to - at) >> 3;
   const words = pairs === 0 ? NO_WORDS : new Int32Array(bytes.buffer, bytes.byteOffset + at, 2 * pairs);
@@ -52,27 +52,27 @@ export function crc32c(bytes: Uint8Array, from = 0, to = bytes.length): number {
     const a = crc ^ (words[i] as number);
     const b = words[i + 1] as number;
     crc =
-      look(7 * TABLE + (a & 255)) ^
-      look(6 * TABLE + ((a >>> 8) & 255)) ^
-      look(5 * TABLE + ((a >>> 16) & 255)) ^
-      look(4 * TABLE + (a >>> 24)) ^
-      look(3 * TABLE + (b & 255)) ^
-      look(2 * TABLE + ((b >>> 8) & 255)) ^
-      look(TABLE + ((b >>> 16) & 255)) ^
-      look(b >>> 24);
+      lookup(7 * TABLE + (a & 255)) ^
+      lookup(6 * TABLE + ((a >>> 8) & 255)) ^
+      lookup(5 * TABLE + ((a >>> 16) & 255)) ^
+      lookup(4 * TABLE + (a >>> 24)) ^
+      lookup(3 * TABLE + (b & 255)) ^
+      lookup(2 * TABLE + ((b >>> 8) & 255)) ^
+      lookup(TABLE + ((b >>> 16) & 255)) ^
+      lookup(b >>> 24);
   }
   at += words.byteLength;
   takeBytes(to);
   return ~crc >>> 0;
 }
 
-/** Where a block is, without its trailer. */
+/** The location of a block, excluding its trailer. */
 interface Block {
   readonly offset: number;
   readonly size: number;
 }
 
-/** Reads varints one after another; they are below 2^53 in a table that is in order. */
+/** Reads consecutive varints, which are below 2^53 in an intact table. */
 class Varints {
   readonly #bytes: Uint8Array;
   at: number;
@@ -96,14 +96,14 @@ class Varints {
   }
 }
 
-function isWhole(table: Buffer, { offset, size }: Block): boolean {
+function isIntact(table: Buffer, { offset, size }: Block): boolean {
   const end = offset + size;
   if (end + TRAILER_BYTES > table.length) return false;
   const masked = (table.readUInt32LE(end + 1) - MASK_DELTA) >>> 0;
   return crc32c(table, offset, end + 1) === ((masked << 15) | (masked >>> 17)) >>> 0;
 }
 
-/** The blocks that an index block names. */
+/** The blocks that an index block lists. */
 function indexed(table: Buffer, index: Block): Block[] {
   const end = index.offset + index.size;
   const restarts = table.readUInt32LE(end - 4);
@@ -120,36 +120,36 @@ function indexed(table: Buffer, index: Block): Block[] {
   return blocks;
 }
 
-/** What is wrong with a table's bytes, in words; null for nothing. */
+/** Describes the first damage in a table; null if it is intact. */
 export function tableDamage(table: Buffer): string | null {
   if (table.length < FOOTER_BYTES || table.readBigUInt64LE(table.length - 8) !== MAGIC)
     return 'its end is missing';
   const footer = new Varints(table, table.length - FOOTER_BYTES);
   const meta = footer.block();
   const index = footer.block();
-  if (!isWhole(table, index)) return 'its index fails its checksum';
+  if (!isIntact(table, index)) return 'its index fails its checksum';
   for (const block of [...indexed(table, index), meta])
-    if (!isWhole(table, block)) return `the block at byte ${block.offset} fails its checksum`;
+    if (!isIntact(table, block)) return `the block at byte ${block.offset} fails its checksum`;
   return null;
 }
 
-/** The tables in a folder, each with what changes when it is written. */
+/** Maps each table file's name to a fingerprint of its inode, size and modification time. */
 export type Tables = ReadonlyMap<string, string>;
 
-/** Lists the tables in `folder`; none where it does not exist. */
-export function listTables(folder: string): Tables {
+/** Lists the tables in `directory`; empty if it does not exist. */
+export function listTables(directory: string): Tables {
   const tables = new Map<string, string>();
-  for (const name of namesIn(folder)) {
+  for (const name of namesIn(directory)) {
     if (!/\.(ldb|sst)$/.test(name)) continue;
-    const stat = statSync(join(folder, name), { bigint: true, throwIfNoEntry: false });
+    const stat = statSync(join(directory, name), { bigint: true, throwIfNoEntry: false });
     if (stat !== undefined) tables.set(name, `${stat.ino}/${stat.size}/${stat.mtimeNs}`);
   }
   return tables;
 }
 
-function namesIn(folder: string): string[] {
+function namesIn(directory: string): string[] {
   try {
-    return readdirSync(folder);
+    return readdirSync(directory);
   } catch (error) {
     if (systemErrorCode(error) === 'ENOENT' || systemErrorCode(error) === 'ENOTDIR') return [];
     throw error;
@@ -157,18 +157,18 @@ function namesIn(folder: string): string[] {
 }
 
 /**
- * The first damage in the tables that were in `folder` before the database was opened and still are, in words; null
- * for none. Others are no part of the database (a crash left them, and opening removed them), or are being written.
+ * Describes the first damage in the tables that are unchanged since `before` the database was opened; null if none.
+ * Other tables are crash leftovers that opening deleted, or are still being written.
  */
-export function damageInTables(folder: string, before: Tables): string | null {
-  const now = listTables(folder);
+export function damageInTables(directory: string, before: Tables): string | null {
+  const now = listTables(directory);
   for (const [name, version] of before) {
     if (now.get(name) !== version) continue;
     let damage: string | null = null;
     try {
-      damage = tableDamage(readFileSync(join(folder, name)));
+      damage = tableDamage(readFileSync(join(directory, name)));
     } catch (error) {
-      // A compaction has replaced it by now.
+      // ENOENT: a compaction has replaced the table.
       if (systemErrorCode(error) !== 'ENOENT') throw error;
     }
     if (damage !== null) return `file ${name}: ${damage}`;

@@ -1,7 +1,5 @@
 /**
- * The terms of a log's entries, in as much space as the log has terms.
- *
- * Invariant: runs are in order of their first index, and no two neighbours have the same term.
+ * The terms of a log's entries, run-length encoded. Runs are ordered by first index, and adjacent runs differ in term.
  */
 
 interface Run {
@@ -9,17 +7,16 @@ interface Run {
   readonly term: number;
 }
 
-/** Which term the entry at an index has. */
 export class TermRuns {
   readonly #runs: Run[] = [];
 
-  /** The log's entry at `index` has `term`; what was known of later ones is void. */
+  /** Sets the term at `index` and discards what was known about later indexes. */
   set(index: number, term: number): void {
     while ((this.#runs.at(-1)?.from ?? -1) >= index) this.#runs.pop();
     if (this.#runs.at(-1)?.term !== term) this.#runs.push({ from: index, term });
   }
 
-  /** The term at `index`, as set there or before; 0 before the first. */
+  /** The term last set at or before `index`; 0 if there is none. */
   at(index: number): number {
     for (let i = this.#runs.length - 1; i >= 0; i--) {
       const run = this.#runs[i] as Run;

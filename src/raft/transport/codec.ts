@@ -1,11 +1,8 @@
 /**
- * Consensus messages as bytes between members.
+ * The wire format between members. A frame is a message, a snapshot chunk, a chunk acknowledgement or an address list.
  *
- * Frames: a message; a chunk of a snapshot's state (with the message it belongs to); the acknowledgement of
- * chunks. Numbers are big-endian; ids, terms and indexes take 6 bytes.
- *
- * Invariants: decoding is total (anything malformed gives null, never an exception or a huge allocation);
- * decoded payloads are copies, so that a received buffer may be reused.
+ * Invariants: malformed input decodes to null, never to an exception or a huge allocation; decoded payloads are copies,
+ * so the receive buffer can be reused.
  */
 import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, Malformed, U48_BYTES } from '../bytes.ts';
@@ -14,7 +11,7 @@ import { type Entry, type Message, message, type WireMessageType } from '../core
 import { type PeerAddress, encodePeerAddresses, parsePeerAddresses } from '../members.ts';
 import { readSnapshot, snapshotBytes, writeSnapshot } from '../snapshot/codec.ts';
 
-/** Chunks of a snapshot's state on their way to a follower. */
+/** One chunk of a snapshot's state, with the snapshot message that it belongs to. */
 export interface SnapshotChunk {
   readonly message: Message;
   readonly chunk: number;
@@ -23,7 +20,7 @@ export interface SnapshotChunk {
   readonly payload: Uint8Array;
 }
 
-/** Says which chunk of a snapshot its receiver wants next. */
+/** Acknowledges snapshot chunks by naming the next one expected. */
 export interface SnapshotAck {
   readonly from: number;
   readonly to: number;
@@ -32,15 +29,14 @@ export interface SnapshotAck {
   readonly next: number;
 }
 
-/** How to reach members, for a peer that cannot know it from its own log yet. */
+/** Member addresses, for a peer whose log may not have them yet. */
 export interface PeerAddressList {
   readonly to: number;
-  /** Index of the entry up to which the sender's log says so. */
+  /** The index in the sender's log as of which the list is valid. */
   readonly index: number;
   readonly contacts: readonly PeerAddress[];
 }
 
-/** One decoded frame. */
 export type Frame =
   | { readonly kind: 'contacts'; readonly list: PeerAddressList }
   | { readonly kind: 'message'; readonly message: Message }
@@ -96,7 +92,7 @@ function writeMessage(writer: ByteWriter, sent: Message): void {
     writer.u48(value);
   }
   writer.u48(sent.context);
-  // Entries are dense: the first index gives all of them.
+  // Indexes are consecutive, so only the first is sent.
   writer.u48(sent.entries[0]?.index ?? 0);
   writer.u32(sent.entries.length);
   for (const entry of sent.entries) {
@@ -125,7 +121,7 @@ function readMessage(reader: ByteReader): Message {
   const entries = readEntries(reader, type, index, term);
   const snapshot = reader.u8() === 1 ? readSnapshot(reader) : null;
   if ((type === 'snapshot') !== (snapshot !== null)) throw new Malformed();
-  // Only these two travel without a term; the core takes a message without one for its own driver's.
+  // Only these two types have no term. Any other message without one would bypass the core's term checks.
   if ((term === 0) !== (type === 'propose' || type === 'read-index')) throw new Malformed();
   return message(type, to, {
     from,
@@ -165,13 +161,13 @@ function readEntries(
   return entries;
 }
 
-/** Whether every member could apply this entry; one that cannot would end all of them. */
+/** Whether every member can apply this entry. An undecodable one would crash them all. */
 function isConfigChange(data: Uint8Array): boolean {
   const change = decodeConfigChange(data);
   return change !== null && (change.context.length === 0 || parsePeerAddresses(change.context) !== null);
 }
 
-/** Encodes a message; only wire types may be given. */
+/** Encodes a message, which must have a wire type. */
 export function encodeMessage(sent: Message): Uint8Array {
   const writer = new ByteWriter(1 + messageBytes(sent));
   writer.u8(MESSAGE_FRAME);
@@ -195,7 +191,6 @@ export function encodeChunk(chunk: SnapshotChunk): Uint8Array {
   return writer.bytes;
 }
 
-/** Encodes an acknowledgement of chunks. */
 export function encodeAck(ack: SnapshotAck): Uint8Array {
   const writer = new ByteWriter(1 + 4 * U48_BYTES + 4);
   writer.u8(ACK_FRAME);
@@ -204,7 +199,6 @@ export function encodeAck(ack: SnapshotAck): Uint8Array {
   return writer.bytes;
 }
 
-/** Encodes a list of contacts. */
 export function encodePeerAddressList(list: PeerAddressList): Uint8Array {
   const contacts = encodePeerAddresses(list.contacts);
   const writer = new ByteWriter(1 + 2 * U48_BYTES + 4 + contacts.length);
@@ -216,7 +210,7 @@ export function encodePeerAddressList(list: PeerAddressList): Uint8Array {
   return writer.bytes;
 }
 
-/** The member a frame comes from; 0 when it does not say. */
+/** The sender of a frame; 0 for an address list, which names none. */
 export function senderOf(frame: Frame): number {
   switch (frame.kind) {
     case 'message':
@@ -230,7 +224,6 @@ export function senderOf(frame: Frame): number {
   }
 }
 
-/** The member a frame is for. */
 export function receiverOf(frame: Frame): number {
   switch (frame.kind) {
     case 'message':

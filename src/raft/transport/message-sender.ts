@@ -1,8 +1,8 @@
 /**
- * Messages of the core on their way out: encoded, and handed to the transport in one batch a receiver.
+ * Encodes the core's messages and passes them to the transport, in one batch per recipient.
  *
- * Invariants: a batch keeps the core's order; what a later message of it says as well is left out; a snapshot message
- * becomes a transfer; a receiver that may not know how to answer is told the members' addresses first.
+ * A batch keeps the core's order and omits redundant messages. A snapshot message starts a transfer. A recipient that
+ * may not know the sender's address gets the address list first.
  */
 import { encodePeerAddressList, encodeMessage } from './codec.ts';
 import type { Member } from '../core/member.ts';
@@ -11,7 +11,7 @@ import type { MemberTable } from '../members.ts';
 import type { SnapshotSender } from '../snapshot/transfer.ts';
 import type { RaftTransport } from '../types.ts';
 
-/** Hands frames for `to` to the transport; without an address they are lost, like any message may be. */
+/** Sends frames to `to`. They are dropped if its address is unknown, which Raft tolerates like any loss. */
 export function transmit(
   transport: RaftTransport,
   members: MemberTable,
@@ -23,8 +23,8 @@ export function transmit(
 }
 
 /**
- * The messages without those that a later one makes superfluous: appends that only tell how far the log is committed,
- * and acknowledgements of less. The core says both for each message it takes, and it takes many in a turn.
+ * Drops messages that a later one makes redundant: appends that carry only a commit index, and acknowledgements of a
+ * lower index. The core emits these for each message that it handles, and it handles many per iteration.
  */
 export function withoutCovered(messages: readonly Message[]): readonly Message[] {
   const later = { append: new Map<number, Message>(), 'append-response': new Map<number, Message>() };
@@ -33,9 +33,9 @@ export function withoutCovered(messages: readonly Message[]): readonly Message[]
     const { type, to, term } = sent;
     if (type === 'append' || type === 'append-response') {
       const next = later[type].get(to);
-      const says =
+      const isEssential =
         type === 'append' ? sent.entries.length > 0 : sent.reject || sent.index > (next?.index ?? 0);
-      if (next !== undefined && next.term === term && !next.reject && !says) continue;
+      if (next !== undefined && next.term === term && !next.reject && !isEssential) continue;
       later[type].set(to, sent);
     }
     kept.push(sent);
@@ -43,7 +43,6 @@ export function withoutCovered(messages: readonly Message[]): readonly Message[]
   return kept.reverse();
 }
 
-/** The outgoing mail of one node. */
 export class MessageSender {
   readonly #state: Readonly<Member>;
   readonly #members: MemberTable;
@@ -62,7 +61,6 @@ export class MessageSender {
     this.#sender = sender;
   }
 
-  /** Sends messages for peers. */
   post(messages: readonly Message[]): void {
     const outbox = new Map<number, Uint8Array[]>();
     for (const sent of withoutCovered(messages)) {
@@ -80,7 +78,7 @@ export class MessageSender {
     for (const [to, frames] of outbox) transmit(this.#transport, this.#members, to, frames);
   }
 
-  /** Who lacks a change of the group cannot know from its own log where the sender is: a joiner, or who was away. */
+  /** A new or lagging member may lack the configuration change that holds the sender's address. */
   #needsContacts(sent: Message): boolean {
     if (sent.type === 'vote' || sent.type === 'pre-vote') return true;
     const match = this.#state.replicas.get(sent.to)?.matchIndex;

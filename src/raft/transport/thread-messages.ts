@@ -1,76 +1,76 @@
 /**
- * What the two halves of a member say to each other: the driver (consensus, log, peers) and the node (the state
- * machine and everybody who uses it).
+ * The messages between the two halves of a member: the driver (consensus, log, peers) and the node (the state machine
+ * and its users).
  *
- * Invariants: plain data, byte arrays and errors only, so that the halves can live in different threads; each
- * direction keeps its order. So an answer that follows an entry is taken after that entry was applied.
+ * They hold only plain data, byte arrays and errors, so the halves can run in different threads. Each direction is
+ * FIFO, so a response that follows an entry is handled after that entry is applied.
  */
-import type { ProposeOutcome, RaftMetrics, RaftMember, RaftStatus } from '../types.ts';
+import type { ProposeOutcome, RaftMember, RaftMetrics, RaftStatus } from '../types.ts';
 
-/** A change of the group, or a handover; ends with `called`. */
+/** A membership change or a leadership transfer; the response is `called`. */
 export type MembershipCall =
   | { readonly kind: 'add'; readonly member: RaftMember }
   | { readonly kind: 'remove'; readonly memberId: number }
   | { readonly kind: 'transfer'; readonly to: number | null };
 
-/** From the node to the driver. Ids are the node's, never used twice. */
+/** From the node to the driver. The node assigns the ids and never reuses one. */
 export type ToDriver =
   | { readonly kind: 'propose'; readonly id: number; readonly data: Uint8Array }
   | { readonly kind: 'read'; readonly id: number }
   | { readonly kind: 'call'; readonly id: number; readonly call: MembershipCall }
-  /** The caller of a `call` gave up. */
+  /** Aborts a `call`. */
   | { readonly kind: 'cancel'; readonly id: number }
   /** From a peer. */
   | { readonly kind: 'frame'; readonly frame: Uint8Array }
-  /** A frame was dropped unread: who sent it is no manager of this cluster (any more). */
+  /** A frame was dropped unread because its sender is not a manager of this cluster. */
   | { readonly kind: 'uninvited' }
-  /** A member is at another address by now. */
+  /** A member has a new address. */
   | { readonly kind: 'moved'; readonly memberId: number; readonly address: string }
-  /** The process of a member ended, as far as its machine says. */
+  /** A member's process has exited, according to its host. */
   | { readonly kind: 'ended'; readonly memberId: number }
-  /** Everything up to `index` is applied; `removedBytes` went from the state since the last snapshot was begun. */
+  /** Everything up to `index` is applied; `removedBytes` were deleted from the state since the last snapshot began. */
   | { readonly kind: 'applied'; readonly index: number; readonly removedBytes: number }
-  /** A piece of the answer to `take-snapshot`, in order; the last one may be empty. */
+  /** The next piece of the response to `take-snapshot`. The last piece may be empty. */
   | {
       readonly kind: 'snapshot';
       readonly index: number;
       readonly state: Uint8Array;
       readonly isLast: boolean;
     }
-  /** Asks what was measured; ends with `measured`. */
+  /** Requests metrics; the response is `measured`. */
   | { readonly kind: 'measure'; readonly id: number }
-  /** The state machine broke. */
+  /** The state machine failed. */
   | { readonly kind: 'failed'; readonly error: Error }
   | { readonly kind: 'stop' };
 
-/** A committed entry. Without data it is one that the state machine has no part in. */
+/** A committed entry. `data` is empty for no-ops and configuration changes, which the state machine skips. */
 export interface CommittedEntry {
   readonly index: number;
   readonly data: Uint8Array;
-  /** Id of the proposal of this node that it is; 0 for none. */
+  /** The id of the local proposal that produced this entry, or 0. */
   readonly proposal: number;
 }
 
-/** Frames that were dropped, by why. */
+/** Counts of dropped frames, by reason. */
 export interface RefusedFrames {
   /** Could not be decoded. */
   readonly malformed: number;
-  /** From a member that the group was forced to go on without. */
+  /** From a force-removed member. */
   readonly expelled: number;
-  /** For another member: the one that was at this address before, say. */
+  /** Addressed to another member, such as the previous one at this address. */
   readonly misaddressed: number;
-  /** From who is no manager of this cluster, or was removed from it. */
+  /** From a sender that is not, or is no longer, a manager of this cluster. */
   readonly uninvited: number;
 }
 
-/** What a driver knows of its group. */
+/** The driver's view of the cluster. */
 export interface DriverStatus extends Omit<RaftStatus, 'appliedIndex'> {
-  /** The members where this one reaches them: by the log, or by `moved`. */
+  /** The members with their most recent addresses, from the log or a `moved` message. */
   readonly reach: readonly RaftMember[];
   readonly refusedFrames: RefusedFrames;
 }
 
-/** Why a proposal did not commit, as far as is known here. */
+/** The outcome of a proposal that is not known to have committed. */
 export type NotCommitted = Exclude<ProposeOutcome, { readonly kind: 'committed' }>;
 
 /** From the driver to the node. */
@@ -79,14 +79,14 @@ export type FromDriver =
   | { readonly kind: 'apply'; readonly entries: readonly CommittedEntry[]; readonly commitIndex: number }
   /** Replaces the whole state. */
   | { readonly kind: 'restore'; readonly index: number; readonly state: Uint8Array }
-  /** Asks for the state as it is when this is taken: `index` is the last entry sent so far. */
+  /** Requests a snapshot of the state at this point in the stream; `index` is the last entry sent before it. */
   | { readonly kind: 'take-snapshot'; readonly index: number }
   | { readonly kind: 'not-committed'; readonly ids: readonly number[]; readonly outcome: NotCommitted }
-  /** The reads see everything acknowledged before them once `index` is applied. */
+  /** These reads may proceed once `index` is applied. */
   | { readonly kind: 'read'; readonly ids: readonly number[]; readonly index: number }
   | { readonly kind: 'read-failed'; readonly ids: readonly number[]; readonly error: Error }
   | { readonly kind: 'called'; readonly id: number; readonly error: Error | null }
-  | { readonly kind: 'measured'; readonly id: number; readonly figures: RaftMetrics }
-  /** Storage or an invariant failed; nothing follows. */
+  | { readonly kind: 'measured'; readonly id: number; readonly metrics: RaftMetrics }
+  /** The storage or an assertion failed, and the driver has stopped working. */
   | { readonly kind: 'fatal'; readonly error: Error }
   | { readonly kind: 'stopped' };

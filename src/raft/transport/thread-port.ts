@@ -1,9 +1,9 @@
 /**
- * Messages between a node and a driver in different threads: what is said in one turn goes as one structured clone,
- * its bytes in one block that changes hands.
+ * Batches messages between a node and a driver in different threads. A batch is one structured clone, with all its byte
+ * arrays in one transferred buffer.
  *
- * Invariants: order is kept; the sender's byte arrays are copied, never taken (they may be views into others),
- * but for a state to restore: it is large, nobody else's, and goes alone.
+ * Invariants: order is preserved. Byte arrays are copied, since they may be views into other buffers. The exception is
+ * a state to restore, which is large and unshared, and is transferred in a batch of its own.
  */
 import { isErrorCode, SwarmdError } from '../../base/errors.ts';
 import { AssertionError } from '../../base/assert.ts';
@@ -11,7 +11,7 @@ import type { CommittedEntry, FromDriver, ToDriver } from './thread-messages.ts'
 
 type Message = ToDriver | FromDriver;
 
-/** A turn's messages as they cross. `lengths` cut `block` into the byte arrays, in order. */
+/** A batch in transit. `lengths` splits `block` into the messages' byte arrays, in order. */
 export interface PackedMessages {
   readonly messages: readonly unknown[];
   readonly lengths: readonly number[];
@@ -26,7 +26,7 @@ interface PackedError {
   readonly details: unknown;
 }
 
-/** Packs messages; hand `block.buffer` over with them. */
+/** Packs messages. Pass `block.buffer` in the transfer list. */
 export function packMessages(messages: readonly Message[]): PackedMessages {
   const [only] = messages;
   if (messages.length === 1 && only?.kind === 'restore' && isWholeBuffer(only.state))
@@ -44,7 +44,7 @@ export function packMessages(messages: readonly Message[]): PackedMessages {
   return { messages: packed, lengths: parts.map((part) => part.length), block };
 }
 
-/** What was packed. The byte arrays are views into the block. */
+/** Unpacks messages. Their byte arrays are views into the block. */
 export function unpackMessages<T extends Message>(packed: PackedMessages): T[] {
   const { lengths, block } = packed;
   let nth = 0;
@@ -63,7 +63,7 @@ function isWholeBuffer(bytes: Uint8Array): bytes is Uint8Array<ArrayBuffer> {
   return bytes.buffer instanceof ArrayBuffer && bytes.length === bytes.buffer.byteLength;
 }
 
-/** The message without its bytes, which are appended to `parts`; errors as plain data. */
+/** Moves a message's bytes to `parts` and converts its error to plain data. */
 function packMessage(message: Message, parts: Uint8Array[]): unknown {
   switch (message.kind) {
     case 'propose':
@@ -134,7 +134,7 @@ export function packError(error: Error): PackedError {
   return { name, message, stack, code: isOurs ? error.code : null, details: isOurs ? error.details : null };
 }
 
-/** The error that was packed: a SwarmdError, an AssertionError, or a plain one. */
+/** Rebuilds a packed error as a SwarmdError, an AssertionError or a plain Error. */
 export function unpackError(packed: PackedError): Error {
   const { name, message, stack, code, details } = packed;
   const error = isErrorCode(code)
@@ -146,12 +146,12 @@ export function unpackError(packed: PackedError): Error {
   return error;
 }
 
-/** How long "applied" may wait for other messages to go along with, milliseconds. */
+/** How long an `applied` message may wait to share a batch with other messages. Milliseconds. */
 const APPLIED_WAIT_MS = 5;
 
 /**
- * Collects what is said in one turn and gives it to `send` packed, in one piece. That something was applied does not
- * wake the other side by itself: it goes along with what is said next, or a little later.
+ * Collects messages and passes them to `send` as one packed batch. An `applied` message is not worth waking the other
+ * thread for, so it is piggybacked on the next message or sent after a short delay.
  */
 export class MessageBatch {
   readonly #send: (packed: PackedMessages) => void;
@@ -159,7 +159,7 @@ export class MessageBatch {
   #isQueued = false;
   #applied: Message | null = null;
   #timer: NodeJS.Timeout | null = null;
-  #endOfTurn: NodeJS.Immediate | undefined;
+  #immediate: NodeJS.Immediate | undefined;
 
   constructor(send: (packed: PackedMessages) => void) {
     this.#send = send;
@@ -174,11 +174,11 @@ export class MessageBatch {
     if (message.kind === 'restore') this.#flush();
     this.#takeApplied();
     this.#messages.push(message);
-    // Somebody waits for it, and the turn may have more to do.
+    // A caller is waiting for this, and the current iteration may run for a while yet.
     if (message.kind === 'apply' || message.kind === 'restore') return this.#flush();
     if (message.kind === 'read' && 'id' in message) {
-      // Every request begins with one, in a callback of its own: those of a turn wake the other thread once.
-      this.#endOfTurn ??= setImmediate(() => this.#flush());
+      // Every API request starts with a read in its own callback, so batch them per event loop iteration.
+      this.#immediate ??= setImmediate(() => this.#flush());
       return;
     }
     if (this.#isQueued) return;
@@ -186,7 +186,7 @@ export class MessageBatch {
     queueMicrotask(() => this.#flush());
   }
 
-  /** Each "applied" covers those before it; none may be overtaken by what was said later. */
+  /** Only the latest `applied` is kept, and it must precede any message posted after it. */
   #takeApplied(): void {
     if (this.#applied !== null) this.#messages.push(this.#applied);
     this.#applied = null;
@@ -197,8 +197,8 @@ export class MessageBatch {
   #flush(): void {
     this.#takeApplied();
     this.#isQueued = false;
-    clearImmediate(this.#endOfTurn);
-    this.#endOfTurn = undefined;
+    clearImmediate(this.#immediate);
+    this.#immediate = undefined;
     if (this.#messages.length === 0) return;
     const messages = this.#messages;
     this.#messages = [];

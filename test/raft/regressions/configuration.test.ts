@@ -56,7 +56,7 @@ describe('regressions: membership', () => {
     Object.assign(cluster.get(wiped), { disk: new MemoryDisk() });
     await assert.rejects(cluster.start(wiped, 'restart'), {
       code: 'FAILED_PRECONDITION',
-      message: /a lost folder cannot be replaced by an empty one/,
+      message: /a lost directory cannot be replaced by an empty one/,
     });
     await cluster.stop();
   });

@@ -293,7 +293,7 @@ export const mutations: readonly Mutation[] = [
   inDisks(
     'redisraft-43',
     'storage/level-storage.ts',
-    'if (index !== expected) throw damaged(this.#folder, `entry ${expected} is missing`);',
+    'if (index !== expected) throw damaged(this.#directory, `entry ${expected} is missing`);',
     '',
   ),
   // A new snapshot is written over the old one.

@@ -21,7 +21,7 @@ import {
   encodeHardState,
   encodeMeta,
   encodeSnapshotRecord,
-  isChunkWhole,
+  isChunkIntact,
 } from '../../../src/raft/storage/records.ts';
 import type { SnapshotStates } from '../../../src/raft/snapshot/files.ts';
 import {
@@ -128,7 +128,7 @@ function statesOf(rows: readonly Row[]): SnapshotStates {
       const found = rows.find(([key]) => Buffer.compare(key, chunkKey(chunk)) === 0);
       const [checksum, state] = [found?.[1].subarray(0, CRC_BYTES), found?.[1].subarray(CRC_BYTES)];
       const isWhole =
-        checksum?.length === CRC_BYTES && state !== undefined && isChunkWhole(chunk, checksum, state);
+        checksum?.length === CRC_BYTES && state !== undefined && isChunkIntact(chunk, checksum, state);
       return Promise.resolve(isWhole ? state : null);
     },
     isCurrent: () => Promise.resolve(true),

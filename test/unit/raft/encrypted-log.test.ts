@@ -88,7 +88,7 @@ describe('a sealed log', () => {
     assert.deepEqual(await loaded(folder, sealingWith(second)), expected);
     assert.deepEqual(await loaded(folder, { keys: [second], isSealing: false }), expected);
     await assert.rejects(loaded(folder), (error) => error instanceof SwarmdError && error.code === 'CORRUPT');
-    await assert.rejects(loaded(folder, sealingWith(first)), /opens with none of the keys/);
+    await assert.rejects(loaded(folder, sealingWith(first)), /cannot be decrypted with any key/);
     const { damage, counts } = await inspectLog(folder, () => {});
     assert.deepEqual(damage, []);
     assert.equal(counts.sealed, 301);

@@ -12,7 +12,7 @@ function aFollower(onCampaign: (state: { role: Role; leader: number }) => void =
   const state = { role: 'follower' as Role, leader: 1 };
   const campaigns: number[] = [];
   const core = { state, forgetLeader: () => (state.leader = 0) };
-  const succession = new FastFailover(
+  const failover = new FastFailover(
     core as unknown as ConstructorParameters<typeof FastFailover>[0],
     { clock, random: seededRandom(1), log: silentLogger },
     () => {
@@ -21,13 +21,13 @@ function aFollower(onCampaign: (state: { role: Role; leader: number }) => void =
       onCampaign(state);
     },
   );
-  return { clock, state, campaigns, succession };
+  return { clock, state, campaigns, failover };
 }
 
-describe('the succession of a leader whose process ended', () => {
+describe('fast failover after the leader process exits', () => {
   it('campaigns soon, and again while nobody leads; then the usual timeout decides', () => {
-    const { clock, state, campaigns, succession } = aFollower();
-    succession.ended(1);
+    const { clock, state, campaigns, failover } = aFollower();
+    failover.onProcessExit(1);
     assert.equal(state.leader, 0);
     clock.advance(19);
     assert.deepEqual(campaigns, []);
@@ -38,8 +38,8 @@ describe('the succession of a leader whose process ended', () => {
   });
 
   it('stops as soon as somebody leads', () => {
-    const { clock, campaigns, succession } = aFollower((state) => (state.leader = 3));
-    succession.ended(1);
+    const { clock, campaigns, failover } = aFollower((state) => (state.leader = 3));
+    failover.onProcessExit(1);
     clock.advance(10_000);
     assert.equal(campaigns.length, 1);
   });
@@ -50,10 +50,10 @@ describe('the succession of a leader whose process ended', () => {
       [{ role: 'leader' as const }, false],
       [{}, true],
     ] as const) {
-      const { clock, state, campaigns, succession } = aFollower();
+      const { clock, state, campaigns, failover } = aFollower();
       Object.assign(state, change);
-      succession.ended(1);
-      if (stops) succession.stop();
+      failover.onProcessExit(1);
+      if (stops) failover.stop();
       clock.advance(10_000);
       assert.deepEqual(campaigns, []);
     }
