@@ -1,4 +1,4 @@
-/** Messages as bytes: everything that is sent is received as it was; anything else is refused, never thrown on. */
+/** The wire codec: every frame round-trips, and malformed input is rejected without an exception. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
@@ -128,7 +128,7 @@ describe('messages', () => {
     for (const sent of bad) assert.equal(decodeFrame(encodeMessage(sent)), null, JSON.stringify(sent));
   });
 
-  test('chunks, answers and contacts arrive as they were sent; a changed chunk does not', () => {
+  test('chunks, acknowledgements and address lists round-trip; a corrupted chunk is rejected', () => {
     fc.assert(
       fc.property(snapshotMessage, payload, fc.nat(1000), (sent, bytes, chunk) => {
         const part = { message: sent, chunk, chunks: chunk + 1, bytes: bytes.length, payload: bytes };

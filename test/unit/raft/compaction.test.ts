@@ -1,4 +1,4 @@
-/** A leader that writes all the time: whoever joins or returns must catch up with it nevertheless. */
+/** A joining or returning member must catch up with a leader under constant write load. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { compactionIndex, isBeingSent } from '../../../src/raft/snapshot/compaction.ts';
@@ -69,7 +69,7 @@ describe('what followers still need', () => {
   const upTo = (replica: Replica, keptBytes?: number): number =>
     compactionIndex(log, [replica], 90, keptBytes);
 
-  test('is kept while they answer and can be served from the log', () => {
+  test('is kept while they respond and can be served from the log', () => {
     assert.equal(upTo(follower({ mode: streaming, matchIndex: 60, nextIndex: 70 })), 60);
     assert.equal(upTo(follower({ matchIndex: 0, nextIndex: 51 })), 50);
     assert.equal(upTo(follower({ mode: { kind: 'restoring', index: 40 }, active: false })), 40);

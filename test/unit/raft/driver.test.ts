@@ -1,4 +1,4 @@
-/** The raft driver: a group in virtual time, on simulated disks and network. */
+/** The raft driver: a cluster in virtual time, on simulated disks and network. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
@@ -62,7 +62,7 @@ describe('what a driver measures', () => {
     assert.ok((later?.snapshots.counts.reduce((sum, count) => sum + count, 0) ?? 0) > 0, 'so were snapshots');
   });
 
-  test('is nothing where the driver does not answer in time, or has ended', async () => {
+  test('is null if the driver does not respond in time, or has stopped', async () => {
     const cluster = await formed([1]);
     const node = cluster.nodeOf(1);
     assert.equal(await node.measure(AbortSignal.abort()), null);
@@ -167,7 +167,7 @@ describe('a single member', () => {
     assert.equal((await propose(cluster, 1, 'again')).kind, 'committed');
   });
 
-  test('answers a proposal whose caller gives up', async () => {
+  test('settles a proposal whose caller aborts', async () => {
     const cluster = await formed([1]);
     cluster.beforeStep = () => new Promise(() => {});
     const abort = new AbortController();
@@ -294,7 +294,7 @@ describe('three members', () => {
     assert.deepEqual(cluster.violations, []);
   });
 
-  test('a cut-off leader steps down, its proposals end unknown, and it follows when healed', async () => {
+  test('a partitioned leader steps down, its proposals end unknown, and it follows when healed', async () => {
     const cluster = await formed([1, 2, 3]);
     const old = leaderOf(cluster);
     cluster.passes = (from, to) => from !== old && to !== old;
@@ -309,7 +309,7 @@ describe('three members', () => {
     assert.equal(cluster.get(old).machine.seen.has('lost'), false);
   });
 
-  test('a cut-off follower does not disturb the term when it returns (pre-vote)', async () => {
+  test('a partitioned follower does not disturb the term when it returns (pre-vote)', async () => {
     const cluster = await formed([1, 2, 3]);
     const leader = leaderOf(cluster);
     const { term } = cluster.nodeOf(leader).status();
@@ -322,7 +322,7 @@ describe('three members', () => {
     assert.equal(cluster.nodeOf(follower).status().term, term);
   });
 
-  test('leadership is handed over on request', async () => {
+  test('leadership is transferred on request', async () => {
     const cluster = await formed([1, 2, 3]);
     const leader = leaderOf(cluster);
     const target = [1, 2, 3].find((id) => id !== leader) ?? 0;
@@ -335,7 +335,7 @@ describe('three members', () => {
     const handover = assert.rejects(cluster.nodeOf(second).transferLeadership(target, forever), {
       code: 'TIMEOUT',
     });
-    // Not busy: the caller shall find the next leader.
+    // Not `busy`, so that the caller looks for the next leader.
     const meanwhile = await propose(cluster, second, 'handing over');
     assert.deepEqual(meanwhile, { kind: 'refused', reason: 'not-leader', leaderId: second });
     await cluster.whilePumping(handover);
@@ -366,12 +366,12 @@ describe('three members', () => {
     assert.deepEqual(cluster.violations, []);
   });
 
-  test('a change of the group takes effect only when a crash cannot undo it', async () => {
+  test('a configuration change takes effect only when a crash cannot undo it', async () => {
     const cluster = await formed([1, 2]);
     const leader = leaderOf(cluster);
     const other = 3 - leader;
     await cluster.whilePumping(cluster.nodeOf(leader).removeMember(other, forever));
-    // Alone now, and known to be: after a crash it must not ask the removed member, whose log may be longer.
+    // After a crash it must still know that it is alone, since the removed member's log may be longer.
     cluster.crash(leader);
     cluster.crash(other);
     await cluster.start(leader, 'restart');
@@ -382,7 +382,7 @@ describe('three members', () => {
     const cluster = await formed([1, 2]);
     const removed = leaderOf(cluster);
     const last = 3 - removed;
-    // The other one holds the change, but never hears that it is committed, nor is it handed leadership.
+    // The other member has the change, but never learns that it is committed and gets no leadership transfer.
     let isCut = false;
     cluster.passes = (from, to) => !isCut || from !== removed || to !== last;
     const removal = cluster.nodeOf(removed).removeMember(removed, forever);
@@ -437,7 +437,7 @@ describe('three members', () => {
     const leader = leaderOf(cluster);
     const behind = [1, 2, 3].find((id) => id !== leader) ?? 0;
     cluster.crash(behind);
-    // The leader keeps what a follower needs that it believes to be there.
+    // The leader keeps the entries that a follower needs while it considers that follower active.
     await cluster.run(250);
     for (let i = 0; i < 6; i++) await proposeMany(cluster, leader, 25, `${i}-`);
     assert.ok((cluster.get(leader).disk.entries[0]?.index ?? 0) > 60, 'the log was cut');

@@ -78,7 +78,7 @@ describe('elections', () => {
     }
   });
 
-  test('a vote is answered only after it is durable', () => {
+  test('a vote is sent only after it is durable', () => {
     const network = new Network();
     const peer = network.add(1, voters(1, 2), { asyncStorage: true });
     peer.core.receive(from(2, 'vote', 1, { term: 2 }));
@@ -127,7 +127,7 @@ describe('elections', () => {
     assert.equal(network.role(2), 'leader');
   });
 
-  test('who hears from a leader ignores votes (thesis §4.2.3), unless that leader asked for them', () => {
+  test('a member with a live leader ignores vote requests (thesis §4.2.3), except in a transfer', () => {
     const network = group(3);
     const vote = { term: 7, index: 99, logTerm: 6 };
     network.core(2).receive(from(3, 'vote', 2, vote));
@@ -144,7 +144,7 @@ describe('elections', () => {
     assert.equal(network.core(1).state.leader, 0);
   });
 
-  test('a member whose term ran ahead brings a leader of an older term down, so that both can go on', () => {
+  test('a member whose term ran ahead deposes a leader of an older term, so that it can rejoin', () => {
     const network = group(3, { electionTicks: 10 });
     network.peer(3).hardState = { term: 5, vote: 3, commit: 1 };
     network.restart(3);
@@ -165,7 +165,7 @@ describe('elections', () => {
     assert.equal(network.role(1), 'follower');
   });
 
-  test('a handover waits for the log, refuses proposals meanwhile, and is given up after a timeout', () => {
+  test('a transfer waits for the log, drops proposals meanwhile, and is aborted after a timeout', () => {
     const network = group(3, { electionTicks: 10 });
     network.isolate(2);
     network.propose(1, 'x');

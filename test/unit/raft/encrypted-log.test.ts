@@ -1,4 +1,4 @@
-/** A log that seals what it holds of the state: nothing of it is readable on disk, and nothing is lost by it. */
+/** An encrypted log: no payload is readable on disk, and none is lost. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
@@ -71,7 +71,7 @@ describe('a sealed log', () => {
     const sealed = storage.setKeys(sealingWith(first));
     for (let index = 501; index < 530; index++)
       await storage.append({ hardState: null, entries: [entry(index)] });
-    // Entries that replace others while those are written anew.
+    // Appends that replace entries during their re-encryption.
     await storage.append({ hardState: null, entries: entries(300, 320) });
     await sealed;
     assert.deepEqual(await readableIn(folder), []);
@@ -80,7 +80,7 @@ describe('a sealed log', () => {
     await storage.close();
     assert.deepEqual(await readableIn(folder), []);
 
-    // Written anew by the second key: the first is needed no more.
+    // Everything is re-encrypted with the second key, so the first is no longer needed.
     const expected = {
       data: entries(21, 321).map(({ data }) => Buffer.from(data).toString()),
       state: state.toString(),

@@ -6,7 +6,7 @@ import { seededRandom } from '../../../src/base/random.ts';
 import type { Role } from '../../../src/raft/core/types.ts';
 import { FastFailover } from '../../../src/raft/fast-failover.ts';
 
-/** A member that follows 1; `campaigns` holds when it campaigned. */
+/** A follower of member 1; `campaigns` records the times at which it campaigned. */
 function aFollower(onCampaign: (state: { role: Role; leader: number }) => void = () => {}) {
   const clock = new ManualClock();
   const state = { role: 'follower' as Role, leader: 1 };
@@ -25,7 +25,7 @@ function aFollower(onCampaign: (state: { role: Role; leader: number }) => void =
 }
 
 describe('fast failover after the leader process exits', () => {
-  it('campaigns soon, and again while nobody leads; then the usual timeout decides', () => {
+  it('campaigns soon, and again while there is no leader; then the usual timeout decides', () => {
     const { clock, state, campaigns, failover } = aFollower();
     failover.onProcessExit(1);
     assert.equal(state.leader, 0);

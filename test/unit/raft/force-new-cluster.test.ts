@@ -1,4 +1,4 @@
-/** Going on alone after the majority is lost for good. */
+/** Forcing a new cluster after the majority is permanently lost. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
@@ -30,20 +30,20 @@ async function threeMembers(options = {}): Promise<SimCluster> {
   await cluster.form([1, 2, 3]);
   const leader = cluster.leader() ?? 0;
   for (let i = 0; i < 10; i++) await write(cluster, leader, `before${i}`);
-  // Heartbeats tell everybody what is committed.
+  // Heartbeats spread the commit index.
   await cluster.run(100);
   return cluster;
 }
 
-/** Kills everybody and starts `id` alone, by force. */
+/** Crashes every member, then forces a new cluster on `id`. */
 async function goOnAlone(cluster: SimCluster, id: number): Promise<void> {
   for (const each of [1, 2, 3]) cluster.crash(each);
   await cluster.start(id, 'force');
   await cluster.until(() => cluster.leader() === id, 'it leads alone');
 }
 
-describe('a surviving member that is forced to go on alone', () => {
-  test('is the whole group, keeps what was committed and takes writes', async () => {
+describe('a surviving member that forces a new cluster', () => {
+  test('is the only member, keeps what was committed and takes writes', async () => {
     for (const survivor of [1, 2, 3]) {
       const cluster = await threeMembers();
       await goOnAlone(cluster, survivor);
@@ -61,12 +61,12 @@ describe('a surviving member that is forced to go on alone', () => {
     }
   });
 
-  test('does so also when the group is only in its snapshot', async () => {
+  test('does so also when the configuration is only in its snapshot', async () => {
     const cluster = await threeMembers({ snapshotEntries: 5, snapshotKeepEntries: 0 });
     await goOnAlone(cluster, 2);
     await write(cluster, 2, 'after');
     assert.ok((cluster.get(2).disk.snapshot?.index ?? 0) > 5, 'a snapshot was taken');
-    // The snapshots that follow remember who was expelled.
+    // Later snapshots keep the list of force-removed members.
     for (let i = 0; i < 12; i++) await write(cluster, 2, `more${i}`);
     cluster.crash(2);
     await cluster.start(2, 'restart');
@@ -75,7 +75,7 @@ describe('a surviving member that is forced to go on alone', () => {
     assert.equal(cluster.get(2).machine.commands.at(-1), 'more11');
   });
 
-  test('neither hears nor follows a member that returns, and is not disturbed by it', async () => {
+  test('ignores a former member that returns', async () => {
     const cluster = await threeMembers();
     await goOnAlone(cluster, 1);
     await write(cluster, 1, 'after');
@@ -87,7 +87,7 @@ describe('a surviving member that is forced to go on alone', () => {
     assert.notEqual(cluster.nodeOf(2).status().role, 'leader');
     assert.ok(cluster.nodeOf(1).refusedFrames().expelled > 0, 'the other did try');
     await write(cluster, 1, 'still');
-    // Two of three are a majority of the old group: they may even lead each other, but never the one that went on.
+    // Two of three are a majority of the old cluster: they may elect a leader, but it must not affect the survivor.
     await cluster.start(3, 'restart');
     await cluster.until(
       () => [2, 3].some((id) => cluster.nodeOf(id).status().role === 'leader'),
@@ -101,7 +101,7 @@ describe('a surviving member that is forced to go on alone', () => {
     assert.equal(cluster.get(1).fatal, null);
   });
 
-  test('takes new members, which do not hear the old ones either, and never an old one by its id', async () => {
+  test('accepts new members, which also ignore the former ones, and never reuses a former id', async () => {
     const cluster = await threeMembers();
     await goOnAlone(cluster, 3);
     const fresh = cluster.define(4);
@@ -146,7 +146,7 @@ describe('a surviving member that is forced to go on alone', () => {
     }
   });
 
-  test('is refused where there is nothing to go on with', async () => {
+  test('is refused if there is no state to recover', async () => {
     const cluster = new SimCluster(1);
     cluster.define(1);
     await assert.rejects(cluster.start(1, 'force'), { code: 'FAILED_PRECONDITION' });
@@ -157,7 +157,7 @@ describe('a surviving member that is forced to go on alone', () => {
   });
 });
 
-describe('what is written to go on alone', () => {
+describe('the batch that forces a new cluster', () => {
   const config = (index: number, change: Partial<ConfigChange>, contacts: readonly number[] = []): Entry => ({
     index,
     term: 1,
@@ -189,7 +189,7 @@ describe('what is written to go on alone', () => {
     ...over,
   });
 
-  /** The group after the written entries, by the table that the driver keeps. */
+  /** The members after the written entries, according to the driver's table. */
   function groupAfter(state: StoredState): {
     readonly voters: readonly number[];
     readonly expelled: readonly number[];
@@ -239,7 +239,7 @@ describe('what is written to go on alone', () => {
     assert.deepEqual(groupAfter(after), { voters: [1], expelled: [2, 3, 4, 5] });
   });
 
-  test('makes a voter of a survivor that was a learner', () => {
+  test('promotes a survivor that was a learner', () => {
     const learner = [
       config(1, { steps: [{ kind: 'add-voter', id: 2 }] }, [2]),
       config(2, { steps: [{ kind: 'add-learner', id: 1 }] }, [1]),
@@ -247,7 +247,7 @@ describe('what is written to go on alone', () => {
     assert.deepEqual(groupAfter(forced(stored(learner, 2))), { voters: [1], expelled: [2] });
   });
 
-  test('keeps what is not known to be committed, since it may have been acknowledged, and expels whom that names, too', () => {
+  test('keeps what is not known to be committed, since it may have been acknowledged, and force-removes the members that it names', () => {
     const tail = [
       normal(5, 2),
       { ...config(6, { steps: [{ kind: 'add-learner', id: 9 }] }, [9]), term: 2 },
@@ -257,7 +257,7 @@ describe('what is written to go on alone', () => {
     const log = [...three, normal(4), ...tail];
     const after = forced(stored(log, 4));
     assert.deepEqual(after.entries.slice(0, log.length), log);
-    // Its removal may not have been committed: then it still takes itself for a member.
+    // Its removal may not have been committed, in which case it still considers itself a member.
     assert.deepEqual(groupAfter(after), { voters: [1], expelled: [2, 3, 9] });
   });
 
@@ -288,7 +288,7 @@ describe('what is written to go on alone', () => {
     assert.deepEqual(expelled, [2, 3]);
   });
 
-  test('leads from every group that a log can tell of to the one member alone, in one write', () => {
+  test('reduces any configuration to the single member, in one write', () => {
     const member = fc.integer({ min: 1, max: 6 });
     const step = fc.record({
       kind: fc.constantFrom('add-voter', 'add-voter', 'add-learner', 'remove' as const),
@@ -320,7 +320,7 @@ describe('what is written to go on alone', () => {
           const entries = [first, ...all];
           const commit = 1 + (commitDraw % entries.length);
           const whole = stored(entries, commit);
-          // The same history, of which a part is in a snapshot only.
+          // The same history, partly compacted into a snapshot.
           const cut = snapshotDraw % (commit + 1);
           const table = committedMembers(stored(entries, cut));
           const snapshot = { index: cut, term: 1, config: table.config, data: table.encode() };
@@ -352,7 +352,7 @@ describe('what is written to go on alone', () => {
     );
   });
 
-  test('the list of contacts carries who was expelled, and nothing else new', () => {
+  test('the address list marks force-removed members, and nothing else new', () => {
     const rows = [row(1), { ...row(2), expelled: true as const }];
     assert.deepEqual(decodePeerAddresses(encodePeerAddresses(rows)), rows);
   });

@@ -1,4 +1,4 @@
-/** What only a real disk does: torn tails, damage, full disks, foreign locks. */
+/** Failures specific to a real disk: torn writes, corruption, a full disk, another process's lock. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
@@ -75,7 +75,7 @@ async function refusal(folder: string): Promise<SwarmdError> {
   throw new Error('the damaged log was accepted');
 }
 
-/** Writes a second batch, which cuts the journal by `bytes` afterwards. */
+/** Writes a second batch, then truncates the journal by `bytes`. */
 async function writtenAndCut(folder: string, bytes: number, isAcknowledged: boolean): Promise<void> {
   let before = new Uint8Array();
   await written(folder, async (storage) => {
@@ -108,7 +108,7 @@ describe('entries that a snapshot replaced', () => {
 });
 
 describe('a torn tail', () => {
-  test('is for nobody else to read', () =>
+  test('is readable only by its owner', () =>
     inFolder(async (folder) => {
       await written(folder);
       assert.equal((await stat(folder)).mode & 0o777, 0o700);
@@ -244,7 +244,7 @@ describe('damage', () => {
   });
 });
 
-describe('the folder', () => {
+describe('the directory', () => {
   test('is locked against a second process', async () => {
     await inFolder(async (folder) => {
       const storage = await LevelStorage.open(folder);
@@ -291,7 +291,7 @@ describe('errors of the disk', () => {
     assert.equal(storageError('/x', 'write', cause('write', 'ENOSPC')).code, 'RESOURCE_EXHAUSTED');
   });
 
-  test('others name the folder and what to do', () => {
+  test('others name the directory and what to do', () => {
     const failed = storageError('/x', 'write', cause('IO error: Input/output error', 'LEVEL_IO_ERROR'));
     assert.equal(failed.code, 'UNAVAILABLE');
     assert.match(failed.message, /\/x cannot be written.*check the disk/);

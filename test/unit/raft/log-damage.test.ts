@@ -1,6 +1,6 @@
 /**
- * Damage to the files of a log, of any kind and anywhere: the member starts with exactly what it acknowledged, or it
- * does not start. The database checks less than that by itself.
+ * Whatever the damage to a log's files, the member either starts with exactly what it acknowledged or does not start.
+ * LevelDB alone does not guarantee that.
  */
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
@@ -89,7 +89,7 @@ describe('a damaged file', () => {
   });
   after(() => rmSync(parent, { recursive: true }));
 
-  /** What comes of a copy of the log that `harm` changed: the whole state, or a refusal; nothing else. */
+  /** Opens a copy of the log that `harm` damaged. The result must be the complete state or a rejection. */
   async function outcome(harm: (folder: string) => void): Promise<'whole' | 'refused'> {
     const folder = join(parent, `copy-${copies++}`);
     cpSync(whole, folder, { recursive: true });
@@ -100,7 +100,7 @@ describe('a damaged file', () => {
     } catch (error) {
       if (!(error instanceof SwarmdError)) throw error;
       assert.equal(error.code, 'CORRUPT', error.message);
-      // It stays refused: nothing that the first attempt did makes it look whole.
+      // A second attempt fails too: the first one must not hide the damage.
       await assert.rejects(read(folder), { code: 'CORRUPT' });
       return 'refused';
     } finally {
@@ -123,7 +123,7 @@ describe('a damaged file', () => {
     await fc.assert(property, { numRuns: CASES });
   });
 
-  test('with its end cut off is refused', async () => {
+  test('with a truncated end is refused', async () => {
     const property = fc.asyncProperty(fc.nat(), position, async (chosen, at) => {
       const file = named(chosen);
       const cut = (folder: string): void => {
@@ -198,7 +198,7 @@ describe('a damaged file', () => {
     }
   });
 
-  test('of the witness alone proves nothing', async () => {
+  test('of the watermark alone proves nothing', async () => {
     assert.equal(await outcome((folder) => rmSync(join(folder, 'witness'))), 'whole');
     assert.equal(await outcome((folder) => writeFileSync(join(folder, 'witness'), 'x')), 'whole');
   });

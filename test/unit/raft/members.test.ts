@@ -1,4 +1,4 @@
-/** Where members are, and who is none any more. */
+/** Member addresses and force-removed members. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { ConfigChange } from '../../../src/raft/core/membership.ts';
@@ -13,7 +13,7 @@ const change = (...contacts: readonly PeerAddress[]): ConfigChange => ({
   context: encodePeerAddresses(contacts),
 });
 
-it('a member that says where it is is reached there, until the log says where', () => {
+it('an announced address is used until the log sets one', () => {
   const table = new MemberTable(config, [row(1), row(2), row(3)]);
   table.moved(2, 'new:1');
   assert.equal(table.contact(2)?.address, 'new:1');
@@ -26,7 +26,7 @@ it('a member that says where it is is reached there, until the log says where', 
   assert.equal(table.contact(9), null);
 });
 
-it('who was expelled is remembered over snapshots, and learnt from no hearsay', () => {
+it('force-removed members survive snapshots, and are not learned from address lists', () => {
   const table = new MemberTable(config, [row(1), row(2), row(3)]);
   table.apply(change({ ...row(2), expelled: true }), { ...EMPTY_CONFIG, voters: [1, 3] }, 4);
   assert.deepEqual([table.isExpelled(2), table.isExpelled(3)], [true, false]);
@@ -40,11 +40,11 @@ it('who was expelled is remembered over snapshots, and learnt from no hearsay', 
   assert.deepEqual(restored.list, table.list);
 });
 
-it('a log that is further says where members are, until the own log is as far', () => {
+it('addresses from a newer log are used until the local log catches up', () => {
   const table = new MemberTable(config, [row(1), row(2), row(3)]);
   table.learn([row(1, 'moved:1'), row(4)], 20);
   assert.deepEqual([table.contact(1)?.address, table.contact(4)?.address], ['moved:1', 'host4:1']);
-  // Entries of the past come in, which know the old addresses only.
+  // Older entries arrive, which have only the old addresses.
   table.apply(change(row(1)), config, 10);
   assert.deepEqual([table.contact(1)?.address, table.get(1)?.address], ['moved:1', 'host1:1']);
   table.learn([row(1, 'stale:1')], 15);

@@ -1,4 +1,4 @@
-/** Changes of the group, one rule a test. Sections are of Ongaro's dissertation. */
+/** Configuration changes, one rule per test. Sections are those of Ongaro's dissertation. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
@@ -15,7 +15,7 @@ const votersOf = (network: Network, id: number): readonly number[] => network.co
 const single = (step: ConfigChangeStep) =>
   ({ transition: 'auto', steps: [step], context: EMPTY_BYTES }) as const;
 
-describe('changes of the group', () => {
+describe('configuration changes', () => {
   test('a member is added, catches up, and counts', () => {
     const network = group(1);
     network.propose(1, 'x');
@@ -97,7 +97,7 @@ describe('changes of the group', () => {
     assert.equal(core.state.role, 'follower');
   });
 
-  test('a removed leader steps down once the change is committed, and the rest goes on (§4.2.2)', () => {
+  test('a removed leader steps down once the change is committed, and the others continue (§4.2.2)', () => {
     const network = group(3);
     network.change(1, [remove(1)]);
     assert.equal(network.role(1), 'follower');
@@ -110,14 +110,14 @@ describe('changes of the group', () => {
     assert.deepEqual(votersOf(network, 2), [2, 3]);
   });
 
-  test('a removed member with a longer log refuses its vote, but says what is committed', () => {
+  test('a removed member with a longer log refuses its vote, but shares its commit index', () => {
     const network = group(2);
     network.isolate(2);
     network.core(1).proposeConfigChange(single(remove(1)));
     network.core(1).propose([new Uint8Array(1)]);
     network.settle();
     const { core } = network.peer(1);
-    // 2 gets the removal but not the entry after it, and never hears of the commit.
+    // 2 gets the removal but not the entry after it, and never learns of the commit.
     network.heal();
     network.passes = (sent) => sent.type !== 'append' && sent.type !== 'heartbeat';
     const all = network.peer(1).stable.entries(2, 4, 1e9);
@@ -171,7 +171,7 @@ describe('changes of the group', () => {
     assert.equal(configChangeOf(changes.at(-1)?.data ?? new Uint8Array(1)).steps.length, 0);
   });
 
-  test('a restart in the middle of a change ends in the same group', () => {
+  test('a restart in the middle of a change ends in the same configuration', () => {
     const network = group(3);
     network.add(4, voters(1, 2, 3));
     network.change(1, [addVoter(4)]);
@@ -213,7 +213,7 @@ describe('properties', () => {
         for (const each of changes) {
           const result = applyChange(config, { ...each, context: EMPTY_BYTES });
           if (!result.ok) continue;
-          // A quorum of the new group and one of the old always share a member: both cannot be won apart.
+          // Old and new quorums always overlap, so disjoint sets of voters cannot win both.
           for (let mask = 0; mask < 64; mask++) {
             const ids = [1, 2, 3, 4, 5, 6];
             const mine = new Map(ids.map((id) => [id, (mask >> (id - 1)) % 2 === 1] as const));

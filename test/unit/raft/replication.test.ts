@@ -124,7 +124,7 @@ describe('replication', () => {
   test('a late rejection of an earlier probe changes nothing: another one is out already', () => {
     const network = group(3, { checkQuorum: false, preVote: false });
     for (const text of ['a', 'b', 'c']) network.propose(1, text);
-    // A new leader begins by probing, and hears nothing of 3 yet.
+    // A new leader begins by probing, and has no response from 3 yet.
     network.passes = (sent) => sent.from !== 3 || sent.to !== 2;
     network.core(2).campaign();
     network.settle();
@@ -141,7 +141,7 @@ describe('replication', () => {
     assert.ok((replica?.nextIndex ?? 0) <= probed, 'the answer to the probe that is out counts');
   });
 
-  test('heartbeats are answered only where the leader learns something by it', () => {
+  test('heartbeats get a response only if the leader needs one', () => {
     const network = group(3);
     network.tick(1, 20);
     const answers: number[] = [];
@@ -160,7 +160,7 @@ describe('replication', () => {
     assert.deepEqual(network.texts(3), ['missed'], 'who lacks entries is asked at once');
   });
 
-  test('who answered and fell silent still costs a leader its quorum', () => {
+  test('a leader loses its quorum when followers stop responding', () => {
     const network = group(3);
     const { electionTicks } = network.peer(1).config;
     network.tick(1, electionTicks + 1);
@@ -211,7 +211,7 @@ describe('replication', () => {
     assert.equal(network.core(1).receive(from(9, 'append-response', 1, { term: 1 })), 'unknown-peer');
   });
 
-  test('restarted members go on from what they persisted', () => {
+  test('restarted members continue from what they persisted', () => {
     const network = group(3);
     network.propose(1, 'a');
     for (const id of [1, 2, 3]) network.restart(id);
@@ -279,7 +279,7 @@ describe('linearizable reads', () => {
     assert.deepEqual(network.texts(1), ['acknowledged']);
   });
 
-  test('an answer to an older heartbeat does not confirm a newer read', () => {
+  test('a response to an older heartbeat does not confirm a newer read', () => {
     const network = group(3);
     const { core } = network.peer(1);
     core.readIndex(1);

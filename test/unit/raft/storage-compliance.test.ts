@@ -13,7 +13,7 @@ import {
   SNAPSHOT_CHUNK_BYTES,
 } from '../../../src/raft/storage/interface.ts';
 
-/** Something that keeps what storages opened on it write. */
+/** A disk or directory that outlives the storages opened on it. */
 interface Place {
   open(): Promise<RaftStorage>;
   remove(): Promise<void>;

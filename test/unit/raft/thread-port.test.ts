@@ -63,7 +63,7 @@ describe('messages between threads', () => {
     );
   });
 
-  test('what is said in one turn crosses in one piece; "applied" goes along and is never overtaken', async () => {
+  test('messages of one iteration form one batch; "applied" is piggybacked and keeps its order', async () => {
     const sent: Message[][] = [];
     const batch = new MessageBatch((packed) => void sent.push(unpackMessages(packed)));
     batch.post({ kind: 'applied', index: 4, removedBytes: 0 });
@@ -82,7 +82,7 @@ describe('messages between threads', () => {
     ]);
   });
 
-  test('"applied" alone is told all the same', async () => {
+  test('"applied" alone is sent after a delay', async () => {
     const told = await new Promise<Message[]>((resolve) => {
       new MessageBatch((packed) => resolve(unpackMessages(packed))).post({
         kind: 'applied',
