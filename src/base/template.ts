@@ -120,7 +120,7 @@ function evaluateCall(call: Expression, piped: readonly unknown[], scope: Scope)
 
 function startOf(from: string, scope: Scope): unknown {
   if (from === '') return scope.dot;
-  if (!scope.variables.has(from)) return scope.options.fail(`there is no variable ${from}`);
+  if (!scope.variables.has(from)) return scope.options.fail(`undefined variable ${from}`);
   return scope.variables.get(from);
 }
 
@@ -128,7 +128,7 @@ function fieldOf(start: unknown, path: readonly string[], { options }: Scope): u
   let value = start;
   for (const name of path) {
     if (value === null || value === undefined) return undefined;
-    if (typeof value !== 'object') return options.fail(`"${name}" is asked of a plain value`);
+    if (typeof value !== 'object') return options.fail(`cannot read field "${name}" of a scalar value`);
     value = options.member(value, name);
   }
   return value;

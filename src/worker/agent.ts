@@ -246,7 +246,7 @@ export class Agent {
         return runtime;
       }
     }
-    throw new SwarmdError('NOT_FOUND', `node ${this.#options.hostname} holds nothing of task ${taskId}`);
+    throw new SwarmdError('NOT_FOUND', `node ${this.#options.hostname} has no record of task ${taskId}`);
   }
 
   #createLink(addresses: readonly string[]): ManagerLink {

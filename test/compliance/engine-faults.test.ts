@@ -115,7 +115,7 @@ test('containers that ended with their engine have failed, and are told only onc
   assert.equal(manager.status(task.id)?.state, 'running');
   await engine.start();
   await waitFor('the failure', () => manager.status(task.id)?.state === 'failed', patient);
-  assert.match(manager.status(task.id)?.error ?? '', /ended while the engine was away/);
+  assert.match(manager.status(task.id)?.error ?? '', /exited while the engine was down/);
 });
 
 test('an engine that is ending tells what ended, and is given nothing to make or start', async (t) => {
@@ -176,7 +176,7 @@ test('containers killed or removed behind its back are failures of their tasks',
     patient,
   );
   assert.match(manager.status(killed.id)?.error ?? '', /non-zero exit \(137\)/);
-  assert.match(manager.status(removed.id)?.error ?? '', /removed by somebody else/);
+  assert.match(manager.status(removed.id)?.error ?? '', /removed by another program/);
 });
 
 test('what an engine refuses ends in its words on the task, with no container left', async (t) => {

@@ -39,7 +39,7 @@ function change(context: NodeApiContext, { spec, specVersion, registryAuth }: De
   if (specVersion !== (current?.specVersion ?? null)) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `update out of sequence: somebody else changed service ${spec.name} at the same moment; inspect it and deploy again`,
+      `update out of sequence: another client changed service ${spec.name} at the same moment; inspect it and deploy again`,
     );
   }
   const object =

@@ -93,7 +93,7 @@ export function receive(
 ): Result<{ readonly assignments: Assignments; readonly change: AssignmentChange | null }> {
   const { partial, sequence } = assignments;
   const whole = partial === null ? message : joined(partial, message);
-  if (whole === null) return refuse('a message of another set came before the end of the last one');
+  if (whole === null) return refuse('a new set of assignments began before the previous one ended');
   if (whole.type === 'incremental' && (sequence === null || whole.sequence !== sequence + 1)) {
     return refuse(`assignments ${whole.sequence} do not follow ${sequence ?? 'a complete set'}`);
   }

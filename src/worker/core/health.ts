@@ -51,7 +51,7 @@ export function healthPlan(check: HealthCheck | undefined): Result<HealthPlan | 
     return ok({ command: { kind: 'shell', line: first }, ...times });
   }
   return refuse(
-    `health check test ${JSON.stringify(check.test)} is none of NONE, CMD argv..., CMD-SHELL command`,
+    `invalid health check test ${JSON.stringify(check.test)}: must be NONE, CMD argv... or CMD-SHELL command`,
   );
 }
 

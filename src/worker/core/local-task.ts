@@ -187,5 +187,5 @@ export function stuckWarning(tasks: readonly LocalTask[]): string {
   const [first, ...more] = tasks.filter(({ stuck }) => stuck !== null);
   if (first === undefined) return '';
   const others = more.length === 0 ? '' : ` and ${more.length} more`;
-  return `task ${first.id}${others} cannot be stopped or removed, which is tried again: ${first.stuck}`;
+  return `task ${first.id}${others} cannot be stopped or removed (retrying): ${first.stuck}`;
 }

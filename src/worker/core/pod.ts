@@ -189,7 +189,7 @@ function mainOf(shape: PodShape, states: MemberStates): RuntimeTaskState {
     container,
     ports: [],
     main: 'missing',
-    error: 'its main container was removed by somebody else',
+    error: 'its main container was removed by another program',
   };
 }
 
@@ -250,7 +250,7 @@ function withSidecars(shape: PodShape, states: MemberStates, main: RuntimeTaskSt
 }
 
 function faultOf(sidecar: RuntimeTaskState | undefined): string | null {
-  if (sidecar === undefined) return 'was removed by somebody else';
+  if (sidecar === undefined) return 'was removed by another program';
   if (sidecar.phase === 'exited')
     return `ended with exit code ${sidecar.container.exitCode}${causeOf(sidecar)}`;
   return sidecar.health === 'unhealthy' ? 'is unhealthy' : null;

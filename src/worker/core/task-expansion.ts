@@ -14,7 +14,7 @@ import type { AssignedFile } from '../../model/session/messages.ts';
 
 function filled(result: Result<string>, what: string): string {
   if (result.ok) return result.value;
-  throw new SwarmdError('INVALID_ARGUMENT', `${what} cannot be filled in: ${result.reason}`);
+  throw new SwarmdError('INVALID_ARGUMENT', `${what} cannot be expanded: ${result.reason}`);
 }
 
 /** Expands the templates in environment values, host name and mounts. */

@@ -112,7 +112,7 @@ function bringUp(local: LocalTask, seen: Observation | null, context: StepContex
       return { kind: 'run', operation: local.prepared ? 'create' : 'prepare' };
     case 'ready':
       if (observed === null) {
-        return fail(local, context, 'what was made for the task is gone; it was removed by somebody else');
+        return fail(local, context, 'the task was removed by another program before it started');
       }
       if (local.task?.desiredState === 'ready' && observed.phase === 'created') return null;
       return withStatus(local, context, 'starting', { message: 'starting', error: '' });
@@ -136,18 +136,18 @@ function replaceRemoved(local: LocalTask, seen: Observation | null, context: Ste
   if (local.task?.desiredState === 'ready' || seen?.waitsFor !== undefined) return null;
   const next = beginRebuild(local, context.nowMs);
   if (next !== null) return { kind: 'record', local: next };
-  return fail(local, context, 'its container was removed again and again before it could start');
+  return fail(local, context, 'its container was removed repeatedly before it could start');
 }
 
 /** Handles a task that is starting or running. */
 function keepUp(local: LocalTask, observed: Observation | null, context: StepContext): Advance | null {
   if (observed === null) {
-    return fail(local, context, 'what ran for the task is gone; it was removed by somebody else');
+    return fail(local, context, "the task's container or process was removed by another program");
   }
   switch (observed.phase) {
     case 'created':
       if (local.status.state === 'starting') return { kind: 'run', operation: 'start' };
-      return fail(local, context, 'what ran for the task was replaced by something that never ran');
+      return fail(local, context, "the task's container or process was replaced by one that never started");
     case 'exited':
       return exited(local, observed, context);
     case 'running':

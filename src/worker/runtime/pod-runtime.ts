@@ -201,7 +201,7 @@ export class PodRuntime implements Runtime {
     if (state?.pod !== undefined) return { container: state.container, pod: state.pod };
     throw new SwarmdError(
       'CONFLICT',
-      `a container of task ${shape.taskId} was removed while the others were made`,
+      `a container of task ${shape.taskId} was removed while the others were being created`,
     );
   }
 

@@ -42,7 +42,7 @@ export class SingleFlight<T> {
       if (shared.listeners.size === 0) {
         // Later callers must start a new fetch.
         if (this.#fetches.get(key) === shared) this.#fetches.delete(key);
-        shared.abort.abort(new SwarmdError('CANCELLED', 'nobody waits for it any more'));
+        shared.abort.abort(new SwarmdError('CANCELLED', 'all waiting tasks were cancelled'));
       }
     }
   }

@@ -369,7 +369,7 @@ export class FakeApi implements ApiClient {
       const changes = services.map(({ spec, specVersion }) => {
         const found = this.services.find((service) => service.spec.name === spec.name);
         if ((found?.specVersion ?? null) !== specVersion)
-          throw new SwarmdError('FAILED_PRECONDITION', `somebody else changed service ${spec.name}`);
+          throw new SwarmdError('FAILED_PRECONDITION', `another client changed service ${spec.name}`);
         return { found, spec };
       });
       for (const ref of removed) this.#handlers['service.remove']({ ref });

@@ -80,7 +80,7 @@ describe('concurrent modification of an object', () => {
     cli.stdin = STACK.replace('IMAGE', 'nginx:2');
     const deployed = await cli.run('stack', 'deploy', '-c', '-', 'shop');
     assert.equal(deployed.exitCode, 1);
-    assert.match(deployed.stderr, /somebody else changed service shop_web/);
+    assert.match(deployed.stderr, /another client changed service shop_web/);
     assert.equal(cli.api.service('shop_web').spec.labels['theirs'], 'yes');
     await cli.run('service', 'update', '-d', '--image', 'nginx:3', 'shop_web');
     cli.api.meddlers.set('service.rollback', relabel);

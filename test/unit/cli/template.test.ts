@@ -73,7 +73,7 @@ describe('templates', () => {
     ['{{if .ID}}x', /{{end}} is missing/],
     ['{{end}}', /nothing to end/],
     ['{{frobnicate .ID}}', /no function "frobnicate"/],
-    ['{{.ID.Sub}}', /asked of a plain value/],
+    ['{{.ID.Sub}}', /cannot read field "Sub" of a scalar value/],
     ['{{}}', /an action is empty/],
     ['{{(.ID}}', /not closed/],
   ] as const) {

@@ -127,7 +127,7 @@ export function pullError(image: string, text: string): SwarmdError {
     );
   }
   if (has('invalid reference', 'invalid repository')) {
-    return new SwarmdError('INVALID_ARGUMENT', `${image} is not the name of an image (${text})`);
+    return new SwarmdError('INVALID_ARGUMENT', `invalid image name '${image}' (${text})`);
   }
   const unreachable = [
     'no such host',

@@ -20,7 +20,7 @@ import type { RuntimeTaskState } from '../../types.ts';
 const CONTAINERS_MAX = 4_096;
 
 export const STOPPED_FROM_OUTSIDE = 'it was stopped by the engine or by another program';
-export const ENDED_WITH_ENGINE = 'it ended while the engine was away';
+export const ENDED_WITH_ENGINE = 'it exited while the engine was down';
 
 /** What is known about one container's exit. */
 interface Exit {

@@ -39,7 +39,7 @@ export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetwo
         });
       } catch (error) {
         throw engineError(
-          `the engine network ${spec.name} (${spec.subnet}) could not be made`,
+          `the engine network ${spec.name} (${spec.subnet}) could not be created`,
           error,
           signal,
         );

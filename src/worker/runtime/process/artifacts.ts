@@ -106,7 +106,7 @@ async function download(
     });
   } catch (cause) {
     signal.throwIfAborted();
-    throw new SwarmdError('UNAVAILABLE', `${source} was not fetched whole: ${errorMessage(cause)}`, {
+    throw new SwarmdError('UNAVAILABLE', `${source} was not fetched completely: ${errorMessage(cause)}`, {
       cause,
     });
   } finally {
@@ -151,7 +151,7 @@ export async function unpackArtifacts(
     if (found === null) {
       throw new SwarmdError(
         'INVALID_ARGUMENT',
-        `${artifact.source} is not on this node; the task is made of it`,
+        `${artifact.source} is not on this node; the task needs it as an artifact`,
       );
     }
     if (found.isDirectory()) await copyDirectory(path, work, artifact, user);
@@ -254,7 +254,7 @@ async function copyDirectory(
   const directory = await createDirectoryIn(work, target, user);
   // Wrap it in an iterator: a stream held by `keepOutput` does not flow when piped.
   await extract(directory, Readable.from(archive), { source, compressed: false }, user);
-  if ((await exit) !== 0) throw new SwarmdError('RUNTIME', `${source} could not be read whole`);
+  if ((await exit) !== 0) throw new SwarmdError('RUNTIME', `${source} could not be read completely`);
 }
 
 function tar(args: readonly string[], user: ProcessUser | null): Command {
@@ -286,6 +286,6 @@ async function extract(
   const reason = stderr.trim() || `tar ended with ${code}`;
   throw new SwarmdError(
     'INVALID_ARGUMENT',
-    `${source} cannot be unpacked (${reason}); give \`unpack: false\` if it is no tar archive`,
+    `${source} cannot be unpacked (${reason}); give \`unpack: false\` if it is not a tar archive`,
   );
 }

@@ -108,7 +108,7 @@ export async function createTaskDirectory(
   const env = environment(task, setup, options, user, directory);
   const cwd = container.dir === undefined ? join(directory, 'work') : container.dir;
   if (container.dir !== undefined && !(await isDirectory(container.dir))) {
-    throw new SwarmdError('INVALID_ARGUMENT', `working folder ${container.dir} does not exist on this node`);
+    throw new SwarmdError('INVALID_ARGUMENT', `working directory ${container.dir} does not exist on this node`);
   }
   const [command, ...args] = [...(container.command ?? []), ...(container.args ?? [])];
   const file = await findCommand(command as string, env['PATH'] ?? options.path, cwd, container.dir ?? work);
@@ -182,10 +182,10 @@ function refuseUnsupported(task: Task, isolate: boolean): void {
     [container.mounts.length > 0, 'mounts'],
     [container.readOnly === true, 'a read-only root'],
     [container.hostname !== undefined, 'a host name of its own'],
-    [(container.hosts ?? []).length > 0 || container.dns !== undefined, 'its own names of hosts'],
+    [(container.hosts ?? []).length > 0 || container.dns !== undefined, 'its own hosts or DNS settings'],
     [(container.groups ?? []).length > 0, 'additional groups'],
-    [container.privileges?.noNewPrivileges === true, 'the promise of no new privileges'],
-    [container.ipc === 'private', 'its own memory segments'],
+    [container.privileges?.noNewPrivileges === true, 'no-new-privileges'],
+    [container.ipc === 'private', 'a private IPC namespace'],
   ];
   const first = needs.find(([isRequested]) => isRequested)?.[1];
   if (first === undefined) return;
@@ -268,7 +268,7 @@ async function mountOf(mount: Task['spec']['container']['mounts'][number]): Prom
   for (const path of [source, target]) {
     if (path === undefined || (await stat(path).catch(() => null)) !== null) continue;
     const why =
-      path === target ? '; a process sees the folders of its node, and can only mount over them' : '';
+      path === target ? '; a process sees the directories of its node, and can only mount over them' : '';
     throw new SwarmdError('INVALID_ARGUMENT', `${path}, of a mount, does not exist on this node${why}`);
   }
   const options = [
@@ -330,7 +330,7 @@ async function isDirectory(path: string): Promise<boolean> {
 async function findCommand(command: string, path: string, cwd: string, lookIn: string): Promise<string> {
   if (command.includes('/')) {
     if (await isExecutable(resolve(lookIn, command))) return resolve(cwd, command);
-    throw new SwarmdError('INVALID_ARGUMENT', `${resolve(cwd, command)} is no executable file on this node`);
+    throw new SwarmdError('INVALID_ARGUMENT', `${resolve(cwd, command)} is not an executable file on this node`);
   }
   for (const directory of path.split(':')) {
     if (directory !== '' && (await isExecutable(join(directory, command)))) return join(directory, command);

@@ -167,7 +167,7 @@ export class ProcessRuntime implements Runtime {
     const directory = taskDirectory(this.#root, taskId);
     const record = await readRelocatedRecord(directory);
     if (record === null) {
-      throw new SwarmdError('NOT_FOUND', `task ${taskId} has no folder on this node; it cannot be started`);
+      throw new SwarmdError('NOT_FOUND', `task ${taskId} has no directory on this node; it cannot be started`);
     }
     if ((await readRun(directory)) !== null) return;
     const ready = await this.#ports.renew(record);
@@ -323,7 +323,7 @@ export class ProcessRuntime implements Runtime {
   async #requireRecord(taskId: TaskId): Promise<ProcessRecord> {
     const record = await readRelocatedRecord(taskDirectory(this.#root, taskId));
     if (record !== null) return record;
-    throw new SwarmdError('NOT_FOUND', `this node holds nothing of task ${taskId}`);
+    throw new SwarmdError('NOT_FOUND', `this node has no record of task ${taskId}`);
   }
 
   describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
@@ -460,7 +460,7 @@ export class ProcessRuntime implements Runtime {
     }
     if (exitCode === 125) {
       const reason = setupFailure(taskDirectory(this.#root, taskId));
-      if (reason !== '') return `its surroundings could not be made: ${reason}`;
+      if (reason !== '') return `its sandbox could not be set up: ${reason}`;
     }
     if (unseen) return 'its supervisor was killed, or the machine restarted';
     if (exitCode === 126) return 'the command could not be executed';

@@ -313,8 +313,8 @@ describe('API: service updates', () => {
     const fresh = { spec: aServiceSpec('fresh'), specVersion: null };
     const cases: [unknown, RegExp][] = [
       [{ spec, specVersion: null }, /service .*web.* exists/],
-      [{ spec, specVersion: specVersion + 1 }, /somebody else changed service web/],
-      [{ spec: aServiceSpec('gone'), specVersion: 1 }, /somebody else changed service gone/],
+      [{ spec, specVersion: specVersion + 1 }, /another client changed service web/],
+      [{ spec: aServiceSpec('gone'), specVersion: 1 }, /another client changed service gone/],
       [fresh, /service .*fresh.* exists/],
       [{ spec: aServiceSpec('Bad name!'), specVersion: null }, /name/],
       [{ spec: aServiceSpec('x') }, /services\[1\] has no specVersion; use null/],

@@ -73,7 +73,7 @@ test('the state of a pod names the pending operation, or the container at fault'
     [['done', 'done', 'running', 'done'], { reason: 'sidecar proxy ended with exit code 0' }],
     [['done', 'done', 'done', 'running'], { needs: 'stop' }],
     [['done', 'done', 'done', 'failed'], { phase: 'exited', error: '' }],
-    [['done', 'done', 'gone', 'failed'], { error: 'its main container was removed by somebody else' }],
+    [['done', 'done', 'gone', 'failed'], { error: 'its main container was removed by another program' }],
   ];
   for (const [words, expected] of cases)
     assert.partialDeepStrictEqual(podState(shape, statesOf(...words)), expected);
