@@ -6,7 +6,8 @@
  * top-level directory and which package; the import table's test checks the fine ones.
  */
 import { matchesGlob } from 'node:path';
-import { writeFileSync } from 'node:fs';
+import { globSync, writeFileSync } from 'node:fs';
+import { projectRoot } from './check.ts';
 import { type ImportRule, impureGlobals, importRules, packageAdapters } from './rules.ts';
 
 const TOP_DIRECTORIES = [
@@ -21,10 +22,14 @@ interface RestrictedImports {
 function forbiddenDirectories(rule: ImportRule): string[] {
   const own = rule.files.map((glob) => glob.split('/')[0]);
   const allowed = [...rule.mayImport, ...(rule.mayImportTypes ?? [])];
+  // In an import as it is written, `../network/` may also be src/model/network.
+  const isAmbiguous = (name: string): boolean =>
+    own.some((top) => globSync(`src/${top}/**/${name}/`, { cwd: projectRoot }).length > 0);
   return TOP_DIRECTORIES.filter(
-    (folder) =>
-      !own.includes(folder) &&
-      !allowed.some((glob) => glob.startsWith(`${folder}/`) || matchesGlob(`${folder}/file.ts`, glob)),
+    (name) =>
+      !own.includes(name) &&
+      !allowed.some((glob) => glob.startsWith(`${name}/`) || matchesGlob(`${name}/file.ts`, glob)) &&
+      !isAmbiguous(name),
   );
 }
 
@@ -36,7 +41,7 @@ function inAdapterDirectory(rule: ImportRule, adapters: readonly string[]): bool
 }
 
 function restrictedImports(rule: ImportRule, allowedPackages: readonly string[]): RestrictedImports {
-  const folders = forbiddenDirectories(rule);
+  const directories = forbiddenDirectories(rule);
   return {
     paths: Object.entries(packageAdapters)
       .filter(([name, adapters]) => !allowedPackages.includes(name) && !inAdapterDirectory(rule, adapters))
@@ -46,11 +51,11 @@ function restrictedImports(rule: ImportRule, allowedPackages: readonly string[])
         regex: '^(\\.\\./)+(test|bench|bin|examples)/',
         message: 'src never imports tests, benchmarks or examples',
       },
-      ...(folders.length === 0
+      ...(directories.length === 0
         ? []
         : [
             {
-              regex: `^(\\.\\./)+(${folders.join('|')})/`,
+              regex: `^(\\.\\./)+(${directories.join('|')})/`,
               message: `${rule.files.join(', ')} may not import it`,
             },
           ]),

@@ -108,7 +108,10 @@ export async function createTaskDirectory(
   const env = environment(task, setup, options, user, directory);
   const cwd = container.dir === undefined ? join(directory, 'work') : container.dir;
   if (container.dir !== undefined && !(await isDirectory(container.dir))) {
-    throw new SwarmdError('INVALID_ARGUMENT', `working directory ${container.dir} does not exist on this node`);
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `working directory ${container.dir} does not exist on this node`,
+    );
   }
   const [command, ...args] = [...(container.command ?? []), ...(container.args ?? [])];
   const file = await findCommand(command as string, env['PATH'] ?? options.path, cwd, container.dir ?? work);
@@ -330,7 +333,10 @@ async function isDirectory(path: string): Promise<boolean> {
 async function findCommand(command: string, path: string, cwd: string, lookIn: string): Promise<string> {
   if (command.includes('/')) {
     if (await isExecutable(resolve(lookIn, command))) return resolve(cwd, command);
-    throw new SwarmdError('INVALID_ARGUMENT', `${resolve(cwd, command)} is not an executable file on this node`);
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `${resolve(cwd, command)} is not an executable file on this node`,
+    );
   }
   for (const directory of path.split(':')) {
     if (directory !== '' && (await isExecutable(join(directory, command)))) return join(directory, command);

@@ -167,7 +167,10 @@ export class ProcessRuntime implements Runtime {
     const directory = taskDirectory(this.#root, taskId);
     const record = await readRelocatedRecord(directory);
     if (record === null) {
-      throw new SwarmdError('NOT_FOUND', `task ${taskId} has no directory on this node; it cannot be started`);
+      throw new SwarmdError(
+        'NOT_FOUND',
+        `task ${taskId} has no directory on this node; it cannot be started`,
+      );
     }
     if ((await readRun(directory)) !== null) return;
     const ready = await this.#ports.renew(record);
