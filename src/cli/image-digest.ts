@@ -176,8 +176,10 @@ async function resolveWith(
   const own = { image, platforms: [] };
   if (origin === 'local') return own;
   const { status, body } = await query(`/distribution/${image}/json`);
-  const found = (body ?? {}) as DistributionInfo & { readonly message?: string };
-  if (found.message?.includes('no container engine') === true) return { image };
+  const found = (body ?? {}) as DistributionInfo & { readonly message?: string; readonly reason?: string };
+  // A daemon of version 0.1.0 sends only the text.
+  if (found.reason === 'no-engine' || found.message?.includes('no container engine') === true)
+    return { image };
   const digest = found.Descriptor?.digest;
   if (status !== 200 || digest === undefined) return null;
   if (origin === 'unknown' && digest !== info.Id) {

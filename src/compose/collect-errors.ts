@@ -6,6 +6,7 @@
  * run.
  */
 import { SwarmdError } from '../base/errors.ts';
+import { missingVariables } from './compose-error.ts';
 import type { MappingEntry, MappingNode, Mark, ScalarNode, YamlNode } from './yaml/tree.ts';
 
 /** Maximum number of distinct errors reported at once. */
@@ -92,7 +93,9 @@ function combineErrors(errors: readonly SwarmdError[], ...notes: readonly string
     lines.length === 1
       ? [...lines, ...notes].join('\n')
       : `${lines.length} errors in the files:\n  ${[...lines, ...notes].join('\n  ')}`;
-  return new SwarmdError(first.code, message, { details: first.details });
+  const missing = [...new Set(inOrder.flatMap(missingVariables))];
+  const details = missing.length === 0 ? first.details : { ...first.details, missingVariables: missing };
+  return new SwarmdError(first.code, message, { details });
 }
 
 /** Deduplication key of an error: its file and its message without line and key. */

@@ -10,16 +10,33 @@ interface MarkLike {
   readonly isKey?: true;
 }
 
-/** A COMPOSE error whose message starts with `file:line:`. `meant` is the correction of a mistyped key. */
+interface ComposeErrorOptions {
+  readonly cause?: unknown;
+  /** The correction of a mistyped key. */
+  readonly meant?: string | null;
+  /** The required variable that has no value. */
+  readonly missing?: string | undefined;
+}
+
+/** A COMPOSE error whose message starts with `file:line:`. */
 export function composeError(
   mark: MarkLike,
   message: string,
-  { meant, ...options }: { readonly cause?: unknown; readonly meant?: string | null } = {},
+  { meant, missing, ...options }: ComposeErrorOptions = {},
 ): SwarmdError {
   return new SwarmdError('COMPOSE', escapeValue(`${mark.file}:${mark.line}: ${message}`), {
-    details: { ...mark, ...(typeof meant === 'string' ? { meant } : {}) },
+    details: {
+      ...mark,
+      ...(typeof meant === 'string' ? { meant } : {}),
+      ...(missing === undefined ? {} : { missingVariables: [missing] }),
+    },
     ...options,
   });
+}
+
+/** The required variables without a value that a COMPOSE error reports. */
+export function missingVariables({ details }: SwarmdError): readonly string[] {
+  return (details['missingVariables'] ?? []) as readonly string[];
 }
 
 /** ` Did you mean "x"?` with a leading space, or '' if no name is similar. */

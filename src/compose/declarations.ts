@@ -230,7 +230,9 @@ function readContent(node: MappingNode, path: string, context: LoadContext): Uin
   if (variable !== undefined) {
     const value = context.environment(variable);
     if (value !== undefined) return new TextEncoder().encode(value);
-    throw composeError(node.mark, `${path}.environment: the variable ${variable} is not set`);
+    throw composeError(node.mark, `${path}.environment: the variable ${variable} is not set`, {
+      missing: variable,
+    });
   }
   const content = optional(node, path, 'content', text);
   if (content !== undefined) return new TextEncoder().encode(content);

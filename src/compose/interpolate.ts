@@ -1,6 +1,6 @@
 /** Interpolates variables in the values of a compose file. Keys, `version` and top-level `x-` fields are skipped. */
 import { composeError } from './compose-error.ts';
-import { warn, type Warnings } from './yaml/reader.ts';
+import type { Warnings } from './yaml/reader.ts';
 import { substitute, type Lookup } from './substitute.ts';
 import type { MappingEntry, YamlNode } from './yaml/tree.ts';
 
@@ -22,11 +22,13 @@ export function interpolateTree(root: YamlNode, lookup: Lookup, warnings: Warnin
     }
     if (typeof node.value !== 'string' || !node.value.includes('$')) return node;
     const result = substitute(node.value, lookup);
-    if (!result.ok) throw composeError(node.mark, `${path}: ${result.reason}`);
+    if (!result.ok) throw composeError(node.mark, `${path}: ${result.reason}`, { missing: result.missing });
     for (const name of result.value.unset) {
       if (warned.has(name)) continue;
       warned.add(name);
-      warn(warnings, node.mark, path, `the variable ${name} is not set; using an empty string`);
+      const { file, line } = node.mark;
+      const message = `the variable ${name} is not set; using an empty string`;
+      warnings.push({ file, line, key: path, message, unsetVariable: name });
     }
     return { ...node, value: result.value.text, text: result.value.text };
   };

@@ -98,8 +98,8 @@ export function loadStack(input: LoadStackInput): StackPlan {
     if (!(error instanceof SwarmdError)) throw error;
     const unset = new Map<string, StackWarning>();
     for (const warning of all)
-      if (warning.message.startsWith('the variable ') && !unset.has(warning.message))
-        unset.set(warning.message, warning);
+      if (warning.unsetVariable !== undefined && !unset.has(warning.unsetVariable))
+        unset.set(warning.unsetVariable, warning);
     const details = { ...error.details, unset: [...unset.values()] };
     throw new SwarmdError(error.code, error.message, { details, cause: error });
   }

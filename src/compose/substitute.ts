@@ -12,10 +12,13 @@ export interface Substitution {
   readonly unset: readonly string[];
 }
 
+/** A failure names the required variable that has no value, if that is its cause. */
+type Substituted<T> = Result<T> & { readonly missing?: string };
+
 const NAME = /^[_a-zA-Z][_a-zA-Z0-9]*/;
 
 /** Substitutes the variables in `template`. Fails for malformed syntax or a missing required variable. */
-export function substitute(template: string, lookup: Lookup): Result<Substitution> {
+export function substitute(template: string, lookup: Lookup): Substituted<Substitution> {
   const unset: string[] = [];
   let text = '';
   let at = 0;
@@ -38,7 +41,7 @@ export function substitute(template: string, lookup: Lookup): Result<Substitutio
   return ok({ text: text + template.slice(at), unset });
 }
 
-type Step = Result<{ readonly text: string; readonly end: number }>;
+type Step = Substituted<{ readonly text: string; readonly end: number }>;
 
 function malformed(template: string): { readonly ok: false; readonly reason: string } {
   return refuse(`malformed variable in "${template}"; write $$ for a plain $`);
@@ -77,7 +80,7 @@ function braced(template: string, dollar: number, lookup: Lookup, unset: string[
   unset.push(...inner.value.unset);
   if (kind === '?') {
     const why = inner.value.text === '' ? 'set it in the environment' : inner.value.text;
-    return refuse(`required variable ${name} is missing a value: ${why}`);
+    return { ...refuse(`required variable ${name} is missing a value: ${why}`), missing: name };
   }
   return ok({ text: inner.value.text, end });
 }

@@ -177,8 +177,8 @@ function failure(error: unknown): Pick<ConnectionProbe, 'outcome' | 'error'> {
   if (error instanceof SwarmdError && ['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(error.code))
     return { outcome: 'rejected', error: error.message };
   // The address and the general advice around the reason would repeat the finding.
-  const message = errorMessage(error);
-  return { outcome: 'unreachable', error: /: ([^;]+); check that/.exec(message)?.[1] ?? message };
+  const problem = error instanceof SwarmdError ? error.details['problem'] : undefined;
+  return { outcome: 'unreachable', error: typeof problem === 'string' ? problem : errorMessage(error) };
 }
 
 async function probeOverlay(

@@ -6,6 +6,7 @@
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import type { ApiClient, ApiMethod, ApiParams, ApiResult, InfoView } from '../model/api.ts';
 import type { Check, NodeExamination } from '../model/doctor.ts';
+import { unsupportedPart } from '../model/unsupported.ts';
 import { parseAddress } from '../rpc/address.ts';
 import { check } from './core/checks.ts';
 import { type Finding, finding } from './core/findings.ts';
@@ -175,8 +176,7 @@ async function queryLeader(
   }
   const nodes = withUniqueNames(listing.value);
   if (error === null) return { nodes, cluster, notes: [] };
-  // The code depends on whether the request was forwarded.
-  if (error.message.includes('no API method cluster.doctor')) {
+  if (unsupportedPart(error) === 'method') {
     const message = 'the leader runs a version without doctor, so the other nodes were not checked';
     return { nodes, cluster, notes: [check(id, 'skipped', message, 'Upgrade the managers.')] };
   }

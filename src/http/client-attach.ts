@@ -1,8 +1,8 @@
 /** Connects standalone containers to cluster networks and disconnects them. Shared by the CLI and the Docker API. */
 import { type Clock, sleep } from '../base/clock.ts';
-import { SwarmdError } from '../base/errors.ts';
 import type { ApiParams } from '../model/api.ts';
 import { type InspectedContainer, networksOf } from '../model/attached-container.ts';
+import { unsupportedPart } from '../model/unsupported.ts';
 
 /** Longest wait for a node to connect or disconnect a container, milliseconds. The node keeps trying afterwards. */
 export const CHANGE_WAIT_MS = 10_000;
@@ -18,7 +18,7 @@ export async function connectWithNames(
   try {
     await connect(params);
   } catch (error) {
-    if (!(error instanceof SwarmdError && error.message.includes('has no parameter'))) throw error;
+    if (unsupportedPart(error) !== 'parameter') throw error;
     const { ref, node, container, address } = params;
     await connect({ ref, node, container, address });
   }

@@ -12,6 +12,7 @@ import type { Random } from '../base/random.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
 import type { SnapshotInPieces } from '../model/api.ts';
 import { newId, type NodeId } from '../model/ids.ts';
+import { unknownMethodError } from '../model/unsupported.ts';
 import type { RaftNode } from '../raft/node.ts';
 import { openOnDisk } from '../raft/open-on-disk.ts';
 import type { RaftMember, RaftNodeDependencies, RaftNodeOptions, RaftStatus } from '../raft/types.ts';
@@ -256,7 +257,7 @@ export class Manager {
 
   /** Serves an API call: locally if this manager leads or the call is a read, otherwise on the leader. */
   async call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
-    if (!isLeaderMethod(method)) throw new SwarmdError('NOT_FOUND', `there is no API method ${method}`);
+    if (!isLeaderMethod(method)) throw unknownMethodError(method);
     // An idempotency key makes it safe to retry a change after a leader failure.
     const keyed = withKey(method, params, () => newId(this.#dependencies.random));
     const local = (): Promise<unknown> => this.#callLocal(method, keyed, signal);
@@ -410,7 +411,7 @@ export class Manager {
   }
 
   async #callLocal(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
-    if (!isLeaderMethod(method)) throw new SwarmdError('NOT_FOUND', `there is no API method ${method}`);
+    if (!isLeaderMethod(method)) throw unknownMethodError(method);
     // ReadIndex makes the call linearizable: it sees everything acknowledged before it.
     await this.#raft.readIndex(signal);
     return await runMethod(this.#apiContext(), method, params, signal);

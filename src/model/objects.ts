@@ -138,6 +138,8 @@ export interface NodeStatus {
   readonly state: NodeState;
   /** When the node entered this state, by the leader's clock. If absent, use `meta.updatedAt`. */
   readonly since?: number;
+  /** `Restored`: the cluster was restored from a snapshot and has not heard from the node since. */
+  readonly reason?: 'Restored';
   readonly message: string;
   /** Address of the node as other nodes reach it (no port). */
   readonly address: string;

@@ -148,6 +148,7 @@ function startError(name: string, { status, errors }: Exit): SwarmdError {
       `swarmd is not installed on ${name}; install it there, or use "swarmd node add"`,
     );
   if (status === NO_PERMISSION) return socketError(name, 'EACCES');
+  // Version 0.1.0 lacks the command, and only this text tells that from other usage errors.
   if (errors.includes("unknown command 'dial-stdio'"))
     return new SwarmdError(
       'UNAVAILABLE',

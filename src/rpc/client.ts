@@ -186,7 +186,7 @@ function unreachable(address: string, why: string, cause?: unknown): SwarmdError
   return new SwarmdError(
     'UNAVAILABLE',
     `cannot reach a swarmd node at ${address}: ${why}; check that the address is right, that swarmd runs there, and that no firewall blocks the TCP port`,
-    { details: { address }, cause },
+    { details: { address, problem: why }, cause },
   );
 }
 

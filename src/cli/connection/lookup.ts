@@ -99,10 +99,11 @@ export async function inspectNode(cli: CliEnv, api: ApiConnection, ref: string):
   }
 }
 
-/** Adds a "did you mean" hint to a NOT_FOUND error; other errors are returned unchanged. */
+/** Adds a "did you mean" hint to a NOT_FOUND error that has none; other errors are returned unchanged. */
 export function withNearestName(error: unknown, ref: string, names: readonly string[]): unknown {
-  if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND' || /did you mean/i.test(error.message))
-    return error;
+  if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') return error;
+  // Version 0.1.0 has its suggestion only in the text.
+  if ('suggestion' in error.details || error.message.includes('; did you mean ')) return error;
   const near = didYouMean(ref, names);
   if (near === '') return error;
   return new SwarmdError('NOT_FOUND', `${error.message.replace(/\.$/, '')}.${near}`, { cause: error });

@@ -21,6 +21,8 @@ export interface StackWarning {
   /** The key's path, such as `services.web.build`; '' if there is none. */
   readonly key: string;
   readonly message: string;
+  /** The variable that the warning reports as not set. */
+  readonly unsetVariable?: string;
 }
 
 /** Collects warnings while a file is read. */

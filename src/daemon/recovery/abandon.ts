@@ -16,8 +16,6 @@ import { rejectNewerData } from '../data-dir/newer-data.ts';
 import type { NodeOptions } from '../types.ts';
 import { WorkerAssembly } from '../worker-assembly.ts';
 
-const ALONE = 'the node is leaving its cluster';
-
 /** Stops and removes the node's tasks and networks, and deletes its identity. */
 export async function abandonMembership(options: NodeOptions, log: Logger): Promise<void> {
   await rejectNewerData(options.dataDir);
@@ -34,13 +32,9 @@ export async function leaveWithoutDaemon(options: NodeOptions, write: (line: str
   const lock = await lockDataDir(options.dataDir);
   try {
     const nowMs = (): number => systemClock().nowMs();
-    // No manager is dialed, so warnings about that would mislead.
-    const warn = (line: string): void => {
-      if (!line.includes(ALONE)) write(line);
-    };
     await abandonMembership(
       options,
-      createLogger({ level: 'warn', format: options.logFormat, write: warn, nowMs }),
+      createLogger({ level: 'warn', format: options.logFormat, write, nowMs }),
     );
     await rm(join(options.dataDir, 'daemon.json'), { force: true });
   } finally {
@@ -49,7 +43,9 @@ export async function leaveWithoutDaemon(options: NodeOptions, write: (line: str
 }
 
 async function removeTasks(options: NodeOptions, identity: Identity, log: Logger): Promise<void> {
-  const alone = new SwarmdError('UNAVAILABLE', ALONE);
+  const alone = new SwarmdError('UNAVAILABLE', 'the node is leaving its cluster', {
+    details: { reason: 'leaving' },
+  });
   const worker = await WorkerAssembly.create(
     options,
     { ...identity, managers: [] },

@@ -162,7 +162,7 @@ function formerNode(node: ClusterNode, index: number, nowMs: number): ClusterNod
     ...rest,
     meta: { ...node.meta, version: index, updatedAt: nowMs },
     spec: { ...node.spec, role: 'worker' },
-    status: { state, since: nowMs, message: RESTORED, address: node.status.address },
+    status: { state, since: nowMs, reason: 'Restored', message: RESTORED, address: node.status.address },
   };
 }
 

@@ -296,7 +296,9 @@ export function addEngineRoute(app: FastifyInstance, { engine, log }: DockerRout
     const path = pathOf(request.url);
     const missing = missingObject(request.method, path);
     if (missing !== null) throw new DockerError(404, `No such ${missing}`);
-    if (isEnginePath(path) && request.method !== 'PATCH') throw new DockerError(503, NO_ENGINE);
+    // An engine can respond with 503 too, so swarmd's CLI reads `reason`. Docker's clients ignore it.
+    if (isEnginePath(path) && request.method !== 'PATCH')
+      return send(reply, { status: 503, body: { message: NO_ENGINE, reason: 'no-engine' } });
     throw new DockerError(404, 'page not found');
   });
 }

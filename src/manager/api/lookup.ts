@@ -35,7 +35,8 @@ function pick<T extends Candidate>(
   }
   const near = nearest(ref, names);
   const hint = near === null ? '' : `; did you mean ${near}?`;
-  throw new SwarmdError('NOT_FOUND', `${kind} ${ref} not found${hint}`, { details: { kind, ref } });
+  const details = near === null ? { kind, ref } : { kind, ref, suggestion: near };
+  throw new SwarmdError('NOT_FOUND', `${kind} ${ref} not found${hint}`, { details });
 }
 
 export function findNode(view: StateView, ref: string): ClusterNode {

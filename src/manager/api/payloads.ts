@@ -62,6 +62,7 @@ function methodsOf<T extends Secret | Config>({ table, find, parse, isUsed, show
         throw new SwarmdError(
           'INVALID_ARGUMENT',
           `only updates to Labels are allowed: the data of ${table} ${name} is immutable; create another ${table} and update the services that use it`,
+          { details: { reason: 'immutable' } },
         );
       }
       if (known.meta.version !== version) throw outOfSequence(table, name, version, known.meta.version);

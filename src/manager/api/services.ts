@@ -1,6 +1,5 @@
 /** API methods of services and tasks. */
 import { SwarmdError } from '../../base/errors.ts';
-import type { Result } from '../../base/result.ts';
 import type { ApiParams, AutoscaleView, ServiceView } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
@@ -11,6 +10,7 @@ import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
 import { type TaskView, withConditions } from '../../model/conditions.ts';
 import { scalingConditions, serviceConditions } from '../../model/service-conditions.ts';
+import type { Parsed } from '../../model/validation/schema.ts';
 import { runningState } from '../orchestrator/restart.ts';
 import { isRunning, scheduled, withRun } from '../orchestrator/schedules.ts';
 import { startRollback, startUpdate } from '../update/start.ts';
@@ -23,9 +23,10 @@ import { findNode, findService, findTask, requireFreeName } from './lookup.ts';
 import { withVolumeWarnings } from './volume-views.ts';
 
 /** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
-export function required<T>(result: Result<T>): T {
-  if (!result.ok) throw new SwarmdError('INVALID_ARGUMENT', result.reason);
-  return result.value;
+export function required<T>(result: Parsed<T>): T {
+  if (result.ok) return result.value;
+  const details = result.hasUnknownField ? { unsupported: 'field' } : {};
+  throw new SwarmdError('INVALID_ARGUMENT', result.reason, { details });
 }
 
 export async function createService(

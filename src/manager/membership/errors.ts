@@ -1,8 +1,9 @@
 /** Errors about cluster membership: no leader, a leader of an older version, and removed nodes. */
-import { SwarmdError } from '../../base/errors.ts';
+import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import { parseParams } from '../../model/validation/api-schema.ts';
 import type { Cluster } from '../../model/objects.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
+import { unsupportedPart } from '../../model/unsupported.ts';
 import type { RaftStatus } from '../../raft/types.ts';
 import type { PeerIdentity } from '../../rpc/types.ts';
 import type { LeaderMethod } from '../api/methods.ts';
@@ -30,24 +31,17 @@ export function noLeaderError({ members, memberId }: RaftStatus): SwarmdError {
   );
 }
 
-/** Matches a manager's error, in this or a released version, for an unknown method, field or parameter. */
-const UNSUPPORTED_REQUEST = /^there is no API method |: unknown field; | has no parameter /;
-
 /**
  * Translates the leader's error for a forwarded call. During an upgrade, an older leader may reject something that this
  * version supports; the error then advises upgrading rather than blaming the input.
  */
 export function translateLeaderError(error: unknown, method: LeaderMethod, params: unknown): unknown {
-  if (
-    !(error instanceof SwarmdError) ||
-    !UNSUPPORTED_REQUEST.test(error.message) ||
-    !isSupportedLocally(method, params)
-  )
-    return error;
+  const unsupported = unsupportedPart(error);
+  if (unsupported === null || !isSupportedLocally(method, params)) return error;
   return new SwarmdError(
     'FAILED_PRECONDITION',
-    `the leader runs an older version that does not support this request; upgrade all managers, then try again (leader's error: ${error.message})`,
-    { cause: error },
+    `the leader runs an older version that does not support this request; upgrade all managers, then try again (leader's error: ${errorMessage(error)})`,
+    { details: { unsupported }, cause: error },
   );
 }
 

@@ -102,7 +102,9 @@ export function nodeFates(view: StateView, params: unknown): NodeFate[] {
   return nodeIds.map((id: unknown): NodeFate => {
     const node = view.get('node', String(id));
     if (node === undefined) return cluster?.blockedNodes.some((one) => one.id === id) ? 'gone' : 'unknown';
-    const wasRestoredOver = node.status.state === 'down' && node.status.message === RESTORED;
+    const { state, reason, message } = node.status;
+    // A restore by version 0.1.0 stored only the message.
+    const wasRestoredOver = state === 'down' && (reason === 'Restored' || message === RESTORED);
     return wasRestoredOver || node.rpcAddress === rpcAddress ? 'gone' : 'member';
   });
 }

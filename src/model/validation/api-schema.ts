@@ -287,8 +287,8 @@ export function paramsSchema(name: ApiMethod): z.ZodObject {
 }
 
 /**
- * Validates the parameters of a call; `null` counts as absent. Throws INVALID_ARGUMENT. Clients and other managers
- * recognize an older version by the words "has no parameter".
+ * Validates the parameters of a call; `null` counts as absent. Throws INVALID_ARGUMENT. Version 0.1.0 recognizes an
+ * unknown parameter by the words "has no parameter".
  */
 export function parseParams<M extends ApiMethod>(name: M, params: unknown): ApiParams<M> {
   const invalid = (message: string): SwarmdError => new SwarmdError('INVALID_ARGUMENT', message);
@@ -296,8 +296,10 @@ export function parseParams<M extends ApiMethod>(name: M, params: unknown): ApiP
   const schema = paramsSchema(name);
   const unknown = Object.keys(params).find((key) => !Object.hasOwn(schema.shape, key));
   if (unknown !== undefined)
-    throw invalid(
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
       `${name} has no parameter ${unknown}; it takes ${Object.keys(schema.shape).join(', ') || 'none'}`,
+      { details: { unsupported: 'parameter' } },
     );
   const given = Object.fromEntries(Object.entries(params).filter(([, value]) => (value ?? null) !== null));
   const result = schema.safeParse(given);

@@ -13,7 +13,17 @@ import {
   MTU_OPTION,
   SECRET_BYTES_MAX,
 } from '../defaults.ts';
-import { integer, list, object, parse, type Problems, record, resultOf, text } from './schema.ts';
+import {
+  integer,
+  list,
+  object,
+  parse,
+  type Parsed,
+  type Problems,
+  record,
+  resultOf,
+  text,
+} from './schema.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains, prefixStart } from '../network/ip-address.ts';
 import { checkDnsName, checkFileObjectName, checkLabels } from './names.ts';
 import { predefinedNetwork } from '../network/predefined-networks.ts';
@@ -54,7 +64,7 @@ function checkNodeSpec(spec: NodeSpec, problems: Problems): void {
 }
 
 /** Parses and validates untrusted input as a node spec. */
-export function parseNodeSpec(value: unknown): Result<NodeSpec> {
+export function parseNodeSpec(value: unknown): Parsed<NodeSpec> {
   return parseAndValidate(nodeSpecSchema, checkNodeSpec, value);
 }
 
@@ -164,7 +174,7 @@ function checkNetworkSpec(spec: NetworkSpec, problems: Problems): void {
 }
 
 /** Parses and validates untrusted input as a network spec. */
-export function parseNetworkSpec(value: unknown): Result<NetworkSpec> {
+export function parseNetworkSpec(value: unknown): Parsed<NetworkSpec> {
   return parseAndValidate(networkSpecSchema, checkNetworkSpec, value);
 }
 
@@ -213,7 +223,7 @@ function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {
 }
 
 /** Parses and validates untrusted input as a cluster spec. */
-export function parseClusterSpec(value: unknown): Result<ClusterSpec> {
+export function parseClusterSpec(value: unknown): Parsed<ClusterSpec> {
   return parseAndValidate(clusterSpecSchema, checkClusterSpec, value);
 }
 
@@ -261,7 +271,7 @@ function checkConfigSpec(spec: ConfigSpec, problems: Problems): void {
 }
 
 /** Parses and validates untrusted input as a secret spec. */
-export function parseSecretSpec(value: unknown): Result<SecretSpec> {
+export function parseSecretSpec(value: unknown): Parsed<SecretSpec> {
   return parseAndValidate(secretSpecSchema, checkSecretSpec, value);
 }
 
@@ -271,7 +281,7 @@ export function validateSecretSpec(spec: SecretSpec): Result<SecretSpec> {
 }
 
 /** Parses and validates untrusted input as a config spec. */
-export function parseConfigSpec(value: unknown): Result<ConfigSpec> {
+export function parseConfigSpec(value: unknown): Parsed<ConfigSpec> {
   return parseAndValidate(configSpecSchema, checkConfigSpec, value);
 }
 

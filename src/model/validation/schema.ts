@@ -11,6 +11,9 @@ import { ok, refuse, type Result } from '../../base/result.ts';
 /** Validation errors, each as `path: what is wrong and how to fix it`. */
 export type Problems = string[];
 
+/** The result of {@link parse}. An unknown field may be one that a newer version has added. */
+export type Parsed<T> = Result<T> & { readonly hasUnknownField?: true };
+
 /** A JSON Schema in the dialect of OpenAPI 3.1. */
 export type JsonSchema = { readonly [key: string]: unknown };
 
@@ -33,10 +36,15 @@ function summarize(problems: Problems): string {
 }
 
 /** Validates `value` and returns a copy with defaults filled in. */
-export function parse<T>(schema: z.ZodType<T>, value: unknown): Result<T> {
+export function parse<T>(schema: z.ZodType<T>, value: unknown): Parsed<T> {
   try {
     const result = schema.safeParse(withoutUndefined(value, DEPTH_MAX), { error: messageOf });
-    return result.success ? ok(result.data) : refuse(summarize(problemsOf(result.error.issues)));
+    if (result.success) return ok(result.data);
+    const { issues } = result.error;
+    const failure = refuse(summarize(problemsOf(issues)));
+    return issues.some(({ code }) => code === 'unrecognized_keys')
+      ? { ...failure, hasUnknownField: true }
+      : failure;
   } catch (error) {
     // zod spreads its issues into a call, which overflows the stack at about 100,000.
     if (error instanceof RangeError) return refuse('too many invalid values');
@@ -56,7 +64,7 @@ function withoutUndefined(value: unknown, depth: number): unknown {
   return Object.fromEntries(members.map(([key, member]) => [key, withoutUndefined(member, depth - 1)]));
 }
 
-/** Unknown fields come first, so that truncation keeps them: a manager recognizes an older leader by them. */
+/** Unknown fields come first, so that truncation keeps them: they may explain the other problems. */
 function problemsOf(issues: readonly z.core.$ZodIssue[]): Problems {
   const unknown = issues.flatMap((issue) =>
     issue.code === 'unrecognized_keys' ? issue.keys.map((key) => problemAt([...issue.path, key], issue)) : [],

@@ -1,7 +1,7 @@
 /** Parses and validates service specs. A valid spec can be stored and planned; an error names each invalid field. */
 import type { Result } from '../../base/result.ts';
 import { defaultUpdateConfig } from '../defaults.ts';
-import { parse, resultOf, type Problems } from './schema.ts';
+import { parse, type Parsed, resultOf, type Problems } from './schema.ts';
 import { checkDnsName, checkLabels } from './names.ts';
 import { canonicalHostIp } from '../network/port-addresses.ts';
 import { serviceSpecSchema } from './service-schema.ts';
@@ -11,7 +11,7 @@ import { checkSchedule } from './schedule.ts';
 import { checkTaskSpec } from './task.ts';
 
 /** Parses and validates untrusted input as a service spec. Network targets and file IDs may still be names. */
-export function parseServiceSpec(value: unknown): Result<ServiceSpec> {
+export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
   const spec = parse(serviceSpecSchema, value);
   return spec.ok ? validateServiceSpec(spec.value) : spec;
 }

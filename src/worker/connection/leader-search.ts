@@ -157,7 +157,9 @@ export class LeaderSearch<Opened> {
   #logFailure(address: string, error: unknown): void {
     const { clock, log } = this.#dependencies;
     const fields = { address, error: errorMessage(error) };
-    if (clock.monotonicMs() - this.#startedMs <= QUIET_MS || this.#warned.has(address)) {
+    // A node that is leaving its cluster does not really dial, so a warning would mislead.
+    const isLeaving = error instanceof SwarmdError && error.details['reason'] === 'leaving';
+    if (isLeaving || clock.monotonicMs() - this.#startedMs <= QUIET_MS || this.#warned.has(address)) {
       log.debug('no session with this manager', fields);
       return;
     }

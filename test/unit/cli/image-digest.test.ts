@@ -30,9 +30,16 @@ test('a failed lookup keeps the tag and warns, except for a local build', async 
   assert.equal(imageOf(missing), 'app:1');
   const local = cliWith({ '/images/app:1/json': { status: 200, body: { RepoDigests: [] } } });
   assert.equal((await local.run('service', 'create', 'app:1')).stderr, '');
-  const body = { message: 'this node has no container engine: …' };
-  const without = cliWith({ '/distribution/app:1/json': { status: 503, body } });
-  assert.equal((await without.run('service', 'create', 'app:1')).stderr, '');
+});
+
+test('a node without an engine causes no warning, unlike an unavailable registry', async () => {
+  const warningFor = async (body: object): Promise<string> => {
+    const cli = cliWith({ '/distribution/app:1/json': { status: 503, body } });
+    return (await cli.run('service', 'create', 'app:1')).stderr;
+  };
+  assert.equal(await warningFor({ message: 'any wording', reason: 'no-engine' }), '');
+  assert.equal(await warningFor({ message: 'this node has no container engine: …' }), '', 'version 0.1.0');
+  assert.match(await warningFor({ message: 'service unavailable' }), /cannot resolve the digest/);
 });
 
 test('a stack is pinned at every deploy, or where its file names another image; an outage changes nothing', async () => {

@@ -459,6 +459,27 @@ describe('warnings', () => {
       plan.warnings.map(({ message }) => message),
       ['the variable NO is not set; using an empty string'],
     );
+    assert.equal(plan.warnings[0]?.unsetVariable, 'NO');
+  });
+
+  it('list the required variables of all errors in the details', () => {
+    const text = [
+      'services:',
+      '  web:',
+      '    image: x',
+      '    environment:',
+      '      A: "${ONE?the variable OTHER is not set}"',
+      '      B: "${NO:-${TWO?}}"',
+      'secrets:',
+      '  s: {environment: THREE}',
+    ].join('\n');
+    assert.throws(
+      () => load(text),
+      ({ details }: SwarmdError) => {
+        assert.deepEqual(details['missingVariables'], ['ONE', 'TWO', 'THREE']);
+        return true;
+      },
+    );
   });
 
   it('note that a port on an address other than loopback needs a node with that address', () => {

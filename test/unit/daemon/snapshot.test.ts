@@ -177,6 +177,10 @@ describe('snapshot commands', () => {
         [identity.nodeId, 'manager', 'unknown', identity.raftId],
       ],
     );
+    assert.deepEqual(
+      nodes.map(({ status }) => status.reason),
+      ['Restored', undefined],
+    );
     const before = decodeCheckpoint(cli.api.state);
     assert.ok(before.ok);
     assert.deepEqual([...machine.store.all('secret')], before.value.tables.secret);

@@ -63,13 +63,17 @@ test('a node is gone when it was removed, was a manager before a restore, or had
     status: { state: 'down', message, address: '' },
   });
   const nodes = [
-    down('restored', RESTORED),
+    {
+      ...aNode('restored'),
+      status: { state: 'down', reason: 'Restored', message: 'any', address: '' },
+    } as const,
+    down('restored by 0.1.0', RESTORED),
     down('stopped', 'heartbeat failure'),
     { ...aNode('replaced'), rpcAddress: 'a:2377' },
   ];
-  const nodeIds = ['removed', 'restored', 'replaced', 'stopped', 'foreign'];
+  const nodeIds = ['removed', 'restored', 'restored by 0.1.0', 'replaced', 'stopped', 'foreign'];
   const fates = nodeFates(viewOf(nodes, ['removed']), { nodeIds, rpcAddress: 'a:2377' });
-  assert.deepEqual(fates, ['gone', 'gone', 'gone', 'member', 'unknown']);
+  assert.deepEqual(fates, ['gone', 'gone', 'gone', 'gone', 'member', 'unknown']);
 });
 
 test('only what belongs to a node that will not return is removed, and never while its daemon runs', () => {

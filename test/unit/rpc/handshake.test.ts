@@ -176,6 +176,10 @@ describe('handshake', () => {
       (error: Error) => {
         assert.equal((error as { code?: string }).code, 'UNAVAILABLE');
         assert.match(error.message, new RegExp(`127\\.0\\.0\\.1:${port}: the connection was refused; check`));
+        assert.equal(
+          (error as { details?: { problem?: string } }).details?.problem,
+          'the connection was refused',
+        );
         return true;
       },
     );

@@ -6,6 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
+import { missingVariables } from '../../../compose/compose-error.ts';
 import type { LoadStackInput, StackPlan, StackSource } from '../../../compose/load-stack.ts';
 import type { StackWarning } from '../../../compose/yaml/reader.ts';
 import type { ReadFile } from '../../../compose/load-context.ts';
@@ -59,44 +60,42 @@ export async function loadSources(cli: CliEnv, input: LoadStackInput, files: Sta
   const { loadStack } = await import('../../../compose/load-stack.ts');
   try {
     const plan = loadStack(input);
-    const hint = await hintOfVariables(
-      cli,
-      input,
-      files,
-      plan.warnings.map(({ message }) => message),
-    );
+    const hint = await hintOfVariables(cli, input, files, unsetVariables(plan.warnings));
     if (hint !== '') printError(cli, `warning: ${hint}`);
     return plan;
   } catch (error) {
     if (!(error instanceof SwarmdError)) throw error;
     const unset = (error.details['unset'] ?? []) as readonly StackWarning[];
     for (const warning of unset) printError(cli, `warning: ${warningText(warning)}`);
-    const complaints = [error.message, ...unset.map(({ message }) => message)];
-    const hint = await hintOfVariables(cli, input, files, complaints);
+    const hint = await hintOfVariables(cli, input, files, [
+      ...missingVariables(error),
+      ...unsetVariables(unset),
+    ]);
     if (hint === '') throw error;
     throw new SwarmdError(error.code, `${error.message}\n${hint}`, { details: error.details, cause: error });
   }
 }
 
+function unsetVariables(warnings: readonly StackWarning[]): string[] {
+  return warnings.flatMap(({ unsetVariable }) => unsetVariable ?? []);
+}
+
 /**
  * Like `docker stack deploy` and unlike Compose, swarmd does not read `.env` implicitly. Returns a hint if that file
- * defines variables that `complaints` report as missing, and '' otherwise.
+ * defines any of the `lacking` variables, and '' otherwise.
  */
 async function hintOfVariables(
   cli: CliEnv,
   { directory }: LoadStackInput,
   { envFile = [] }: StackFiles,
-  complaints: readonly string[],
+  lacking: readonly string[],
 ): Promise<string> {
-  const lacking = complaints.flatMap((text) => [
-    ...text.matchAll(/variable (\w+) is (?:not set|missing a value)/g),
-  ]);
   const path = join(directory, '.env');
   if (lacking.length === 0 || envFile.length > 0 || !existsSync(path)) return '';
   const variables = await readVariables(cli, path);
   // The user did not name this file, so a read error is not reported.
   if (!variables.ok) return '';
-  const names = [...new Set(lacking.flatMap(([, name = '']) => (variables.value.has(name) ? name : [])))];
+  const names = [...new Set(lacking.filter((name) => variables.value.has(name)))];
   if (names.length === 0) return '';
   const shown =
     names.length > 3 ? `${names.slice(0, 2).join(', ')} and ${names.length - 2} more` : names.join(', ');

@@ -144,10 +144,9 @@ export async function updatePayload(
     await swarm.call(`${kind}.update`, change, signal);
   } catch (error) {
     if (!(error instanceof SwarmdError) || error.code !== 'INVALID_ARGUMENT') throw error;
-    throw managerError(
-      'InvalidArgument',
-      error.message.startsWith(LABELS_ONLY) ? LABELS_ONLY : error.message,
-    );
+    // A leader of version 0.1.0 sends only the text.
+    const isImmutable = error.details['reason'] === 'immutable' || error.message.startsWith(LABELS_ONLY);
+    throw managerError('InvalidArgument', isImmutable ? LABELS_ONLY : error.message);
   }
   return { status: 200 };
 }

@@ -28,6 +28,19 @@ interface Listed {
 }
 
 describe('Docker API: routes', () => {
+  it("rejects a change of a config's data with Docker's exact message", async () => {
+    node = await startApiNode();
+    const body = (Data: string): string => JSON.stringify({ Name: 'c', Data });
+    const { ID } = await ok<Listed>(node.send('POST', '/configs/create', body('YQ==')), 201);
+    const { Version } = await ok<Listed>(node.send('GET', `/configs/${ID}`));
+    assert.deepEqual(
+      await ok(node.send('POST', `/configs/${ID}/update?version=${Version.Index}`, body('Yg==')), 400),
+      {
+        message: 'rpc error: code = InvalidArgument desc = only updates to Labels are allowed',
+      },
+    );
+  });
+
   it('creates, lists, updates, rolls back and removes a service', async () => {
     node = await startApiNode();
     const { ID } = await ok<Listed>(node.send('POST', '/v1.41/services/create', JSON.stringify(web)), 201);
@@ -120,6 +133,7 @@ describe('Docker API: routes', () => {
       String((await ok(node.send('GET', '/containers/json'), 503))['message']),
       /no container engine/,
     );
+    assert.equal((await ok(node.send('GET', '/distribution/app:1/json'), 503))['reason'], 'no-engine');
     await ok(node.send('GET', '/containers/web/json'), 404);
     await ok(node.send('GET', '/images/a/b:c/json'), 404);
   });

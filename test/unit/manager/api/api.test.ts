@@ -97,6 +97,7 @@ for (const kind of ['service', 'network', 'secret', 'config'] as const) {
         await assert.rejects(raw(api, `${kind}.${verb}`, { ref: 'frontned' }), {
           code: 'NOT_FOUND',
           message: `${kind} frontned not found; did you mean frontend?`,
+          details: { kind, ref: 'frontned', suggestion: 'frontend' },
         });
         await assert.rejects(raw(api, `${kind}.${verb}`, { ref: 'zzzzzzzzzz' }), {
           message: `${kind} zzzzzzzzzz not found`,
@@ -554,6 +555,26 @@ describe('API: tasks', () => {
     await assert.rejects(api.call('task.inspect', { ref: 'task-' }), { code: 'AMBIGUOUS' });
     await assert.rejects(api.call('task.inspect', { ref: 'web.3' }), { code: 'NOT_FOUND' });
     await assert.rejects(ids({ node: 'n2' }), { code: 'NOT_FOUND', message: /did you mean n1/ });
+  });
+});
+
+describe('API: error details', () => {
+  it('name the part of a request that this version does not know', async () => {
+    const api = setUp();
+    await assert.rejects(raw(api, 'node.list', { ref: 'x' }), { details: { unsupported: 'parameter' } });
+    for (const kind of ['service', 'network', 'secret', 'config']) {
+      await assert.rejects(raw(api, `${kind}.create`, { spec: { novel: 1 } }), {
+        details: { unsupported: 'field' },
+      });
+      await assert.rejects(raw(api, `${kind}.create`, { spec: { name: 1 } }), { details: {} });
+    }
+  });
+
+  it('mark a change of immutable data', async () => {
+    const api = setUp();
+    const { id, meta } = await makers.config(api, 'one');
+    const change = { ref: id, version: meta.version, labels: {}, data: 'b3RoZXI=' };
+    await assert.rejects(raw(api, 'config.update', change), { details: { reason: 'immutable' } });
   });
 });
 

@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { ManualClock } from '../../../../src/base/clock.ts';
+import { SwarmdError } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/log.ts';
+import { seededRandom } from '../../../../src/base/random.ts';
+import { LeaderSearch } from '../../../../src/worker/connection/leader-search.ts';
+
+/** Warnings logged in 10 s of dials that fail with these details. */
+async function warningCount(details: Record<string, unknown>): Promise<number> {
+  const clock = new ManualClock();
+  const stop = new AbortController();
+  const fail = (): Promise<never> =>
+    Promise.reject(new SwarmdError('UNAVAILABLE', 'any wording', { details }));
+  let count = 0;
+  const log = { ...silentLogger, warn: () => count++ };
+  const search = new LeaderSearch({
+    dial: fail,
+    open: fail,
+    discard: () => {},
+    clock,
+    random: seededRandom(1),
+    log,
+  });
+  const running = search.run(['m1:2377'], null, stop.signal);
+  for (let second = 0; second < 10; second++) {
+    await setImmediate();
+    clock.advance(1_000);
+  }
+  stop.abort();
+  await running;
+  return count;
+}
+
+test('an unreachable manager is warned about once, unless the node is leaving its cluster', async () => {
+  assert.equal(await warningCount({}), 1);
+  assert.equal(await warningCount({ reason: 'leaving' }), 0);
+});
