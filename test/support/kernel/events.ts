@@ -64,7 +64,7 @@ for (const line of SETUP) run(line);
 let received: KernelEvent[] = [];
 const watch = kernelMonitor(systemClock(), (event) => received.push(event));
 
-/** A device that joins our bridge is received of, and so is everything before it: there is one way for all of them. */
+/** Attaches a marker device and awaits its event. Events arrive in order, so all earlier ones have arrived too. */
 let marks = 0;
 async function settle(): Promise<void> {
   const name = `mark${++marks}`;
@@ -89,7 +89,7 @@ for (const line of CHANGES) {
     if (event.kind === 'deleted') return batchLine({ kind: 'delete-entry', entry: event.entry });
     return event.kind === 'port' ? `${event.device} on ${event.bridge}` : event.kind;
   });
-  // The kernel itself forgets whom it results of its groups, at any time.
+  // The kernel may delete multicast neighbours at any time.
   results.push([...new Set(events.filter((event) => !/^mark|^neigh del (224|ff02)/.test(event)))]);
 }
 await watch.close();

@@ -309,8 +309,8 @@ tcpTest('a task that refuses is skipped before the client sees anything', async 
 tcpTest('a task whose node is silent costs a moment, once', async (t) => {
   const good = await startBackend(t, (socket) => socket.end('good'));
   const silentPort = await startSilentBackend(t);
-  const patience = { connectMs: 20_000, waitMs: 20_000, ejectMs: 60_000 };
-  const { port } = await startProxy(t, [localTask(1, silentPort), localTask(2, good.port)], patience);
+  const timeouts = { connectMs: 20_000, waitMs: 20_000, ejectMs: 60_000 };
+  const { port } = await startProxy(t, [localTask(1, silentPort), localTask(2, good.port)], timeouts);
   const startMs = performance.now();
   assert.equal(await exchange(port, ''), 'good');
   assert.ok(

@@ -347,7 +347,7 @@ test('deleted entries are restored promptly, at most once a second; deleting an 
   assert.equal(await checksAfter(100, engine, clock), 1);
 });
 
-test('checks at everything a third as often once nothing changed for a while, and soon again after a change', async (t) => {
+test('the check interval triples when idle, and resets after a change', async (t) => {
   const { networks, engine, clock } = start(t, { checkMs: 1_000 });
   const checks = (ms: number): Promise<number> => checksAfter(ms, engine, clock);
   networks.update(routing({ networks: [app] }));
@@ -467,7 +467,7 @@ test('capabilities: each missing feature has its own fallback and is named', asy
     detectCapabilities({ ...facts, ...changes }, kernel.run, signal);
   const all = { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true };
   assert.deepEqual(await detect({}), {
-    rung: 'overlay',
+    mode: 'overlay',
     reason: '',
     features: all,
     missing: [],

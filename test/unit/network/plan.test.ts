@@ -253,15 +253,15 @@ test('a bridge that was deleted or set down is restored as the engine had it', (
   );
   const steps = (bridges: ObservedNetworks['bridges']) =>
     golden(planNetworks(desired, { ...observedFor(desired), bridges })).filter((line) => /sw4097/.test(line));
-  const mended = [
+  const repaired = [
     'ip link set dev sw4097 mtu 1450 up',
     'ip addr replace 10.16.1.2/24 dev sw4097',
     'ip -6 addr replace fd00:1::2/64 dev sw4097 nodad',
     'ip link set dev vx4097 master sw4097 up',
     'ip link set dev sw4097 address 02:5d:0a:10:01:02',
   ];
-  assert.deepEqual(steps(new Map()).slice(0, 6), ['ip link add sw4097 type bridge', ...mended]);
-  assert.deepEqual(steps(new Map([['sw4097', '']])).slice(0, 5), mended);
+  assert.deepEqual(steps(new Map()).slice(0, 6), ['ip link add sw4097 type bridge', ...repaired]);
+  assert.deepEqual(steps(new Map([['sw4097', '']])).slice(0, 5), repaired);
 });
 
 test('an encrypted network goes over the addresses inside the tunnel, or is refused', () => {
