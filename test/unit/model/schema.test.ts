@@ -34,6 +34,7 @@ test('__proto__ is an ordinary key of a record, and an unknown field of an objec
 test('each problem is reported once with its path, unknown fields first', () => {
   assert.deepEqual(parse(sample, { count: -1.5, labels: { a: '\0' }, x: 1 }), {
     ok: false,
+    hasUnknownField: true,
     reason:
       'x: unknown field; the fields are name, count, labels; name: is missing; ' +
       'count: expected a whole number of 0 or more, not number -1.5; labels.a: must not contain NUL characters',
