@@ -17,7 +17,7 @@ import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { startApiNode } from '../test/support/api-node.ts';
 import { aService, aServiceSpec, aTask } from '../test/support/fixtures/builders.ts';
 import { canRunEngine, enginePid, openEngineBed, openPlainBed } from './lib/bed.ts';
-import { print, printHeading, printTable, processorSeconds } from './lib/results.ts';
+import { print, printHeading, printTable, cpuSeconds } from './lib/results.ts';
 import { benchServiceSpec, storeIdleServices } from './lib/services.ts';
 import { createSwarmService, initSwarm } from './lib/swarm-mode.ts';
 
@@ -31,7 +31,7 @@ interface Told {
   readonly middleMs: number;
   readonly perSecond: number;
   /** CPU milliseconds of the server for one request. */
-  readonly processorMs: number;
+  readonly cpuMs: number;
 }
 
 async function ask(
@@ -40,7 +40,7 @@ async function ask(
   times: number,
   lanes = 1,
 ): Promise<Told> {
-  const from = processorSeconds(server.pid);
+  const from = cpuSeconds(server.pid);
   const args = [
     join(import.meta.dirname, 'lib/request.ts'),
     server.socketPath,
@@ -49,8 +49,8 @@ async function ask(
     String(lanes),
   ];
   const client = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
-  const told = JSON.parse(await text(client.stdout)) as Omit<Told, 'processorMs'>;
-  return { ...told, processorMs: ((processorSeconds(server.pid) - from) * 1_000) / times };
+  const told = JSON.parse(await text(client.stdout)) as Omit<Told, 'cpuMs'>;
+  return { ...told, cpuMs: ((cpuSeconds(server.pid) - from) * 1_000) / times };
 }
 
 async function lists(): Promise<void> {
@@ -82,9 +82,9 @@ async function lists(): Promise<void> {
     await ask(server, path, 10);
     delay.reset();
     delay.enable();
-    const { middleMs, processorMs } = await ask(server, path, 30);
+    const { middleMs, cpuMs } = await ask(server, path, 30);
     delay.disable();
-    rows.push([what, ms(middleMs), ms(processorMs), ms(delay.max / 1e6)]);
+    rows.push([what, ms(middleMs), ms(cpuMs), ms(delay.max / 1e6)]);
   }
   printTable(rows);
   await node.close();
@@ -105,7 +105,7 @@ async function followers(): Promise<void> {
   try {
     const daemon = bed.daemon('api');
     await daemon.start('init', ...bed.initFlags);
-    const go = join(bed.place.folder, 'go');
+    const go = join(bed.place.directory, 'go');
     const script = `while [ ! -e ${go} ]; do sleep 0.05; done; echo a line; sleep 600`;
     const spec = benchServiceSpec({ name: 'chatty', image: '', replicas: 1 });
     const container = { ...defaultContainerSpec, command: ['sh', '-c', script], stopGraceMs: 100 };
@@ -137,11 +137,11 @@ async function tellAll(
   // A few at a time: connections beyond the socket's backlog would be refused.
   while (all.length < FOLLOWERS)
     all.push(...(await Promise.all(Array.from({ length: 50 }, () => follow(socketPath, path)))));
-  const processor = processorSeconds(pid);
+  const cpu = cpuSeconds(pid);
   const from = performance.now();
   await act();
   await Promise.all(all.map(({ heard }) => heard));
-  const row = [what, ms(performance.now() - from), ms((processorSeconds(pid) - processor) * 1_000)];
+  const row = [what, ms(performance.now() - from), ms((cpuSeconds(pid) - cpu) * 1_000)];
   for (const { end } of all) end();
   return row;
 }
@@ -164,8 +164,8 @@ async function besideDocker(): Promise<void> {
       ['Docker', { socketPath: engine.socketPath, pid: enginePid(engine, 'dockerd') }],
     ] as const) {
       await ask(server, '/services', 1_000, 8);
-      const { perSecond, processorMs } = await ask(server, '/services', 5_000, 8);
-      rows.push([who, Math.round(perSecond).toLocaleString('en'), `${processorMs.toFixed(2)} ms`]);
+      const { perSecond, cpuMs } = await ask(server, '/services', 5_000, 8);
+      rows.push([who, Math.round(perSecond).toLocaleString('en'), `${cpuMs.toFixed(2)} ms`]);
     }
     printTable(rows);
   } finally {

@@ -25,7 +25,7 @@ import {
   print,
   printHeading,
   printTable,
-  processorSeconds,
+  cpuSeconds,
   ratioText,
   spreadOf,
   spreadText,
@@ -74,24 +74,24 @@ function echo(port: number): void {
 
 interface Competitor {
   readonly name: string;
-  readonly start: (port: number, folder: string, names: number) => ChildProcess;
+  readonly start: (port: number, directory: string, names: number) => ChildProcess;
 }
 
-function dnsmasq(port: number, folder: string, names: number): ChildProcess {
-  const hosts = join(folder, 'hosts');
+function dnsmasq(port: number, directory: string, names: number): ChildProcess {
+  const hosts = join(directory, 'hosts');
   writeFileSync(hosts, Array.from({ length: names }, (_, i) => `${addressOf(i)} ${nameOf(i)}\n`).join(''));
   const flags = ['-k', '-C', '/dev/null', '-R', '-h', '-H', hosts, '-p', String(port), '--user=root'];
   const bind = ['--listen-address=127.0.0.1', '--bind-interfaces', '--local-ttl=1', '--pid-file='];
   return spawn('dnsmasq', [...flags, ...bind], { stdio: 'ignore' });
 }
 
-function unbound(port: number, folder: string, names: number): ChildProcess {
-  const file = join(folder, 'unbound.conf');
+function unbound(port: number, directory: string, names: number): ChildProcess {
+  const file = join(directory, 'unbound.conf');
   const lines = [
     'server:',
     `  interface: 127.0.0.1@${port}`,
     '  do-daemonize: no\n  use-syslog: no\n  username: ""\n  chroot: ""\n  pidfile: ""\n  num-threads: 1',
-    `  directory: "${folder}"`,
+    `  directory: "${directory}"`,
     ...Array.from({ length: names }, (_, i) => `  local-data: "${nameOf(i)}. 1 IN A ${addressOf(i)}"`),
   ];
   writeFileSync(file, `${lines.join('\n')}\n`);
@@ -141,9 +141,9 @@ async function main(options: {
   clients: string;
 }): Promise<void> {
   printHeading(`DNS: ${options.names} names, ${options.clients} clients; medians (least..most)`);
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-dns-'));
+  const directory = mkdtempSync(join(tmpdir(), 'swarmd-dns-'));
   const names = Number(options.names);
-  const queries = join(folder, 'queries');
+  const queries = join(directory, 'queries');
   writeFileSync(queries, Array.from({ length: names }, (_, i) => `${nameOf(i)} A\n`).join(''));
   const running: {
     name: string;
@@ -155,7 +155,7 @@ async function main(options: {
   try {
     for (const { name, start } of competitors) {
       const port = await freePort();
-      running.push({ name, port, process: start(port, folder, names), rates: [], costs: [] });
+      running.push({ name, port, process: start(port, directory, names), rates: [], costs: [] });
     }
     for (const { name, port } of running) {
       await waitFor(name, () => listens(port), { timeoutMs: 60_000 });
@@ -163,10 +163,10 @@ async function main(options: {
     }
     for (let i = 0; i < Number(options.runs); i++) {
       for (const { port, process: server, rates, costs } of running) {
-        const before = processorSeconds(server.pid ?? 0);
+        const before = cpuSeconds(server.pid ?? 0);
         const [rate = 0, answers = 0] = await ask(port, queries, options);
         rates.push(rate);
-        costs.push(answers / (processorSeconds(server.pid ?? 0) - before));
+        costs.push(answers / (cpuSeconds(server.pid ?? 0) - before));
       }
     }
     const own = spreadOf(running[0]?.rates ?? []);
@@ -183,7 +183,7 @@ async function main(options: {
     print();
   } finally {
     for (const { process: one } of running) one.kill();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 

@@ -11,15 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { aServiceSpec } from '../test/support/fixtures/builders.ts';
 import { waitFor } from '../test/support/wait.ts';
-import {
-  mebibytes,
-  memoryOf,
-  print,
-  printHeading,
-  processorSeconds,
-  spreadOf,
-  spreadText,
-} from './lib/results.ts';
+import { mebibytes, memoryOf, print, printHeading, cpuSeconds, spreadOf, spreadText } from './lib/results.ts';
 import { setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
 
 const { values } = parseArgs({
@@ -60,7 +52,7 @@ async function measure(
   times: number,
   change: (run: number) => Promise<unknown>,
 ): Promise<void> {
-  const usedMs = (): number[] => [leader, followers[0]].map(({ pid }) => processorSeconds(pid) * 1_000);
+  const usedMs = (): number[] => [leader, followers[0]].map(({ pid }) => cpuSeconds(pid) * 1_000);
   const rows: number[][] = [];
   for (let run = 0; run < times; run++) {
     const before = usedMs();

@@ -107,7 +107,7 @@ async function main(options: Options): Promise<void> {
   try {
     const build = [join(projectRoot, 'tools/dist/main.ts'), '--arch', process.arch, '--only', 'binary'];
     const binary = (
-      await execChecked([process.execPath, ...build, '--out', bed.place.folder], { timeoutMs: 300_000 })
+      await execChecked([process.execPath, ...build, '--out', bed.place.directory], { timeoutMs: 300_000 })
     ).trim();
     print(
       `size: ${(statSync(binary).size / 2 ** 20).toFixed(1)} MiB, of which Node is ${(statSync(process.execPath).size / 2 ** 20).toFixed(1)}`,

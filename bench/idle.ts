@@ -7,7 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { mebibytes, memoryOf, print, printHeading, processorSeconds } from './lib/results.ts';
+import { mebibytes, memoryOf, print, printHeading, cpuSeconds } from './lib/results.ts';
 import { startManagers, startWorkers } from './lib/fleet.ts';
 
 const { values } = parseArgs({
@@ -25,9 +25,9 @@ async function measure(title: string, pid: number, minutes: number): Promise<voi
   await sleep(Number(values['settle-seconds']) * 1_000);
   const percents: number[] = [];
   while (percents.length < minutes) {
-    const before = processorSeconds(pid);
+    const before = cpuSeconds(pid);
     await sleep(60_000);
-    percents.push((100 * (processorSeconds(pid) - before)) / 60);
+    percents.push((100 * (cpuSeconds(pid) - before)) / 60);
   }
   const mean = percents.reduce((sum, percent) => sum + percent) / minutes;
   const each = percents.map((percent) => percent.toFixed(2)).join(' ');

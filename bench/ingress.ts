@@ -19,8 +19,8 @@ import { freePort } from '../test/support/free-port.ts';
 import { thisMachine } from '../test/support/needs.ts';
 import { endpoint, routing, service } from '../test/support/fixtures/routing.ts';
 import { waitFor } from '../test/support/wait.ts';
-import { type Figures, measure, serveTask, throughput } from './lib/load.ts';
-import { print, printHeading, printTable, processorSeconds, spreadOf, spreadText } from './lib/results.ts';
+import { type Results, measure, serveTask, throughput } from './lib/load.ts';
+import { print, printHeading, printTable, cpuSeconds, spreadOf, spreadText } from './lib/results.ts';
 
 /** The proxy in front of the task on `port`. */
 async function serveProxy(port: number): Promise<void> {
@@ -72,7 +72,7 @@ async function startOther(name: string, port: number, argv: readonly string[]): 
   return { name, port, pid: child.pid ?? 0, stop: () => child.kill() };
 }
 
-async function others(taskPort: number, folder: string): Promise<Way[]> {
+async function others(taskPort: number, directory: string): Promise<Way[]> {
   const ways: Way[] = [];
   if (thisMachine.hasCommand('docker-proxy')) {
     const port = await freePort();
@@ -82,7 +82,7 @@ async function others(taskPort: number, folder: string): Promise<Way[]> {
   }
   if (thisMachine.hasCommand('haproxy')) {
     const port = await freePort();
-    const file = join(folder, 'haproxy.cfg');
+    const file = join(directory, 'haproxy.cfg');
     const lines = [
       'global\n  nbthread 1\n  maxconn 4096',
       'defaults\n  mode tcp\n  timeout connect 2s\n  timeout client 60s\n  timeout server 60s',
@@ -96,19 +96,19 @@ async function others(taskPort: number, folder: string): Promise<Way[]> {
 
 async function main(runs: number, connections: number, seconds: number): Promise<void> {
   printHeading('ingress: straight to a task and through proxies; medians (least..most)');
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-ingress-'));
+  const directory = mkdtempSync(join(tmpdir(), 'swarmd-ingress-'));
   const ways = [await start('direct', 'task')];
   try {
     const taskPort = ways[0]?.port ?? 0;
     ways.push(
       await start('swarmd', 'proxy', '--task-port', String(taskPort)),
-      ...(await others(taskPort, folder)),
+      ...(await others(taskPort, directory)),
     );
-    const seen = ways.map(() => ({ figures: [] as Figures[], seconds: [] as number[] }));
+    const seen = ways.map(() => ({ figures: [] as Results[], seconds: [] as number[] }));
     for (let run = 0; run < runs; run++) {
       for (const [index, { port, pid }] of ways.entries()) {
-        const before = processorSeconds(pid);
-        const figures = await measure({ host: '127.0.0.1', port }, connections, seconds);
+        const before = cpuSeconds(pid);
+        const results = await measure({ host: '127.0.0.1', port }, connections, seconds);
         // Use a new process: a client that has opened many connections is slower than what it measures.
         const reader = await start(
           'reader',
@@ -119,11 +119,11 @@ async function main(runs: number, connections: number, seconds: number): Promise
           String(seconds),
         );
         reader.stop();
-        seen[index]?.figures.push({ ...figures, megabytesPerSecond: reader.port });
-        seen[index]?.seconds.push(processorSeconds(pid) - before);
+        seen[index]?.figures.push({ ...results, megabytesPerSecond: reader.port });
+        seen[index]?.seconds.push(cpuSeconds(pid) - before);
       }
     }
-    const column = (key: keyof Figures, unit: string): string[] =>
+    const column = (key: keyof Results, unit: string): string[] =>
       seen.map(({ figures }) => spreadText(spreadOf(figures.map((one) => one[key])), unit));
     const [requests, opened, bytes] = [
       column('requestsPerSecond', '/s'),
@@ -149,7 +149,7 @@ async function main(runs: number, connections: number, seconds: number): Promise
     print();
   } finally {
     for (const way of ways.toReversed()) way.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 

@@ -9,7 +9,7 @@ import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { aNetwork, aServiceSpec, aTaskSpec } from '../test/support/fixtures/builders.ts';
 import { waitFor } from '../test/support/wait.ts';
-import { print, printHeading, processorSeconds, spreadOf, spreadText } from './lib/results.ts';
+import { print, printHeading, cpuSeconds, spreadOf, spreadText } from './lib/results.ts';
 import { Deliveries, setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
 
 const { values } = parseArgs({
@@ -34,12 +34,12 @@ async function measure(
   const tookMs: number[] = [];
   const usedMs: number[] = [];
   for (let run = 0; run < runs; run++) {
-    const before = processorSeconds(leader.pid);
+    const before = cpuSeconds(leader.pid);
     const startedMs = performance.now();
     await Promise.all([deliveries.until(deliveries.count + tasks), change()]);
     tookMs.push(performance.now() - startedMs);
     await setTimeout(AFTERMATH_MS);
-    usedMs.push((processorSeconds(leader.pid) - before) * 1_000);
+    usedMs.push((cpuSeconds(leader.pid) - before) * 1_000);
   }
   print(`${name}: ${spreadText(spreadOf(tookMs), 'ms')}; leader ${spreadText(spreadOf(usedMs), 'ms')}`);
 }

@@ -13,7 +13,7 @@ import { defaultContainerSpec, defaultServiceSpec, defaultTaskSpec } from '../sr
 import type { ServiceSpec } from '../src/model/spec.ts';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { openPlainBed } from './lib/bed.ts';
-import { print, printHeading, printTable, processorSeconds } from './lib/results.ts';
+import { print, printHeading, printTable, cpuSeconds } from './lib/results.ts';
 
 interface Options {
   readonly tasks: number;
@@ -95,15 +95,15 @@ try {
   printHeading(`${options.tasks} tasks, ${options.rate} lines a second together, ${options.seconds} s`);
   const daemon = bed.daemon('logs');
   await daemon.start('init', ...bed.initFlags);
-  const go = `${bed.place.folder}/go`;
+  const go = `${bed.place.directory}/go`;
   await daemon.call('service.create', { spec: chattyService(options, go) });
   await daemon.waitForRunning('chatty', options.tasks, 60_000);
   const following = read(daemon, options, true);
   await delay(1_000);
-  const before = [processorSeconds(daemon.pid), process.cpuUsage()] as const;
+  const before = [cpuSeconds(daemon.pid), process.cpuUsage()] as const;
   await bed.place.exec(['touch', go]);
   const followed = await following;
-  const daemonSeconds = processorSeconds(daemon.pid) - before[0];
+  const daemonSeconds = cpuSeconds(daemon.pid) - before[0];
   const own = process.cpuUsage(before[1]);
   const share = (seconds: number): string => `${((seconds / followed.seconds) * 100).toFixed(0)} %`;
   const again = await read(daemon, options, false);

@@ -14,7 +14,7 @@ import {
   print,
   printHeading,
   printTable,
-  processorSeconds,
+  cpuSeconds,
   spreadOf,
   spreadText,
 } from './lib/results.ts';
@@ -27,29 +27,29 @@ interface Options {
   readonly serviceCounts: readonly number[];
 }
 
-/** One process after its idle time; `processor` is the share of one core it used meanwhile. */
+/** One process after its idle time; `cpu` is the share of one core it used meanwhile. */
 interface Idle {
   readonly rss: number;
   readonly anonymous: number;
-  readonly processor: number;
+  readonly cpu: number;
 }
 
 type Rows = string[][];
 
 async function idle(pids: readonly number[], idleMs: number): Promise<Idle[]> {
-  const before = pids.map(processorSeconds);
+  const before = pids.map(cpuSeconds);
   await delay(idleMs);
   return pids.map((pid, i) => ({
     ...memoryOf(pid),
-    processor: (processorSeconds(pid) - (before[i] ?? 0)) / (idleMs / 1_000),
+    cpu: (cpuSeconds(pid) - (before[i] ?? 0)) / (idleMs / 1_000),
   }));
 }
 
 function row(rows: Rows, name: string, samples: readonly Idle[]): void {
   const mebibytes = (key: 'rss' | 'anonymous'): string =>
     spreadText(spreadOf(samples.map((sample) => sample[key])), 'MiB', 2 ** 20);
-  const processor = spreadText(spreadOf(samples.map((sample) => sample.processor * 100)), '%');
-  rows.push([name, mebibytes('rss'), mebibytes('anonymous'), processor]);
+  const cpu = spreadText(spreadOf(samples.map((sample) => sample.cpu * 100)), '%');
+  rows.push([name, mebibytes('rss'), mebibytes('anonymous'), cpu]);
 }
 
 async function measureSwarmd(bed: BenchBed, rows: Rows, options: Options): Promise<void> {

@@ -21,13 +21,13 @@ import { missingFor, thisMachine } from '../test/support/needs.ts';
 import { endpoint, service } from '../test/support/fixtures/routing.ts';
 import { waitFor } from '../test/support/wait.ts';
 import { print, printHeading, printTable, ratioText, spreadOf, spreadText } from './lib/results.ts';
-import { type Figures, measure, serveTask, type Target } from './lib/load.ts';
+import { type Results, measure, serveTask, type Target } from './lib/load.ts';
 
-async function loadFrom(host: Host, enter: readonly string[], target: Target): Promise<Figures> {
+async function loadFrom(host: Host, enter: readonly string[], target: Target): Promise<Results> {
   const flags = ['--role', 'load', '--host', target.host, '--port', String(target.port)];
   const options = ['--connections', values.connections, '--seconds', values.seconds];
   const argv = [...enter, process.execPath, import.meta.filename, ...flags, ...options];
-  return JSON.parse(await host.run(argv, { timeoutMs: 120_000 })) as Figures;
+  return JSON.parse(await host.run(argv, { timeoutMs: 120_000 })) as Results;
 }
 
 async function measureWays(bed: TestBed, nodes: readonly PlainNode[], runs: number): Promise<void> {
@@ -66,16 +66,16 @@ async function measureWays(bed: TestBed, nodes: readonly PlainNode[], runs: numb
     ['fixed DNAT, task elsewhere', [there], outside(9_002), 'fixed DNAT, task elsewhere'],
     ['published port, task elsewhere', [there], outside(PORT), 'fixed DNAT, task elsewhere'],
   ] as const;
-  const figures = new Map<string, Figures[]>();
+  const results = new Map<string, Results[]>();
   for (let run = 0; run < runs; run++) {
     for (const [name, places, load] of ways) {
       await route(nodes, places);
-      const known = figures.get(name) ?? [];
-      figures.set(name, [...known, await waitFor(name, load, { timeoutMs: 180_000 })]);
+      const known = results.get(name) ?? [];
+      results.set(name, [...known, await waitFor(name, load, { timeoutMs: 180_000 })]);
     }
   }
-  const spread = (name: string, key: keyof Figures) =>
-    spreadOf((figures.get(name) ?? []).map((one_) => one_[key]));
+  const spread = (name: string, key: keyof Results) =>
+    spreadOf((results.get(name) ?? []).map((one_) => one_[key]));
   const requests = (name: string) => spread(name, 'requestsPerSecond');
   const rows = ways.map(([name, , , same]) => [
     name,

@@ -16,15 +16,7 @@ import type { ServiceSpec } from '../src/model/spec.ts';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { aServiceSpec } from '../test/support/fixtures/builders.ts';
 import { Deliveries, type Managers, setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
-import {
-  mebibytes,
-  memoryOf,
-  print,
-  printHeading,
-  processorSeconds,
-  spreadOf,
-  spreadText,
-} from './lib/results.ts';
+import { mebibytes, memoryOf, print, printHeading, cpuSeconds, spreadOf, spreadText } from './lib/results.ts';
 
 const { values } = parseArgs({
   options: {
@@ -65,13 +57,13 @@ async function measure(leader: Daemon, shape: string): Promise<void> {
   const specs = Array.from({ length: services }, (_, index) =>
     aServiceSpec(`s${index}`, { mode: { kind: 'replicated', replicas } }),
   );
-  const before = processorSeconds(leader.pid);
+  const before = cpuSeconds(leader.pid);
   const startedMs = performance.now();
   await createEach(leader, specs);
   await deliveries.until(services * replicas);
-  const seconds = [(performance.now() - startedMs) / 1_000, processorSeconds(leader.pid) - before];
-  const [took, processor] = seconds.map((value) => `${value.toFixed(2)} s`);
-  print(`${shape}: ${took}; leader ${processor}, ${mebibytes(memoryOf(leader.pid).rss)}`);
+  const seconds = [(performance.now() - startedMs) / 1_000, cpuSeconds(leader.pid) - before];
+  const [took, cpu] = seconds.map((value) => `${value.toFixed(2)} s`);
+  print(`${shape}: ${took}; leader ${cpu}, ${mebibytes(memoryOf(leader.pid).rss)}`);
   await forEach(specs, ({ name }) => leader.call('service.remove', { ref: name }, STEP_MS_MAX));
   await deliveries.until(0);
 }
@@ -101,15 +93,15 @@ async function assigned(
   // The leader is still closing the workers' connections, or clearing up after the list of the last run's tasks.
   await new Promise((resolve) => setTimeout(resolve, 2_000));
   const used = (daemons: readonly Daemon[]): number =>
-    daemons.reduce((sum, { pid }) => sum + processorSeconds(pid), 0);
+    daemons.reduce((sum, { pid }) => sum + cpuSeconds(pid), 0);
   const before = {
     leader: used([leader]),
     followers: used(followers),
-    client: processorSeconds(process.pid),
+    client: cpuSeconds(process.pid),
   };
   const startedMs = Date.now();
   await ways[way](leader, specs);
-  const client = processorSeconds(process.pid) - before.client;
+  const client = cpuSeconds(process.pid) - before.client;
   // Read the log instead of the API: listing all tasks would block the leader for seconds.
   const plans = (): RegExpExecArray[] =>
     [...leader.log().matchAll(/^(\S+) DEBUG plan applied actions=(\d+)/gm)].filter(

@@ -19,7 +19,7 @@ import {
   print,
   printHeading,
   printTable,
-  processorSeconds,
+  cpuSeconds,
   ratioText,
   type Spread,
   spreadOf,
@@ -112,8 +112,8 @@ async function measureRun(
   },
 ): Promise<Run> {
   const pid = enginePid(engine, 'dockerd');
-  const engineBefore = processorSeconds(pid);
-  const daemonBefore = steps.daemonPid === undefined ? 0 : processorSeconds(steps.daemonPid);
+  const engineBefore = cpuSeconds(pid);
+  const daemonBefore = steps.daemonPid === undefined ? 0 : cpuSeconds(steps.daemonPid);
   const startedMs = performance.now();
   await steps.create();
   let firstMs: number | undefined;
@@ -123,10 +123,8 @@ async function measureRun(
     return running >= options.replicas;
   });
   const used = {
-    engineSeconds: processorSeconds(pid) - engineBefore,
-    ...(steps.daemonPid === undefined
-      ? {}
-      : { daemonSeconds: processorSeconds(steps.daemonPid) - daemonBefore }),
+    engineSeconds: cpuSeconds(pid) - engineBefore,
+    ...(steps.daemonPid === undefined ? {} : { daemonSeconds: cpuSeconds(steps.daemonPid) - daemonBefore }),
   };
   // What follows a start (watchers, reports) is not part of the removal.
   await delay(1_000);
@@ -147,11 +145,11 @@ async function measureRaw(
   atOnce: number,
 ): Promise<Run> {
   const pid = enginePid(engine, 'dockerd');
-  const before = processorSeconds(pid);
+  const before = cpuSeconds(pid);
   const startedMs = performance.now();
   const ids = await createContainers(engine, { count: options.replicas, atOnce, network });
   const createMs = performance.now() - startedMs;
-  const engineSeconds = processorSeconds(pid) - before;
+  const engineSeconds = cpuSeconds(pid) - before;
   await delay(1_000);
   const removedMs = performance.now();
   await removeContainers(engine, ids, Math.max(...options.atOnce));

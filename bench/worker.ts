@@ -11,7 +11,7 @@ import { Engine } from '../test/e2e/lib/engine.ts';
 import { type Host, makeTestBed } from '../test/e2e/lib/hosts.ts';
 import { BUSYBOX_IMAGE, makeBusyboxImage } from '../test/e2e/lib/images.ts';
 import { canRunEngine } from './lib/bed.ts';
-import { mebibytes, memoryOf, print, printHeading, printTable, processorSeconds } from './lib/results.ts';
+import { mebibytes, memoryOf, print, printHeading, printTable, cpuSeconds } from './lib/results.ts';
 import { benchServiceSpec } from './lib/services.ts';
 
 const { values } = parseArgs({
@@ -30,9 +30,9 @@ const TASKS_MS_MAX = 300_000;
 /** Waits, then returns the daemon's CPU use in that time and its memory. */
 async function idle(name: string, worker: Daemon): Promise<string[]> {
   await delay(CALM_MS);
-  const before = processorSeconds(worker.pid);
+  const before = cpuSeconds(worker.pid);
   await delay(idleSeconds * 1_000);
-  const share = (100 * (processorSeconds(worker.pid) - before)) / idleSeconds;
+  const share = (100 * (cpuSeconds(worker.pid) - before)) / idleSeconds;
   const { rss, anonymous } = memoryOf(worker.pid);
   return [name, mebibytes(rss), mebibytes(anonymous), `${share.toFixed(2)} %`];
 }

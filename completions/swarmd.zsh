@@ -1,5 +1,5 @@
 #compdef swarmd
-# zsh completion of swarmd: source <(swarmd completion zsh), or this file as _swarmd in a folder of $fpath
+# zsh completion of swarmd: source <(swarmd completion zsh), or this file as _swarmd in a directory of $fpath
 #
 # `swarmd __complete LINE` answers with a candidate a line, a tab and what it is; `:files` stands for files.
 _swarmd() {

@@ -58,7 +58,7 @@ export async function openEngineBed(): Promise<EngineBed> {
   if (host === undefined) throw new Error('the test bed has no host');
   const engine = new Engine(host);
   const flags = ['--engine-host', `unix://${engine.socketPath}`];
-  const daemons = daemonMaker(host, bed.folder);
+  const daemons = daemonMaker(host, bed.directory);
   const close = (): void => {
     daemons.destroy();
     bed.remove();
@@ -77,12 +77,12 @@ export async function openEngineBed(): Promise<EngineBed> {
 /** This machine as it is, without an engine. */
 export function openPlainBed(): BenchBed {
   endOnSignals();
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-bench-'));
-  const daemons = daemonMaker(plainPlace(folder), folder);
+  const directory = mkdtempSync(join(tmpdir(), 'swarmd-bench-'));
+  const daemons = daemonMaker(plainPlace(directory), directory);
   const close = (): void => {
     process.off('exit', close);
     daemons.destroy();
-    rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
+    rmSync(directory, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
   };
   process.on('exit', close);
   const initFlags = [
@@ -94,7 +94,7 @@ export function openPlainBed(): BenchBed {
     'none',
   ];
   return {
-    place: plainPlace(folder),
+    place: plainPlace(directory),
     address: '127.0.0.1',
     engine: null,
     daemon: daemons.make,
@@ -108,11 +108,14 @@ function initFlagsAt(address: string, flags: readonly string[]): string[] {
 }
 
 /** A daemon factory with a private compile cache, so that the caller's cache does not affect the results. */
-function daemonMaker(place: Place, folder: string): { make: (name: string) => Daemon; destroy: () => void } {
+function daemonMaker(
+  place: Place,
+  directory: string,
+): { make: (name: string) => Daemon; destroy: () => void } {
   const daemons: Daemon[] = [];
   return {
     make: (name) => {
-      const daemon = new Daemon(place, name, { env: { XDG_CACHE_HOME: join(folder, 'cache') } });
+      const daemon = new Daemon(place, name, { env: { XDG_CACHE_HOME: join(directory, 'cache') } });
       daemons.push(daemon);
       return daemon;
     },
@@ -124,12 +127,12 @@ function daemonMaker(place: Place, folder: string): { make: (name: string) => Da
 
 /** Removes the compiled code that daemons and commands of the bed keep between runs. */
 export function forgetCompiledCode(bed: BenchBed): void {
-  for (const folder of [bed.place.folder, join(bed.place.folder, '..')])
-    rmSync(join(folder, 'cache'), { recursive: true, force: true });
+  for (const directory of [bed.place.directory, join(bed.place.directory, '..')])
+    rmSync(join(directory, 'cache'), { recursive: true, force: true });
 }
 
 /** Process id of the engine's daemon, or of its containerd. */
 export function enginePid(engine: Engine, which: 'dockerd' | 'containerd'): number {
   const file = which === 'dockerd' ? 'engine/pid' : 'engine/exec/containerd/containerd.pid';
-  return Number(readFileSync(join(engine.host.folder, file), 'utf8').trim());
+  return Number(readFileSync(join(engine.host.directory, file), 'utf8').trim());
 }

@@ -71,7 +71,7 @@ function keepAsking(target: Target, isOver: () => boolean, times: number[] = [])
 }
 
 /** Results for one path to a task. */
-export interface Figures {
+export interface Results {
   readonly requestsPerSecond: number;
   /** The 99th percentile of the latency, milliseconds. */
   readonly p99Ms: number;
@@ -80,7 +80,7 @@ export interface Figures {
 }
 
 /** Measures one path with `connections` at a time, each part for `seconds`. */
-export async function measure(target: Target, connections: number, seconds: number): Promise<Figures> {
+export async function measure(target: Target, connections: number, seconds: number): Promise<Results> {
   const timed = async (work: (isOver: () => boolean) => Promise<number>): Promise<number> => {
     const start = performance.now();
     const isOver = (): boolean => performance.now() - start >= seconds * 1_000;

@@ -87,7 +87,7 @@ export function mebibytes(bytes: number): string {
 }
 
 /** CPU seconds that a process has used, in user and kernel mode. */
-export function processorSeconds(pid: number): number {
+export function cpuSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   // Clock ticks are hundredths of a second on Linux.

@@ -24,10 +24,10 @@ const { values: flags } = parseArgs({
 const minutes = Number(flags.minutes);
 const rate = Number(flags.rate);
 
-const folder = await mkdtemp(join(tmpdir(), 'swarmd-elections-'));
+const directory = await mkdtemp(join(tmpdir(), 'swarmd-elections-'));
 const group = await SwarmdGroup.start({
   name: '',
-  folder,
+  directory,
   firstPort: 26_100,
   tickMs: Number(flags.tick),
   electionTicks: Number(flags.ticks),
@@ -51,15 +51,15 @@ try {
     }
   })();
   const put = (n: number): Promise<void> => (targets[leader] as Target).put(`key-${n % 10_000}`);
-  const figures = await fixedRate(rate, minutes * 60, put);
+  const results = await fixedRate(rate, minutes * 60, put);
   stop.abort();
   await watching;
   for (const target of targets) await target.close();
   console.log(
     `${minutes} min at ${rate} writes/s, tick ${flags.tick} ms, election timeout ${flags.ticks}-${2 * Number(flags.ticks)} ticks: ` +
-      `${term - first} elections; p50 ${figures.p50Ms.toFixed(2)} ms, p99 ${figures.p99Ms.toFixed(2)} ms, ${figures.errors} errors`,
+      `${term - first} elections; p50 ${results.p50Ms.toFixed(2)} ms, p99 ${results.p99Ms.toFixed(2)} ms, ${results.errors} errors`,
   );
 } finally {
   await group.stop();
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 }

@@ -55,8 +55,8 @@ function call(session: ClientHttp2Session, path: string, message: Buffer): Promi
 }
 
 /** Certificate and key files for everybody, made once a run. */
-async function makeTls(folder: string): Promise<{ readonly cert: string; readonly key: string }> {
-  const [cert, key] = [`${folder}/cert.pem`, `${folder}/key.pem`];
+async function makeTls(directory: string): Promise<{ readonly cert: string; readonly key: string }> {
+  const [cert, key] = [`${directory}/cert.pem`, `${directory}/key.pem`];
   const args = [
     'req',
     '-x509',
@@ -86,8 +86,8 @@ export class EtcdGroup implements Group {
   }
 
   static async start(options: GroupOptions, withTls: boolean): Promise<EtcdGroup> {
-    await mkdir(options.folder, { recursive: true });
-    const group = new EtcdGroup(options, withTls ? await makeTls(options.folder) : null);
+    await mkdir(options.directory, { recursive: true });
+    const group = new EtcdGroup(options, withTls ? await makeTls(options.directory) : null);
     for (const index of MEMBERS) group.#spawn(index, 'new');
     await group.leader();
     return group;
@@ -101,15 +101,15 @@ export class EtcdGroup implements Group {
     return `${this.#tls === null ? 'http' : 'https'}://127.0.0.1:${this.#options.firstPort + 100 + index}`;
   }
 
-  #folder(index: number): string {
-    return `${this.#options.folder}/e${index}`;
+  #directory(index: number): string {
+    return `${this.#options.directory}/e${index}`;
   }
 
   #spawn(index: number, state: 'new' | 'existing'): void {
     const { tickMs, electionTicks } = this.#options;
     const args: Record<string, string> = {
       name: `e${index}`,
-      'data-dir': this.#folder(index),
+      'data-dir': this.#directory(index),
       'listen-client-urls': this.#client(index),
       'advertise-client-urls': this.#client(index),
       'listen-peer-urls': this.#peer(index),
@@ -180,7 +180,7 @@ export class EtcdGroup implements Group {
       .split('\n')
       .find((each) => each.includes(`e${index}`));
     this.#ctl(leader, 'member', 'remove', line?.split(',')[0] ?? '');
-    await rm(this.#folder(index), { recursive: true, force: true });
+    await rm(this.#directory(index), { recursive: true, force: true });
     this.#ctl(leader, 'member', 'add', `e${index}`, `--peer-urls=${this.#peer(index)}`);
     this.#spawn(index, 'existing');
   }

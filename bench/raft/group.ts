@@ -16,7 +16,7 @@ import type { RpcConnection, ServerCredentials } from '../../src/rpc/types.ts';
 import { type Group, type MemberSettings, type Target, type Timing, until, VALUE_BYTES } from './settings.ts';
 
 export interface GroupOptions extends Timing {
-  readonly folder: string;
+  readonly directory: string;
   readonly firstPort: number;
 }
 
@@ -59,7 +59,7 @@ export class SwarmdGroup implements Group {
       const port = options.firstPort + index;
       settings.push({
         self: { id: index + 1, nodeId: `m${index}`, address: `127.0.0.1:${port}`, voter: true },
-        folder: `${options.folder}/m${index}`,
+        directory: `${options.directory}/m${index}`,
         port,
         bootstrap: index === 0,
         tickMs: options.tickMs,
@@ -110,7 +110,7 @@ export class SwarmdGroup implements Group {
 
   async replace(index: number): Promise<void> {
     const old = this.#settings[index] as MemberSettings;
-    await rm(old.folder, { recursive: true, force: true });
+    await rm(old.directory, { recursive: true, force: true });
     await this.#atLeader('remove', old.self.id);
     const self = { ...old.self, id: old.self.id + 10 };
     this.#settings[index] = { ...old, self, bootstrap: false };

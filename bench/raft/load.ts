@@ -1,5 +1,5 @@
 /** Load: so many callers with one request in flight each (closed loop), or so many requests a second (open loop). */
-export interface LoadFigures {
+export interface LoadResults {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -11,7 +11,7 @@ export async function closedLoop(
   clients: number,
   seconds: number,
   request: (n: number) => Promise<void>,
-): Promise<LoadFigures> {
+): Promise<LoadResults> {
   const latencies: number[] = [];
   let errors = 0;
   let n = 0;
@@ -32,7 +32,7 @@ export async function closedLoop(
       }
     }),
   );
-  return figuresOf(latencies, seconds, errors);
+  return metricsOf(latencies, seconds, errors);
 }
 
 /** Milliseconds between the moments at which requests that are due are sent. */
@@ -46,7 +46,7 @@ export async function fixedRate(
   perSecond: number,
   seconds: number,
   request: (n: number) => Promise<void>,
-): Promise<LoadFigures> {
+): Promise<LoadResults> {
   const latencies: number[] = [];
   let errors = 0;
   const open = new Set<Promise<void>>();
@@ -67,10 +67,10 @@ export async function fixedRate(
     await new Promise((resolve) => setTimeout(resolve, SLICE_MS));
   }
   await Promise.all(open);
-  return figuresOf(latencies, seconds, errors);
+  return metricsOf(latencies, seconds, errors);
 }
 
-function figuresOf(latencies: number[], seconds: number, errors: number): LoadFigures {
+function metricsOf(latencies: number[], seconds: number, errors: number): LoadResults {
   latencies.sort((a, b) => a - b);
   const at = (share: number): number =>
     latencies[Math.min(latencies.length - 1, Math.floor(latencies.length * share))] ?? 0;

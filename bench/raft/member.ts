@@ -71,7 +71,7 @@ const server = await RpcServer.listen({
 });
 const thread = await ConsensusThread.open(
   {
-    directory: join(settings.folder, 'raft'),
+    directory: join(settings.directory, 'raft'),
     options: {
       memberId: settings.self.id,
       ...(settings.bootstrap ? { bootstrap: settings.self } : { join: true }),

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { EtcdGroup } from './etcd.ts';
 import { type GroupOptions, SwarmdGroup } from './group.ts';
-import { closedLoop, fixedRate, type LoadFigures } from './load.ts';
+import { closedLoop, fixedRate, type LoadResults } from './load.ts';
 import { type Group, type Target, type Timing, until, VALUE_BYTES } from './settings.ts';
 
 const { values: flags } = parseArgs({
@@ -51,8 +51,8 @@ function print(cells: readonly (string | number)[]): void {
   );
 }
 
-function printLoad(name: string, what: string, figures: LoadFigures): void {
-  print([name, what, figures.perSecond, figures.p50Ms, figures.p99Ms, String(figures.errors)]);
+function printLoad(name: string, what: string, results: LoadResults): void {
+  print([name, what, results.perSecond, results.p50Ms, results.p99Ms, String(results.errors)]);
 }
 
 function printTimes(name: string, what: string, times: number[]): void {
@@ -66,12 +66,12 @@ function printTimes(name: string, what: string, times: number[]): void {
 /** Runs `work` on a group of its own. */
 async function withGroup(
   system: System,
-  folder: string,
+  directory: string,
   timing: Timing,
   work: (group: Group) => Promise<void>,
 ): Promise<void> {
-  const at = await mkdtemp(join(folder, 'group-'));
-  const group = await system.start({ ...timing, folder: at, firstPort: system.firstPort });
+  const at = await mkdtemp(join(directory, 'group-'));
+  const group = await system.start({ ...timing, directory: at, firstPort: system.firstPort });
   try {
     await work(group);
   } finally {
@@ -132,8 +132,8 @@ async function failover(group: Group, signal: 'SIGKILL' | 'SIGTERM'): Promise<nu
   return elapsed;
 }
 
-async function failovers(system: System, folder: string, timing: Timing): Promise<void> {
-  await withGroup(system, folder, timing, async (group) => {
+async function failovers(system: System, directory: string, timing: Timing): Promise<void> {
+  await withGroup(system, directory, timing, async (group) => {
     for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
       const times: number[] = [];
       for (let trial = 0; trial < trials; trial++) times.push(await failover(group, signal));
@@ -142,9 +142,9 @@ async function failovers(system: System, folder: string, timing: Timing): Promis
   });
 }
 
-/** How long a follower takes to have everything: after a kill, and as a new member with an empty folder. */
-async function restart(system: System, folder: string): Promise<void> {
-  await withGroup(system, folder, slow, async (group) => {
+/** How long a follower takes to have everything: after a kill, and as a new member with an empty directory. */
+async function restart(system: System, directory: string): Promise<void> {
+  await withGroup(system, directory, slow, async (group) => {
     const leader = await group.leader();
     const target = await group.target(leader, 4);
     const count = Math.round((Number(flags.megabytes) * 1e6) / VALUE_BYTES);
@@ -172,20 +172,20 @@ async function restart(system: System, folder: string): Promise<void> {
   });
 }
 
-async function measure(system: System, folder: string, parts: ReadonlySet<string>): Promise<void> {
+async function measure(system: System, directory: string, parts: ReadonlySet<string>): Promise<void> {
   if (parts.has('throughput') || parts.has('rates')) {
-    await withGroup(system, folder, slow, async (group) => {
+    await withGroup(system, directory, slow, async (group) => {
       const target = await group.target(await group.leader(), 4);
       if (parts.has('throughput')) await throughput(system.name, target);
       if (parts.has('rates')) await rates(system.name, target);
       await target.close();
     });
   }
-  if (parts.has('failover')) for (const timing of [slow, fast]) await failovers(system, folder, timing);
-  if (parts.has('restart')) await restart(system, folder);
+  if (parts.has('failover')) for (const timing of [slow, fast]) await failovers(system, directory, timing);
+  if (parts.has('restart')) await restart(system, directory);
 }
 
-const folder = await mkdtemp(join(tmpdir(), 'swarmd-bench-raft-'));
+const directory = await mkdtemp(join(tmpdir(), 'swarmd-bench-raft-'));
 try {
   const parts = new Set(flags.parts.split(','));
   const hasEtcd = spawnSync('etcd', ['--version']).status === 0;
@@ -194,8 +194,8 @@ try {
   print(['---', '---', '---', '---', '---', '---']);
   for (const system of systems) {
     if (flags.only !== '' && flags.only !== system.name) continue;
-    if (system.name === 'swarmd' || hasEtcd) await measure(system, folder, parts);
+    if (system.name === 'swarmd' || hasEtcd) await measure(system, directory, parts);
   }
 } finally {
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 }

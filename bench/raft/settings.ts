@@ -5,7 +5,7 @@ import type { ServerCredentials } from '../../src/rpc/types.ts';
 /** What a member process of swarmd's group is told. */
 export interface MemberSettings {
   readonly self: RaftMember;
-  readonly folder: string;
+  readonly directory: string;
   readonly port: number;
   readonly bootstrap: boolean;
   readonly tickMs: number;
@@ -38,7 +38,7 @@ export interface Group {
   kill(member: number, signal: 'SIGKILL' | 'SIGTERM'): Promise<void>;
   /** Starts a member that was killed. */
   start(member: number): Promise<void>;
-  /** Starts a member that was killed as a new one: with an empty folder, in place of the old one. */
+  /** Starts a member that was killed as a new one: with an empty directory, in place of the old one. */
   replace(member: number): Promise<void>;
   /** Whether a member has everything that the group holds. */
   hasAll(member: number): Promise<boolean>;

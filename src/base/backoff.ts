@@ -41,7 +41,7 @@ export class Backoff {
   }
 
   /** Resets the delay and skips the current wait, or else the next one. Call it when the peer is known to be up. */
-  hurry(): void {
+  retryNow(): void {
     this.#failures = 0;
     this.#skip.abort();
   }

@@ -16,7 +16,7 @@ export class DurationHistogram {
   readonly #counts = Array.from({ length: durationBuckets.length + 1 }, () => 0);
   #sumSeconds = 0;
 
-  note(milliseconds: number): void {
+  observe(milliseconds: number): void {
     // A difference between two clocks can be negative, and the sum must never decrease.
     const seconds = Math.max(0, milliseconds / 1_000);
     const found = durationBuckets.findIndex((bound) => seconds <= bound);

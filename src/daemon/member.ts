@@ -171,7 +171,7 @@ export class Member {
       credentials,
       handlers: this.#handlers,
       admit: (peer) => this.#manager?.admit(peer) ?? ok(peer),
-      onWatch: (token, keepalive) => this.#manager?.acceptKeepalive(token, keepalive) ?? false,
+      onKeepalive: (token, keepalive) => this.#manager?.acceptKeepalive(token, keepalive) ?? false,
       clock,
       log: this.#log,
       counters: this.#counters,

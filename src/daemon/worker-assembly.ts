@@ -202,7 +202,7 @@ export class WorkerAssembly {
       clock,
       log: log.child({ part: 'network' }),
       networks: () => this.#builtOverlays(),
-      isInformed: () => this.#agent.hearsManagers,
+      isInformed: () => this.#agent.isLeaderResponsive,
       probe: unansweredPaths,
     });
     const dataPath = { nodeId, address: identity.dataPathAddress, mtu: capabilities.pathMtu };
@@ -217,7 +217,7 @@ export class WorkerAssembly {
       {
         clock,
         log: log.child({ part: 'data-plane' }),
-        isPartitioned: () => !this.#agent.hearsManagers,
+        isPartitioned: () => !this.#agent.isLeaderResponsive,
         onForeignPorts: () => this.#networks.refresh(),
       },
     );
@@ -295,7 +295,7 @@ export class WorkerAssembly {
     readonly hadEngine: boolean;
     readonly isConnected: boolean;
   } {
-    const isConnected = this.#agent.connected || this.#agent.hearsManagers;
+    const isConnected = this.#agent.connected || this.#agent.isLeaderResponsive;
     return {
       capabilities: this.#capabilities,
       networks: this.#builtOverlays(),

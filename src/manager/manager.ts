@@ -23,7 +23,7 @@ import {
   ANNOUNCE_FORWARDED_METHOD,
   type AnnouncementContext,
   Announcer,
-  takeAnnouncement,
+  handleAnnouncement,
 } from './membership/address-announcer.ts';
 import { PendingRemovals } from './membership/pending-removals.ts';
 import { isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
@@ -180,7 +180,7 @@ export class Manager {
       listed: () => this.#raft.status().members,
       hasLeader: () => this.#raft.status().leaderId !== null,
       note: (id, address) => this.#raft.noteAddress(id, address),
-      here: (signal) => takeAnnouncement(this.#announcement(), self, signal),
+      here: (signal) => handleAnnouncement(this.#announcement(), self, signal),
       connect: (member, signal) => pool.get(member.address, member.nodeId, signal),
     });
   }
@@ -190,7 +190,7 @@ export class Manager {
       ...this.#apiContext(),
       reach: () => this.#raft.reach(),
       noteAddress: (id, address) => this.#raft.noteAddress(id, address),
-      tellLeader: async (announcement, signal) => {
+      forwardToLeader: async (announcement, signal) => {
         const leaderId = this.#raft.status().leaderId;
         const leader = this.#raft.reach().find((member) => member.id === leaderId);
         if (leader === undefined || announcement.nodeId === leader.nodeId) return;
@@ -402,9 +402,9 @@ export class Manager {
       nowMs: () => clock.nowMs(),
       raftStatus: () => this.#raft.status(),
       removeMember: (raftId, signal) => this.#raft.removeMember(raftId, signal),
-      handOver: (signal) => this.#raft.transferLeadership(null, signal),
+      transferLeadership: (signal) => this.#raft.transferLeadership(null, signal),
       leaving: this.#leaving,
-      inTurn: (claims, run) => this.#writes.run(claims, run),
+      withLocks: (claims, run) => this.#writes.run(claims, run),
       connectionOf: (nodeId) => this.#leadership?.dispatcher.connectionOf(nodeId) ?? null,
       autoscaling: () => this.#leadership?.autoscaler.views() ?? new Map(),
     };

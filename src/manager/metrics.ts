@@ -48,7 +48,7 @@ export class ManagerMetrics {
   /** Records the outcome and duration of a local proposal. */
   proposed(outcome: ProposeOutcome['kind'], tookMs: number): void {
     this.#outcomes[outcome]++;
-    if (outcome === 'committed') this.#transactions.note(tookMs);
+    if (outcome === 'committed') this.#transactions.observe(tookMs);
   }
 
   /** Counts leader changes. */
@@ -70,7 +70,7 @@ export class ManagerMetrics {
     const { state } = after.status;
     if (before.status.state === state) return;
     if (state === 'running') {
-      this.#schedulingDelays.note(this.#dependencies.clock.nowMs() - after.meta.createdAt);
+      this.#schedulingDelays.observe(this.#dependencies.clock.nowMs() - after.meta.createdAt);
     } else if (state === 'failed' || state === 'rejected') {
       this.#failures.set(after.serviceId, (this.#failures.get(after.serviceId) ?? 0) + 1);
     }

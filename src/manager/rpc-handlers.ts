@@ -11,7 +11,7 @@ import {
   ANNOUNCE_METHOD,
   type AnnouncementContext,
   parseAnnouncement,
-  takeAnnouncement,
+  handleAnnouncement,
 } from './membership/address-announcer.ts';
 import type { NodeApiContext } from './api/context.ts';
 import { hostOf, requirePeer } from './dispatcher/responses.ts';
@@ -89,14 +89,14 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       },
       [ANNOUNCE_METHOD]: (params, context) => {
         const nodeId = requireManager(context);
-        return takeAnnouncement(manager.announcement(), parseAnnouncement(nodeId, params), context.signal);
+        return handleAnnouncement(manager.announcement(), parseAnnouncement(nodeId, params), context.signal);
       },
       [ANNOUNCE_FORWARDED_METHOD]: (params, context) => {
         requireManager(context);
         const { nodeId } = (params ?? {}) as { readonly nodeId?: unknown };
         // Forwarded only once: a former leader just records the address.
         const local = { ...manager.announcement(), tellLeader: async () => {} };
-        return takeAnnouncement(local, parseAnnouncement(nodeId, params), context.signal);
+        return handleAnnouncement(local, parseAnnouncement(nodeId, params), context.signal);
       },
       'node.renew': async (params, context) => {
         const { peer } = context.connection;

@@ -2,7 +2,7 @@
  * Types for interacting with running tasks: logs, exec, copy, port forwarding and stats.
  *
  * Over its connection to the leader, a worker serves:
- * - the stream `worker.logs` (LogSelection; LogSubscription[] in, WorkerLogs out);
+ * - the stream `worker.logs` (LogSelection; LogWish[] in, WorkerLogs out);
  * - the call `worker.stats` (task IDs in, TaskStats[] out);
  * - the call `worker.link` (LinkRequest), on which it opens a reverse connection to the given manager and calls
  *   `manager.link`.

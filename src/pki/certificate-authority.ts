@@ -38,7 +38,7 @@ export interface NodeCertificateRequest {
   readonly clusterId: string;
   readonly nowMs: number;
   /** Defaults to, and is capped at, `nodeCertificateLifetimeMs`. */
-  readonly lifeMs?: number | undefined;
+  readonly lifetimeMs?: number | undefined;
 }
 
 /** Creates the root of a new cluster: a self-signed ECDSA P-256 certificate, valid for 20 years. */
@@ -81,8 +81,8 @@ export async function issueNodeCertificate(
   const x509 = await loadX509();
   const root = readRoot(x509, authority.certificatePem);
   const signingKeys = await importKeyPair(authority.privateKeyPem);
-  const lifeMs = Math.min(request.lifeMs ?? nodeCertificateLifetimeMs, nodeCertificateLifetimeMs);
-  const notAfterMs = Math.min(request.nowMs + lifeMs, root.notAfter.getTime());
+  const lifetimeMs = Math.min(request.lifetimeMs ?? nodeCertificateLifetimeMs, nodeCertificateLifetimeMs);
+  const notAfterMs = Math.min(request.nowMs + lifetimeMs, root.notAfter.getTime());
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: createSerialNumber(),
     subject: [

@@ -185,7 +185,7 @@ export class Applier {
     const beganMs = this.#snapshotAtMs;
     this.#saving = this.#save(snapshot, state).finally(() => {
       this.#saving = null;
-      this.#durations.note(this.#deps.monotonicMs() - beganMs);
+      this.#durations.observe(this.#deps.monotonicMs() - beganMs);
     });
   }
 

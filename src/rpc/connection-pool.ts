@@ -114,8 +114,8 @@ export class ConnectionPool {
   }
 
   /** Skips the reconnect backoff for `address`. Call it when the node is known to be up. */
-  hurry(address: string): void {
-    this.#peers.get(address)?.backoff.hurry();
+  retryNow(address: string): void {
+    this.#peers.get(address)?.backoff.retryNow();
   }
 
   /** Closes the connection to `address` and stops reconnecting: the peer left or moved. */

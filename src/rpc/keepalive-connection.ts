@@ -56,7 +56,7 @@ export function acceptKeepalive(socket: Socket, library = loadLibc()): Keepalive
   // Data arrives here only if the peer exceeded the low-water mark, which pings never do.
   socket.on('data', () => socket.destroy());
   const echo = library === null ? null : pingEchoer(socket, library);
-  return echo === null ? keepalive : { ...keepalive, answer: echo };
+  return echo === null ? keepalive : { ...keepalive, echoPings: echo };
 }
 
 /** The SO_RCVLOWAT value: fewer unread bytes do not wake the process. */

@@ -53,7 +53,7 @@ export interface ListenOptions {
   /** Authorizes an authenticated node. A rejected one (a removed node) gets PERMISSION_DENIED with the reason. */
   readonly admit?: (peer: PeerIdentity) => Result<PeerIdentity>;
   /** Receives a keepalive connection and its token. Returns false if the token is unknown. */
-  readonly onWatch?: (token: string, keepalive: KeepaliveConnection) => boolean;
+  readonly onKeepalive?: (token: string, keepalive: KeepaliveConnection) => boolean;
   /** Called for each new connection before any of its messages is handled. */
   readonly onConnection?: (connection: RpcConnection) => void;
   readonly limits?: Partial<RpcLimits>;
@@ -200,7 +200,7 @@ export class RpcServer {
       return;
     }
     const keepalive = acceptKeepalive(socket);
-    if (this.#options.onWatch?.(token, keepalive) !== true) return keepalive.close();
+    if (this.#options.onKeepalive?.(token, keepalive) !== true) return keepalive.close();
     this.#onHandshakeDone(key, true);
   }
 

@@ -59,7 +59,7 @@ export interface KeepaliveConnection {
    * Echoes the pings received since the last call; false if there were none. Only on the accepting side, and only if
    * libc is available.
    */
-  answer?(): boolean;
+  echoPings?(): boolean;
 }
 
 /**

@@ -188,8 +188,8 @@ export class NetlinkSocket {
       const request = new NetlinkWriter().message(type, NLM_F_DUMP, header, ++this.#sequence);
       fill?.(request);
       this.#send(request.bytes);
-      const { messages, isConsistent: isWhole } = this.#collect();
-      if (isWhole || attempt === DUMPS_MAX) return messages;
+      const { messages, isConsistent } = this.#collect();
+      if (isConsistent || attempt === DUMPS_MAX) return messages;
     }
   }
 

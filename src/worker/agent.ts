@@ -153,7 +153,7 @@ export class Agent {
   }
 
   /** Whether the leader has responded recently. If not, the assignments may be stale. */
-  get hearsManagers(): boolean {
+  get isLeaderResponsive(): boolean {
     return this.#link?.isResponsive ?? false;
   }
 

@@ -10,7 +10,7 @@ import type { ServiceSpec } from '../../src/model/spec.ts';
 import type { StackPlan } from '../../src/compose/load-stack.ts';
 import { completeImage, networkOfRequest, serviceOfRequest, type Json } from '../support/docker/requests.ts';
 import { dataPath, readVectorFile, readVectors } from '../support/shared-data.ts';
-import { FOLDER, load, loadPublicFile } from '../support/fixtures/stack-files.ts';
+import { DIRECTORY, load, loadPublicFile } from '../support/fixtures/stack-files.ts';
 
 interface DeployResult {
   readonly exit: number;
@@ -169,7 +169,7 @@ function compare(name: string, result: DeployResult, work: () => StackPlan): voi
   const bodies = (path: string): Json[] =>
     (result.requests ?? [])
       .filter((request) => request.path === path)
-      .map((request) => JSON.parse(JSON.stringify(request.body).replaceAll('$CWD', FOLDER)) as Json);
+      .map((request) => JSON.parse(JSON.stringify(request.body).replaceAll('$CWD', DIRECTORY)) as Json);
   const services = plan.services.map(asDockerReads);
   const wantedServices = byName(bodies('/services/create').map(serviceOfRequest));
   assert.deepEqual(plain(byName(services)), plain(wantedServices), `${name}: services`);
@@ -228,7 +228,7 @@ test('synthetic stacks become what docker deploys', {
   skip: synthetic === null ? 'vectors are not here' : false,
 }, () => {
   const files = Object.fromEntries(
-    Object.entries(syntheticFile?.auxFiles ?? {}).map(([name, text]) => [`${FOLDER}/${name}`, text]),
+    Object.entries(syntheticFile?.auxFiles ?? {}).map(([name, text]) => [`${DIRECTORY}/${name}`, text]),
   );
   for (const { name, files: texts, env, deploy } of synthetic ?? []) {
     compare(name, deploy, () => load(texts, { env: env ?? {}, files }));

@@ -42,13 +42,13 @@ describe('docker’s command', { concurrency: true }, () => {
       const api = await startApiNode();
       t.after(() => api.close());
       t.after(runTasks(api, ENGINE));
-      const folder = mkdtempSync(join(tmpdir(), 'swarmd-docker-cli-'));
-      t.after(() => rmSync(folder, { recursive: true }));
+      const directory = mkdtempSync(join(tmpdir(), 'swarmd-docker-cli-'));
+      t.after(() => rmSync(directory, { recursive: true }));
       const side = new DockerSide({
         command,
         socketPath: api.socketPath,
         hostname: 'vm',
-        folder,
+        directory,
         own: { [ENGINE]: '<engine version>' },
       });
       const found = await answersOf(side, steps);

@@ -28,15 +28,15 @@ test('docker service create and docker stack deploy run what a tag means now', a
   });
   await new Promise<void>((resolve) => engine.listen(0, '127.0.0.1', resolve));
   const api = await startApiNode({ engineHost: `tcp://127.0.0.1:${(engine.address() as AddressInfo).port}` });
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-digests-'));
+  const directory = mkdtempSync(join(tmpdir(), 'swarmd-digests-'));
   t.after(async () => {
     await api.close();
     engine.closeAllConnections();
     engine.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
   const docker = async (input: string, ...args: readonly string[]): Promise<void> => {
-    const env = { DOCKER_HOST: `unix://${api.socketPath}`, DOCKER_CONFIG: folder };
+    const env = { DOCKER_HOST: `unix://${api.socketPath}`, DOCKER_CONFIG: directory };
     const { code, stderr } = await execCommand(['docker', ...args], { env, input, timeoutMs: 60_000 });
     assert.equal(code, 0, stderr);
   };

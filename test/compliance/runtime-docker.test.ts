@@ -149,7 +149,7 @@ function engineTests(): void {
 
     /** Mounts a config over every kind of mount of a container with a read-only root. */
     async function checkFilesCover(on: DockerRuntime): Promise<void> {
-      const host = mkdtempSync(join(bed.folder, 'site-'));
+      const host = mkdtempSync(join(bed.directory, 'site-'));
       writeFileSync(join(host, 'old'), 'mine');
       const volume = { type: 'volume', source: basename(host), target: '/v', readOnly: false } as const;
       await outputOf(on, shell('echo mine >/v/old', { mounts: [volume] }), plainSetup);
@@ -195,7 +195,9 @@ function engineTests(): void {
     });
 
     test('a container that cannot be created leaves no files', async () => {
-      const mounts = [{ type: 'bind', source: join(bed.folder, 'missing'), target: '/m', readOnly: false }];
+      const mounts = [
+        { type: 'bind', source: join(bed.directory, 'missing'), target: '/m', readOnly: false },
+      ];
       const task = shell('true', { mounts, configs: configsAt('/conf') });
       await assert.rejects(runtime.create(task, shipped, signal()), /does not exist/);
       assert.equal((await (await SecretDirectory.open(nodeId))?.tasks())?.includes(task.id), false);
@@ -319,15 +321,15 @@ function engineTests(): void {
 
     test('what no service needs any more is removed, unless a container uses it', async (t) => {
       const registry = await Registry.start();
-      const folder = mkdtempSync(join(tmpdir(), 'swarmd-garbage-'));
+      const directory = mkdtempSync(join(tmpdir(), 'swarmd-garbage-'));
       const clock = new ManualClock(systemClock().nowMs());
-      const garbage = { path: join(folder, 'leftovers.json'), keep: { imageMs: 1_000, volumeMs: 1_000 } };
+      const garbage = { path: join(directory, 'leftovers.json'), keep: { imageMs: 1_000, volumeMs: 1_000 } };
       const options = { engineHost: `unix://${engine.socketPath}`, nodeId, clusterId: 'c1', garbage };
       const collecting = new DockerRuntime(options, { clock, log: silentLogger });
       t.after(async () => {
         await collecting.close();
         await registry.stop();
-        rmSync(folder, { recursive: true });
+        rmSync(directory, { recursive: true });
       });
       const [kept, dropped] = [
         (await registry.add('kept', '1')).image,
@@ -373,7 +375,7 @@ function engineTests(): void {
           mounts: [
             {
               type: 'bind',
-              source: `${bed.hosts[0]?.folder}/made/here`,
+              source: `${bed.hosts[0]?.directory}/made/here`,
               target: '/made',
               readOnly: false,
               bind: { createMountpoint: true },

@@ -253,7 +253,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
         );
       });
 
-      test('environment, unset names and the working folder are the spec’s', async () => {
+      test('environment, unset names and the working directory are the spec’s', async () => {
         const task = taskOf(
           { kind: 'shell', script: 'echo "$GREETING|$EMPTY|${LANG-none}"; pwd' },
           { env: ['GREETING=a b=c', 'EMPTY=', 'LANG'], dir: '/tmp' },

@@ -23,7 +23,7 @@ interface Node {
   readonly host: Host;
   readonly engine: Engine;
   readonly daemon: Daemon;
-  readonly folder: string;
+  readonly directory: string;
 }
 
 let bed: TestBed;
@@ -39,9 +39,9 @@ before(async () => {
       await makeBusyboxImage(engine, 'hostname > /tmp/index.html; httpd -p 80 -h /tmp');
       const daemon = new Daemon(host, 'node');
       await daemon.start('daemon', '--engine-host', `unix://${engine.socketPath}`);
-      const folder = join(host.folder, 'client');
-      mkdirSync(folder);
-      return { host, engine, daemon, folder };
+      const directory = join(host.directory, 'client');
+      mkdirSync(directory);
+      return { host, engine, daemon, directory };
     }),
   )) as [Node, Node];
   await docker(nodes[0], 'swarm', 'init', '--advertise-addr', nodes[0].host.address);
@@ -49,8 +49,8 @@ before(async () => {
 after(() => bed.remove());
 
 /** Runs a command that must succeed against a node's daemon. */
-async function docker({ daemon, folder }: Node, ...args: readonly string[]): Promise<string> {
-  const env = { DOCKER_HOST: `unix://${daemon.socketPath}`, DOCKER_CONFIG: folder };
+async function docker({ daemon, directory }: Node, ...args: readonly string[]): Promise<string> {
+  const env = { DOCKER_HOST: `unix://${daemon.socketPath}`, DOCKER_CONFIG: directory };
   return (await execChecked([COMMAND, ...args], { env, timeoutMs: 120_000 })).trim();
 }
 
@@ -65,13 +65,13 @@ function withLogDrivers(recording: string, drivers: readonly string[]): Record<s
 }
 
 test('every answer is what Docker’s Swarm mode gave, or meant to differ', async () => {
-  const [{ host, engine, daemon, folder }] = nodes;
+  const [{ host, engine, daemon, directory }] = nodes;
   const { Version } = await engine.callJson<{ Version: string }>({ method: 'GET', path: '/version' });
   const side = new DockerSide({
     command: COMMAND,
     socketPath: daemon.socketPath,
     hostname: host.name,
-    folder,
+    directory,
     own: { [Version]: '<engine version>' },
   });
   const found = await answersOf(side, steps);

@@ -75,10 +75,10 @@ async function play(): Promise<string> {
   const variables = { image: BUSYBOX_IMAGE, traefik, loader, ansible_python_interpreter: '/usr/bin/python3' };
   const env = {
     DOCKER_HOST: `unix://${daemon.socketPath}`,
-    HOME: host.folder,
+    HOME: host.directory,
     LC_ALL: 'C.UTF-8',
     ANSIBLE_PIPELINING: 'true',
-    ANSIBLE_REMOTE_TEMP: join(host.folder, 'ansible'),
+    ANSIBLE_REMOTE_TEMP: join(host.directory, 'ansible'),
   };
   // Ansible insists on blocking standard streams, which Node's pipes are not.
   const script = 'set -o pipefail; ansible-playbook -i localhost, --diff -e "$0" "$1" </dev/null 2>&1 | cat';

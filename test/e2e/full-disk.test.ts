@@ -1,5 +1,5 @@
 /**
- * A data folder on a disk that fills up: the daemon says so and ends, and nothing acknowledged is lost.
+ * A data directory on a disk that fills up: the daemon says so and ends, and nothing acknowledged is lost.
  * @needs root
  */
 import assert from 'node:assert/strict';
@@ -14,19 +14,19 @@ import { execChecked, execCommand } from './lib/processes.ts';
 const FLAGS = ['--listen-addr', '127.0.0.1:0', '--advertise-addr', '127.0.0.1', '--engine-host', 'none'];
 const DISK_BYTES = 8 * 1024 * 1024;
 
-let folder: string;
+let directory: string;
 
 before(() => {
-  folder = mkdtempSync(join(tmpdir(), 'swarmd-disk-'));
+  directory = mkdtempSync(join(tmpdir(), 'swarmd-disk-'));
 });
-after(() => rmSync(folder, { recursive: true, force: true }));
+after(() => rmSync(directory, { recursive: true, force: true }));
 
-/** A daemon whose data folder is a small disk. */
+/** A daemon whose data directory is a small disk. */
 async function daemonOnDisk(t: TestContext, name: string): Promise<{ daemon: Daemon; disk: string }> {
-  const disk = join(folder, name);
+  const disk = join(directory, name);
   mkdirSync(disk);
   await execChecked(['mount', '-t', 'tmpfs', '-o', `size=${DISK_BYTES}`, 'tmpfs', disk]);
-  const daemon = new Daemon(plainPlace(folder), name);
+  const daemon = new Daemon(plainPlace(directory), name);
   t.after(async () => {
     daemon.destroy();
     await daemon.ended();
@@ -118,7 +118,7 @@ test('a full disk: a clear error and exit code 1; with space again, everything a
 });
 
 test('a worker whose disk is full says so on its tasks; with space again they run and are remembered', async (t) => {
-  const manager = new Daemon(plainPlace(folder), 'manager');
+  const manager = new Daemon(plainPlace(directory), 'manager');
   t.after(() => manager.destroy());
   await manager.start('init', ...FLAGS);
   const token = (await manager.run('join-token', '-q', 'worker')).trim();

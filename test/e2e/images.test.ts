@@ -18,8 +18,8 @@ const bed = await makeTestBed({ hosts: 2 });
 after(() => bed.remove());
 
 async function startRegistry(host: Host) {
-  const config = join(host.folder, 'registry.yml');
-  const storage = { filesystem: { rootdirectory: join(host.folder, 'registry') } };
+  const config = join(host.directory, 'registry.yml');
+  const storage = { filesystem: { rootdirectory: join(host.directory, 'registry') } };
   writeFileSync(config, JSON.stringify({ version: '0.1', storage, http: { addr: '127.0.0.1:5000' } }));
   const registry = host.spawn(['docker-registry', 'serve', config], 'registry');
   await waitFor('the registry', () => host.fetch('http://127.0.0.1:5000/v2/'));
@@ -29,7 +29,7 @@ async function startRegistry(host: Host) {
 for (const [index, store] of ['classic', 'containerd'].entries()) {
   test(`${store} image store`, async (t) => {
     const host = bed.hosts[index] as Host;
-    const config = join(host.folder, 'daemon.json');
+    const config = join(host.directory, 'daemon.json');
     writeFileSync(config, JSON.stringify({ features: { 'containerd-snapshotter': store === 'containerd' } }));
     const engine = new Engine(host, ['--config-file', config]);
     const [registry] = await Promise.all([startRegistry(host), engine.start()]);

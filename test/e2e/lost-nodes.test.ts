@@ -31,7 +31,7 @@ before(async () => {
   const [one, two] = bed.hosts as [Host, Host];
   const cluster = await createCluster('cluster1');
   start = async (host, end, nodeId) => {
-    const file = join(host.folder, 'credentials.json');
+    const file = join(host.directory, 'credentials.json');
     const role = end === 'leader' ? 'manager' : 'worker';
     writeFileSync(file, JSON.stringify(await cluster.issue(nodeId, role)));
     const program = join(projectRoot, 'test/e2e/lib/session-end.ts');

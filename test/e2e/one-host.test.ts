@@ -145,7 +145,7 @@ test('logs are followed over a replacement, stdout and stderr apart', async () =
 });
 
 test('a volume is kept over a new version, a crash of the daemon and a restart of the engine', async () => {
-  const file = join(host.folder, 'volume.yml');
+  const file = join(host.directory, 'volume.yml');
   const compose = (version: number): string =>
     [
       'services:',
@@ -181,7 +181,7 @@ test('a volume is kept over a new version, a crash of the daemon and a restart o
 });
 
 test("network_mode of a compose file: the node's own network, or none", async () => {
-  const file = join(host.folder, 'modes.yml');
+  const file = join(host.directory, 'modes.yml');
   const service = (mode: string): string =>
     `  ${mode}: {image: "${BUSYBOX_IMAGE}", command: sleep 1000, network_mode: ${mode}, stop_signal: KILL}`;
   writeFileSync(file, ['services:', service('host'), service('none')].join('\n'));

@@ -22,15 +22,15 @@ after(() => one.bed.remove());
 const POLITE = 'trap "exit 0" TERM; while [ ! -e "$0" ]; do sleep 0.1; done';
 const patient = { timeoutMs: 60_000 };
 
-const flag = (name: string): string => join(one.host.folder, `${name}.flag`);
+const flag = (name: string): string => join(one.host.directory, `${name}.flag`);
 const engineFlags = (): string[] => ['--engine-host', `unix://${one.engine.socketPath}`];
 const runs = (task: TaskProcess): boolean => isAlive({ ...task, bootId: readBootId() });
 
 async function create(name: string, runtime: 'docker' | 'process', ...flags: string[]): Promise<void> {
-  const { folder } = one.host;
+  const { directory } = one.host;
   const where =
     runtime === 'docker'
-      ? ['--mount', `type=bind,src=${folder},dst=${folder}`, BUSYBOX_IMAGE]
+      ? ['--mount', `type=bind,src=${directory},dst=${directory}`, BUSYBOX_IMAGE]
       : ['--runtime', 'process'];
   await one.daemon.run(
     'service',
@@ -119,7 +119,7 @@ test('a copy of the data directory is refused, and leaves without harm to the or
 test('a restored node removes the tasks of the one before it, but not its volumes, nor tasks of a running daemon', async (t) => {
   const neighbour = new Daemon(one.host, 'neighbour');
   t.after(() => neighbour.destroy());
-  const snapshot = join(one.host.folder, 'cluster.snap');
+  const snapshot = join(one.host.directory, 'cluster.snap');
   const { address } = one.host;
   await create('db', 'docker', '--network', 'app', '--mount', 'type=volume,dst=/data');
   await reaches('db', 'running');

@@ -26,7 +26,7 @@ const runs = (script: string, more: object = {}): object => ({
 const ONCE = { deploy: { restart_policy: { condition: 'none' } } };
 
 async function deploy(services: object): Promise<void> {
-  const file = join(one.host.folder, 'pods.yml');
+  const file = join(one.host.directory, 'pods.yml');
   writeFileSync(file, JSON.stringify({ services, secrets: { key: { content: 'sesame' } } }));
   await one.daemon.run('stack', 'deploy', '-c', file, 'p');
 }

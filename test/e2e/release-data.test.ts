@@ -34,8 +34,8 @@ const releaseWorker = await importFrom<{ WorkerStore: typeof WorkerStore }>(
 const bed = await makeTestBed({ hosts: 1 });
 after(() => bed.remove());
 const { manager, engine } = await startRichRelease(bed);
-const snapshot = join(bed.folder, 'saved');
-const [raftDirectory, releaseLog] = [join(manager.dataDir, 'raft'), join(bed.folder, 'release-log')];
+const snapshot = join(bed.directory, 'saved');
+const [raftDirectory, releaseLog] = [join(manager.dataDir, 'raft'), join(bed.directory, 'release-log')];
 
 /** Every object by `TABLE ID`. */
 type Objects = Readonly<Record<string, object>>;

@@ -24,7 +24,7 @@ let dist: string;
 
 before(async () => {
   bed = await makeTestBed({ hosts: 1 });
-  dist = join(bed.folder, 'dist');
+  dist = join(bed.directory, 'dist');
   const build = [process.execPath, join(projectRoot, 'tools/dist/main.ts'), '--out', dist];
   await execChecked(build, { timeoutMs: 400_000 });
 });
@@ -66,7 +66,7 @@ for (const arch of ['x64', 'arm64'])
  */
 async function startEmulated(daemon: Daemon, ...args: readonly string[]): Promise<void> {
   const emulator = ['qemu-aarch64-static', '-L', '/usr/aarch64-linux-gnu'];
-  const [executable, path] = [join(dist, 'swarmd-linux-arm64'), join(bed.folder, 'swarmd')];
+  const [executable, path] = [join(dist, 'swarmd-linux-arm64'), join(bed.directory, 'swarmd')];
   rmSync(path, { force: true });
   linkSync(executable, path);
   daemon.command = [...emulator, path];

@@ -19,7 +19,7 @@ const { manager } = await startRichRelease(bed);
 
 const released = releaseTree();
 /** A release that had one more of everything: the comparisons must find each of these missing today. */
-const richer = editedCopy(released, join(bed.folder, 'richer'), [
+const richer = editedCopy(released, join(bed.directory, 'richer'), [
   [
     '  registerCompletion(program, run);',
     "program.sub('lost', '').value('--gone <x>', process.env.SWARMD_GONE ?? '');",

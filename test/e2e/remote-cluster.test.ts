@@ -52,7 +52,7 @@ test('one executable, init and node add twice give a cluster of three', async ()
   const [first, second, third] = servers;
   for (const server of servers)
     assert.equal(await laptop.ssh(server, 'node --version || swarmd --version || true'), '');
-  copyFileSync(builtBinary(), join(first.folder, 'home/root/swarmd'));
+  copyFileSync(builtBinary(), join(first.directory, 'home/root/swarmd'));
   await laptop.ssh(first, `./swarmd install --no-service && swarmd init --detach ${engineFlag(first)}`);
   await laptop.run('context', 'create', 'lab', '--host', sshUrl(first));
   await laptop.run('context', 'use', 'lab');
@@ -107,7 +107,7 @@ test('exec, cp, port-forward and logs stream through ssh', async () => {
   assert.deepEqual([piped.code, piped.stdout], [3, 'HELLO']);
   assert.match(await laptop.run('exec', '-t', 'voting_redis', 'tty'), /^\/dev\/pts\/\d+\r\n$/);
 
-  const [sent, received] = [join(bed.client.folder, 'sent'), join(bed.client.folder, 'received')];
+  const [sent, received] = [join(bed.client.directory, 'sent'), join(bed.client.directory, 'received')];
   writeFileSync(sent, randomBytes(5_000_000));
   await laptop.run('cp', sent, 'voting_redis:/tmp/file');
   await laptop.run('cp', 'voting_redis:/tmp/file', received);
@@ -136,7 +136,7 @@ test('node upgrade takes the worker, the follower and then the leader to a new v
   const tasks = await runningTasks();
   const versions = () => lines('node', 'ls', '--format', '{{.Version}}');
   const [old] = await versions();
-  laptop.binary = copyWithVersion(join(bed.client.folder, 'swarmd-new'), '9.9.9');
+  laptop.binary = copyWithVersion(join(bed.client.directory, 'swarmd-new'), '9.9.9');
 
   const plan = await laptop.run('node', 'upgrade', '--dry-run');
   assert.match(

@@ -42,7 +42,7 @@ async function assertFails(
 
 /** Everything below /usr/local/bin on the fresh host. */
 function installedFiles(): string[] {
-  const files = readdirSync(join(fresh.folder, 'usr-local'), { recursive: true, encoding: 'utf8' });
+  const files = readdirSync(join(fresh.directory, 'usr-local'), { recursive: true, encoding: 'utf8' });
   return files.filter((path) => path.startsWith('bin/'));
 }
 
@@ -53,7 +53,7 @@ function smallExecutable(): Buffer {
 
 /** Runs `work` while the shell profile of root on `server` is `text`. */
 async function withProfile(server: Host, text: string, work: () => Promise<void>): Promise<void> {
-  const path = join(server.folder, 'home/root/.bashrc');
+  const path = join(server.directory, 'home/root/.bashrc');
   writeFileSync(path, text);
   try {
     await work();
@@ -73,7 +73,7 @@ test('a host that refuses, lacks swarmd or has no daemon at the socket is named 
 });
 
 test('an unknown host key is not accepted', async () => {
-  const path = join(bed.client.folder, 'known_hosts');
+  const path = join(bed.client.directory, 'known_hosts');
   const known = readFileSync(path, 'utf8');
   writeFileSync(path, '');
   try {
@@ -111,7 +111,7 @@ test("a user with passwordless sudo reaches root's daemon, and another user does
 
 test('node add installs nothing without root, with a wrong architecture or with a missing library', async () => {
   await assertFails(['node', 'add', sshUrl(fresh, 'guest')], /root access to .* is required/);
-  const foreign = join(bed.client.folder, 'foreign');
+  const foreign = join(bed.client.directory, 'foreign');
   const bytes = smallExecutable();
   bytes.writeUInt16LE(process.arch === 'x64' ? 183 : 62, 18);
   writeFileSync(foreign, bytes);
@@ -155,7 +155,7 @@ test('node add that could not join finishes when it is run again', async () => {
 });
 
 test('node upgrade checks that an address leads to the node before it changes anything', async () => {
-  const newer = copyWithVersion(join(bed.client.folder, 'newer'), '9.9.9');
+  const newer = copyWithVersion(join(bed.client.directory, 'newer'), '9.9.9');
   await assertFails(
     ['node', 'upgrade', '--binary', newer, '--ssh', `h1=${sshUrl(fresh)}`],
     /holds no node, not node/,
@@ -164,10 +164,10 @@ test('node upgrade checks that an address leads to the node before it changes an
 });
 
 test('node upgrade on the only manager restarts and unlocks it, and an older version is refused afterwards', async () => {
-  const newer = join(bed.client.folder, 'newer');
+  const newer = join(bed.client.directory, 'newer');
   const output = await manager.run([newer, 'node', 'upgrade', 'self'], {
     timeoutMs: 180_000,
-    env: { HOME: manager.folder },
+    env: { HOME: manager.directory },
   });
   assert.match(output, /h1 +leader .* this machine\n[^]*h1: unlocking\nh1: ready with swarmd 9\.9\.9/);
   assert.match(await laptop.ssh(manager, 'cat /proc/$(cat /var/lib/swarmd/swarmd.pid)/cmdline'), /own\.yml/);

@@ -35,7 +35,7 @@ describe('two hosts with an engine each', () => {
   });
   after(() => {
     bed.remove();
-    assert.equal(existsSync(bed.folder), false);
+    assert.equal(existsSync(bed.directory), false);
     assert.deepEqual(namespacesOfThisProcess(), []);
   });
 
@@ -133,7 +133,7 @@ test('an engine on the network of the machine is reached at its containers, and 
   } finally {
     bed.remove();
   }
-  assert.equal(existsSync(bed.folder), false);
+  assert.equal(existsSync(bed.directory), false);
 });
 
 test('what a dead test process left behind is removed by the next one', async () => {
@@ -141,11 +141,11 @@ test('what a dead test process left behind is removed by the next one', async ()
     import { makeTestBed } from '${new URL('./lib/hosts.ts', import.meta.url).pathname}';
     const bed = await makeTestBed({ hosts: 1 });
     bed.hosts[0].spawn(['sleep', '1000'], 'sleeper');
-    process.stdout.write(bed.folder);
+    process.stdout.write(bed.directory);
     process.kill(process.pid, 'SIGKILL');`;
   const dead = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
   assert.equal(dead.signal, 'SIGKILL', dead.stderr);
-  assert.ok(existsSync(dead.stdout), 'the dead process left its folder');
+  assert.ok(existsSync(dead.stdout), 'the dead process left its directory');
   const bed = await makeTestBed({ hosts: 1 });
   try {
     assert.equal(existsSync(dead.stdout), false);

@@ -36,7 +36,7 @@ async function joinWorker(): Promise<void> {
 async function deploy(deployKeys: string): Promise<string> {
   const script = "trap 'sleep 1; echo stop >>/data/log; exit' TERM; echo start >>/data/log; sleep 999 & wait";
   const db = `{ image: "${BUSYBOX_IMAGE}", command: [sh, -c, "${script}"], volumes: ["data:/data"], deploy: ${deployKeys} }`;
-  const file = join(bed.folder, 'compose.yml');
+  const file = join(bed.directory, 'compose.yml');
   writeFileSync(file, `services: { db: ${db} }\nvolumes: { data: {} }\n`);
   const { stderr } = await manager.cli([
     'stack',

@@ -11,16 +11,16 @@ import { LocalCluster } from './lib/cluster.ts';
 describe('autoscaling', () => {
   let cluster: LocalCluster;
   let leader: Daemon;
-  let folder: string;
+  let directory: string;
 
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'swarmd-load-'));
+    directory = await mkdtemp(join(tmpdir(), 'swarmd-load-'));
     cluster = new LocalCluster();
     leader = await cluster.init('m1');
   });
   after(async () => {
     cluster.remove();
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   });
 
   /** The number of tasks once `isThere` holds for it. */
@@ -36,7 +36,7 @@ describe('autoscaling', () => {
   }
 
   test('busy tasks are given others, which leave again when there is nothing to do', async () => {
-    const load = join(folder, 'load');
+    const load = join(directory, 'load');
     await writeFile(load, '');
     const work = `while :; do if [ -e ${load} ]; then i=0; while [ $i -lt 9999 ]; do i=$((i+1)); done; else sleep 1; fi; done`;
     const flags = ['--runtime', 'process', '--autoscale', 'max=3,cpu=0.1,shrink-max=2,shrink-after=30s'];

@@ -34,27 +34,27 @@ _swarmd || true`;
 const FISH = `source ${scripts}/swarmd.fish; complete -C "$argv[1]"`;
 
 describe('completion scripts', () => {
-  let folder: string;
+  let directory: string;
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), 'swarmd-shells-'));
-    writeFileSync(join(folder, 'swarmd'), '#!/bin/sh\nprintf "%s" "$2" > asked\ncat answer\n');
-    chmodSync(join(folder, 'swarmd'), 0o755);
+    directory = mkdtempSync(join(tmpdir(), 'swarmd-shells-'));
+    writeFileSync(join(directory, 'swarmd'), '#!/bin/sh\nprintf "%s" "$2" > asked\ncat answer\n');
+    chmodSync(join(directory, 'swarmd'), 0o755);
   });
-  after(() => rmSync(folder, { recursive: true }));
+  after(() => rmSync(directory, { recursive: true }));
 
   function offered(shell: string, line: string, answer: string): string[] {
-    writeFileSync(join(folder, 'answer'), answer);
+    writeFileSync(join(directory, 'answer'), answer);
     const args: Readonly<Record<string, readonly string[]>> = {
       bash: ['--norc', '-c', BASH, 'bash', line],
       zsh: ['-f', '-c', ZSH, 'zsh', line],
       fish: ['--no-config', '-c', FISH, line],
     };
     const output = execFileSync(shell, args[shell] ?? [], {
-      cwd: folder,
+      cwd: directory,
       encoding: 'utf8',
-      env: { PATH: `${folder}:${process.env['PATH'] ?? ''}`, HOME: folder, TERM: 'dumb' },
+      env: { PATH: `${directory}:${process.env['PATH'] ?? ''}`, HOME: directory, TERM: 'dumb' },
     });
-    assert.equal(readFileSync(join(folder, 'asked'), 'utf8'), line);
+    assert.equal(readFileSync(join(directory, 'asked'), 'utf8'), line);
     return output.split('\n').filter((text) => text !== '');
   }
 

@@ -12,7 +12,7 @@ const cluster = new LocalCluster();
 after(() => cluster.remove());
 
 test('init uses the file as it is now for a daemon that was started idle', async () => {
-  const file = join(cluster.place.folder, 'swarmd.yml');
+  const file = join(cluster.place.directory, 'swarmd.yml');
   const env = { SWARMD_CONFIG: file };
   const settings = 'data-dir: idle\nengine-host: none\nlisten-addr: 127.0.0.1:0\n';
   writeFileSync(file, settings);
@@ -45,7 +45,7 @@ test('a data directory that was moved starts where it is, with its running task'
 });
 
 test('a client loads the YAML library only for a file with settings', async () => {
-  const directory = join(cluster.place.folder, 'client');
+  const directory = join(cluster.place.directory, 'client');
   mkdirSync(directory);
   const file = join(directory, 'swarmd.yml');
   const hook = `import { registerHooks } from 'node:module';

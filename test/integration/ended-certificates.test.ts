@@ -48,7 +48,7 @@ test('managers whose certificates have ended make a cluster again, and workers j
     const ended = await issueNodeCertificate(authority, {
       ...who,
       nowMs: Date.now() - DAY_MS,
-      lifeMs: 3_600_000,
+      lifetimeMs: 3_600_000,
     });
     assert.ok(ended.ok);
     assert.ok(new X509Certificate(ended.value).validToDate.getTime() < Date.now());

@@ -20,7 +20,7 @@ after(() => cluster.remove());
 const NEW_FEATURE = `{ name: 'the label "next"', level: 3, isUsedBy: (action) => action.object?.spec.labels?.next !== undefined }`;
 const released = commandOf(releaseTree());
 const next = commandOf(
-  editedCopy(projectRoot, join(cluster.place.folder, 'next'), [
+  editedCopy(projectRoot, join(cluster.place.directory, 'next'), [
     ['SUPPORTED_FEATURE_LEVEL: number = 2', 'SUPPORTED_FEATURE_LEVEL: number = 3'],
     ['] as const satisfies TableName[]', "'novelty'] as const"],
     ['    volume: 1,', 'volume: 1, novelty: 3,'],
@@ -124,7 +124,7 @@ test('a downgraded manager refuses to start or to force a new cluster, and its d
 });
 
 test('a snapshot is restored only by a version that supports its level', async () => {
-  const file = join(cluster.place.folder, 'level-3.snapshot');
+  const file = join(cluster.place.directory, 'level-3.snapshot');
   await m1.run('snapshot', 'save', file);
   const restore = [
     'snapshot',

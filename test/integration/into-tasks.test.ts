@@ -45,7 +45,7 @@ test('output, commands and copies lead through any manager to the node of the ta
   // The task beside the leader, reached from the other manager.
   const { nodeId } = await leader.call('info', {});
   const name = `web.${tasks.find((task) => task.nodeId === nodeId)?.slot}`;
-  const file = join(cluster.place.folder, 'file');
+  const file = join(cluster.place.directory, 'file');
   writeFileSync(file, 'copied');
   await other.run('cp', file, `${name}:here`);
   assert.equal(

@@ -125,7 +125,7 @@ describe('a manager and a worker', () => {
     const joiner = cluster.daemon('dead-address');
     const result = await joiner.attempt('join', ...NODE_FLAGS, '--token', tokens.worker, `127.0.0.1:${port}`);
     assertRefused(result, new RegExp(`127\\.0\\.0\\.1:${port}`));
-    // The same folder joins once the address is right.
+    // The same directory joins once the address is right.
     await joiner.start('join', ...NODE_FLAGS, '--token', tokens.worker, address);
     await leaveAndForget(joiner);
   });
@@ -145,7 +145,7 @@ describe('a manager and a worker', () => {
     }
   });
 
-  test('a folder that belongs to a cluster can be run only as what it is', async () => {
+  test('a directory that belongs to a cluster can be run only as what it is', async () => {
     const inUse = await Promise.all([worker.attempt('daemon'), worker.attempt('init', ...NODE_FLAGS)]);
     assertRefused(inUse[0], /in use by another swarmd daemon \(pid \d+\)/);
     assertRefused(inUse[1], /already part of a swarm, as worker; run "swarmd leave" first/);
@@ -186,7 +186,7 @@ describe('a manager and a worker', () => {
     }
   });
 
-  test('a folder with an unreadable identity is refused and kept', async () => {
+  test('a directory with an unreadable identity is refused and kept', async () => {
     const broken = cluster.daemon('broken');
     cpSync(manager.dataDir, broken.dataDir, {
       recursive: true,
@@ -237,7 +237,7 @@ describe('a manager and a worker', () => {
     await other.kill();
   });
 
-  test('drain and leave: the tasks run elsewhere, the folder is empty, and the node can be removed', async () => {
+  test('drain and leave: the tasks run elsewhere, the directory is empty, and the node can be removed', async () => {
     const { nodeId } = await worker.call('info', {});
     await manager.run('node', 'update', '--availability', 'drain', nodeId);
     await manager.waitForTasks(

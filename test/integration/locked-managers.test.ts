@@ -1,5 +1,5 @@
 /**
- * Managers whose keys are locked: what a stolen folder gives away, and the ways back into the cluster.
+ * Managers whose keys are locked: what a stolen directory gives away, and the ways back into the cluster.
  *
  * @needs docker
  */
@@ -14,9 +14,9 @@ import { LocalCluster, NODE_FLAGS } from './lib/cluster.ts';
 
 const SECRET = 'the-payload-of-a-secret';
 
-/** Files below a folder in which a text can be read. */
-function readableIn(folder: string, text: string): string[] {
-  return readdirSync(folder, { recursive: true, withFileTypes: true })
+/** Files below a directory in which a text can be read. */
+function readableIn(directory: string, text: string): string[] {
+  return readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((file) => file.isFile())
     .map((file) => join(file.parentPath, file.name))
     .filter((path) => existsSync(path) && readFileSync(path).includes(text));

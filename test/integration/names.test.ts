@@ -22,7 +22,7 @@ describe('names of a stack of processes', () => {
     manager = await cluster.init('m1', '--dns-addr', '127.0.0.1:0');
     dns = (await manager.call('info', {})).dnsAddress;
     port = await publishedPort();
-    const file = join(cluster.place.folder, 'compose.yml');
+    const file = join(cluster.place.directory, 'compose.yml');
     const lines = [
       'services:',
       '  web:',

@@ -11,7 +11,7 @@ import { LocalCluster, NODE_FLAGS } from './lib/cluster.ts';
 const cluster = new LocalCluster();
 after(() => cluster.remove());
 const daemon = cluster.daemon('m1');
-const snapshot = join(cluster.place.folder, 'saved');
+const snapshot = join(cluster.place.directory, 'saved');
 const NEWER = JSON.stringify({ format: 2, layout: 'another' });
 let taskId = '';
 

@@ -208,7 +208,7 @@ describe('managers that come back', () => {
     await one.run('service', 'scale', '-d', 'kept=3');
   });
 
-  test('with an empty folder join as somebody new; the old one is removed, unless that loses the quorum', async () => {
+  test('with an empty directory join as somebody new; the old one is removed, unless that loses the quorum', async () => {
     const [one, two, three] = managers;
     const old = await idOf(three);
     await three.kill();
@@ -253,7 +253,7 @@ describe('a cluster that is restored from a snapshot', () => {
     const tokens = await manager.call('cluster.tokens', { rotate: null });
     const address = await addressOf(manager);
     const old = await idOf(manager);
-    const file = `${cluster.place.folder}/backup`;
+    const file = `${cluster.place.directory}/backup`;
     await manager.run('snapshot', 'save', file);
     await manager.run('service', 'create', '--runtime', 'process', '--name', 'later', '-d', ...ANSWER);
     assert.match(await manager.run('snapshot', 'inspect', file), /1 service, 2 task/);

@@ -232,7 +232,7 @@ describe('one daemon', () => {
     await manager.waitForRunning('web', 3);
   });
 
-  test('a removed service is gone: tasks, folders and port', async () => {
+  test('a removed service is gone: tasks, directories and port', async () => {
     assert.equal(await manager.run('service', 'rm', 'web'), 'web\n');
     await waitFor(
       'no service',

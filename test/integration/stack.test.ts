@@ -37,7 +37,7 @@ describe('stacks', () => {
     cluster = new LocalCluster();
     manager = await cluster.init();
     port = await publishedPort();
-    file = join(cluster.place.folder, 'hello.yml');
+    file = join(cluster.place.directory, 'hello.yml');
     // The example as it is, but for a port that nobody else has.
     writeFileSync(file, readFileSync(HELLO, 'utf8').replace('8080:80', `${port}:80`));
   });
@@ -111,7 +111,7 @@ describe('stacks', () => {
     ];
     const before = await manager.call('service.list', { stack: null });
     for (const [content, wanted] of cases) {
-      const bad = join(cluster.place.folder, 'bad.yml');
+      const bad = join(cluster.place.directory, 'bad.yml');
       writeFileSync(bad, content);
       const { code, stderr, stdout } = await manager.cli(['stack', 'deploy', '-c', bad, 'bad']);
       const shown = `${content}\n${code}\n${stdout}${stderr}`;

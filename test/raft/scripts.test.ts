@@ -8,7 +8,7 @@ import { describe, test } from 'node:test';
 import { parseScript } from './datadriven.ts';
 import { ScriptedCluster } from './interaction.ts';
 
-const FOLDER = join(import.meta.dirname, 'scripts');
+const DIRECTORY = join(import.meta.dirname, 'scripts');
 
 /** The script with the outputs that the cluster gives now. */
 function rewritten(text: string, name: string): string {
@@ -27,9 +27,9 @@ function rewritten(text: string, name: string): string {
 }
 
 describe('scripted clusters', () => {
-  for (const name of readdirSync(FOLDER)) {
+  for (const name of readdirSync(DIRECTORY)) {
     test(name, () => {
-      const path = join(FOLDER, name);
+      const path = join(DIRECTORY, name);
       const text = readFileSync(path, 'utf8');
       const now = rewritten(text, name);
       if (process.env['UPDATE'] === '1') writeFileSync(path, now);

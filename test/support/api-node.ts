@@ -104,8 +104,8 @@ export async function startApiNode(
   };
   const events = new EventFeed();
   log.onApplied = (changes) => events.publish(eventsOf(changes, log.nowMs));
-  const folder = await mkdtemp(join(tmpdir(), 'swarmd-api-'));
-  const socketPath = join(folder, 'swarmd.sock');
+  const directory = await mkdtemp(join(tmpdir(), 'swarmd-api-'));
+  const socketPath = join(directory, 'swarmd.sock');
   const server = await HttpServer.listen({
     socketPath,
     engineHost: options.engineHost ?? null,
@@ -136,7 +136,7 @@ export async function startApiNode(
     send: (method, path, body, type) => send(socketPath, method, path, body, type),
     close: async () => {
       await server.close();
-      await rm(folder, { recursive: true, force: true });
+      await rm(directory, { recursive: true, force: true });
     },
   };
 }

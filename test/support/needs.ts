@@ -117,9 +117,9 @@ export const thisMachine: Machine = {
   isRoot: () => process.getuid?.() === 0,
   isGlibcLinux: () => process.platform === 'linux' && spawnSync('getconf', ['GNU_LIBC_VERSION']).status === 0,
   hasCommand: (name) =>
-    [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin', '/sbin'].some((folder) => {
+    [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin', '/sbin'].some((directory) => {
       try {
-        accessSync(join(folder, name), constants.X_OK);
+        accessSync(join(directory, name), constants.X_OK);
         return true;
       } catch {
         return false;

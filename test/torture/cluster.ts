@@ -1,5 +1,5 @@
 /**
- * The cluster that is tortured: daemons whose data folders are disks of their own where that is possible, and how a
+ * The cluster that is tortured: daemons whose data directories are disks of their own where that is possible, and how a
  * manager that lost its log comes back.
  */
 import { mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
@@ -17,10 +17,10 @@ export interface ClusterOptions {
   readonly daemons: number;
   /** Each daemon in a network namespace of its own. Needs root. */
   readonly hosts: boolean;
-  /** Each data folder a small file system of its own. Needs root. */
+  /** Each data directory a small file system of its own. Needs root. */
   readonly disks: boolean;
   readonly shim: SlowDiskShim | null;
-  readonly folder: string;
+  readonly directory: string;
 }
 
 /** A running cluster. */
@@ -59,9 +59,9 @@ export async function makeCluster(options: ClusterOptions): Promise<Cluster> {
   }
 }
 
-function makeDisks({ folder, daemons, disks }: ClusterOptions): string[] {
+function makeDisks({ directory, daemons, disks }: ClusterOptions): string[] {
   return Array.from({ length: daemons }, (_, index) => {
-    const disk = join(folder, `disk-${index}`);
+    const disk = join(directory, `disk-${index}`);
     mkdirSync(disk);
     const argv = ['-t', 'tmpfs', '-o', `size=${DISK_MB}m,mode=700`, 'swarmd-torture', disk];
     if (disks && spawnSync('mount', argv).status !== 0) throw new Error(`cannot mount a disk at ${disk}`);
@@ -87,7 +87,7 @@ class TorturedCluster implements Cluster {
     this.#disks = disks;
     this.bed = bed;
     const places: readonly Place[] =
-      bed?.hosts ?? Array.from({ length: options.daemons }, () => plainPlace(options.folder));
+      bed?.hosts ?? Array.from({ length: options.daemons }, () => plainPlace(options.directory));
     this.daemons = places.map((place, index) => {
       const env = options.shim === null ? {} : delayEnvironment(options.shim, this.delayFile(index));
       const daemon = new Daemon(place, `d${index}`, { env });
@@ -101,7 +101,7 @@ class TorturedCluster implements Cluster {
   }
 
   delayFile(index: number): string {
-    return join(this.#options.folder, `delay-${index}`);
+    return join(this.#options.directory, `delay-${index}`);
   }
 
   async form(): Promise<void> {

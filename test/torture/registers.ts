@@ -159,8 +159,8 @@ export class Registers {
     });
   }
 
-  /** Whether every history is linearizable; those that are not are left in `folder`. */
-  judge(folder: string): boolean {
+  /** Whether every history is linearizable; those that are not are left in `directory`. */
+  judge(directory: string): boolean {
     let good = true;
     for (const [register, history] of this.#histories.entries()) {
       const verdict = checkLinearizable(registerModel, history);
@@ -169,7 +169,7 @@ export class Registers {
       );
       if (verdict.linearizable === true) continue;
       good = false;
-      const file = join(folder, `history-${register}.json`);
+      const file = join(directory, `history-${register}.json`);
       writeFileSync(file, JSON.stringify(history));
       console.log(`  history: ${file}`);
     }

@@ -6,7 +6,7 @@
  * `npm run torture -- [--daemons 3] [--seconds 60] [--clients 6] [--seed N] [--hosts] [--faults NAME,NAME] [--each]`.
  * With `--hosts` (root) each daemon is a host of its own in a network namespace, and partitions are among the faults.
  * The seed draws the faults, their victims and lengths; `--each` begins with every kind of fault once. Exits 1 when a
- * history is not linearizable or a fault does not end as it must; what there is to see is then left in the folder that
+ * history is not linearizable or a fault does not end as it must; what there is to see is then left in the directory that
  * is printed.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -43,14 +43,14 @@ const seconds = Number(flags.seconds);
 const seed = Number(flags.seed);
 
 /** Of the faults that were asked for, those that this machine can do; the others with a notice. */
-function possible(folder: string): { kinds: Fault[]; shim: ReturnType<typeof compileShim> } {
+function possible(directory: string): { kinds: Fault[]; shim: ReturnType<typeof compileShim> } {
   const names = flags.faults.split(',');
   const unknown = names.filter((name) => !ALL.some((fault) => fault.name === name));
   if (unknown.length > 0)
     throw new Error(
       `no such fault: ${unknown.join(', ')}; there are ${ALL.map(({ name }) => name).join(', ')}`,
     );
-  const shim = names.includes(slowingDisk.name) ? compileShim(folder) : null;
+  const shim = names.includes(slowingDisk.name) ? compileShim(directory) : null;
   const lacks = new Map<Fault, string | null>([
     [partitioning, flags.hosts ? null : '--hosts'],
     [fillingDisk, canMount() ? null : 'the right to mount file systems: run it as root'],
@@ -98,11 +98,11 @@ async function faults(
   return done;
 }
 
-async function torture(folder: string): Promise<boolean> {
-  const { kinds, shim } = possible(folder);
+async function torture(directory: string): Promise<boolean> {
+  const { kinds, shim } = possible(directory);
   const { hosts } = flags;
   const disks = kinds.includes(fillingDisk);
-  const cluster = await makeCluster({ daemons: daemonCount, hosts, disks, shim, folder });
+  const cluster = await makeCluster({ daemons: daemonCount, hosts, disks, shim, directory });
   const registers = new Registers(cluster.daemons);
   let isOver = false;
   try {
@@ -125,19 +125,19 @@ async function torture(folder: string): Promise<boolean> {
   } finally {
     cluster.remove();
   }
-  return registers.judge(folder);
+  return registers.judge(directory);
 }
 
 console.log(
   `seed ${seed}, ${daemonCount} daemons, ${seconds} s${flags.hosts ? ', hosts in namespaces' : ''}`,
 );
-const folder = mkdtempSync(join(tmpdir(), 'swarmd-torture-'));
+const directory = mkdtempSync(join(tmpdir(), 'swarmd-torture-'));
 let good = false;
 try {
-  good = await torture(folder);
+  good = await torture(directory);
 } catch (error) {
   console.error(error);
 }
-if (good) rmSync(folder, { recursive: true });
-console.log(good ? 'all linearizable' : `NOT linearizable, or the run failed: see ${folder}`);
+if (good) rmSync(directory, { recursive: true });
+console.log(good ? 'all linearizable' : `NOT linearizable, or the run failed: see ${directory}`);
 process.exitCode = good ? 0 : 1;

@@ -44,10 +44,10 @@ int fsync(int fd) {
 }
 `;
 
-/** Compiles the library in `folder`; null where there is no C compiler. */
-export function compileShim(folder: string): SlowDiskShim | null {
-  const source = join(folder, 'slow-disk.c');
-  const path = join(folder, 'slow-disk.so');
+/** Compiles the library in `directory`; null where there is no C compiler. */
+export function compileShim(directory: string): SlowDiskShim | null {
+  const source = join(directory, 'slow-disk.c');
+  const path = join(directory, 'slow-disk.so');
   writeFileSync(source, SOURCE);
   const { status } = spawnSync('cc', ['-shared', '-fPIC', '-O1', '-o', path, source, '-ldl']);
   return status === 0 ? { path } : null;

@@ -77,8 +77,8 @@ export class PeerLinks {
   peerConnected(nodeId: string): void {
     for (const { to, direct, backoff } of this.#links.values()) {
       if (to.nodeId !== nodeId || direct !== null) continue;
-      this.#managers.hurry(to.address);
-      backoff.hurry();
+      this.#managers.retryNow(to.address);
+      backoff.retryNow();
     }
   }
 

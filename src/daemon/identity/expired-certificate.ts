@@ -44,7 +44,7 @@ export async function renewExpired(
     role: 'manager',
     clusterId: cluster.id,
     nowMs,
-    lifeMs: SELF_ISSUED_LIFETIME_MS,
+    lifetimeMs: SELF_ISSUED_LIFETIME_MS,
   });
   if (!certificate.ok) return known;
   log.info('the certificate of this manager had expired; it signed a new one');

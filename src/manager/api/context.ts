@@ -30,11 +30,11 @@ export interface NodeApiContext extends ApiContext {
   /** Removes a manager from the Raft cluster; resolves once that is committed. */
   removeMember(raftId: number, signal: AbortSignal): Promise<void>;
   /** Transfers leadership to another manager. */
-  handOver(signal: AbortSignal): Promise<void>;
+  transferLeadership(signal: AbortSignal): Promise<void>;
   /** Members that are being removed and must not be added again meanwhile. */
   readonly leaving: PendingRemovals;
   /** Runs a change while holding the locks in `claims`, so that what it validates still holds when it is applied. */
-  inTurn<T>(claims: Claims, run: () => Promise<T>): Promise<T>;
+  withLocks<T>(claims: Claims, run: () => Promise<T>): Promise<T>;
   /** The connection of a node's worker to this leader; null if there is none. */
   connectionOf(nodeId: NodeId): RpcConnection | null;
   /** This leader's last measurement of each autoscaled service. */

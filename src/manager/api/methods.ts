@@ -139,7 +139,7 @@ export async function runMethod(
   const run = keyedRun(context, name, parsed, idempotencyKey(once), signal);
   const claims = claimsOf(name, parsed);
   if (claims === null) return await run();
-  return await context.inTurn(claims, async () => {
+  return await context.withLocks(claims, async () => {
     if (signal.aborted)
       throw new SwarmdError('CANCELLED', 'the call was cancelled before the change was made');
     return await run();

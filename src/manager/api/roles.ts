@@ -60,7 +60,7 @@ export async function demoteNode(
   requireQuorumWithout(context, node, 'demoting');
   const raftId = node.manager?.raftId ?? 0;
   if (raftId === context.raftStatus().memberId) {
-    await context.handOver(signal);
+    await context.transferLeadership(signal);
     throw new SwarmdError(
       'NO_LEADER',
       'this manager transferred leadership to be demoted; retry on the new leader',

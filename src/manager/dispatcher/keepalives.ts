@@ -52,12 +52,12 @@ export class KeepaliveResponder {
     everyMs: number,
     heartbeatMs: number,
   ): number {
-    if (connection?.answer === undefined) return 0;
+    if (connection?.echoPings === undefined) return 0;
     const before = this.#expected.get(nodeId);
     if (before !== undefined) this.#byRound.get(before.round)?.delete(before);
     const round = Math.ceil(this.#clock.monotonicMs() / heartbeatMs);
     const periods = Math.round(everyMs / heartbeatMs);
-    const expected = { nodeId, respond: connection.answer, periods, round, misses: 0 };
+    const expected = { nodeId, respond: connection.echoPings, periods, round, misses: 0 };
     this.#expected.set(nodeId, expected);
     this.#postpone(expected, periods);
     if (this.#timer === null) {

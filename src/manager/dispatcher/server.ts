@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { randomBase36, type Random } from '../../base/random.ts';
-import { silenceOf } from '../../model/session/liveness.ts';
+import { idleTimeoutMs } from '../../model/session/liveness.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../model/objects.ts';
@@ -286,7 +286,7 @@ export class DispatcherServer {
       ? this.#keepalives.expect(nodeId, session?.keepalive, nextMs, heartbeatMs)
       : 0;
     if (shortBeats > 0) {
-      context.connection.allowSilence(silenceOf(nextMs, shortBeats, heartbeatMs));
+      context.connection.allowSilence(idleTimeoutMs(nextMs, shortBeats, heartbeatMs));
       return { heartbeatMs, nextMs, shortBeats };
     }
     context.connection.allowSilence(extraSilenceMs);

@@ -144,13 +144,13 @@ export class Announcer {
   }
 }
 
-/** The dependencies of {@link takeAnnouncement}. */
+/** The dependencies of {@link handleAnnouncement}. */
 export interface AnnouncementContext extends ApiContext {
   raftStatus(): RaftStatus;
   reach(): readonly RaftMember[];
   noteAddress(raftId: number, address: string): void;
   /** Forwards the announcement to the leader, unless this manager is the leader or there is none. */
-  tellLeader(announcement: Announcement, signal: AbortSignal): Promise<void>;
+  forwardToLeader(announcement: Announcement, signal: AbortSignal): Promise<void>;
 }
 
 /** A manager's address. */
@@ -171,7 +171,7 @@ export function parseAnnouncement(nodeId: unknown, params: unknown): Announcemen
  * Handles an announcement: uses the address locally and has the leader commit it. Throws FAILED_PRECONDITION if the
  * node is not a Raft member.
  */
-export async function takeAnnouncement(
+export async function handleAnnouncement(
   context: AnnouncementContext,
   announcement: Announcement,
   signal: AbortSignal,
@@ -187,7 +187,7 @@ export async function takeAnnouncement(
   }
   if (member.address !== address) context.noteAddress(member.id, address);
   if (role === 'leader') await record(context, announcement, member.id, signal);
-  else await context.tellLeader(announcement, signal);
+  else await context.forwardToLeader(announcement, signal);
   return { members: context.reach().map(({ id, address: where }) => ({ id, address: where })) };
 }
 

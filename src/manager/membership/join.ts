@@ -80,7 +80,7 @@ export async function admitNode(
       role: spec.role,
       clusterId: cluster.id,
       nowMs: context.nowMs(),
-      lifeMs: cluster.spec.certificateLifeMs,
+      lifetimeMs: cluster.spec.certificateLifeMs,
     });
     if (certificate.ok) return certificate.value;
     throw new SwarmdError('INVALID_ARGUMENT', `the join request is refused: ${certificate.reason}`);
@@ -150,7 +150,7 @@ export async function renewCertificate(
     role: node.spec.role,
     clusterId: cluster.id,
     nowMs: context.nowMs(),
-    lifeMs: cluster.spec.certificateLifeMs,
+    lifetimeMs: cluster.spec.certificateLifeMs,
   });
   if (!certificate.ok)
     throw new SwarmdError('INVALID_ARGUMENT', `the renewal is refused: ${certificate.reason}`);

@@ -257,7 +257,7 @@ export function preparePipeline(
     rejectsClass: (info) =>
       active.some(({ filter, check }) => classFilters.has(filter) && !check(info)) ||
       constraintsOf(task.spec.placement.constraints).some(
-        (one) => !one.isOfIdentity && !one.holds(info.node),
+        (one) => !one.identifiesNode && !one.holds(info.node),
       ),
     unmet: preparePreferences(task, terms),
     terms,

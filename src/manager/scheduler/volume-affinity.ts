@@ -75,7 +75,7 @@ export function placedAt(record: VolumeLocation): number {
 
 /** Whether the placement of the task may differ from that of the other tasks of its service. */
 export function hasKnownVolumes(view: StateView, task: Task): boolean {
-  return localVolumes(task).some(({ name, isOfSlot }) => isOfSlot || view.derived(volumeIndex).has(name));
+  return localVolumes(task).some(({ name, isPerSlot }) => isPerSlot || view.derived(volumeIndex).has(name));
 }
 
 /** The task's restriction at this time; null if it may go anywhere. Tasks of global services are never restricted. */
@@ -87,10 +87,10 @@ export function volumeBinding(view: StateView, task: Task, time: Time): VolumeBi
   const homes = homesOf(view, task);
   const search = { view, task, time, isRequired: affinity === 'required' };
   const required = homes.filter(({ volume }) =>
-    affinity === undefined ? volume.isOfSlot : search.isRequired,
+    affinity === undefined ? volume.isPerSlot : search.isRequired,
   );
   // A job, such as a backup, follows the data of the service it works on.
-  const followed = mode?.kind === 'replicated-job' && !required.some(({ volume }) => volume.isOfSlot);
+  const followed = mode?.kind === 'replicated-job' && !required.some(({ volume }) => volume.isPerSlot);
   const shared = followed ? bindToOtherServices(search, true) : null;
   if (shared !== null) return shared;
   if (required.length > 0) return bindRequired(required);
@@ -99,7 +99,7 @@ export function volumeBinding(view: StateView, task: Task, time: Time): VolumeBi
   // Further replicas that share a volume name are expected to get their own copies. A removed node is not waited for.
   const volumes = localVolumes(task);
   const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
-  const mayWait = !isGivenUp && (task.slot <= 1 || volumes.some(({ isOfSlot }) => isOfSlot));
+  const mayWait = !isGivenUp && (task.slot <= 1 || volumes.some(({ isPerSlot }) => isPerSlot));
   return bindToOtherServices(search, mayWait) ?? bindToReporters(search, mayWait);
 }
 

@@ -34,7 +34,7 @@ export interface Constraint {
   /** The expression as the user wrote it. */
   readonly text: string;
   /** Whether the key identifies a node: its ID, host name or IP address. */
-  readonly isOfIdentity: boolean;
+  readonly identifiesNode: boolean;
   /** The lowercase IDs or host names of the only nodes that can match; null if the constraint does not pin. */
   readonly pinnedTo: readonly string[] | null;
   readonly holds: (node: ConstraintNode) => boolean;
@@ -212,10 +212,10 @@ export function parseConstraint(text: string): Result<Constraint, ConstraintErro
   const test = prepareTest(subject, operator, values);
   if (typeof test === 'object') return invalid(test.kind, text, test.why);
   const isNameKey = /^node\.(id|hostname)$/i.test(key);
-  const isOfIdentity = isNameKey || key.toLowerCase() === 'node.ip';
+  const identifiesNode = isNameKey || key.toLowerCase() === 'node.ip';
   const isPin = isNameKey && (operator === '==' || operator === 'in');
   const pinnedTo = isPin ? values.map((value) => value.toLowerCase()) : null;
-  return ok({ text, isOfIdentity, pinnedTo, holds: (node) => test(subject.read(node)) });
+  return ok({ text, identifiesNode: identifiesNode, pinnedTo, holds: (node) => test(subject.read(node)) });
 }
 
 type Test = (text: string | null) => boolean;

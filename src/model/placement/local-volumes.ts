@@ -22,7 +22,7 @@ export interface LocalVolume {
   /** Id of its {@link VolumeLocation}. */
   readonly id: VolumeId;
   /** Whether the name contains the slot. */
-  readonly isOfSlot: boolean;
+  readonly isPerSlot: boolean;
 }
 
 /** Values of the local driver's `type` option that keep no data on the node. */
@@ -59,13 +59,13 @@ export function localVolumes(task: Task): readonly LocalVolume[] {
   const data = taskTemplateData(task, NO_NODE);
   const volumes = new Map<string, LocalVolume>();
   for (const source of sources) {
-    const isOfSlot = containsSlot(source);
+    const isPerSlot = containsSlot(source);
     const expanded = expandTemplate(source, data);
     // In slot 0 the template expands to the node's id.
-    if (!expanded.ok || (isOfSlot && task.slot === 0)) continue;
+    if (!expanded.ok || (isPerSlot && task.slot === 0)) continue;
     const name = expanded.value;
-    const id = isOfSlot ? (name as VolumeId) : locationId(name, task.serviceAnnotations.name, task.slot);
-    volumes.set(name, { name, id, isOfSlot });
+    const id = isPerSlot ? (name as VolumeId) : locationId(name, task.serviceAnnotations.name, task.slot);
+    volumes.set(name, { name, id, isPerSlot });
   }
   return [...volumes.values()];
 }

@@ -11,19 +11,22 @@
 /** Times are in milliseconds on the local monotonic clock. */
 export interface Liveness {
   /** When the peer was last seen. */
-  readonly heardMs: number;
+  readonly lastSeenMs: number;
   /** Extra time beyond one heartbeat period that the peer gets while its keepalive connection is open. */
-  readonly restMs: number;
+  readonly keepaliveGraceMs: number;
 }
 
 /** The time until which the peer counts as seen. */
-export function aliveUntil({ heardMs, restMs }: Liveness): number {
-  return heardMs + restMs;
+export function aliveUntil({ lastSeenMs, keepaliveGraceMs }: Liveness): number {
+  return lastSeenMs + keepaliveGraceMs;
 }
 
 /** The liveness after the keepalive connection is lost. `seenMs` is when the peer's kernel last responded. */
 export function withoutKeepalive(liveness: Liveness, seenMs: number): Liveness {
-  return { heardMs: Math.max(liveness.heardMs, Math.min(seenMs, aliveUntil(liveness))), restMs: 0 };
+  return {
+    lastSeenMs: Math.max(liveness.lastSeenMs, Math.min(seenMs, aliveUntil(liveness))),
+    keepaliveGraceMs: 0,
+  };
 }
 
 /** The most keepalive bytes that a node may send in place of heartbeats between two full ones. */
@@ -32,6 +35,6 @@ export const KEEPALIVE_BYTES_MAX = 64;
 /**
  * How long the RPC connection may be idle if `shortBeats` of the heartbeats, sent every `everyMs`, are keepalive bytes.
  */
-export function silenceOf(everyMs: number, shortBeats: number, heartbeatMs: number): number {
+export function idleTimeoutMs(everyMs: number, shortBeats: number, heartbeatMs: number): number {
   return (1 + shortBeats) * everyMs + (shortBeats === 0 ? -heartbeatMs : heartbeatMs);
 }

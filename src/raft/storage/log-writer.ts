@@ -188,7 +188,7 @@ export class LogWriter {
       this.#stable.append(group.entries);
     }
     this.#durable = hardState;
-    this.durations.note(this.busyMs());
+    this.durations.observe(this.busyMs());
     this.#writingSinceMs = null;
   }
 

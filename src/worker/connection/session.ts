@@ -6,7 +6,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { type Liveness, silenceOf, withoutKeepalive } from '../../model/session/liveness.ts';
+import { type Liveness, idleTimeoutMs, withoutKeepalive } from '../../model/session/liveness.ts';
 import {
   heartbeatTimeoutMs,
   keepaliveTimeoutMs,
@@ -98,7 +98,7 @@ export class Session {
     const { clock, log, openKeepalive } = dependencies;
     this.#onLiveness = onLiveness;
     this.#notices = notices;
-    this.#liveness = { heardMs: clock.monotonicMs(), restMs: 0 };
+    this.#liveness = { lastSeenMs: clock.monotonicMs(), keepaliveGraceMs: 0 };
     this.#keepalive = new SessionKeepalive({
       open: (token, abort) =>
         openKeepalive?.(connection.remoteAddress, token, abort) ??
@@ -255,7 +255,7 @@ export class Session {
     this.#notice = null;
     this.#isReachedIndirectly = false;
     this.#intervalMs = delayMs;
-    this.#liveness = { heardMs: sentMs, restMs: Math.max(0, delayMs - this.#heartbeatMs) };
+    this.#liveness = { lastSeenMs: sentMs, keepaliveGraceMs: Math.max(0, delayMs - this.#heartbeatMs) };
     this.#onLiveness(this.#liveness, this.#heartbeatMs);
     this.#lastResponseMs = this.#dependencies.clock.monotonicMs();
   }
@@ -297,7 +297,7 @@ export class Session {
       this.#isSuspected = this.#isMachineSilent = false;
       const delayMs = this.#keepalive.isOpen ? nextMs : Math.min(nextMs, heartbeatMs);
       this.#pingsLeft = this.#keepalive.isOpen ? shortBeats : 0;
-      this.#connection.allowSilence(Math.max(0, silenceOf(delayMs, this.#pingsLeft, heartbeatMs)));
+      this.#connection.allowSilence(Math.max(0, idleTimeoutMs(delayMs, this.#pingsLeft, heartbeatMs)));
       this.#onResponse(sentMs, delayMs);
       this.#confirmed = withdrawal;
       this.#scheduleHeartbeat(this.#withdrawal === withdrawal ? delayMs : CONFIRM_DELAY_MS);

@@ -37,22 +37,22 @@ after(() => bed.remove());
 
 test('the host has no Node and cannot execute from its temporary directory', async () => {
   assert.notEqual((await host.exec(['node', '--version'], { env: { PATH } })).code, 0);
-  const script = join(host.folder, 'script');
+  const script = join(host.directory, 'script');
   writeFileSync(script, '#!/bin/sh\n', { mode: 0o755 });
   assert.equal((await host.exec([script])).code, 126);
 });
 
 test('it serves a stack, with terminals, dashboard and completions', async () => {
-  await checkWholeProduct(installed, join(host.folder, 'data'));
+  await checkWholeProduct(installed, join(host.directory, 'data'));
 });
 
 test('quickstart serves its sample and proposes commands without npx', async () => {
-  const output = await checkQuickstart(installed, join(host.folder, 'quickstart'));
+  const output = await checkQuickstart(installed, join(host.directory, 'quickstart'));
   assert.match(output, /^ {2}swarmd --data-dir \S+ service ls$/m);
 });
 
 test('addons are mapped from memory, never from a file', async () => {
-  const dataDir = join(host.folder, 'addons');
+  const dataDir = join(host.directory, 'addons');
   const swarmd = (...args: string[]) =>
     host.run(['swarmd', ...args, '--data-dir', dataDir], { env: { PATH } });
   await swarmd('init', '--detach', '--advertise-addr', host.address, '--engine-host', 'none');
@@ -68,7 +68,7 @@ test('addons are mapped from memory, never from a file', async () => {
 
 test("Node's own flags and NODE_OPTIONS do not reach its Node", async () => {
   const env = { PATH, NODE_OPTIONS: '--require /no/such/module' };
-  const args = ['service', 'create', '--data-dir', host.folder, '--env-file', '/no/such/file', 'image'];
+  const args = ['service', 'create', '--data-dir', host.directory, '--env-file', '/no/such/file', 'image'];
   const { code, stderr } = await host.exec(['swarmd', ...args], { env });
   assert.match(stderr, /^Error: --env-file: .*\/no\/such\/file/);
   assert.notEqual(code, 0);

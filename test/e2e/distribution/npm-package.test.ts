@@ -31,7 +31,7 @@ async function npm(cwd: string, ...args: string[]): Promise<string> {
 }
 
 function newProject(name: string): string {
-  const directory = join(bed.folder, name);
+  const directory = join(bed.directory, name);
   mkdirSync(directory);
   writeFileSync(join(directory, 'package.json'), '{}');
   return directory;
@@ -42,8 +42,8 @@ const installedAt = (path: string): Installed => ({ host, command: [path], env: 
 before(async () => {
   bed = await makeTestBed({ hosts: 1 });
   host = bed.hosts[0] as Host;
-  await npm(projectRoot, 'pack', '--pack-destination', bed.folder);
-  tarball = join(bed.folder, readdirSync(bed.folder).find((name) => name.endsWith('.tgz')) ?? '');
+  await npm(projectRoot, 'pack', '--pack-destination', bed.directory);
+  tarball = join(bed.directory, readdirSync(bed.directory).find((name) => name.endsWith('.tgz')) ?? '');
 });
 after(() => bed.remove());
 
@@ -61,23 +61,26 @@ test('it ships every file that the program reads, and neither source nor tests',
 });
 
 test('npm i -g, with no install script run', async () => {
-  const prefix = join(bed.folder, 'global');
-  await npm(bed.folder, 'install', '--global', '--ignore-scripts', '--prefix', prefix, tarball);
+  const prefix = join(bed.directory, 'global');
+  await npm(bed.directory, 'install', '--global', '--ignore-scripts', '--prefix', prefix, tarball);
   const installed = installedAt(join(prefix, 'bin/swarmd'));
-  await checkWholeProduct(installed, join(host.folder, 'global'));
-  await checkQuickstart(installed, join(host.folder, 'quickstart'));
+  await checkWholeProduct(installed, join(host.directory, 'global'));
+  await checkQuickstart(installed, join(host.directory, 'quickstart'));
 });
 
 test('npm i into a project, whose lock file npm ci then accepts', async () => {
   const project = newProject('local');
   await npm(project, 'install', tarball);
   await npm(project, 'ci', '--dry-run');
-  await checkWholeProduct(installedAt(join(project, 'node_modules/.bin/swarmd')), join(host.folder, 'local'));
+  await checkWholeProduct(
+    installedAt(join(project, 'node_modules/.bin/swarmd')),
+    join(host.directory, 'local'),
+  );
 });
 
 test('npm i from a git URL', async () => {
   // A repository of the working tree, so that uncommitted changes are tested too.
-  const repository = join(bed.folder, 'swarmd.git');
+  const repository = join(bed.directory, 'swarmd.git');
   const identity = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
   const git = ['git', ...identity, '--git-dir', repository, '--work-tree', projectRoot];
   await execChecked(['git', 'init', '--quiet', '--bare', repository]);
@@ -86,5 +89,8 @@ test('npm i from a git URL', async () => {
   const project = newProject('from-git');
   await npm(project, 'install', `git+file://${repository}`);
   assert.ok(!existsSync(join(project, 'node_modules/swarmd/src/cli/main.ts')));
-  await checkWholeProduct(installedAt(join(project, 'node_modules/.bin/swarmd')), join(host.folder, 'git'));
+  await checkWholeProduct(
+    installedAt(join(project, 'node_modules/.bin/swarmd')),
+    join(host.directory, 'git'),
+  );
 });

@@ -1,7 +1,7 @@
 /**
- * Removes what a test bed leaves on the machine, from its folder alone: it works after a crash as well as at the end.
+ * Removes what a test bed leaves on the machine, from its directory alone: it works after a crash as well as at the end.
  *
- * Owns: `/tmp/swarmd-bed-PID-N` folders, the network namespaces `sbPID-N-*` and the bridges `sbrPID`.
+ * Owns: `/tmp/swarmd-bed-PID-N` directories, the network namespaces `sbPID-N-*` and the bridges `sbrPID`.
  *
  * Invariant: only processes inside a bed's own namespaces, their descendants, and tasks of its daemons are ever ended.
  */
@@ -10,21 +10,21 @@ import { existsSync, readdirSync, readFileSync, readlinkSync, rmdirSync, rmSync,
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-const FOLDER = /^swarmd-bed-(\d+)-(\d+)$/;
+const DIRECTORY = /^swarmd-bed-(\d+)-(\d+)$/;
 const BRIDGE = /^sbr(\d+)$/;
 const NAMESPACES = '/run/netns';
 const CGROUPS = '/sys/fs/cgroup';
 
-/** The folder of bed `sequence` of this process, and the prefix of its namespaces' names. */
-export function bedNames(sequence: number): { readonly folder: string; readonly prefix: string } {
+/** The directory of bed `sequence` of this process, and the prefix of its namespaces' names. */
+export function bedNames(sequence: number): { readonly directory: string; readonly prefix: string } {
   return {
-    folder: join(tmpdir(), `swarmd-bed-${process.pid}-${sequence}`),
+    directory: join(tmpdir(), `swarmd-bed-${process.pid}-${sequence}`),
     prefix: `sb${process.pid}-${sequence}-`,
   };
 }
 
-function list(folder: string): string[] {
-  return existsSync(folder) ? readdirSync(folder) : [];
+function list(directory: string): string[] {
+  return existsSync(directory) ? readdirSync(directory) : [];
 }
 
 function readOr<T>(read: () => T, otherwise: T): T {
@@ -55,16 +55,16 @@ function processes(): Process[] {
 }
 
 /** Whether it is a task of one of the bed's daemons: tasks outlive a killed daemon, in their own namespaces. */
-function isTaskOf(folder: string, { pid }: Process): boolean {
-  return readOr(() => readFileSync(`/proc/${pid}/environ`, 'utf8'), '').includes(`=${folder}/`);
+function isTaskOf(directory: string, { pid }: Process): boolean {
+  return readOr(() => readFileSync(`/proc/${pid}/environ`, 'utf8'), '').includes(`=${directory}/`);
 }
 
 /** The processes in one of `namespaces` (as `net:[4026532000]`), the tasks of the bed, and all that they started. */
-function processesWithin(namespaces: ReadonlySet<string>, folder: string): number[] {
+function processesWithin(namespaces: ReadonlySet<string>, directory: string): number[] {
   const all = processes().filter((one) => one.pid !== process.pid);
   const found = new Set(
     all
-      .filter((one) => one.namespaces.some((id) => namespaces.has(id)) || isTaskOf(folder, one))
+      .filter((one) => one.namespaces.some((id) => namespaces.has(id)) || isTaskOf(directory, one))
       .map((one) => one.pid),
   );
   for (let before = -1; before !== found.size; ) {
@@ -79,18 +79,18 @@ function isRunning(pid: number): boolean {
   return state !== undefined && state !== 'Z';
 }
 
-function endAll(namespaces: ReadonlySet<string>, folder: string): void {
+function endAll(namespaces: ReadonlySet<string>, directory: string): void {
   const deadlineMs = performance.now() + 5_000;
   while (performance.now() < deadlineMs) {
-    const pids = processesWithin(namespaces, folder).filter(isRunning);
+    const pids = processesWithin(namespaces, directory).filter(isRunning);
     if (pids.length === 0) return;
     for (const pid of pids) readOr(() => process.kill(pid, 'SIGKILL'), false);
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
   }
 }
 
-function containerIds(folder: string): string[] {
-  return list(folder).flatMap((host) => list(join(folder, host, 'engine/data/containers')));
+function containerIds(directory: string): string[] {
+  return list(directory).flatMap((host) => list(join(directory, host, 'engine/data/containers')));
 }
 
 function removeCgroups(ids: readonly string[]): void {
@@ -100,24 +100,24 @@ function removeCgroups(ids: readonly string[]): void {
 }
 
 /**
- * Ends everything of the bed in `folder`, then removes its namespaces, control groups and files. `mountNamespaces`
- * are the ids that the bed wrote to its folder. Synchronous, so that it also runs while the process exits.
+ * Ends everything of the bed in `directory`, then removes its namespaces, control groups and files. `mountNamespaces`
+ * are the ids that the bed wrote to its directory. Synchronous, so that it also runs while the process exits.
  */
-export function removeBed(folder: string, prefix: string): void {
+export function removeBed(directory: string, prefix: string): void {
   const names = list(NAMESPACES).filter((name) => name.startsWith(prefix));
   const ids = names.map((name) => `net:[${statSync(join(NAMESPACES, name)).ino}]`);
-  const mounts = readOr(() => readFileSync(join(folder, 'mount-namespaces'), 'utf8'), '').split('\n');
-  endAll(new Set([...ids, ...mounts].filter((id) => id !== '')), folder);
+  const mounts = readOr(() => readFileSync(join(directory, 'mount-namespaces'), 'utf8'), '').split('\n');
+  endAll(new Set([...ids, ...mounts].filter((id) => id !== '')), directory);
   for (const name of names)
     readOr(() => execFileSync('ip', ['netns', 'del', name], { stdio: 'ignore' }), null);
-  removeCgroups(containerIds(folder));
-  rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
+  removeCgroups(containerIds(directory));
+  rmSync(directory, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
 }
 
 /** Removes the beds of processes that have exited. */
 export function removeLeftovers(): void {
   for (const name of list(tmpdir())) {
-    const [, pid, sequence] = FOLDER.exec(name) ?? [];
+    const [, pid, sequence] = DIRECTORY.exec(name) ?? [];
     if (pid === undefined || sequence === undefined || isRunning(Number(pid))) continue;
     removeBed(join(tmpdir(), name), `sb${pid}-${sequence}-`);
   }

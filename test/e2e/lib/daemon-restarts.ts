@@ -69,7 +69,7 @@ export async function restartTenTimes(
   }
 
   const [program = '', ...args] = daemon.command;
-  const upgraded = join(bed.folder, 'upgraded');
+  const upgraded = join(bed.directory, 'upgraded');
   copyFileSync(program, upgraded);
   daemon.command = [upgraded, ...args];
   await restart('SIGUSR2');

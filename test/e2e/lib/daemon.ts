@@ -1,7 +1,7 @@
 /**
  * A swarmd daemon as a process of its own, run by the command line as a user runs it, and commands against it.
  *
- * Owns the daemon's data folder and, when asked to end everything, the process tasks recorded in it: they outlive
+ * Owns the daemon's data directory and, when asked to end everything, the process tasks recorded in it: they outlive
  * the daemon by design, so a test must end them. A process is signalled only when its start time proves that it is
  * the task's.
  */
@@ -17,18 +17,18 @@ import { type ExecOptions, type ExecResult, execCommand, TestProcess } from './p
 
 /** Where daemons and commands run: this machine or a host of a test bed. */
 export interface Place {
-  /** Data folders and logs are made here. */
-  readonly folder: string;
+  /** Data directories and logs are made here. */
+  readonly directory: string;
   exec(argv: readonly string[], options?: ExecOptions): Promise<ExecResult>;
   spawn(argv: readonly string[], name: string, options?: Pick<ExecOptions, 'env' | 'cwd'>): TestProcess;
 }
 
-/** This machine, with files in `folder`. */
-export function plainPlace(folder: string): Place {
+/** This machine, with files in `directory`. */
+export function plainPlace(directory: string): Place {
   return {
-    folder,
+    directory,
     exec: (argv, options) => execCommand(argv, options),
-    spawn: (argv, name, options) => new TestProcess(argv, join(folder, `${name}.log`), options),
+    spawn: (argv, name, options) => new TestProcess(argv, join(directory, `${name}.log`), options),
   };
 }
 
@@ -55,7 +55,7 @@ export interface TaskProcess {
   readonly startTicks: number;
 }
 
-/** A daemon with its data folder, which can be started, stopped and killed any number of times. */
+/** A daemon with its data directory, which can be started, stopped and killed any number of times. */
 export class Daemon {
   readonly place: Place;
   readonly name: string;
@@ -71,7 +71,7 @@ export class Daemon {
   constructor(place: Place, name: string, options: { readonly env?: Readonly<Record<string, string>> } = {}) {
     this.place = place;
     this.name = name;
-    this.dataDir = join(place.folder, name);
+    this.dataDir = join(place.directory, name);
     this.#env = cleanEnvironment(options.env);
   }
 
@@ -90,11 +90,11 @@ export class Daemon {
 
   /** Everything the daemon's processes have written so far. */
   log(): string {
-    const path = join(this.place.folder, `${this.name}.log`);
+    const path = join(this.place.directory, `${this.name}.log`);
     return existsSync(path) ? readFileSync(path, 'utf8') : '';
   }
 
-  /** Starts `swarmd ARGS...` on the data folder and waits until the daemon answers. */
+  /** Starts `swarmd ARGS...` on the data directory and waits until the daemon answers. */
   async start(...args: readonly string[]): Promise<void> {
     if (this.running) throw new Error(`daemon ${this.name} runs already`);
     const daemon = this.place.spawn([...this.command, ...args, '--data-dir', this.dataDir], this.name, {
@@ -116,7 +116,7 @@ export class Daemon {
     if (outcome === 'ended') throw new Error(`daemon ${this.name} ended:\n${this.log()}`);
   }
 
-  /** Runs `swarmd ARGS...` on the data folder to its end: for daemons that are expected not to start. */
+  /** Runs `swarmd ARGS...` on the data directory to its end: for daemons that are expected not to start. */
   async attempt(...args: readonly string[]): Promise<ExecResult> {
     return await this.place.exec([...this.command, ...args, '--data-dir', this.dataDir], { env: this.#env });
   }

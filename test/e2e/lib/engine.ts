@@ -1,5 +1,5 @@
 /**
- * A container engine (dockerd) of a host of a test bed, with all its files in the host's folder.
+ * A container engine (dockerd) of a host of a test bed, with all its files in the host's directory.
  *
  * On a host with a network of its own the engine keeps its packet rules. On the machine's own network it makes
  * none, and its bridges are removed with it, so that nothing outside the test changes.
@@ -29,7 +29,7 @@ export class Engine {
   /** `args` are added to the engine's own flags, as `--live-restore`. */
   constructor(host: Host, args: readonly string[] = []) {
     this.host = host;
-    this.socketPath = join(host.folder, 'engine.sock');
+    this.socketPath = join(host.directory, 'engine.sock');
     this.#extraArgs = args;
     this.#bridge = host.index === 0 ? `sbr${process.pid}` : null;
   }
@@ -41,7 +41,7 @@ export class Engine {
   /** Starts the engine and waits until it answers. */
   async start(): Promise<void> {
     if (this.#bridge !== null) await this.#makeBridge(this.#bridge);
-    const folder = join(this.host.folder, 'engine');
+    const directory = join(this.host.directory, 'engine');
     const third = this.host.index;
     const network =
       this.#bridge === null
@@ -51,11 +51,11 @@ export class Engine {
       [
         'dockerd',
         '--data-root',
-        join(folder, 'data'),
+        join(directory, 'data'),
         '--exec-root',
-        join(folder, 'exec'),
+        join(directory, 'exec'),
         '--pidfile',
-        join(folder, 'pid'),
+        join(directory, 'pid'),
         '--host',
         `unix://${this.socketPath}`,
         '--default-address-pool',
@@ -93,7 +93,7 @@ export class Engine {
     await this.#process?.ended;
     this.#process = null;
     // The kernel ends containerd with its parent, but not at once, and the next engine would take it for alive.
-    const containerd = readOptional(join(this.host.folder, 'engine/exec/containerd/containerd.pid'));
+    const containerd = readOptional(join(this.host.directory, 'engine/exec/containerd/containerd.pid'));
     await waitFor(
       'containerd to end',
       () => containerd === null || !existsSync(`/proc/${containerd.trim()}`),
@@ -155,7 +155,7 @@ export class Engine {
 
   /** What the engine wrote to its log. */
   log(): string {
-    return readFileSync(join(this.host.folder, 'engine.log'), 'utf8');
+    return readFileSync(join(this.host.directory, 'engine.log'), 'utf8');
   }
 
   async #links(): Promise<string[]> {

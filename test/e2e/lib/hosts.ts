@@ -18,15 +18,15 @@ export class Host {
   readonly address: string;
   /** Position in the bed: 1, 2, ... for hosts, 0 for the client. */
   readonly index: number;
-  /** A folder of its own, visible under the same path outside. */
-  readonly folder: string;
+  /** A directory of its own, visible under the same path outside. */
+  readonly directory: string;
   readonly #enter: readonly string[];
 
-  constructor(fields: Pick<Host, 'name' | 'address' | 'index' | 'folder'>, enter: readonly string[]) {
+  constructor(fields: Pick<Host, 'name' | 'address' | 'index' | 'directory'>, enter: readonly string[]) {
     this.name = fields.name;
     this.address = fields.address;
     this.index = fields.index;
-    this.folder = fields.folder;
+    this.directory = fields.directory;
     this.#enter = enter;
   }
 
@@ -40,9 +40,9 @@ export class Host {
     return await execChecked([...this.#enter, ...argv], options);
   }
 
-  /** Starts a program here; its output goes to `NAME.log` in the host's folder. */
+  /** Starts a program here; its output goes to `NAME.log` in the host's directory. */
   spawn(argv: readonly string[], name: string, options?: Pick<ExecOptions, 'env' | 'cwd'>): TestProcess {
-    return new TestProcess([...this.#enter, ...argv], join(this.folder, `${name}.log`), options);
+    return new TestProcess([...this.#enter, ...argv], join(this.directory, `${name}.log`), options);
   }
 
   /** Fetches `url` from here. Rejects when nothing answers within `timeoutMs` (default 3 s). */
@@ -68,7 +68,7 @@ export class Host {
 
 /** The hosts of a test and what removes them. */
 export interface TestBed {
-  readonly folder: string;
+  readonly directory: string;
   readonly hosts: readonly Host[];
   /** A machine outside the hosts' network. */
   readonly client: Host;
@@ -82,26 +82,26 @@ export interface TestBed {
 const HOLDER_SCRIPT = `
 set -e
 [ -z "$HOST_NAME" ] || hostname "$HOST_NAME"
-mount --rbind /sys/fs/cgroup "$FOLDER/cgroup"
-if [ -n "$HOST_NAME" ]; then mount -t sysfs sysfs /sys; mount --rbind "$FOLDER/cgroup" /sys/fs/cgroup; fi
+mount --rbind /sys/fs/cgroup "$DIRECTORY/cgroup"
+if [ -n "$HOST_NAME" ]; then mount -t sysfs sysfs /sys; mount --rbind "$DIRECTORY/cgroup" /sys/fs/cgroup; fi
 mkdir -p /etc/docker /run/docker /run/netns /run/wireguard
-mount --bind "$FOLDER/etc-docker" /etc/docker
-mount --bind "$FOLDER/run-docker" /run/docker
-mount --bind "$FOLDER/run-netns" /run/netns
-mount --bind "$FOLDER/run-wireguard" /run/wireguard
-mount --bind "$FOLDER/resolv.conf" "$RESOLV_CONF"
+mount --bind "$DIRECTORY/etc-docker" /etc/docker
+mount --bind "$DIRECTORY/run-docker" /run/docker
+mount --bind "$DIRECTORY/run-netns" /run/netns
+mount --bind "$DIRECTORY/run-wireguard" /run/wireguard
+mount --bind "$DIRECTORY/resolv.conf" "$RESOLV_CONF"
 echo ready
 exec sleep infinity`;
 
 async function startHolder(
   bed: string,
-  folder: string,
+  directory: string,
   name: string,
   namespace: string | null,
 ): Promise<ChildProcess> {
   for (const sub of ['cgroup', 'etc-docker', 'run-docker', 'run-netns', 'run-wireguard'])
-    mkdirSync(join(folder, sub), { recursive: true });
-  writeFileSync(join(folder, 'resolv.conf'), 'nameserver 127.0.0.1\noptions timeout:1 attempts:1\n');
+    mkdirSync(join(directory, sub), { recursive: true });
+  writeFileSync(join(directory, 'resolv.conf'), 'nameserver 127.0.0.1\noptions timeout:1 attempts:1\n');
   const enter = namespace === null ? [] : ['nsenter', `--net=/run/netns/${namespace}`, '--'];
   const unshare = ['unshare', '-m', ...(namespace === null ? [] : ['-u']), '--propagation', 'private'];
   const argv = ['setpriv', '--pdeathsig', 'KILL', '--', ...enter, ...unshare, 'sh', '-c', HOLDER_SCRIPT];
@@ -109,7 +109,7 @@ async function startHolder(
     stdio: ['ignore', 'pipe', 'pipe'],
     env: {
       ...process.env,
-      FOLDER: folder,
+      DIRECTORY: directory,
       HOST_NAME: namespace === null ? '' : name,
       RESOLV_CONF: realpathSync('/etc/resolv.conf'),
     },
@@ -183,10 +183,10 @@ async function makeNetwork(prefix: string, hostCount: number): Promise<void> {
 let bedCount = 0;
 
 /** Registers removal for the case that the test's process ends before the test removes its bed. */
-function removeAtExit(folder: string, prefix: string): () => void {
+function removeAtExit(directory: string, prefix: string): () => void {
   const remove = (): void => {
     process.off('exit', remove);
-    removeBed(folder, prefix);
+    removeBed(directory, prefix);
   };
   process.on('exit', remove);
   return remove;
@@ -195,29 +195,29 @@ function removeAtExit(folder: string, prefix: string): () => void {
 /** Makes a bed of `hosts` hosts (1 to 200), after removing what dead test processes left behind. */
 export async function makeTestBed(options: { readonly hosts: number }): Promise<TestBed> {
   removeLeftovers();
-  const { folder, prefix } = bedNames(++bedCount);
-  mkdirSync(folder, { recursive: true });
-  const remove = removeAtExit(folder, prefix);
+  const { directory, prefix } = bedNames(++bedCount);
+  mkdirSync(directory, { recursive: true });
+  const remove = removeAtExit(directory, prefix);
   try {
     await makeNetwork(prefix, options.hosts);
     const hosts = await Promise.all(
       Array.from({ length: options.hosts }, async (_, i) => {
         const name = `h${i + 1}`;
-        const own = join(folder, name);
-        const holder = await startHolder(folder, own, name, `${prefix}${name}`);
+        const own = join(directory, name);
+        const holder = await startHolder(directory, own, name, `${prefix}${name}`);
         const enter = ['nsenter', '-t', String(holder.pid), '-n', '-m', '-u', '--'];
-        return new Host({ name, address: `10.77.0.${i + 1}`, index: i + 1, folder: own }, enter);
+        return new Host({ name, address: `10.77.0.${i + 1}`, index: i + 1, directory: own }, enter);
       }),
     );
     const outside = (name: string, address: string, namespace: string): Host => {
-      const own = join(folder, name);
+      const own = join(directory, name);
       mkdirSync(own);
       const enter = ['nsenter', `--net=/run/netns/${prefix}${namespace}`, '--'];
-      return new Host({ name, address, index: 0, folder: own }, enter);
+      return new Host({ name, address, index: 0, directory: own }, enter);
     };
     const client = outside('client', '10.78.0.5', 'cl');
     const router = outside('router', '10.77.0.254', 'sw');
-    return { folder, hosts, client, router, remove };
+    return { directory, hosts, client, router, remove };
   } catch (error) {
     remove();
     throw error;
@@ -230,16 +230,16 @@ export async function makeTestBed(options: { readonly hosts: number }): Promise<
  */
 export async function makeLocalBed(): Promise<TestBed> {
   removeLeftovers();
-  const { folder, prefix } = bedNames(++bedCount);
-  mkdirSync(folder, { recursive: true });
-  const remove = removeAtExit(folder, prefix);
+  const { directory, prefix } = bedNames(++bedCount);
+  mkdirSync(directory, { recursive: true });
+  const remove = removeAtExit(directory, prefix);
   try {
-    const own = join(folder, 'local');
-    const holder = await startHolder(folder, own, 'local', null);
-    const fields = { name: 'local', address: '127.0.0.1', index: 0, folder: own };
+    const own = join(directory, 'local');
+    const holder = await startHolder(directory, own, 'local', null);
+    const fields = { name: 'local', address: '127.0.0.1', index: 0, directory: own };
     const enter = ['nsenter', '-t', String(holder.pid), '-m', '--'];
     const outside = new Host(fields, []);
-    return { folder, hosts: [new Host(fields, enter)], client: outside, router: outside, remove };
+    return { directory, hosts: [new Host(fields, enter)], client: outside, router: outside, remove };
   } catch (error) {
     remove();
     throw error;

@@ -36,7 +36,7 @@ async function serveStack(
   const env = environmentOf(installed, dataDir);
   const swarmd = (...args: string[]) => host.run([...command, ...args], { env, ...SLOW });
   await swarmd('init', '--detach', '--advertise-addr', host.address);
-  const file = join(host.folder, 'compose.yml');
+  const file = join(host.directory, 'compose.yml');
   writeFileSync(file, STACK);
   await swarmd('stack', 'deploy', '--detach=false', '-c', file, 'shop');
   await swarmd('service', 'scale', 'shop_web=2');

@@ -36,7 +36,7 @@ export interface Place {
 
 /** Starts the data plane on a host. Commands that match `lacks` fail there, as on a kernel without what they ask for. */
 export async function startPlainNode(bed: TestBed, host: Host, lacks = ''): Promise<PlainNode> {
-  const agent = join(host.folder, 'agent.sock');
+  const agent = join(host.directory, 'agent.sock');
   const program = join(projectRoot, 'test/support/network-agent.ts');
   // One that ran here before leaves its socket.
   rmSync(agent, { force: true });

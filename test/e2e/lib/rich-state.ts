@@ -61,9 +61,9 @@ export async function startRichRelease(bed: TestBed): Promise<{ manager: Daemon;
     `unix://${engine.socketPath}`,
   );
   await manager.call('secret.create', { spec: { name: 'password', labels: { a: 'b' }, data: 'AP8K' } });
-  const file = join(host.folder, 'compose.yml');
+  const file = join(host.directory, 'compose.yml');
   writeFileSync(file, COMPOSE);
-  writeFileSync(join(host.folder, 'settings.txt'), 'colour = blue\n');
+  writeFileSync(join(host.directory, 'settings.txt'), 'colour = blue\n');
   await manager.run('stack', 'deploy', '-d', '--resolve-image', 'never', '-c', file, 'shop');
   await manager.waitForRunning('shop_web', 2, 60_000);
   await manager.waitForRunning('shop_db', 1, 60_000);

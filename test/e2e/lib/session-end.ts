@@ -55,21 +55,21 @@ async function lead(): Promise<void> {
     },
     notifications: {},
   };
-  const onWatch: typeof dispatcher.acceptKeepalive = (token, watch) => {
+  const onKeepalive: typeof dispatcher.acceptKeepalive = (token, watch) => {
     const answer = (): boolean => {
-      const isAsked = watch.answer?.() ?? false;
+      const isAsked = watch.echoPings?.() ?? false;
       if (isAsked) tell('heartbeat', { isShort: true, nextMs: 8_000 });
       return isAsked;
     };
     const isTaken = dispatcher.acceptKeepalive(
       token,
-      watch.answer === undefined ? watch : { ...watch, answer },
+      watch.echoPings === undefined ? watch : { ...watch, echoPings: answer },
     );
     tell('watched');
     void watch.lost.then((silentMs) => tell('unwatched', { silentMs }));
     return isTaken;
   };
-  await RpcServer.listen({ host, port: PORT, credentials, handlers, clock, log, onWatch });
+  await RpcServer.listen({ host, port: PORT, credentials, handlers, clock, log, onKeepalive });
   tell('listens');
 }
 

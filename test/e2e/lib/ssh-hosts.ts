@@ -14,26 +14,26 @@ import { type ExecOptions, type ExecResult, execChecked, type TestProcess } from
 
 const SERVER_SCRIPT = `
 set -e
-mkdir -p "$FOLDER/layers" "$FOLDER/usr-local" "$FOLDER/var-lib"
+mkdir -p "$DIRECTORY/layers" "$DIRECTORY/usr-local" "$DIRECTORY/var-lib"
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir /run/sshd
-mount -t tmpfs tmpfs "$FOLDER/layers"
-mkdir "$FOLDER/layers/upper" "$FOLDER/layers/work"
-mount -t overlay overlay -o "lowerdir=/etc,upperdir=$FOLDER/layers/upper,workdir=$FOLDER/layers/work" /etc
+mount -t tmpfs tmpfs "$DIRECTORY/layers"
+mkdir "$DIRECTORY/layers/upper" "$DIRECTORY/layers/work"
+mount -t overlay overlay -o "lowerdir=/etc,upperdir=$DIRECTORY/layers/upper,workdir=$DIRECTORY/layers/work" /etc
 rm -rf /etc/swarmd /etc/resolv.conf /etc/docker/*
-cp "$FOLDER/resolv.conf" /etc/resolv.conf
+cp "$DIRECTORY/resolv.conf" /etc/resolv.conf
 echo "127.0.1.1 $(hostname)" >>/etc/hosts
-mount --bind "$FOLDER/usr-local" /usr/local
-mount --bind "$FOLDER/var-lib" /var/lib
+mount --bind "$DIRECTORY/usr-local" /usr/local
+mount --bind "$DIRECTORY/var-lib" /var/lib
 for path in "$PROJECT/src" "$PROJECT/bin"; do mount -t tmpfs tmpfs "$path"; done
 for path in "$NODE" /usr/bin/node; do [ ! -f "$path" ] || mount --bind /dev/null "$path"; done
-mkdir -p "$FOLDER/home/root" "$FOLDER/home/admin" "$FOLDER/home/guest"
+mkdir -p "$DIRECTORY/home/root" "$DIRECTORY/home/admin" "$DIRECTORY/home/guest"
 sed -i '/^\\(root\\|admin\\|guest\\):/d' /etc/passwd /etc/shadow
 for user in root:0 admin:61001 guest:61002; do
   name=\${user%:*} id=\${user#*:}
-  echo "$name:x:$id:$id::$FOLDER/home/$name:/bin/bash" >>/etc/passwd
+  echo "$name:x:$id:$id::$DIRECTORY/home/$name:/bin/bash" >>/etc/passwd
   echo "$name:*:20000::::::" >>/etc/shadow
-  chown "$id" "$FOLDER/home/$name"
+  chown "$id" "$DIRECTORY/home/$name"
 done
 echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin`;
 
@@ -45,11 +45,11 @@ export class Laptop {
   readonly #env: Readonly<Record<string, string>>;
 
   constructor(host: Host) {
-    const { folder } = host;
+    const { directory } = host;
     this.host = host;
     this.#env = {
-      PATH: `${join(folder, 'bin')}:/usr/bin:/bin`,
-      ...{ HOME: folder, TMPDIR: folder, XDG_CONFIG_HOME: '', SSH_AUTH_SOCK: '' },
+      PATH: `${join(directory, 'bin')}:/usr/bin:/bin`,
+      ...{ HOME: directory, TMPDIR: directory, XDG_CONFIG_HOME: '', SSH_AUTH_SOCK: '' },
       ...{ SWARMD_HOST: '', SWARMD_CONTEXT: '', SWARMD_DATA_DIR: '', DOCKER_HOST: '' },
     };
   }
@@ -91,22 +91,22 @@ export function sshUrl(server: Host, user = 'root'): string {
 
 /** How often someone has authenticated to a server. */
 export function loginCount(server: Host): number {
-  return readFileSync(join(server.folder, 'sshd.log'), 'utf8').match(/^Accepted /gm)?.length ?? 0;
+  return readFileSync(join(server.directory, 'sshd.log'), 'utf8').match(/^Accepted /gm)?.length ?? 0;
 }
 
 /** Turns the hosts of `bed` into servers and its client into a laptop that knows their host keys. */
 export async function setUpSsh(bed: TestBed): Promise<Laptop> {
-  const { folder } = bed.client;
+  const { directory } = bed.client;
   const ssh = (await execChecked(['sh', '-c', 'command -v ssh'])).trim();
-  await createKey(join(folder, 'id'));
-  const config = [`IdentityFile ${folder}/id`, `UserKnownHostsFile ${folder}/known_hosts`];
-  writeFileSync(join(folder, 'ssh_config'), `${config.join('\n')}\n`);
+  await createKey(join(directory, 'id'));
+  const config = [`IdentityFile ${directory}/id`, `UserKnownHostsFile ${directory}/known_hosts`];
+  writeFileSync(join(directory, 'ssh_config'), `${config.join('\n')}\n`);
   // ssh finds ~/.ssh through the user database, not through HOME.
-  mkdirSync(join(folder, 'bin'));
-  writeFileSync(join(folder, 'bin/ssh'), `#!/bin/sh\nexec ${ssh} -F ${folder}/ssh_config "$@"\n`, {
+  mkdirSync(join(directory, 'bin'));
+  writeFileSync(join(directory, 'bin/ssh'), `#!/bin/sh\nexec ${ssh} -F ${directory}/ssh_config "$@"\n`, {
     mode: 0o755,
   });
-  await Promise.all(bed.hosts.map((server) => startServer(server, folder)));
+  await Promise.all(bed.hosts.map((server) => startServer(server, directory)));
   return new Laptop(bed.client);
 }
 
@@ -114,27 +114,27 @@ async function createKey(path: string): Promise<void> {
   await execChecked(['ssh-keygen', '-q', '-t', 'ed25519', '-N', '', '-f', path]);
 }
 
-async function startServer(server: Host, laptopFolder: string): Promise<void> {
-  const { folder, address } = server;
+async function startServer(server: Host, laptopDirectory: string): Promise<void> {
+  const { directory, address } = server;
   await server.run(['sh', '-c', SERVER_SCRIPT], {
-    env: { FOLDER: folder, PROJECT: projectRoot, NODE: process.execPath },
+    env: { DIRECTORY: directory, PROJECT: projectRoot, NODE: process.execPath },
   });
-  await createKey(join(folder, 'host_key'));
+  await createKey(join(directory, 'host_key'));
   appendFileSync(
-    join(laptopFolder, 'known_hosts'),
-    `${address} ${readFileSync(join(folder, 'host_key.pub'), 'utf8')}`,
+    join(laptopDirectory, 'known_hosts'),
+    `${address} ${readFileSync(join(directory, 'host_key.pub'), 'utf8')}`,
   );
-  copyFileSync(join(laptopFolder, 'id.pub'), join(folder, 'authorized_keys'));
+  copyFileSync(join(laptopDirectory, 'id.pub'), join(directory, 'authorized_keys'));
   const config = [
     ...[
       `ListenAddress ${address}`,
-      `HostKey ${folder}/host_key`,
-      `AuthorizedKeysFile ${folder}/authorized_keys`,
+      `HostKey ${directory}/host_key`,
+      `AuthorizedKeysFile ${directory}/authorized_keys`,
     ],
     ...['PidFile none', 'StrictModes no', 'UsePAM no', 'KbdInteractiveAuthentication no'],
   ];
-  writeFileSync(join(folder, 'sshd_config'), `${config.join('\n')}\n`);
-  const sshd = server.spawn(['/usr/sbin/sshd', '-D', '-e', '-f', join(folder, 'sshd_config')], 'sshd');
+  writeFileSync(join(directory, 'sshd_config'), `${config.join('\n')}\n`);
+  const sshd = server.spawn(['/usr/sbin/sshd', '-D', '-e', '-f', join(directory, 'sshd_config')], 'sshd');
   await waitFor(
     `sshd on ${server.name}`,
     () => existsSync(sshd.logPath) && sshd.output().includes('Server listening'),

@@ -53,7 +53,7 @@ async function replaceResolvConf(text: string): Promise<void> {
 
 /** Gives the host an /etc of its own, in which files can be renamed. */
 async function overlayEtc(host: Host): Promise<void> {
-  const layers = join(host.folder, 'etc');
+  const layers = join(host.directory, 'etc');
   mkdirSync(layers);
   const script = `mount -t tmpfs tmpfs "$0" && mkdir "$0/upper" "$0/work" &&
     mount -t overlay overlay -o "lowerdir=/etc,upperdir=$0/upper,workdir=$0/work" /etc &&
@@ -94,7 +94,7 @@ before(async () => {
     token,
     `${hosts[0].address}:2377`,
   );
-  const file = join(bed.folder, 'compose.yml');
+  const file = join(bed.directory, 'compose.yml');
   writeFileSync(file, COMPOSE);
   await manager.run('stack', 'deploy', '--detach', '--resolve-image', 'never', '-c', file, 's');
   const process = [

@@ -81,12 +81,12 @@ before(async () => {
   await one.daemon.start('init', ...flags(one));
   const token = (await one.daemon.run('join-token', '-q', 'worker')).trim();
   await two.daemon.start('join', ...flags(two), '--token', token, `${one.host.address}:2377`);
-  const file = join(bed.folder, 'compose.yml');
+  const file = join(bed.directory, 'compose.yml');
   writeFileSync(file, COMPOSE);
   await one.daemon.run('stack', 'deploy', '-c', file, '--resolve-image', 'never', 's');
   [shop, blog, admin] = await Promise.all([placed(two, 'shop'), placed(one, 'blog'), placed(two, 'admin')]);
-  bed.client.spawn(['busybox', 'httpd', '-f', '-p', '80', '-h', bed.client.folder], 'httpd');
-  writeFileSync(join(bed.client.folder, 'index.html'), 'served\n');
+  bed.client.spawn(['busybox', 'httpd', '-f', '-p', '80', '-h', bed.client.directory], 'httpd');
+  writeFileSync(join(bed.client.directory, 'index.html'), 'served\n');
   await everythingWorks();
 });
 after(() => bed.remove());
@@ -148,7 +148,7 @@ function sh({ host }: Node, script: string): Promise<string> {
 /** Gives the host its own copy of each directory. */
 async function privateCopies(node: Node, ...directories: string[]): Promise<void> {
   for (const directory of directories) {
-    const copy = join(node.host.folder, directory.replaceAll('/', '-'));
+    const copy = join(node.host.directory, directory.replaceAll('/', '-'));
     await sh(node, `mkdir -p ${directory}; cp -a ${directory} ${copy}; mount --bind ${copy} ${directory}`);
   }
 }

@@ -24,9 +24,9 @@ let bed: TestBed;
 
 before(async () => {
   bed = await makeTestBed({ hosts: 2 });
-  const folder = join(bed.folder, 'www/cgi-bin');
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, 'who'), '#!/bin/sh\necho\necho $REMOTE_ADDR\n', { mode: 0o755 });
+  const directory = join(bed.directory, 'www/cgi-bin');
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, 'who'), '#!/bin/sh\necho\necho $REMOTE_ADDR\n', { mode: 0o755 });
 });
 
 after(() => bed.remove());
@@ -51,15 +51,15 @@ async function seen(
   return (await caller.run(argv)).trim().replace(/^\[?(::ffff:)?([^\]]*)\]?$/, '$2');
 }
 
-test('virtual addresses and published ports on every rung', async (t) => {
-  const rungs = [
+test('virtual IPs and published ports in every network mode', async (t) => {
+  const modes = [
     { lacks: '', virtualIp: '10.16.1.13', client: '10.78.0.5' },
     { lacks: 'bridge-nf-call', virtualIp: '10.16.1.2', client: '10.78.0.5' },
     { lacks: '^ip -batch', virtualIp: '10.16.1.13', client: '10.16.0.2' },
     { lacks: '^nft -c', virtualIp: null, client: '10.16.0.2' },
   ] as const;
   let places: readonly Place[] | null = null;
-  for (const { lacks, virtualIp, client } of rungs) {
+  for (const { lacks, virtualIp, client } of modes) {
     await t.test(lacks === '' ? 'nothing is missing' : `without what "${lacks}" asks for`, async () => {
       // The previous mode's rules would keep working otherwise.
       for (const host of bed.hosts) await host.run(['nft', 'flush', 'ruleset']);
@@ -67,7 +67,7 @@ test('virtual addresses and published ports on every rung', async (t) => {
       for (const host of bed.hosts) nodes.push(await startPlainNode(bed, host, lacks));
       const [one, two] = nodes as [PlainNode, PlainNode];
       await route(nodes, []);
-      const serve = ['busybox', 'httpd', '-f', '-p', String(PORT), '-h', join(bed.folder, 'www')];
+      const serve = ['busybox', 'httpd', '-f', '-p', String(PORT), '-h', join(bed.directory, 'www')];
       places ??= [await makePlace(two, 2, serve), await makePlace(one, 3, ['sleep', 'infinity'])];
       const [task, caller] = places as [Place, Place];
       if (lacks === 'bridge-nf-call') {

@@ -197,7 +197,7 @@ before(async () => {
       const engine = new Engine(host, ['--live-restore']);
       await engine.start();
       await makeBusyboxImage(engine);
-      const agent = join(host.folder, 'agent.sock');
+      const agent = join(host.directory, 'agent.sock');
       const program = join(projectRoot, 'test/support/network-agent.ts');
       host.spawn([process.execPath, program, agent, engine.socketPath, host.name, host.address], 'agent');
       nodes[index] = { host, engine, agent, gateway: index + 2 };
@@ -213,7 +213,7 @@ test('three hosts: overlay, names, virtual addresses, published ports', async (t
   const [one, two] = [webTask(a, 1), webTask(b, 2)];
   const both = [one, two];
 
-  await t.test('all are on the overlay rung and build their networks', async () => {
+  await t.test('all are in overlay mode and build their networks', async () => {
     await update([]);
     for (const node of nodes) {
       const ready = await waitFor('networks and name servers', async () => {

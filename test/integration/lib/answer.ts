@@ -1,6 +1,6 @@
 /**
  * The program of test services: answers every request on PORT with its environment and arguments as JSON. Ends at
- * once on SIGTERM, or with the code in the path `/exit/CODE`. `/unless/FILE` fails where its folder has the file. Prints
+ * once on SIGTERM, or with the code in the path `/exit/CODE`. `/unless/FILE` fails where its directory has the file. Prints
  * a line at its start.
  */
 import { existsSync } from 'node:fs';

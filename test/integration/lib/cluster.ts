@@ -1,7 +1,7 @@
 /**
- * Daemons on this machine for one test file: loopback, free ports, one folder, all removed at the end.
+ * Daemons on this machine for one test file: loopback, free ports, one directory, all removed at the end.
  *
- * Owns the folder and the daemons made through it; nothing else is ever ended or removed.
+ * Owns the directory and the daemons made through it; nothing else is ever ended or removed.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { get } from 'node:http';
@@ -81,7 +81,7 @@ export class LocalCluster {
     // First all daemons: one that lives could start what another's end calls for.
     for (const daemon of this.#daemons) daemon.signal('SIGKILL');
     for (const daemon of this.#daemons) daemon.destroy();
-    rmSync(this.place.folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
+    rmSync(this.place.directory, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
   }
 }
 

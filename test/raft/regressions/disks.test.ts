@@ -22,7 +22,7 @@ const snapshotAt = (index: number): Snapshot => ({
   data: new Uint8Array(0),
 });
 
-async function inFolder(run: (folder: string) => Promise<void>): Promise<void> {
+async function inDirectory(run: (directory: string) => Promise<void>): Promise<void> {
   const parent = await mkdtemp(join(tmpdir(), 'swarmd-regression-'));
   try {
     await run(join(parent, 'raft'));
@@ -31,8 +31,8 @@ async function inFolder(run: (folder: string) => Promise<void>): Promise<void> {
   }
 }
 
-async function opened<T>(folder: string, run: (storage: LevelStorage) => Promise<T>): Promise<T> {
-  const storage = await LevelStorage.open(folder);
+async function opened<T>(directory: string, run: (storage: LevelStorage) => Promise<T>): Promise<T> {
+  const storage = await LevelStorage.open(directory);
   try {
     return await run(storage);
   } finally {
@@ -101,31 +101,31 @@ describe('regressions: disks that hang', () => {
 
 describe('regressions: half-written logs', () => {
   test('redisraft-43: after a crash the log began behind the end of the snapshot, and nobody noticed', async () => {
-    await inFolder(async (folder) => {
-      await opened(folder, async (storage) => {
+    await inDirectory(async (directory) => {
+      await opened(directory, async (storage) => {
         await storage.load();
         await storage.initialise(7, { hardState, entries: entriesTo(8) });
         await storage.saveSnapshot(snapshotAt(4), [bytes('state')], { index: 4, term: 1 });
       });
-      const state = await opened(folder, (storage) => storage.load());
+      const state = await opened(directory, (storage) => storage.load());
       assert.equal(state.compactedIndex, 4);
       assert.deepEqual(
         state.entries.map((each) => each.index),
         [5, 6, 7, 8],
       );
-      const db = new Level<Uint8Array, Uint8Array>(folder, { keyEncoding: 'view', valueEncoding: 'view' });
+      const db = new Level<Uint8Array, Uint8Array>(directory, { keyEncoding: 'view', valueEncoding: 'view' });
       await db.open();
       await db.del(entryKey(5));
       await db.close();
       await assert.rejects(
-        opened(folder, (storage) => storage.load()),
+        opened(directory, (storage) => storage.load()),
         { code: 'CORRUPT', message: /entry 5 is missing/ },
       );
     });
   });
 
   test('redisraft-654: a crash while a snapshot was written left only half of one, and the member did not start', async () => {
-    await inFolder(async (folder) => {
+    await inDirectory(async (directory) => {
       const half = 5 * SNAPSHOT_CHUNK_BYTES;
       const state = new Uint8Array(2 * half).fill(2);
       const failing = Object.assign(state, {
@@ -134,7 +134,7 @@ describe('regressions: half-written logs', () => {
           return state.slice(begin, end);
         },
       });
-      await opened(folder, async (storage) => {
+      await opened(directory, async (storage) => {
         await storage.load();
         await storage.initialise(7, { hardState, entries: entriesTo(8) });
         await storage.saveSnapshot(snapshotAt(2), [bytes('the old state')], { index: 1, term: 1 });
@@ -143,7 +143,7 @@ describe('regressions: half-written logs', () => {
           /the power is gone/,
         );
       });
-      await opened(folder, async (storage) => {
+      await opened(directory, async (storage) => {
         const stored = await storage.load();
         assert.equal(stored.snapshot?.index, 2);
         assert.deepEqual(await readSnapshotState(storage, 2, 1), bytes('the old state'));

@@ -12,16 +12,16 @@ const project = resolve(import.meta.dirname, '../../..');
 const RUN_MS_MAX = 60_000;
 
 /** A copy of what the tests of consensus need. */
-async function copyProject(folder: string): Promise<void> {
+async function copyProject(directory: string): Promise<void> {
   for (const part of ['src/base', 'src/raft', 'test/raft', 'package.json']) {
-    await cp(join(project, part), join(folder, part), { recursive: true });
+    await cp(join(project, part), join(directory, part), { recursive: true });
   }
-  await symlink(join(project, 'node_modules'), join(folder, 'node_modules'));
+  await symlink(join(project, 'node_modules'), join(directory, 'node_modules'));
 }
 
 /** Runs the regression's tests; the titles of those that failed, or null when they could not be run. */
-async function failures(folder: string, mutation: Mutation): Promise<readonly string[] | null> {
-  const file = join(folder, 'test/raft/regressions', mutation.test);
+async function failures(directory: string, mutation: Mutation): Promise<readonly string[] | null> {
+  const file = join(directory, 'test/raft/regressions', mutation.test);
   const pattern = `^regressions: .* ${mutation.regression.replaceAll(/[.*+?^${}()|[\]\\]/g, String.raw`\$&`)}`;
   const args = ['--test', '--test-reporter=tap', `--test-name-pattern=${pattern}`, file];
   const output = await new Promise<string>((resolveOutput) => {
@@ -35,13 +35,13 @@ async function failures(folder: string, mutation: Mutation): Promise<readonly st
 }
 
 /** Why the mutation proves nothing, or null when its test failed as it should. */
-async function survives(folder: string, mutation: Mutation): Promise<string | null> {
-  const path = join(folder, 'src/raft', mutation.file);
+async function survives(directory: string, mutation: Mutation): Promise<string | null> {
+  const path = join(directory, 'src/raft', mutation.file);
   const source = await readFile(path, 'utf8');
   const places = source.split(mutation.find).length - 1;
   if (places !== 1)
     return `its text occurs ${places} times in src/raft/${mutation.file}: bring it up to date`;
-  const sound = await failures(folder, mutation);
+  const sound = await failures(directory, mutation);
   if (sound === null) return `no test of ${mutation.test} has that name`;
   if (sound.length > 0) return 'its test fails on the sources as they are';
   await writeFile(
@@ -49,7 +49,7 @@ async function survives(folder: string, mutation: Mutation): Promise<string | nu
     source.replace(mutation.find, () => mutation.replace),
   );
   try {
-    const broken = await failures(folder, mutation);
+    const broken = await failures(directory, mutation);
     if (broken === null) return 'the changed sources do not load';
     return broken.length > 0 ? null : 'its test passes all the same';
   } finally {
@@ -61,19 +61,19 @@ async function main(filters: readonly string[]): Promise<number> {
   const chosen = mutations.filter(
     ({ regression }) => filters.length === 0 || filters.some((part) => regression.includes(part)),
   );
-  const folder = await mkdtemp(join(tmpdir(), 'swarmd-mutants-'));
+  const directory = await mkdtemp(join(tmpdir(), 'swarmd-mutants-'));
   let survivors = 0;
   try {
-    await copyProject(folder);
+    await copyProject(directory);
     for (const mutation of chosen) {
-      const reason = await survives(folder, mutation);
+      const reason = await survives(directory, mutation);
       if (reason !== null) survivors++;
       process.stdout.write(
         `${reason === null ? 'killed  ' : 'SURVIVED'} ${mutation.regression} (${mutation.file})${reason === null ? '' : `: ${reason}`}\n`,
       );
     }
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
   process.stdout.write(`${chosen.length - survivors} of ${chosen.length} mutants killed\n`);
   return survivors === 0 && chosen.length > 0 ? 0 : 1;

@@ -109,7 +109,7 @@ function serverConnection(end: End): KeepaliveConnection {
     end.carry('short answer', () => responseHandlers.get(other)?.(asked));
     return true;
   };
-  return { lost: end.lost, close: end.close, answer };
+  return { lost: end.lost, close: end.close, echoPings: answer };
 }
 
 /** Opens a keepalive connection to the manager at `address` that issued `token`. Rejects with UNAVAILABLE. */
@@ -137,7 +137,7 @@ export function openKeepalive(
       resolve(clientConnection(near, network));
       // Its first bytes are the token.
       near.carry('watch token', () => {
-        if (listener.served.onWatch(token, serverConnection(far))) network.watches.watches++;
+        if (listener.served.onKeepalive(token, serverConnection(far))) network.watches.watches++;
         else far.close();
       });
     });

@@ -174,7 +174,7 @@ export class ManagerHost {
       identity,
       handlers: manager.handlers(),
       admits: (peer) => manager.admit(peer).ok,
-      onWatch: (token, watch) => manager.acceptKeepalive(token, watch),
+      onKeepalive: (token, watch) => manager.acceptKeepalive(token, watch),
     };
     network.listen(this.member.address, { host: this.name, process, served });
   }

@@ -27,7 +27,7 @@ export interface Served {
   /** Whether the peer may connect. */
   admits(peer: PeerIdentity): boolean;
   /** Accepts a keepalive connection; false if the node did not issue the token. */
-  onWatch(token: string, watch: KeepaliveConnection): boolean;
+  onKeepalive(token: string, watch: KeepaliveConnection): boolean;
 }
 
 /** A connection that cannot deliver for this long is closed, like by the real layer's liveness check. */

@@ -20,15 +20,15 @@ try {
   await engine.start();
   await makeBusyboxImage(engine);
   const { Version } = await engine.callJson<{ Version: string }>({ method: 'GET', path: '/version' });
-  const folder = join(host.folder, 'client');
-  mkdirSync(folder);
-  const env = { DOCKER_HOST: `unix://${engine.socketPath}`, DOCKER_CONFIG: folder };
+  const directory = join(host.directory, 'client');
+  mkdirSync(directory);
+  const env = { DOCKER_HOST: `unix://${engine.socketPath}`, DOCKER_CONFIG: directory };
   await execChecked([command, 'swarm', 'init', '--advertise-addr', host.address], { env });
   const side = new DockerSide({
     command,
     socketPath: engine.socketPath,
     hostname: host.name,
-    folder,
+    directory,
     own: { [Version]: '<engine version>' },
   });
   const file = answersFile(await clientVersion(command));

@@ -41,8 +41,8 @@ export interface DockerSideOptions {
   readonly command: string;
   readonly socketPath: string;
   readonly hostname: string;
-  /** An empty folder for the command's configuration. */
-  readonly folder: string;
+  /** An empty directory for the command's configuration. */
+  readonly directory: string;
   /** Texts that differ by nature, and what takes their place. */
   readonly own: Readonly<Record<string, string>>;
 }
@@ -63,15 +63,15 @@ export class DockerSide {
       await this.#reach(step);
       return null;
     }
-    const { command, socketPath, hostname, folder } = this.#options;
+    const { command, socketPath, hostname, directory } = this.#options;
     const words = splitShellWords(step.run.replaceAll('HOST', hostname));
     if (!words.ok) throw new Error(`${step.run}: ${words.reason}`);
     const env = {
       DOCKER_HOST: `unix://${socketPath}`,
-      DOCKER_CONFIG: folder,
+      DOCKER_CONFIG: directory,
       DOCKER_API_VERSION: '1.41',
     };
-    const options = { env, input: step.input ?? '', timeoutMs: STATE_MS, cwd: folder };
+    const options = { env, input: step.input ?? '', timeoutMs: STATE_MS, cwd: directory };
     const { code, stdout, stderr } = await execCommand([command, ...words.value], options);
     await this.#learnIds();
     return { code, stdout: parsed(this.#scrub(stdout)), stderr: this.#scrub(stderr) };

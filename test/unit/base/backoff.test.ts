@@ -34,12 +34,12 @@ it('waits grow with each failure, and end early when the peer is known to be up'
   assert.equal(backoff.failures, 6);
 
   const waiting = wait();
-  backoff.hurry();
+  backoff.retryNow();
   await waiting;
   assert.equal(backoff.failures, 0);
 
   // A call during an attempt that then fails skips exactly one wait.
-  backoff.hurry();
+  backoff.retryNow();
   await wait();
   const last = wait();
   await new Promise((resolve) => setImmediate(resolve));

@@ -6,19 +6,19 @@ import { test, type TestContext } from 'node:test';
 import { registryAuthFor } from '../../../src/cli/registry-auth.ts';
 
 function caller(t: TestContext, config: unknown, env = {}) {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-docker-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'swarmd-docker-'));
+  t.after(() => rmSync(directory, { recursive: true }));
   const text = typeof config === 'string' ? config : JSON.stringify(config);
-  if (config !== null) writeFileSync(join(folder, 'config.json'), text);
+  if (config !== null) writeFileSync(join(directory, 'config.json'), text);
   const cliEnv = {
     home: '/none',
-    env: { ...env, DOCKER_CONFIG: folder, PATH: `${folder}:${process.env['PATH']}` },
+    env: { ...env, DOCKER_CONFIG: directory, PATH: `${directory}:${process.env['PATH']}` },
   };
   const auth = (image: string): unknown => {
     const { registryAuth } = registryAuthFor(cliEnv, image);
     return registryAuth === undefined ? null : JSON.parse(Buffer.from(registryAuth, 'base64url').toString());
   };
-  return { folder, auth };
+  return { directory, auth };
 }
 
 test('credentials of the file, by registry', (t) => {
@@ -45,8 +45,8 @@ test('credentials of the file, by registry', (t) => {
 });
 
 test('credentials of a helper', (t) => {
-  const { folder, auth } = caller(t, { credsStore: 'test' });
-  const helper = join(folder, 'docker-credential-test');
+  const { directory, auth } = caller(t, { credsStore: 'test' });
+  const helper = join(directory, 'docker-credential-test');
   const answer = `'{"Username":"me","Secret":"pw"}'`;
   writeFileSync(
     helper,

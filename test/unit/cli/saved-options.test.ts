@@ -6,11 +6,11 @@ import { after, it } from 'node:test';
 import { readSavedOptions, saveOptions } from '../../../src/cli/daemon/saved-options.ts';
 import type { NodeOptions } from '../../../src/daemon/types.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'swarmd-saved-'));
-after(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), 'swarmd-saved-'));
+after(() => rmSync(directory, { recursive: true }));
 
 const options = {
-  dataDir: folder,
+  dataDir: directory,
   engineHost: null,
   dns: null,
   socketPath: '/run/s.sock',
@@ -18,16 +18,16 @@ const options = {
 
 it('the options of a daemon are read back', () => {
   saveOptions(options);
-  assert.deepEqual(readSavedOptions(folder), {
+  assert.deepEqual(readSavedOptions(directory), {
     engineHost: 'none',
     dnsAddress: 'none',
     socket: '/run/s.sock',
   });
   const genericResources = { generic: { ssd: 3, gpu: 2 }, genericNames: { gpu: ['U1', 'U2'] } };
   saveOptions({ ...options, genericResources });
-  assert.deepEqual(readSavedOptions(folder).genericResources, ['ssd=3', 'gpu=U1', 'gpu=U2']);
+  assert.deepEqual(readSavedOptions(directory).genericResources, ['ssd=3', 'gpu=U1', 'gpu=U2']);
   saveOptions({ ...options, engineHost: 'unix:///e.sock', dns: { host: '127.0.0.1', port: 5353 } });
-  assert.deepEqual(readSavedOptions(folder), {
+  assert.deepEqual(readSavedOptions(directory), {
     engineHost: 'unix:///e.sock',
     dnsAddress: '127.0.0.1:5353',
     socket: '/run/s.sock',
@@ -35,18 +35,18 @@ it('the options of a daemon are read back', () => {
 });
 
 it('a missing or damaged file counts as nothing saved', () => {
-  assert.deepEqual(readSavedOptions(join(folder, 'none')), {});
-  writeFileSync(join(folder, 'daemon.json'), '{"engineHost": 7, "socket"');
-  assert.deepEqual(readSavedOptions(folder), {});
-  writeFileSync(join(folder, 'daemon.json'), '{"engineHost": 7, "socket": "/x"}');
-  assert.deepEqual(readSavedOptions(folder), { socket: '/x' });
+  assert.deepEqual(readSavedOptions(join(directory, 'none')), {});
+  writeFileSync(join(directory, 'daemon.json'), '{"engineHost": 7, "socket"');
+  assert.deepEqual(readSavedOptions(directory), {});
+  writeFileSync(join(directory, 'daemon.json'), '{"engineHost": 7, "socket": "/x"}');
+  assert.deepEqual(readSavedOptions(directory), { socket: '/x' });
 });
 
 it('the file states its format, and a newer one is refused as newer', () => {
   saveOptions(options);
-  assert.match(readFileSync(join(folder, 'daemon.json'), 'utf8'), /"format": 1,/);
-  writeFileSync(join(folder, 'daemon.json'), '{"format": 2}');
-  assert.throws(() => readSavedOptions(folder), /daemon\.json was written by a newer swarmd/);
+  assert.match(readFileSync(join(directory, 'daemon.json'), 'utf8'), /"format": 1,/);
+  writeFileSync(join(directory, 'daemon.json'), '{"format": 2}');
+  assert.throws(() => readSavedOptions(directory), /daemon\.json was written by a newer swarmd/);
 });
 
 function pathsIn(dataDir: string): unknown[] {
@@ -55,7 +55,7 @@ function pathsIn(dataDir: string): unknown[] {
 }
 
 it('paths inside the data directory follow it, and others stay', () => {
-  const [before, moved] = [join(folder, 'a'), join(folder, 'b')];
+  const [before, moved] = [join(directory, 'a'), join(directory, 'b')];
   mkdirSync(before);
   const api = { host: '::', port: 1, files: { cert: `${before}-certs/cert.pem`, key: '', ca: '' } };
   saveOptions({ ...options, dataDir: before, socketPath: join(before, 'run/api.sock'), api });
@@ -64,7 +64,11 @@ it('paths inside the data directory follow it, and others stay', () => {
 });
 
 it('paths that version 0.1.0 saved follow a directory that was copied or moved', () => {
-  const [before, copy, sockets] = [join(folder, 'old'), join(folder, 'copy'), join(folder, 'sockets')];
+  const [before, copy, sockets] = [
+    join(directory, 'old'),
+    join(directory, 'copy'),
+    join(directory, 'sockets'),
+  ];
   for (const path of [join(before, 'tls'), sockets]) mkdirSync(path, { recursive: true });
   const write = (dataDir: string, socket: string): void =>
     writeFileSync(

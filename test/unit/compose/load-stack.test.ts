@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { defaultRestartPolicy, defaultUpdateConfig } from '../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
-import { FOLDER, load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
+import { DIRECTORY, load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
 
 /** The only service of a stack that has just `body` under `services.web`. */
 function web(body: string, options: LoadOptions & { readonly top?: string } = {}): ServiceSpec {
@@ -186,7 +186,7 @@ secrets: {key: {external: true}}`,
       `services: {web: {image: nginx}}
 secrets: {a: {file: ./a.txt}, b: {environment: TOKEN}}
 configs: {c: {content: "x=$\${Y}"}}`,
-      { files: { [`${FOLDER}/a.txt`]: 'alpha' }, env: { TOKEN: 'beta' } },
+      { files: { [`${DIRECTORY}/a.txt`]: 'alpha' }, env: { TOKEN: 'beta' } },
     );
     const texts = [...plan.secrets, ...plan.configs].map(({ data }) =>
       Buffer.from(data, 'base64').toString(),
@@ -209,7 +209,7 @@ describe('a service', () => {
     const { task } = plan.services[0] as ServiceSpec;
     assert.equal(task.runtime, 'process');
     assert.deepEqual(task.container.args, ['node', '-e', '1']);
-    assert.equal(task.container.dir, `${FOLDER}/app`);
+    assert.equal(task.container.dir, `${DIRECTORY}/app`);
     assert.equal(task.container.image, '');
   });
 
@@ -226,7 +226,7 @@ describe('a service', () => {
 
   it('fills the environment from files, then its own, then the caller’s', () => {
     const spec = web('env_file: [a.env]\nenvironment: {B: 2, C: null, D: null}', {
-      files: { [`${FOLDER}/a.env`]: 'A=1\nB=file\n' },
+      files: { [`${DIRECTORY}/a.env`]: 'A=1\nB=file\n' },
       env: { C: 'outer' },
     });
     assert.deepEqual(spec.task.container.env, ['A=1', 'B=2', 'C=outer', 'D']);
@@ -248,7 +248,7 @@ describe('a service', () => {
           driverOptions: { type: 'nfs' },
         },
       },
-      { type: 'bind', source: `${FOLDER}/x`, target: '/y', readOnly: true },
+      { type: 'bind', source: `${DIRECTORY}/x`, target: '/y', readOnly: true },
     ]);
   });
 

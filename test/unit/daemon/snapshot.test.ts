@@ -128,7 +128,7 @@ describe('snapshot commands', () => {
       assert.match(stdout, /at entry 9, term 1: \d+ bytes in .*a\.snap/);
     }
     assert.equal((await stat(join(directory, 'a.snap'))).mode & 0o777, 0o600);
-    assert.equal((await cli.run('snapshot', 'save', 'no/such/folder/a')).exitCode, 1);
+    assert.equal((await cli.run('snapshot', 'save', 'no/such/directory/a')).exitCode, 1);
   });
 
   it('inspect it without showing a secret, and report damage', async () => {

@@ -26,18 +26,18 @@ const notice = (message: string): ServiceLogBatch => ({
 });
 const logParams = { ref: 'web', follow: true, tail: null, sinceMs: null };
 
-let folder: string;
+let directory: string;
 let socketPath: string;
 let server: HttpServer | null = null;
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'swarmd-http-'));
-  socketPath = join(folder, 'swarmd.sock');
+  directory = await mkdtemp(join(tmpdir(), 'swarmd-http-'));
+  socketPath = join(directory, 'swarmd.sock');
 });
 afterEach(async () => {
   await server?.close();
   server = null;
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
 async function serve(endpoint: Partial<ApiEndpoint>): Promise<void> {
@@ -428,9 +428,9 @@ describe('HTTP API: the socket file', () => {
   });
 
   it('refuses a path that is too long, and one in a missing directory', async () => {
-    socketPath = join(folder, 'x'.repeat(120));
+    socketPath = join(directory, 'x'.repeat(120));
     await assert.rejects(serve({}), { code: 'INVALID_ARGUMENT', message: /longer than 107 bytes.*--socket/ });
-    socketPath = join(folder, 'missing', 's.sock');
+    socketPath = join(directory, 'missing', 's.sock');
     await assert.rejects(serve({}), { code: 'UNAVAILABLE', message: /cannot be created/ });
   });
 });

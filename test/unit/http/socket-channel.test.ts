@@ -9,14 +9,14 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { SocketChannel } from '../../../src/http/socket-channel.ts';
 
 test('a client that is still writing when its channel is rejected can read the error', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-channel-'));
-  const server = createServer({ allowHalfOpen: true }).listen(join(folder, 'socket'));
+  const directory = mkdtempSync(join(tmpdir(), 'swarmd-channel-'));
+  const server = createServer({ allowHalfOpen: true }).listen(join(directory, 'socket'));
   await once(server, 'listening');
   t.after(() => {
     server.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
-  const socket = connect({ path: join(folder, 'socket'), allowHalfOpen: true });
+  const socket = connect({ path: join(directory, 'socket'), allowHalfOpen: true });
   const [accepted] = (await once(server, 'connection')) as [Socket];
   const refused = new SocketChannel(accepted, Buffer.alloc(0));
   const client = new SocketChannel(socket, Buffer.alloc(0));

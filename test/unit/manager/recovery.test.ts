@@ -8,7 +8,7 @@ import {
   type AnnouncementContext,
   Announcer,
   parseAnnouncement,
-  takeAnnouncement,
+  handleAnnouncement,
 } from '../../../src/manager/membership/address-announcer.ts';
 import { retireForceRemoved } from '../../../src/manager/membership/force-removed.ts';
 import type { RaftMember, RaftStatus } from '../../../src/raft/types.ts';
@@ -60,7 +60,7 @@ describe('an announced address', () => {
       raftStatus: () => aRaftStatus(members, over),
       reach: () => members,
       noteAddress: (id, address) => noted.push([id, address]),
-      tellLeader: async (announcement) => {
+      forwardToLeader: async (announcement) => {
         passed.push(announcement);
       },
     };
@@ -69,8 +69,8 @@ describe('an announced address', () => {
 
   it('is written by the leader, once', async () => {
     const { log, noted, passed, context } = setUp();
-    const answer = await takeAnnouncement(context, { nodeId: 'm2', address: 'new:5' }, soon);
-    await takeAnnouncement(context, { nodeId: 'm2', address: 'new:5' }, soon);
+    const answer = await handleAnnouncement(context, { nodeId: 'm2', address: 'new:5' }, soon);
+    await handleAnnouncement(context, { nodeId: 'm2', address: 'new:5' }, soon);
     assert.deepEqual(log.store.get('node', 'm2')?.manager, { raftId: 2, address: 'new:5' });
     assert.equal(log.batches.length, 2);
     assert.deepEqual(noted[0], [2, 'new:5']);
@@ -80,14 +80,14 @@ describe('an announced address', () => {
 
   it('is recorded and forwarded by a follower', async () => {
     const { log, noted, passed, context } = setUp({ role: 'follower', memberId: 3 });
-    await takeAnnouncement(context, { nodeId: 'm2', address: 'new:5' }, soon);
+    await handleAnnouncement(context, { nodeId: 'm2', address: 'new:5' }, soon);
     assert.deepEqual([noted, passed], [[[2, 'new:5']], [{ nodeId: 'm2', address: 'new:5' }]]);
     assert.equal(log.batches.length, 1);
   });
 
   it('is rejected from a non-member, and if it is invalid', async () => {
     const { context } = setUp();
-    await assert.rejects(takeAnnouncement(context, { nodeId: 'w1', address: 'new:5' }, soon), {
+    await assert.rejects(handleAnnouncement(context, { nodeId: 'w1', address: 'new:5' }, soon), {
       code: 'FAILED_PRECONDITION',
     });
     for (const address of ['', 'a b', 'x:0', 'x:99999', 7, null])

@@ -66,7 +66,7 @@ swarm_manager_nodes{state="down"} 0
 
   it('adds up durations from the lowest bucket to the highest', () => {
     const durations = new DurationHistogram();
-    for (const ms of [0, 1, 1.5, 7, 900, 20_000, -3]) durations.note(ms);
+    for (const ms of [0, 1, 1.5, 7, 900, 20_000, -3]) durations.observe(ms);
     const values = readMetrics(metricsText({ swarmd_raft_log_write_seconds: durations.read() }));
     const below = (le: string): number | undefined =>
       values.get(`swarmd_raft_log_write_seconds_bucket{le="${le}"}`);

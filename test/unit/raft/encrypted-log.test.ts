@@ -30,22 +30,22 @@ function sealingWith(...keys: Uint8Array[]): LogKeys {
   return { keys, isSealing: true };
 }
 
-async function aFolder(t: TestContext): Promise<string> {
+async function aDirectory(t: TestContext): Promise<string> {
   const parent = await mkdtemp(join(tmpdir(), 'swarmd-sealed-'));
   t.after(() => rm(parent, { recursive: true, force: true }));
   return join(parent, 'raft');
 }
 
 /** Files in which the secret can be read. */
-async function readableIn(folder: string): Promise<string[]> {
+async function readableIn(directory: string): Promise<string[]> {
   const found: string[] = [];
-  for (const name of await readdir(folder))
-    if ((await readFile(join(folder, name))).includes(SECRET)) found.push(name);
+  for (const name of await readdir(directory))
+    if ((await readFile(join(directory, name))).includes(SECRET)) found.push(name);
   return found;
 }
 
-async function loaded(folder: string, keys?: LogKeys): Promise<{ data: string[]; state: string }> {
-  const storage = await LevelStorage.open(folder, keys);
+async function loaded(directory: string, keys?: LogKeys): Promise<{ data: string[]; state: string }> {
+  const storage = await LevelStorage.open(directory, keys);
   try {
     const stored = await storage.load();
     const whole = await readSnapshotState(storage, snapshot.index, snapshot.term);
@@ -60,13 +60,13 @@ async function loaded(folder: string, keys?: LogKeys): Promise<{ data: string[];
 
 describe('a sealed log', () => {
   it('begins sealing under appends: then nothing readable is left, and everything comes back', async (t) => {
-    const folder = await aFolder(t);
+    const directory = await aDirectory(t);
     const [first, second] = [randomBytes(32), randomBytes(32)];
-    const storage = await LevelStorage.open(folder);
+    const storage = await LevelStorage.open(directory);
     await storage.load();
     await storage.initialise(7, { hardState, entries: entries(1, 500) });
     await storage.saveSnapshot(snapshot, [state], compacted);
-    assert.notDeepEqual(await readableIn(folder), []);
+    assert.notDeepEqual(await readableIn(directory), []);
 
     const sealed = storage.setKeys(sealingWith(first));
     for (let index = 501; index < 530; index++)
@@ -74,22 +74,25 @@ describe('a sealed log', () => {
     // Appends that replace entries during their re-encryption.
     await storage.append({ hardState: null, entries: entries(300, 320) });
     await sealed;
-    assert.deepEqual(await readableIn(folder), []);
+    assert.deepEqual(await readableIn(directory), []);
     await storage.setKeys(sealingWith(second, first));
     await storage.append({ hardState: null, entries: [entry(321)] });
     await storage.close();
-    assert.deepEqual(await readableIn(folder), []);
+    assert.deepEqual(await readableIn(directory), []);
 
     // Everything is re-encrypted with the second key, so the first is no longer needed.
     const expected = {
       data: entries(21, 321).map(({ data }) => Buffer.from(data).toString()),
       state: state.toString(),
     };
-    assert.deepEqual(await loaded(folder, sealingWith(second)), expected);
-    assert.deepEqual(await loaded(folder, { keys: [second], isSealing: false }), expected);
-    await assert.rejects(loaded(folder), (error) => error instanceof SwarmdError && error.code === 'CORRUPT');
-    await assert.rejects(loaded(folder, sealingWith(first)), /cannot be decrypted with any key/);
-    const { damage, counts } = await inspectLog(folder, () => {});
+    assert.deepEqual(await loaded(directory, sealingWith(second)), expected);
+    assert.deepEqual(await loaded(directory, { keys: [second], isSealing: false }), expected);
+    await assert.rejects(
+      loaded(directory),
+      (error) => error instanceof SwarmdError && error.code === 'CORRUPT',
+    );
+    await assert.rejects(loaded(directory, sealingWith(first)), /cannot be decrypted with any key/);
+    const { damage, counts } = await inspectLog(directory, () => {});
     assert.deepEqual(damage, []);
     assert.equal(counts.sealed, 301);
   });

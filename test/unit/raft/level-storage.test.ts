@@ -25,7 +25,7 @@ const entries = (from: number, to: number): Entry[] =>
   Array.from({ length: to - from + 1 }, (_, i) => entry(from + i));
 const hardState = { term: 1, vote: 7, commit: 3 };
 
-async function inFolder(run: (folder: string) => Promise<void>): Promise<void> {
+async function inDirectory(run: (directory: string) => Promise<void>): Promise<void> {
   const parent = await mkdtemp(join(tmpdir(), 'swarmd-level-'));
   try {
     await run(join(parent, 'raft'));
@@ -35,10 +35,10 @@ async function inFolder(run: (folder: string) => Promise<void>): Promise<void> {
 }
 
 async function written(
-  folder: string,
+  directory: string,
   run: (storage: LevelStorage) => Promise<void> = async () => {},
 ): Promise<void> {
-  const storage = await LevelStorage.open(folder);
+  const storage = await LevelStorage.open(directory);
   await storage.load();
   await storage.initialise(7, { hardState, entries: entries(1, 5) });
   await run(storage);
@@ -47,10 +47,10 @@ async function written(
 
 /** Changes the database behind the storage's back. */
 async function tamper(
-  folder: string,
+  directory: string,
   run: (db: Level<Uint8Array, Uint8Array>) => Promise<void>,
 ): Promise<void> {
-  const db = new Level<Uint8Array, Uint8Array>(folder, { keyEncoding: 'view', valueEncoding: 'view' });
+  const db = new Level<Uint8Array, Uint8Array>(directory, { keyEncoding: 'view', valueEncoding: 'view' });
   await db.open();
   await run(db);
   await db.close();
@@ -62,8 +62,8 @@ async function flip(db: Level<Uint8Array, Uint8Array>, key: Uint8Array, at: numb
   await db.put(key, value);
 }
 
-async function refusal(folder: string): Promise<SwarmdError> {
-  const storage = await LevelStorage.open(folder);
+async function refusal(directory: string): Promise<SwarmdError> {
+  const storage = await LevelStorage.open(directory);
   try {
     await storage.load();
   } catch (error) {
@@ -76,22 +76,22 @@ async function refusal(folder: string): Promise<SwarmdError> {
 }
 
 /** Writes a second batch, then truncates the journal by `bytes`. */
-async function writtenAndCut(folder: string, bytes: number, isAcknowledged: boolean): Promise<void> {
+async function writtenAndCut(directory: string, bytes: number, isAcknowledged: boolean): Promise<void> {
   let before = new Uint8Array();
-  await written(folder, async (storage) => {
-    before = await readFile(join(folder, 'witness'));
+  await written(directory, async (storage) => {
+    before = await readFile(join(directory, 'witness'));
     await storage.append({ hardState: { ...hardState, term: 2, vote: 9 }, entries: entries(6, 8) });
   });
-  if (!isAcknowledged) await writeFile(join(folder, 'witness'), before);
-  const [log = ''] = (await readdir(folder)).filter((name) => name.endsWith('.log'));
-  const { size } = await stat(join(folder, log));
-  await truncate(join(folder, log), size - bytes);
+  if (!isAcknowledged) await writeFile(join(directory, 'witness'), before);
+  const [log = ''] = (await readdir(directory)).filter((name) => name.endsWith('.log'));
+  const { size } = await stat(join(directory, log));
+  await truncate(join(directory, log), size - bytes);
 }
 
 describe('entries that a snapshot replaced', () => {
   test('give back their room on the disk', () =>
-    inFolder(async (folder) => {
-      await written(folder, async (storage) => {
+    inDirectory(async (directory) => {
+      await written(directory, async (storage) => {
         const data = new Uint8Array(MEBIBYTE);
         for (let index = 6; index <= 80; index++) {
           await storage.append({ hardState: null, entries: [{ ...entry(index), data }] });
@@ -100,8 +100,8 @@ describe('entries that a snapshot replaced', () => {
           await storage.saveSnapshot(snapshot, [data], { index: index - 10, term: 1 });
         }
       });
-      const files = await readdir(folder, { recursive: true });
-      const sizes = await Promise.all(files.map(async (name) => (await stat(join(folder, name))).size));
+      const files = await readdir(directory, { recursive: true });
+      const sizes = await Promise.all(files.map(async (name) => (await stat(join(directory, name))).size));
       const bytes = sizes.reduce((sum, size) => sum + size, 0);
       assert.ok(bytes < 25 * MEBIBYTE, `${bytes} bytes for a log of 10 MiB`);
     }));
@@ -109,16 +109,16 @@ describe('entries that a snapshot replaced', () => {
 
 describe('a torn tail', () => {
   test('is readable only by its owner', () =>
-    inFolder(async (folder) => {
-      await written(folder);
-      assert.equal((await stat(folder)).mode & 0o777, 0o700);
+    inDirectory(async (directory) => {
+      await written(directory);
+      assert.equal((await stat(directory)).mode & 0o777, 0o700);
     }));
 
   for (const bytes of [1, 100, 300]) {
     test(`is cut (${bytes} bytes lost): the batch that was being written vanishes whole`, async () => {
-      await inFolder(async (folder) => {
-        await writtenAndCut(folder, bytes, false);
-        const storage = await LevelStorage.open(folder);
+      await inDirectory(async (directory) => {
+        await writtenAndCut(directory, bytes, false);
+        const storage = await LevelStorage.open(directory);
         const state = await storage.load();
         await storage.close();
         assert.deepEqual(state.entries, entries(1, 5));
@@ -127,10 +127,10 @@ describe('a torn tail', () => {
     });
 
     test(`of a batch that was acknowledged (${bytes} bytes lost) is damage, at every start`, async () => {
-      await inFolder(async (folder) => {
-        await writtenAndCut(folder, bytes, true);
+      await inDirectory(async (directory) => {
+        await writtenAndCut(directory, bytes, true);
         for (let start = 0; start < 2; start++) {
-          const error = await refusal(folder);
+          const error = await refusal(directory);
           assert.equal(error.code, 'CORRUPT');
           assert.match(error.message, /its end is missing: it ends with .* entry 5, .* entry 8\./);
         }
@@ -139,13 +139,13 @@ describe('a torn tail', () => {
   }
 
   test('entries beyond the last acknowledged one are cut', async () => {
-    await inFolder(async (folder) => {
-      await written(folder);
-      await tamper(folder, (db) => db.put(entryKey(6), Uint8Array.of(1, 2, 3)));
-      const storage = await LevelStorage.open(folder);
+    await inDirectory(async (directory) => {
+      await written(directory);
+      await tamper(directory, (db) => db.put(entryKey(6), Uint8Array.of(1, 2, 3)));
+      const storage = await LevelStorage.open(directory);
       assert.equal((await storage.load()).entries.length, 5);
       await storage.close();
-      await tamper(folder, async (db) => assert.equal(await db.get(entryKey(6)), undefined));
+      await tamper(directory, async (db) => assert.equal(await db.get(entryKey(6)), undefined));
     });
   });
 });
@@ -171,71 +171,74 @@ describe('damage', () => {
     };
   for (const [title, { harm, says }] of Object.entries(cases)) {
     test(`${title} keeps the member from starting, and the message says what to do`, async () => {
-      await inFolder(async (folder) => {
-        await written(folder);
-        await tamper(folder, harm);
-        const error = await refusal(folder);
+      await inDirectory(async (directory) => {
+        await written(directory);
+        await tamper(directory, harm);
+        const error = await refusal(directory);
         assert.equal(error.code, 'CORRUPT');
         assert.match(error.message, says);
         assert.match(error.message, /join again/);
-        assert.ok(error.message.includes(folder));
+        assert.ok(error.message.includes(directory));
       });
     });
   }
 
   test('an entry that a later write had replaced is noticed when it is back', async () => {
-    await inFolder(async (folder) => {
-      await written(folder);
+    await inDirectory(async (directory) => {
+      await written(directory);
       let replaced: Uint8Array = new Uint8Array();
-      await tamper(folder, async (db) => {
+      await tamper(directory, async (db) => {
         replaced = (await db.get(entryKey(5))) as Uint8Array;
       });
-      const storage = await LevelStorage.open(folder);
+      const storage = await LevelStorage.open(directory);
       await storage.load();
       await storage.append({ hardState: { ...hardState, term: 2 }, entries: [entry(5, 2)] });
       await storage.append({ hardState: { ...hardState, term: 2 }, entries: [entry(6, 2)] });
       await storage.close();
-      await tamper(folder, (db) => db.put(entryKey(5), replaced));
-      assert.match((await refusal(folder)).message, /entry 5 is not the one that entry 6 was written after/);
+      await tamper(directory, (db) => db.put(entryKey(5), replaced));
+      assert.match(
+        (await refusal(directory)).message,
+        /entry 5 is not the one that entry 6 was written after/,
+      );
     });
   });
 
   test('a damaged snapshot is noticed when it is read', async () => {
-    await inFolder(async (folder) => {
+    await inDirectory(async (directory) => {
       const snapshot = { index: 4, term: 1, config: EMPTY_CONFIG, data: new Uint8Array(0) };
-      await written(folder, (storage) =>
+      await written(directory, (storage) =>
         storage.saveSnapshot(snapshot, [new Uint8Array(10)], { index: 2, term: 1 }),
       );
-      const state = join(folder, 'snapshot-1');
+      const state = join(directory, 'snapshot-1');
       const bytes = await readFile(state);
       bytes[8] = (bytes[8] ?? 0) ^ 1;
       await writeFile(state, bytes);
-      const storage = await LevelStorage.open(folder);
+      const storage = await LevelStorage.open(directory);
       await storage.load();
       await assert.rejects(readSnapshotState(storage, 4, 1), { code: 'CORRUPT' });
       await rm(state);
       await assert.rejects(readSnapshotState(storage, 4, 1), { code: 'CORRUPT' });
       await storage.close();
-      await tamper(folder, (db) => flip(db, SNAPSHOT_KEY, 8));
-      assert.equal((await refusal(folder)).code, 'CORRUPT');
+      await tamper(directory, (db) => flip(db, SNAPSHOT_KEY, 8));
+      assert.equal((await refusal(directory)).code, 'CORRUPT');
     });
   });
 
   test('leftovers of a crash are not damage: they are removed', async () => {
-    await inFolder(async (folder) => {
+    await inDirectory(async (directory) => {
       const snapshot = { index: 4, term: 1, config: EMPTY_CONFIG, data: new Uint8Array(0) };
-      await written(folder, (storage) =>
+      await written(directory, (storage) =>
         storage.saveSnapshot(snapshot, [new Uint8Array(10)], { index: 2, term: 1 }),
       );
-      await tamper(folder, (db) => db.put(entryKey(1), Uint8Array.of(1)));
-      await writeFile(join(folder, 'snapshot-5'), 'half a state');
-      const storage = await LevelStorage.open(folder);
+      await tamper(directory, (db) => db.put(entryKey(1), Uint8Array.of(1)));
+      await writeFile(join(directory, 'snapshot-5'), 'half a state');
+      const storage = await LevelStorage.open(directory);
       assert.deepEqual((await storage.load()).entries, entries(3, 5));
       await storage.close();
-      await tamper(folder, async (db) => {
+      await tamper(directory, async (db) => {
         assert.equal(await db.get(entryKey(1)), undefined);
       });
-      const files = await readdir(folder);
+      const files = await readdir(directory);
       assert.deepEqual(
         files.filter((name) => name.startsWith('snapshot-')),
         ['snapshot-1'],
@@ -246,29 +249,31 @@ describe('damage', () => {
 
 describe('the directory', () => {
   test('is locked against a second process', async () => {
-    await inFolder(async (folder) => {
-      const storage = await LevelStorage.open(folder);
+    await inDirectory(async (directory) => {
+      const storage = await LevelStorage.open(directory);
       const source = resolve(import.meta.dirname, '../../../src/raft/storage/level-storage.ts');
       const program = `import { LevelStorage } from ${JSON.stringify(source)};
-        LevelStorage.open(${JSON.stringify(folder)}).catch((error) => console.log(error.code, error.message));`;
+        LevelStorage.open(${JSON.stringify(directory)}).catch((error) => console.log(error.code, error.message));`;
       const args = ['--input-type=module-typescript', '-e', program];
       const { stdout } = await promisify(execFile)(process.execPath, args);
       assert.match(stdout, /^LOCKED .*in use by another process/);
-      assert.ok(stdout.includes(folder));
+      assert.ok(stdout.includes(directory));
       await storage.close();
     });
   });
 
   test('that cannot be made is reported by name', async () => {
-    await inFolder(async (folder) => {
-      await writeFile(folder, 'a file, not a folder');
-      await assert.rejects(LevelStorage.open(folder), (error: SwarmdError) => error.message.includes(folder));
+    await inDirectory(async (directory) => {
+      await writeFile(directory, 'a file, not a directory');
+      await assert.rejects(LevelStorage.open(directory), (error: SwarmdError) =>
+        error.message.includes(directory),
+      );
     });
   });
 
   test('after a failed write nothing is written any more', async () => {
-    await inFolder(async (folder) => {
-      const storage = await LevelStorage.open(folder);
+    await inDirectory(async (directory) => {
+      const storage = await LevelStorage.open(directory);
       await storage.load();
       await storage.close();
       await assert.rejects(storage.initialise(7, { hardState, entries: [] }), { code: 'UNAVAILABLE' });

@@ -28,8 +28,8 @@ const run = (from: number, to: number, term: number): Entry[] =>
 const hard = (term: number, commit: number) => ({ term, vote: term + 1, commit });
 
 /** Everything a member reads when it starts. */
-async function read(folder: string): Promise<{ state: StoredState; snapshot: Uint8Array | null }> {
-  const storage = await LevelStorage.open(folder);
+async function read(directory: string): Promise<{ state: StoredState; snapshot: Uint8Array | null }> {
+  const storage = await LevelStorage.open(directory);
   try {
     const state = await storage.load();
     return { state, snapshot: await readSnapshotState(storage, SNAPSHOT.index, SNAPSHOT.term) };
@@ -38,22 +38,22 @@ async function read(folder: string): Promise<{ state: StoredState; snapshot: Uin
   }
 }
 
-async function opened(folder: string, work: (storage: LevelStorage) => Promise<void>): Promise<void> {
-  const storage = await LevelStorage.open(folder);
+async function opened(directory: string, work: (storage: LevelStorage) => Promise<void>): Promise<void> {
+  const storage = await LevelStorage.open(directory);
   await storage.load();
   await work(storage);
   await storage.close();
 }
 
 /** Entries in the journal and in tables, some of them replaced, votes between them. */
-async function write(folder: string): Promise<void> {
-  await opened(folder, async (storage) => {
+async function write(directory: string): Promise<void> {
+  await opened(directory, async (storage) => {
     await storage.initialise(7, { hardState: hard(1, 0), entries: run(1, 30, 1) });
     await storage.saveSnapshot(SNAPSHOT, [new Uint8Array(20_000).fill(5)], { index: 10, term: 1 });
     await storage.append({ hardState: hard(2, 25), entries: [] });
     await storage.append({ hardState: hard(3, 25), entries: run(29, 32, 3) });
   });
-  await opened(folder, async (storage) => {
+  await opened(directory, async (storage) => {
     for (let index = 33; index < 60; index++)
       await storage.append({ hardState: hard(3, index - 1), entries: run(index, index, 3) });
     await storage.append({ hardState: hard(4, 58), entries: run(59, 61, 4) });
@@ -90,21 +90,21 @@ describe('a damaged file', () => {
   after(() => rmSync(parent, { recursive: true }));
 
   /** Opens a copy of the log that `harm` damaged. The result must be the complete state or a rejection. */
-  async function outcome(harm: (folder: string) => void): Promise<'whole' | 'refused'> {
-    const folder = join(parent, `copy-${copies++}`);
-    cpSync(whole, folder, { recursive: true });
-    harm(folder);
+  async function outcome(harm: (directory: string) => void): Promise<'whole' | 'refused'> {
+    const directory = join(parent, `copy-${copies++}`);
+    cpSync(whole, directory, { recursive: true });
+    harm(directory);
     try {
-      assert.deepEqual(await read(folder), expected);
+      assert.deepEqual(await read(directory), expected);
       return 'whole';
     } catch (error) {
       if (!(error instanceof SwarmdError)) throw error;
       assert.equal(error.code, 'CORRUPT', error.message);
       // A second attempt fails too: the first one must not hide the damage.
-      await assert.rejects(read(folder), { code: 'CORRUPT' });
+      await assert.rejects(read(directory), { code: 'CORRUPT' });
       return 'refused';
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   }
   const position = fc.double({ min: 0, max: 0.999999, noNaN: true });
@@ -113,11 +113,11 @@ describe('a damaged file', () => {
   test('with a bit flipped is noticed, or did not matter', async () => {
     const property = fc.asyncProperty(fc.nat(), position, fc.nat(7), async (chosen, at, bit) => {
       const file = named(chosen);
-      await outcome((folder) => {
-        const bytes = readFileSync(join(folder, file));
+      await outcome((directory) => {
+        const bytes = readFileSync(join(directory, file));
         const offset = Math.floor(at * bytes.length);
         bytes[offset] = (bytes[offset] ?? 0) ^ (1 << bit);
-        writeFileSync(join(folder, file), bytes);
+        writeFileSync(join(directory, file), bytes);
       });
     });
     await fc.assert(property, { numRuns: CASES });
@@ -126,9 +126,9 @@ describe('a damaged file', () => {
   test('with a truncated end is refused', async () => {
     const property = fc.asyncProperty(fc.nat(), position, async (chosen, at) => {
       const file = named(chosen);
-      const cut = (folder: string): void => {
-        const { length } = readFileSync(join(folder, file));
-        truncateSync(join(folder, file), Math.floor(at * length));
+      const cut = (directory: string): void => {
+        const { length } = readFileSync(join(directory, file));
+        truncateSync(join(directory, file), Math.floor(at * length));
       };
       assert.equal(await outcome(cut), 'refused', file);
     });
@@ -138,11 +138,11 @@ describe('a damaged file', () => {
   test('with a page of zeros is noticed, or did not matter', async () => {
     const property = fc.asyncProperty(fc.nat(), fc.nat(30), async (chosen, page) => {
       const file = named(chosen);
-      await outcome((folder) => {
-        const bytes = readFileSync(join(folder, file));
+      await outcome((directory) => {
+        const bytes = readFileSync(join(directory, file));
         const from = (page * 4096) % bytes.length;
         bytes.fill(0, from, Math.min(bytes.length, from + 4096));
-        writeFileSync(join(folder, file), bytes);
+        writeFileSync(join(directory, file), bytes);
       });
     });
     await fc.assert(property, { numRuns: CASES });
@@ -150,12 +150,12 @@ describe('a damaged file', () => {
 
   test('that is missing is refused, and the inspector names what is gone', async () => {
     for (const file of files) {
-      assert.equal(await outcome((folder) => rmSync(join(folder, file))), 'refused', file);
+      assert.equal(await outcome((directory) => rmSync(join(directory, file))), 'refused', file);
     }
-    const folder = join(parent, 'inspected');
-    cpSync(whole, folder, { recursive: true });
-    for (const file of files.filter((name) => name.endsWith('.log'))) rmSync(join(folder, file));
-    const { damage } = await inspectLog(folder, () => {});
+    const directory = join(parent, 'inspected');
+    cpSync(whole, directory, { recursive: true });
+    for (const file of files.filter((name) => name.endsWith('.log'))) rmSync(join(directory, file));
+    const { damage } = await inspectLog(directory, () => {});
     assert.match(damage.join('\n'), /its end is missing/);
   });
 
@@ -174,32 +174,32 @@ describe('a damaged file', () => {
   });
 
   test('that is the root is missed before anything else is touched', async () => {
-    const folder = join(parent, 'rootless');
-    await opened(folder, (storage) =>
+    const directory = join(parent, 'rootless');
+    await opened(directory, (storage) =>
       storage.initialise(7, { hardState: hard(1, 0), entries: run(1, 3, 1) }),
     );
-    rmSync(join(folder, 'CURRENT'));
-    const left = readdirSync(folder);
+    rmSync(join(directory, 'CURRENT'));
+    const left = readdirSync(directory);
     for (let start = 0; start < 2; start++) {
-      await assert.rejects(read(folder), { code: 'CORRUPT', message: /the file CURRENT is missing/ });
+      await assert.rejects(read(directory), { code: 'CORRUPT', message: /the file CURRENT is missing/ });
       await assert.rejects(
-        inspectLog(folder, () => {}),
+        inspectLog(directory, () => {}),
         { code: 'CORRUPT' },
       );
-      assert.deepEqual(readdirSync(folder), left);
+      assert.deepEqual(readdirSync(directory), left);
     }
   });
 
   test('after the last acknowledged write is a torn tail: it is cut', async () => {
     const [log = ''] = files.filter((name) => name.endsWith('.log'));
     for (const tail of [Buffer.alloc(3, 7), Buffer.alloc(900, 7), Buffer.alloc(70_000)]) {
-      const append = (folder: string): void => writeFileSync(join(folder, log), tail, { flag: 'a' });
+      const append = (directory: string): void => writeFileSync(join(directory, log), tail, { flag: 'a' });
       assert.equal(await outcome(append), 'whole');
     }
   });
 
   test('of the watermark alone proves nothing', async () => {
-    assert.equal(await outcome((folder) => rmSync(join(folder, 'witness'))), 'whole');
-    assert.equal(await outcome((folder) => writeFileSync(join(folder, 'witness'), 'x')), 'whole');
+    assert.equal(await outcome((directory) => rmSync(join(directory, 'witness'))), 'whole');
+    assert.equal(await outcome((directory) => writeFileSync(join(directory, 'witness'), 'x')), 'whole');
   });
 });

@@ -25,10 +25,10 @@ const places: Record<string, () => Promise<Place>> = {
     return { open: async () => new MemoryStorage(disk), remove: async () => {} };
   },
   leveldb: async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'swarmd-raft-'));
+    const directory = await mkdtemp(join(tmpdir(), 'swarmd-raft-'));
     return {
-      open: () => LevelStorage.open(join(folder, 'raft')),
-      remove: () => rm(folder, { recursive: true, force: true }),
+      open: () => LevelStorage.open(join(directory, 'raft')),
+      remove: () => rm(directory, { recursive: true, force: true }),
     };
   },
 };

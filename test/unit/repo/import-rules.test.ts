@@ -186,20 +186,20 @@ const lintSamples: readonly (readonly [path: string, source: string, rule: strin
 ];
 
 test('the linter finds each kind of violation', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-lint-'));
+  const directory = mkdtempSync(join(tmpdir(), 'swarmd-lint-'));
   try {
     for (const name of ['.oxlintrc.json', 'tsconfig.json', 'package.json']) {
-      cpSync(join(projectRoot, name), join(folder, name));
+      cpSync(join(projectRoot, name), join(directory, name));
     }
-    symlinkSync(join(projectRoot, 'node_modules'), join(folder, 'node_modules'));
+    symlinkSync(join(projectRoot, 'node_modules'), join(directory, 'node_modules'));
     for (const [path, source] of lintSamples) {
-      mkdirSync(join(folder, dirname(path)), { recursive: true });
-      writeFileSync(join(folder, path), `${source}\n`);
+      mkdirSync(join(directory, dirname(path)), { recursive: true });
+      writeFileSync(join(directory, path), `${source}\n`);
     }
     const run = spawnSync(
       join(projectRoot, 'node_modules/.bin/oxlint'),
       ['--type-aware', '--format=unix', 'src'],
-      { cwd: folder, encoding: 'utf8' },
+      { cwd: directory, encoding: 'utf8' },
     );
     for (const [path, source, rule] of lintSamples) {
       const lines = run.stdout.split('\n').filter((line) => line.startsWith(`${path}:`));
@@ -211,6 +211,6 @@ test('the linter finds each kind of violation', () => {
         );
     }
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 });

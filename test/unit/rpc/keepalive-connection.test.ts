@@ -33,13 +33,13 @@ describe('keepalive connections', () => {
   /** A server that knows one token; `taken` resolves with the keepalive connection opened with it. */
   async function aServer() {
     const { promise: taken, resolve } = Promise.withResolvers<KeepaliveConnection>();
-    const onWatch = (token: string, watch: KeepaliveConnection): boolean => {
+    const onKeepalive = (token: string, watch: KeepaliveConnection): boolean => {
       if (token === 'n1.secret') resolve(watch);
       return token === 'n1.secret';
     };
     const counters = createRpcCounters();
     const serverLimits = { ...defaultServerLimits, handshakeTimeoutMs: 200, unauthenticatedMax: 1 };
-    const server = await net.listen(credentials, { onWatch, counters, serverLimits });
+    const server = await net.listen(credentials, { onKeepalive, counters, serverLimits });
     return { server, taken, counters };
   }
 
@@ -74,7 +74,7 @@ describe('keepalive connections', () => {
   it('echo pings when polled, without a ping waking the accepting process', async () => {
     const { server, taken } = await aServer();
     const near = await open(server, 'n1.secret');
-    const { answer } = await taken;
+    const { echoPings: answer } = await taken;
     assert.ok(near.ping !== undefined && answer !== undefined);
     assert.equal(answer(), false);
     for (let round = 0; round < 300; round++) {

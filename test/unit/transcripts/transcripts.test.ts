@@ -9,12 +9,12 @@ import { it } from 'node:test';
 import { parseScript } from '../../raft/datadriven.ts';
 import { TranscriptWorld } from './world.ts';
 
-const FOLDER = join(import.meta.dirname, 'testdata');
+const DIRECTORY = join(import.meta.dirname, 'testdata');
 const isUpdate = process.argv.includes('--update') || process.env['UPDATE_TRANSCRIPTS'] === '1';
 
-for (const name of readdirSync(FOLDER).filter((file) => file.endsWith('.txt'))) {
+for (const name of readdirSync(DIRECTORY).filter((file) => file.endsWith('.txt'))) {
   it(name, () => {
-    const path = join(FOLDER, name);
+    const path = join(DIRECTORY, name);
     const text = readFileSync(path, 'utf8');
     const world = new TranscriptWorld();
     const cases = parseScript(name, text);

@@ -15,7 +15,7 @@ interface Program {
   readonly port: number;
 }
 
-const folder = mkdtempSync(join(tmpdir(), 'swarmd-voting-'));
+const directory = mkdtempSync(join(tmpdir(), 'swarmd-voting-'));
 const running = new Set<ChildProcess>();
 
 /** Starts a program and waits until it says `sign`, from which the port is read. */
@@ -25,7 +25,7 @@ async function start(
   sign = /listens on port (\d+)/,
 ): Promise<Program> {
   const child = spawn(process.execPath, [join(projectRoot, `examples/voting/images/${name}.ts`)], {
-    env: { PORT: '0', DATA_DIR: folder, ...env },
+    env: { PORT: '0', DATA_DIR: directory, ...env },
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   running.add(child);
@@ -87,7 +87,7 @@ describe('the voting programs', () => {
   });
   after(() => {
     for (const child of running) child.kill('SIGKILL');
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   test('a vote is counted, and a voter who changes it is counted once', async () => {

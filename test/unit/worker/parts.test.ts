@@ -207,17 +207,20 @@ describe('worker store', () => {
     store.removeTask(gone.id);
     store.putManagers([{ nodeId: 'n' as NodeId, address: 'a:1' }]);
     await store.flush();
-    const folder = join(dataDir, 'worker', 'tasks');
+    const directory = join(dataDir, 'worker', 'tasks');
     const broken = `${freshTaskId()}.json`;
-    await writeFile(join(folder, broken), '{"task":');
+    await writeFile(join(directory, broken), '{"task":');
     const loaded = await new WorkerStore(dataDir, silentLogger).load();
     assert.deepEqual(
       loaded.tasks.map((record) => [record.task.id, record.status.message]),
       [[task.id, 'two']],
     );
     assert.deepEqual(loaded.managers, [{ nodeId: 'n', address: 'a:1' }]);
-    assert.deepEqual((await readdir(folder)).toSorted(), [`${task.id}.json`, `${broken}.corrupt`].toSorted());
-    assert.equal(await readFile(join(folder, `${broken}.corrupt`), 'utf8'), '{"task":');
+    assert.deepEqual(
+      (await readdir(directory)).toSorted(),
+      [`${task.id}.json`, `${broken}.corrupt`].toSorted(),
+    );
+    assert.equal(await readFile(join(directory, `${broken}.corrupt`), 'utf8'), '{"task":');
   });
 
   test('a failed write is retried with the next one, and leaves no temporary file', async (t) => {

@@ -58,7 +58,7 @@ export function afterPause(
   reconnectMs: number,
 ): Pick<Silence, 'stalledMs' | 'grace'> {
   const mayHaveGivenUp = pausedMs + heartbeatMs >= heartbeatTimeoutMs(heartbeatMs, false);
-  const isSameSilence = grace !== null && liveness.heardMs < grace.fromMs;
+  const isSameSilence = grace !== null && liveness.lastSeenMs < grace.fromMs;
   return {
     stalledMs: Math.min(heartbeatMs * HEARTBEATS_MISSED_MAX, stalledMs + pausedMs),
     grace:

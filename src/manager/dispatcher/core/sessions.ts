@@ -136,7 +136,7 @@ export class DispatcherCore {
       id: sessionId,
       nodeId: node.id,
       takesPeers,
-      liveness: { heardMs: nowMs, restMs: 0 },
+      liveness: { lastSeenMs: nowMs, keepaliveGraceMs: 0 },
       hasKeepalive: false,
       keepalive: null,
       isManager: node.spec.role === 'manager',
@@ -182,7 +182,7 @@ export class DispatcherCore {
     const extraSilenceMs = session.hasKeepalive
       ? keepaliveExtraSilenceMs(heartbeatMs)
       : Math.max(0, nextMs - heartbeatMs);
-    session.liveness = { heardMs: nowMs, restMs: extraSilenceMs };
+    session.liveness = { lastSeenMs: nowMs, keepaliveGraceMs: extraSilenceMs };
     session.keepalive = allowsKeepaliveBytes ? { everyMs: nextMs, dueMs: nowMs + nextMs } : null;
     session.stalledMs = 0;
     session.heartbeatMs = heartbeatMs;
@@ -194,7 +194,7 @@ export class DispatcherCore {
   keepaliveReceived(nodeId: NodeId, nowMs: number): number {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) return 0;
-    session.liveness = { heardMs: nowMs, restMs: session.liveness.restMs };
+    session.liveness = { lastSeenMs: nowMs, keepaliveGraceMs: session.liveness.keepaliveGraceMs };
     session.keepalive &&= { ...session.keepalive, dueMs: nowMs + session.keepalive.everyMs };
     session.stalledMs = 0;
     return this.#periodsOf(session);
@@ -248,7 +248,7 @@ export class DispatcherCore {
     // A notice needs another manager, and nodes of 0.1.0 send none.
     const mayNotify = keepalive !== null && dialsConcurrently && this.#managers > 1;
     const noticeMs = mayNotify ? noticeDeadline(session, keepalive.dueMs) : 0;
-    return Math.max(expiryOf(session), session.liveness.heardMs + ownMs, noticeMs);
+    return Math.max(expiryOf(session), session.liveness.lastSeenMs + ownMs, noticeMs);
   }
 
   /** Records that the node has opened a keepalive connection. */

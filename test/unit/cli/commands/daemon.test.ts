@@ -261,7 +261,7 @@ describe('--detach', () => {
     assert.match(stderr, /a daemon is already running with the data directory/);
     for (const flags of [['-d'], []]) {
       const cli = new TestCli();
-      cli.startNode = () => Promise.reject(new SwarmdError('LOCKED', 'the folder is in use'));
+      cli.startNode = () => Promise.reject(new SwarmdError('LOCKED', 'the directory is in use'));
       const again = await cli.run('init', ...flags);
       assert.match(again.stderr, /already part of a swarm, as manager; run "swarmd leave" first/);
     }

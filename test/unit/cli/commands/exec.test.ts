@@ -22,13 +22,13 @@ const soon = (): AbortSignal => AbortSignal.timeout(60_000);
 
 describe('access to a running task', () => {
   const task = makeTask({ container: { command: ['sleep', '600'] } });
-  let folder: string;
+  let directory: string;
   let runtime: ProcessRuntime;
 
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'swarmd-cli-'));
+    directory = await mkdtemp(join(tmpdir(), 'swarmd-cli-'));
     runtime = new ProcessRuntime(
-      { dataDir: join(folder, 'data'), nodeId: 'n1' },
+      { dataDir: join(directory, 'data'), nodeId: 'n1' },
       { clock: systemClock(), random: systemRandom(), log: silentLogger },
     );
     await runtime.create(task, plainSetup, soon());
@@ -37,12 +37,12 @@ describe('access to a running task', () => {
   after(async () => {
     await runtime.remove(task.id, soon());
     await runtime.close();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   const cliFor = (typed: readonly string[] = []): TestCli => {
     const cli = new TestCli();
-    cli.cwd = folder;
+    cli.cwd = directory;
     cli.api.openChannel = ({ ref, purpose }: TaskChannelParams) => {
       assert.equal(ref, 'web.1');
       return new ClientChannel(
@@ -107,8 +107,8 @@ describe('access to a running task', () => {
 
   it('cp copies files and directories in both directions, into a directory or under a new name', async () => {
     const cli = cliFor();
-    await mkdir(join(folder, 'site/deep'), { recursive: true });
-    await writeFile(join(folder, 'site/deep/page'), 'hello');
+    await mkdir(join(directory, 'site/deep'), { recursive: true });
+    await writeFile(join(directory, 'site/deep/page'), 'hello');
     const succeeds = async (...args: string[]): Promise<void> => {
       const { exitCode, stderr } = await cli.run('cp', ...args);
       assert.deepEqual([exitCode, stderr], [0, '']);
@@ -117,8 +117,8 @@ describe('access to a running task', () => {
     await succeeds('site', 'web.1:copy');
     await succeeds('web.1:copy/site/deep/page', 'page');
     await succeeds('web.1:copy/deep', '.');
-    assert.equal(await readFile(join(folder, 'page'), 'utf8'), 'hello');
-    assert.equal(await readFile(join(folder, 'deep/page'), 'utf8'), 'hello');
+    assert.equal(await readFile(join(directory, 'page'), 'utf8'), 'hello');
+    assert.equal(await readFile(join(directory, 'deep/page'), 'utf8'), 'hello');
     for (const [args, message] of [
       [['web.1:none', '.'], /none does not exist in the task/],
       [['none', 'web.1:.'], /no such file or directory on this machine: none/],

@@ -7,7 +7,7 @@ import { SwarmdError } from '../../../../src/base/errors.ts';
 import { wantsColor } from '../../../../src/cli/system-env.ts';
 import { TestCli } from '../../../support/cli.ts';
 
-function folder(t: TestContext, files: Readonly<Record<string, string>>): string {
+function directory(t: TestContext, files: Readonly<Record<string, string>>): string {
   const path = mkdtempSync(join(tmpdir(), 'swarmd-cli-'));
   t.after(() => rmSync(path, { recursive: true }));
   for (const [name, text] of Object.entries(files)) writeFileSync(join(path, name), text);
@@ -17,7 +17,7 @@ function folder(t: TestContext, files: Readonly<Record<string, string>>): string
 describe('api-cert', () => {
   it('names the address that the daemon listens on, or the flag that makes it listen', async (t) => {
     const cli = new TestCli();
-    cli.cwd = folder(t, {});
+    cli.cwd = directory(t, {});
     const silent = await cli.run('api-cert', 'certs');
     assert.match(silent.stdout, /tcp:\/\/HOST:2376 .*start it with --api-addr/s);
     for (const [address, told] of [
@@ -38,7 +38,7 @@ describe('stack deploy', () => {
 
   it('creates, is idempotent, then updates and prunes', async (t) => {
     const cli = new TestCli();
-    cli.cwd = folder(t, {
+    cli.cwd = directory(t, {
       'a.yml': FILE,
       'b.yml': FILE.replace('nginx:1', 'nginx:2').replace(/ {2}db:[^]*$/, ''),
     });
@@ -62,7 +62,7 @@ describe('stack deploy', () => {
   it('prints the planned changes by compose key with --dry-run, and changes nothing', async (t) => {
     const cli = new TestCli();
     const web = 'nginx:2, command: b, environment: {PASSWORD: hush}, deploy: {replicas: 3}, configs: [app]';
-    cli.cwd = folder(t, {
+    cli.cwd = directory(t, {
       'a.yml': 'services: {web: {image: nginx:1}, db: {image: redis}, old: {image: i}}',
       'b.yml': `services: {web: {image: ${web}}, db: {image: redis}, new: {image: i}}\nconfigs: {app: {content: one}}`,
     });
@@ -89,7 +89,7 @@ describe('stack deploy', () => {
     const cli = new TestCli();
     const more = '    secrets: [pw]\n    configs: [app]\n';
     const file = `${FILE}${more}secrets: {pw: {file: pw.txt}}\nconfigs: {app: {file: pw.txt}}\n`;
-    cli.cwd = folder(t, { 'a.yml': file, 'pw.txt': 'one' });
+    cli.cwd = directory(t, { 'a.yml': file, 'pw.txt': 'one' });
     cli.api.failures.set('service.deploy', new SwarmdError('FAILED_PRECONDITION', 'port 80 is in use'));
     const { exitCode, stdout, stderr } = await cli.run('stack', 'deploy', '-c', 'a.yml', 'shop');
     assert.deepEqual([exitCode, stderr], [1, 'Error: port 80 is in use\n']);
@@ -107,7 +107,7 @@ describe('stack deploy', () => {
       const cli = new TestCli();
       const file = `${FILE}    ${kind}s: [pw]\n${kind}s: {pw: {file: pw.txt, name: shop_pw}}\n`;
       const made = (): number | undefined => cli.api[`${kind}s`][0]?.meta.version;
-      cli.cwd = folder(t, { 'a.yml': file, 'pw.txt': 'one' });
+      cli.cwd = directory(t, { 'a.yml': file, 'pw.txt': 'one' });
       const deploy = async (): Promise<{ exitCode: number; stderr: string }> =>
         await cli.run('stack', 'deploy', '-c', 'a.yml', 'shop');
       assert.equal((await deploy()).exitCode, 0);
@@ -130,7 +130,7 @@ describe('stack deploy', () => {
 
   it('works with a daemon of a version that lists configs only with their payloads', async (t) => {
     const cli = new TestCli();
-    cli.cwd = folder(t, { 'a.yml': `${FILE}    configs: [app]\nconfigs: {app: {content: one}}\n` });
+    cli.cwd = directory(t, { 'a.yml': `${FILE}    configs: [app]\nconfigs: {app: {content: one}}\n` });
     cli.api.listsWithoutData = false;
     assert.equal((await cli.run('stack', 'deploy', '-c', 'a.yml', 'shop')).exitCode, 0);
     assert.match((await cli.run('config', 'ls')).stdout, /shop_app/);
@@ -173,7 +173,7 @@ describe('stack deploy', () => {
 
   it('warns by file, line and key, and refuses with --strict', async (t) => {
     const cli = new TestCli();
-    cli.cwd = folder(t, { 'a.yml': `${FILE}    build: .\n` });
+    cli.cwd = directory(t, { 'a.yml': `${FILE}    build: .\n` });
     const lenient = await cli.run('stack', 'deploy', '-c', 'a.yml', 'shop');
     assert.equal(lenient.exitCode, 0);
     assert.match(lenient.stderr, /^warning: a\.yml:7: services\.db\.build: /);
@@ -184,7 +184,7 @@ describe('stack deploy', () => {
 
   it('changes nothing if the file or a prerequisite is invalid', async (t) => {
     const cli = new TestCli();
-    cli.cwd = folder(t, {
+    cli.cwd = directory(t, {
       'bad.yml': 'services:\n  web: {imge: x}',
       'ext.yml': `${FILE}networks: {default: {external: true, name: outer}}`,
     });
@@ -207,7 +207,7 @@ describe('stack deploy', () => {
   it('reads variables from --env-file, and hints at an unused .env file', async (t) => {
     const cli = new TestCli();
     const text = 'services: {web: {image: "app:${TAG}", environment: {P: "${PASS?}"}}}';
-    cli.cwd = folder(t, { 'a.yml': text, '.env': 'TAG=1\nPASS="x y"\n' });
+    cli.cwd = directory(t, { 'a.yml': text, '.env': 'TAG=1\nPASS="x y"\n' });
     const without = await cli.run('stack', 'deploy', '-c', 'a.yml', 'shop');
     assert.equal(without.exitCode, 1);
     assert.match(without.stderr, /^warning: a\.yml:1: services\.web\.image: the variable TAG is not set/);

@@ -83,9 +83,9 @@ test('an upgrade keeps set options and takes new defaults; a rollback restores a
 
 test('a password is literal, and survives a renamed key but not a changed type', async () => {
   const { cli, does, refuses, running } = setUp();
-  await using folder = await mkdtempDisposable(join(tmpdir(), 'swarmd-options-'));
-  cli.cwd = folder.path;
-  await writeFile(join(folder.path, 'options'), '\uFEFFUSER=ann\r\nPASSWORD=a$b #c\r\n');
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'swarmd-options-'));
+  cli.cwd = directory.path;
+  await writeFile(join(directory.path, 'options'), '\uFEFFUSER=ann\r\nPASSWORD=a$b #c\r\n');
   await does('install - --options options');
   cli.stdin = PACKAGE.replaceAll('password', 'key');
   await does('upgrade db -');

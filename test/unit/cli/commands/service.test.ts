@@ -521,8 +521,8 @@ it('an autoscaled service shows its limits, usage, last change and what blocks t
     ...cli.api.service('web'),
     autoscaleStatus: { at: cli.cliEnv().clock.nowMs() - 3_600_000 * 3, from: 2, to: 3, reason },
   });
-  const figures = { needed: 2, measured: 3, nanoCpus: 1e9, memoryBytes: 2 ** 25 };
-  cli.api.autoscaling = { [cli.api.service('web').id]: { ...figures, held: 'it waits' } };
+  const metrics = { needed: 2, measured: 3, nanoCpus: 1e9, memoryBytes: 2 ** 25 };
+  cli.api.autoscaling = { [cli.api.service('web').id]: { ...metrics, held: 'it waits' } };
   const facts = [
     ['Autoscale:', '1 to 9, cpu 50% (target 70%), memory 32MiB (target 64MiB)'],
     ['Last scaled:', `3 hours ago from 2 to 3: ${reason}`],

@@ -19,7 +19,7 @@ interface Asked {
   readonly body: Buffer;
 }
 
-let folder: string;
+let directory: string;
 let engine: Server;
 let node: ApiNode;
 let asked: Asked[];
@@ -108,8 +108,8 @@ function fakeEngine(): Server {
 
 beforeEach(async () => {
   asked = [];
-  folder = await mkdtemp(join(tmpdir(), 'swarmd-engine-'));
-  const path = join(folder, 'engine.sock');
+  directory = await mkdtemp(join(tmpdir(), 'swarmd-engine-'));
+  const path = join(directory, 'engine.sock');
   engine = fakeEngine().listen(path);
   await once(engine, 'listening');
   node = await startApiNode({ engineHost: `unix://${path}` });
@@ -118,7 +118,7 @@ afterEach(async () => {
   await node.close();
   for (const socket of sockets) socket.destroy();
   engine.close();
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
 describe('Docker API: the engine proxy', () => {
@@ -293,7 +293,7 @@ describe('Docker API: the engine proxy', () => {
 
   it('a worker has the managers put its containers on networks that its engine does not know', async () => {
     await node.close();
-    node = await startApiNode({ engineHost: `unix://${join(folder, 'engine.sock')}`, isWorker: true });
+    node = await startApiNode({ engineHost: `unix://${join(directory, 'engine.sock')}`, isWorker: true });
     const { spec, ...network } = aNetwork('shared');
     node.log.apply([
       { kind: 'create', table: 'network', object: { ...network, spec: { ...spec, attachable: true } } },

@@ -28,12 +28,12 @@ function serve(socket: Socket): void {
 }
 
 it('passes on the body of a request that becomes a stream, and the end of the stream', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-upgrade-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  const engine = createServer(serve).listen(join(folder, 'engine.sock'));
+  const directory = mkdtempSync(join(tmpdir(), 'swarmd-upgrade-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const engine = createServer(serve).listen(join(directory, 'engine.sock'));
   await once(engine, 'listening');
   t.after(() => engine.close());
-  const api = await startApiNode({ engineHost: `unix://${join(folder, 'engine.sock')}` });
+  const api = await startApiNode({ engineHost: `unix://${join(directory, 'engine.sock')}` });
   t.after(() => api.close());
   const client = createConnection(api.socketPath);
   t.after(() => client.destroy());

@@ -159,13 +159,13 @@ describe('dispatcher: nodes with a keepalive connection', () => {
         const core = aLeaderWithKeepalive();
         let nextMs = 0;
         let isWatched = true;
-        let contact: Liveness = { heardMs: 0, restMs: 0 };
+        let contact: Liveness = { lastSeenMs: 0, keepaliveGraceMs: 0 };
         const beat = (nowMs: number): void => {
           assert.deepEqual(core.expire(nowMs), []);
           const next = core.heartbeat(n0, 's', nowMs);
           assert.ok(next !== null);
           nextMs = nowMs + next.nextMs;
-          contact = { heardMs: nowMs, restMs: Math.max(0, next.nextMs - HEARTBEAT_MS) };
+          contact = { lastSeenMs: nowMs, keepaliveGraceMs: Math.max(0, next.nextMs - HEARTBEAT_MS) };
           if (next.offersKeepalive) core.keepaliveOpened(n0);
           isWatched ||= next.offersKeepalive;
         };

@@ -28,7 +28,7 @@ describe('keepalive bytes', () => {
     const pass = (ms: number): void => {
       for (let left = ms; left > 0; left -= 100) clock.advance(100);
     };
-    beats.expect(n1, { ...aWatch(), answer }, 8_000, PERIOD_MS);
+    beats.expect(n1, { ...aWatch(), echoPings: answer }, 8_000, PERIOD_MS);
     return { beats, heard, looks, node, pass };
   }
 
@@ -45,7 +45,7 @@ describe('keepalive bytes', () => {
 
   it('are allowed in long runs only once the interval is stable', () => {
     const { beats } = setUp();
-    const watch = { ...aWatch(), answer: () => true };
+    const watch = { ...aWatch(), echoPings: () => true };
     const allowed = [2_000, 5_000, 5_000].map((everyMs) => beats.expect(n1, watch, everyMs, PERIOD_MS));
     assert.deepEqual(allowed, [8, 8, 64]);
     assert.equal(beats.expect(n1, null, 5_000, PERIOD_MS), 0);
@@ -71,7 +71,7 @@ describe('keepalive bytes', () => {
   it("are counted from the last full heartbeat, on the node's current connection", () => {
     const { beats, heard, looks, pass } = setUp();
     pass(2_500);
-    beats.expect(n1, { ...aWatch(), answer: () => true }, 8_000, PERIOD_MS);
+    beats.expect(n1, { ...aWatch(), echoPings: () => true }, 8_000, PERIOD_MS);
     pass(17_000);
     assert.deepEqual([looks, heard], [[], [11_000, 19_000]]);
   });
@@ -82,7 +82,7 @@ describe('keepalive bytes', () => {
     pass(20_000);
     assert.equal(looks.at(-1), 11_000);
     assert.deepEqual(heard, []);
-    beats.expect(n1, { ...aWatch(), answer: () => true }, 8_000, PERIOD_MS);
+    beats.expect(n1, { ...aWatch(), echoPings: () => true }, 8_000, PERIOD_MS);
     beats.clear();
     pass(20_000);
     assert.deepEqual(heard, []);

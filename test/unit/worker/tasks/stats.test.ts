@@ -56,15 +56,15 @@ it('does not wait longer than its signal for a runtime that hangs', async () => 
     if (taskId === tasks[0]?.id) return Promise.resolve(use(taskId));
     return new Promise(() => {});
   });
-  const figures = taskMetrics(tasks, [runtime], timeout.signal);
+  const metrics = taskMetrics(tasks, [runtime], timeout.signal);
   await new Promise(setImmediate);
   timeout.abort();
-  assert.equal((await figures).swarmd_metrics_tasks_left_out, 29);
+  assert.equal((await metrics).swarmd_metrics_tasks_left_out, 29);
   assert.ok(asked < 10, 'few are asked about at once');
 });
 
 it('limits the number of tasks', async () => {
   const tasks = Array.from({ length: MEASURED_TASKS_MAX + 2 }, (_, slot) => local(slot, 'running'));
-  const figures = await taskMetrics(tasks, [runtimeWith(async (taskId) => use(taskId))], open);
-  assert.equal(figures.swarmd_metrics_tasks_left_out, 2);
+  const metrics = await taskMetrics(tasks, [runtimeWith(async (taskId) => use(taskId))], open);
+  assert.equal(metrics.swarmd_metrics_tasks_left_out, 2);
 });

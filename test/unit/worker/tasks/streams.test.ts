@@ -33,7 +33,7 @@ describe('tasks through the whole chain', () => {
   const net = new TestNet();
   const task = makeTask();
   const runtime = new FakeRuntime({ clock: systemClock() });
-  let folder: string;
+  let directory: string;
   let worker: RpcConnection;
   let api: ReturnType<typeof connectApi>;
   let server: HttpServer;
@@ -62,8 +62,8 @@ describe('tasks through the whole chain', () => {
     const signal = soon();
     await runtime.create(task, plainSetup, signal);
     await runtime.start(task.id, signal);
-    folder = await mkdtemp(join(tmpdir(), 'swarmd-chain-'));
-    const socketPath = join(folder, 's.sock');
+    directory = await mkdtemp(join(tmpdir(), 'swarmd-chain-'));
+    const socketPath = join(directory, 's.sock');
     server = await HttpServer.listen({
       socketPath,
       log: silentLogger,
@@ -82,7 +82,7 @@ describe('tasks through the whole chain', () => {
     api?.close();
     await server?.close();
     await net.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   const open = ({ ref, purpose }: TaskChannelParams, signal: AbortSignal): TaskChannel =>

@@ -240,8 +240,8 @@ test('ports: host mode always, ingress ports only in the host-ports network mode
     '53/tcp': [{ HostPort: '' }],
   });
   assert.deepEqual(overlay.ExposedPorts, { '53/udp': {}, '53/tcp': {} });
-  const rung = plan({ endpointPorts }, { publishOnNode: true }).body;
-  assert.deepEqual((rung.HostConfig?.PortBindings as Record<string, unknown> | undefined)?.['80/tcp'], [
+  const onNode = plan({ endpointPorts }, { publishOnNode: true }).body;
+  assert.deepEqual((onNode.HostConfig?.PortBindings as Record<string, unknown> | undefined)?.['80/tcp'], [
     { HostPort: '' },
   ]);
 });
@@ -331,16 +331,16 @@ test('devices, namespaces and host resources', () => {
 });
 
 test('mount options; a missing source directory is requested in the form that every engine honours', () => {
-  const folder = { type: 'bind' as const, source: '/a', target: '/b', readOnly: true };
+  const directory = { type: 'bind' as const, source: '/a', target: '/b', readOnly: true };
   const settings = host({
     mounts: [
-      { ...folder, bindPropagation: 'rslave', bind: { createMountpoint: true } },
+      { ...directory, bindPropagation: 'rslave', bind: { createMountpoint: true } },
       {
-        ...folder,
+        ...directory,
         consistency: 'cached',
         bind: { createMountpoint: true, nonRecursive: true, readOnlyNonRecursive: true },
       },
-      { ...folder, bind: { readOnlyForceRecursive: true } },
+      { ...directory, bind: { readOnlyForceRecursive: true } },
       { type: 'image', source: 'busybox:1', target: '/i', readOnly: true },
       {
         type: 'volume',

@@ -56,9 +56,9 @@ test('a clock that was set back keeps nothing forever', () => {
 });
 
 test('tasks that start concurrently all get into the file', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'swarmd-garbage-'));
-  t.after(() => rm(folder, { recursive: true, force: true }));
-  const path = join(folder, 'leftovers.json');
+  const directory = await mkdtemp(join(tmpdir(), 'swarmd-garbage-'));
+  t.after(() => rm(directory, { recursive: true, force: true }));
+  const path = join(directory, 'leftovers.json');
   const warnings: string[] = [];
   const log = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
   const garbage = new GarbageCollector({} as DockerEngine, path, keep, log);

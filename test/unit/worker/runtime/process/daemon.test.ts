@@ -31,14 +31,14 @@ const open = (dataDir: string, options: Partial<ProcessRuntimeOptions> = {}): Pr
     { dataDir, nodeId: 'n1', ...options },
     { clock: systemClock(), random: systemRandom(), log: silentLogger },
   );
-const folderFor = (t: { after(hook: () => Promise<void>): void }): Promise<string> =>
+const directoryFor = (t: { after(hook: () => Promise<void>): void }): Promise<string> =>
   mkdtemp(join(tmpdir(), 'swarmd-daemon-')).then((dataDir) => {
     t.after(() => rm(dataDir, { recursive: true, force: true }));
     return dataDir;
   });
 
 test('tasks outlive a daemon that is killed; their codes and output are found', async (t) => {
-  const dataDir = await folderFor(t);
+  const dataDir = await directoryFor(t);
   const keeps = makeTask({
     container: { command: ['sh', '-c', 'trap "exit 9" TERM; echo up; while :; do sleep 0.05; done'] },
   });
@@ -70,7 +70,7 @@ test('tasks outlive a daemon that is killed; their codes and output are found', 
 });
 
 test('a supervisor killed externally takes the task with it, and that is reported', async (t) => {
-  const runtime = open(await folderFor(t));
+  const runtime = open(await directoryFor(t));
   t.after(() => runtime.close());
   const task = makeTask({ container: { command: ['sleep', '60'] } });
   await runtime.create(task, plainSetup, signal());
@@ -87,7 +87,7 @@ test('a supervisor killed externally takes the task with it, and that is reporte
 });
 
 test('a reused pid is never mistaken for the task', async (t) => {
-  const dataDir = await folderFor(t);
+  const dataDir = await directoryFor(t);
   const runtime = open(dataDir);
   t.after(() => runtime.close());
   const task = makeTask({ container: { command: ['sleep', '60'] } });
@@ -111,7 +111,7 @@ test('a reused pid is never mistaken for the task', async (t) => {
 });
 
 test('the remaining processes of a session are killed when its command exits', async (t) => {
-  const runtime = open(await folderFor(t), { isolate: false });
+  const runtime = open(await directoryFor(t), { isolate: false });
   t.after(() => runtime.close());
   const task = makeTask({ container: { command: ['sh', '-c', 'sleep 60 & echo $!; exit 0'] } });
   await runtime.create(task, plainSetup, signal());
@@ -132,7 +132,7 @@ test('the remaining processes of a session are killed when its command exits', a
 });
 
 test('a program killed by a signal logs only its own output', async (t) => {
-  const runtime = open(await folderFor(t));
+  const runtime = open(await directoryFor(t));
   t.after(() => runtime.close());
   const task = makeTask({ container: { command: ['sh', '-c', 'echo own; kill -9 $$'] } });
   await runtime.create(task, plainSetup, signal());
@@ -146,7 +146,7 @@ test('a program killed by a signal logs only its own output', async (t) => {
 });
 
 test('output is limited: the file is trimmed, and the last lines stay', async (t) => {
-  const dataDir = await folderFor(t);
+  const dataDir = await directoryFor(t);
   const runtime = open(dataDir, { logBytesMax: 20_000 });
   t.after(() => runtime.close());
   const script =
@@ -175,7 +175,7 @@ test('output is limited: the file is trimmed, and the last lines stay', async (t
 });
 
 test('the output of a command is available to a reader that arrives after it exits', async (t) => {
-  const runtime = open(await folderFor(t));
+  const runtime = open(await directoryFor(t));
   t.after(() => runtime.close());
   const task = makeTask({ container: { command: ['sleep', '60'] } });
   await runtime.create(task, plainSetup, signal());
@@ -198,7 +198,7 @@ test('the output of a command is available to a reader that arrives after it exi
 test('a task of another user runs as that user', {
   skip: process.getuid?.() !== 0 && 'needs root',
 }, async (t) => {
-  const runtime = open(await folderFor(t));
+  const runtime = open(await directoryFor(t));
   t.after(() => runtime.close());
   const task = makeTask({
     container: { command: ['sh', '-c', 'id -u; id -g; touch own && echo done'], user: '65534:65533' },
@@ -213,7 +213,7 @@ test('a task of another user runs as that user', {
 });
 
 test('a setting that a process task cannot have is refused with advice', async (t) => {
-  const runtime = open(await folderFor(t));
+  const runtime = open(await directoryFor(t));
   t.after(() => runtime.close());
   const mounts = [{ type: 'volume' as const, source: 'data', target: '/data', readOnly: false }];
   for (const container of [
@@ -222,7 +222,7 @@ test('a setting that a process task cannot have is refused with advice', async (
     { command: ['sleep', '1'], tty: true },
     { command: ['sleep', '1'], user: 'nobody-of-that-name' },
     { command: ['sleep', '1'], stopSignal: 'SIGNONE' },
-    { command: ['sleep', '1'], dir: '/no/such/folder' },
+    { command: ['sleep', '1'], dir: '/no/such/directory' },
     { command: ['sleep', '1'], healthCheck: { test: ['WHAT'] } },
   ]) {
     const task = makeTask({ container });
@@ -232,7 +232,7 @@ test('a setting that a process task cannot have is refused with advice', async (
 });
 
 test('published ports: unique per task, set in the environment, and reallocated when taken', async (t) => {
-  const dataDir = await folderFor(t);
+  const dataDir = await directoryFor(t);
   const runtime = open(dataDir);
   t.after(() => runtime.close());
   const endpointPorts = [

@@ -35,7 +35,7 @@ test('the secrets directory exists only while a task has secrets', async (t) => 
   await write('two');
   assert.equal(readFileSync(join(secrets, 'one/run/secrets/key'), 'utf8'), 'hidden');
   assert.deepEqual(
-    [secrets, join(secrets, 'two')].map((folder) => statSync(folder).mode & 0o777),
+    [secrets, join(secrets, 'two')].map((directory) => statSync(directory).mode & 0o777),
     [0o711, 0o700],
   );
   await removeSecrets(join(secrets, 'one'));

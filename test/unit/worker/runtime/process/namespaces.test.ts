@@ -23,23 +23,23 @@ const [secretId, configId] = ['s'.repeat(25) as SecretId, 'c'.repeat(25) as Conf
 const file = { uid: '0', gid: '0', mode: 0o400 };
 
 describe('a process task', () => {
-  let folder: string;
+  let directory: string;
   let runtime: ProcessRuntime;
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'swarmd-own-'));
+    directory = await mkdtemp(join(tmpdir(), 'swarmd-own-'));
     // Users other than root must be able to traverse it.
-    await chmod(folder, 0o755);
+    await chmod(directory, 0o755);
     // The same as a daemon creates.
-    await mkdir(join(folder, 'data'), { mode: 0o700 });
+    await mkdir(join(directory, 'data'), { mode: 0o700 });
     runtime = new ProcessRuntime(
-      { dataDir: join(folder, 'data'), nodeId: 'n1' },
+      { dataDir: join(directory, 'data'), nodeId: 'n1' },
       { clock: systemClock(), random: systemRandom(), log: silentLogger },
     );
   });
   after(async () => {
     for (const { taskId } of await runtime.list(signal())) await runtime.remove(taskId, signal());
     await runtime.close();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   /** Runs a script to completion and returns its lines. */
@@ -63,8 +63,8 @@ describe('a process task', () => {
 
   test('that was created before its data directory moved starts in the new place', async () => {
     const dependencies = { clock: systemClock(), random: systemRandom(), log: silentLogger };
-    const [old, moved] = [join(folder, 'old'), join(folder, 'moved')];
-    const source = join(folder, 'show');
+    const [old, moved] = [join(directory, 'old'), join(directory, 'moved')];
+    const source = join(directory, 'show');
     await writeFile(source, '#!/bin/sh\necho "$0 $PWD $HOME $TMPDIR"; touch "$TMPDIR/x"\n', { mode: 0o755 });
     const isolated = isRoot ? { readOnly: true, hostname: 'own' } : {};
     const task = makeTask({ container: { command: ['./show'], artifacts: [{ source }], ...isolated } });
@@ -86,12 +86,12 @@ describe('a process task', () => {
   });
 
   test('leaves nothing behind when its creation fails, which is retried repeatedly', async () => {
-    const source = join(folder, 'large');
+    const source = join(directory, 'large');
     await writeFile(source, 'x'.repeat(100_000));
     const task = makeTask({ container: { command: ['no-such-program'], artifacts: [{ source }] } });
     await runtime.prepare(task, signal());
     await assert.rejects(runtime.create(task, plainSetup, signal()), /no-such-program is not on this node/);
-    const left = await readdir(join(folder, 'data/tasks'));
+    const left = await readdir(join(directory, 'data/tasks'));
     assert.deepEqual(
       left.filter((name) => name.startsWith(task.id)),
       [],
@@ -101,8 +101,8 @@ describe('a process task', () => {
   test('has processes, temporary files, names and secrets of its own', {
     skip: !isRoot && 'needs root',
   }, async () => {
-    await mkdir(join(folder, 'data-of-node'));
-    await writeFile(join(folder, 'data-of-node/file'), 'bound');
+    await mkdir(join(directory, 'data-of-node'));
+    await writeFile(join(directory, 'data-of-node/file'), 'bound');
     const script = [
       'ls /proc | grep -c "^[0-9]*$"',
       'touch $TMPDIR/mine; ls $TMPDIR',
@@ -111,14 +111,14 @@ describe('a process task', () => {
       'stat --file-system --format=%T $(readlink run/secrets/key)',
       'cat /mnt/file; echo; touch /mnt/new 2>/dev/null || echo read-only',
       'ulimit -n; id -u; id -g; id -G; grep NoNewPrivs /proc/self/status',
-      'touch /usr/swarmd-test 2>/dev/null || echo root is read-only; touch here && echo the folder is not',
+      'touch /usr/swarmd-test 2>/dev/null || echo root is read-only; touch here && echo the directory is not',
     ].join('\n');
     const { lines, code, error } = await linesOf(script, {
       hostname: 'own-name',
       hosts: ['10.9.8.7 db'],
       dns: { nameservers: ['10.1.1.1'], search: ['example.com'], options: [] },
       secrets: [{ id: secretId, name: 'key', file: { name: 'key', ...file } }],
-      mounts: [{ type: 'bind', source: join(folder, 'data-of-node'), target: '/mnt', readOnly: true }],
+      mounts: [{ type: 'bind', source: join(directory, 'data-of-node'), target: '/mnt', readOnly: true }],
       ulimits: [{ name: 'nofile', soft: 321, hard: 654 }],
       user: '65534:65533',
       groups: ['65532', 'daemon'],
@@ -146,7 +146,7 @@ describe('a process task', () => {
       '65533 1 65532',
       'NoNewPrivs:\t1',
       'root is read-only',
-      'the folder is not',
+      'the directory is not',
     ]);
     assert.notEqual(hostname(), 'own-name');
   });
@@ -176,7 +176,7 @@ describe('a process task', () => {
   });
 
   test('unpacks archives, directories and files, and verifies their digests', async (t) => {
-    const source = join(folder, 'source');
+    const source = join(directory, 'source');
     await mkdir(join(source, 'bin'), { recursive: true });
     await writeFile(join(source, 'bin/app'), '#!/bin/sh\necho running $(ls | tr "\\n" " ")\n', {
       mode: 0o755,
@@ -223,7 +223,11 @@ describe('a process task', () => {
       );
       assert.deepEqual(lines, ['65534', '65534', '65534', '65534']);
     }
-    assert.deepEqual(await readdir(join(folder, 'data/downloads')), [], 'downloads go with their last task');
+    assert.deepEqual(
+      await readdir(join(directory, 'data/downloads')),
+      [],
+      'downloads go with their last task',
+    );
     assert.ok(requests >= 2);
     requests = 0;
     const shared = { artifacts: [{ source: `${at}/app.tgz`, sha256 }] };
@@ -235,7 +239,7 @@ describe('a process task', () => {
       await runtime.remove(task.id, signal());
     }
     assert.equal(requests, 1);
-    assert.deepEqual(await readdir(join(folder, 'data/downloads')), []);
+    assert.deepEqual(await readdir(join(directory, 'data/downloads')), []);
     const wrong = '0'.repeat(64);
     for (const [artifact, code, message] of [
       [
