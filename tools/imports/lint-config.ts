@@ -77,19 +77,24 @@ function override(rule: ImportRule, files = rule.files, allowedPackages: readonl
   };
 }
 
-/** An override for each adapter that is a single file, whose siblings may not import the package. */
+/** An override for each adapter that is narrower than the rule that covers it. Narrower ones come last, and win. */
 function adapterOverrides(): unknown[] {
-  return Object.entries(packageAdapters).flatMap(([name, adapters]) =>
-    adapters
-      .filter((adapter) => !adapter.endsWith('/**'))
-      .map((adapter) => {
-        const rule = importRules.findLast((candidate) =>
-          candidate.files.some((glob) => matchesGlob(adapter.replace('*', 'x'), glob)),
-        );
-        if (rule === undefined) throw new Error(`no import rule covers ${adapter}, the adapter of ${name}`);
-        return override(rule, [adapter], [name]);
-      }),
-  );
+  const globs = [...new Set(Object.values(packageAdapters).flat())].toSorted((a, b) => a.length - b.length);
+  return globs.flatMap((adapter) => {
+    const sample = adapter.replace('**', 'file.ts');
+    const covers = (glob: string): boolean => matchesGlob(sample, glob);
+    const rule = importRules.findLast(({ files }) => files.some(covers));
+    if (rule === undefined) throw new Error(`no import rule covers the adapter ${adapter}`);
+    if (inAdapterDirectory(rule, [adapter])) return [];
+    const packages = Object.entries(packageAdapters).filter(([, adapters]) => adapters.some(covers));
+    return [
+      override(
+        rule,
+        [adapter],
+        packages.map(([name]) => name),
+      ),
+    ];
+  });
 }
 
 /** The content of .oxlintrc.json. */

@@ -38,7 +38,6 @@ export const importRules: readonly ImportRule[] = [
   // The clock, random and log adapters, and the asynchronous queues and channels.
   { files: ['base/{backoff,clock,random,log,bounded-queue,channel,fan-in}.ts'], mayImport: [] },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
-  { files: ['model/validation/**'], mayImport: LEAVES, pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['pki/**'], mayImport: ['base/**'] },
   { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/libc.ts'] },
@@ -155,7 +154,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   preact: ['dashboard/browser/**'],
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],
   'tar-fs': ['cli/**'],
-  'tar-stream': ['worker/runtime/**'],
+  'tar-stream': ['worker/runtime/docker/files.ts'],
   zod: ['model/validation/**', 'manager/dispatcher/requests.ts', 'worker/connection/session-message.ts'],
   re2js: ['model/placement/pattern.ts'],
   'js-yaml': ['compose/**'],

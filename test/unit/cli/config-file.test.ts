@@ -176,7 +176,7 @@ describe('values in the configuration file', () => {
     ['socket: [a, b]', 'socket: expected a single value, not a list'],
     ['socket:', 'socket: the value is missing'],
     ['default-addr-pool: {a: b}', 'default-addr-pool: expected a list, not a map'],
-    ['default-addr-pool: [ten]', "default-addr-pool: 'ten' is "],
+    ['default-addr-pool: [ten]', "default-addr-pool: invalid IPv4 subnet 'ten'"],
     ['log-level: loud', 'log-level: invalid value "loud"; must be one of debug, info, warn, error'],
     ['autolock: maybe', 'autolock: invalid value "maybe"; must be one of true, false'],
     ['listen-addr: 2377', 'listen-addr: invalid address "2377"; expected HOST, HOST:PORT or :PORT'],

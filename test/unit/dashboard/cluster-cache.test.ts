@@ -14,6 +14,6 @@ test('in an idle cluster only the services are read again, because their conditi
   };
   assert.deepEqual(await listsRead(), ['node.list', 'service.list', 'task.list']);
   assert.deepEqual(await listsRead(), []);
-  await clock.advance(REFRESH_MS);
+  clock.advance(REFRESH_MS);
   assert.deepEqual(await listsRead(), ['service.list']);
 });

@@ -183,7 +183,7 @@ describe('swarmd dashboard', () => {
 
     const again = await action('apply', plan.action);
     assert.equal(again.status, 412, 'the service is another one than was seen');
-    assert.match(again.body, /another client changed service web/);
+    assert.match(again.body, /service web was modified concurrently/);
   });
 
   it('drains and activates nodes', async () => {
