@@ -8,7 +8,7 @@ import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
 import { isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
-import { findCondition } from '../model/conditions.ts';
+import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
 
 /** Failures in one slot that end the wait. */

@@ -6,7 +6,7 @@ import type { MetricValues, Sample } from '../model/metrics.ts';
 import { taskStateRank } from '../model/task-state.ts';
 import { taskCountsOf } from './api/services.ts';
 import { isRunning } from './orchestrator/schedules.ts';
-import { filterReasons, filtersIn } from '../model/status-texts.ts';
+import { filterReasons, filtersIn } from '../model/status/texts.ts';
 import type { StateView } from './state/view.ts';
 import { waitingTasks } from './state/waiting-tasks.ts';
 

@@ -6,7 +6,7 @@
  * are SwarmdErrors.
  */
 import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './objects.ts';
-import type { ScalingCondition, ServiceConditions, TaskView } from './conditions.ts';
+import type { ScalingCondition, ServiceConditions, TaskView } from './status/conditions.ts';
 import type { ClusterExamination, NodeExamination } from './doctor.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './forecast.ts';
 import type { ChannelPurpose, LogBatch, LogSelection, TaskChannel, TaskStats } from './task-io.ts';

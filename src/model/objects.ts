@@ -289,7 +289,7 @@ export interface TaskStatus {
   readonly state: TaskState;
   /** Wall-clock milliseconds of the observation (the observer's clock). */
   readonly at: number;
-  /** Why the task is in this state. Programs use the task's conditions instead; see status-texts.ts. */
+  /** Why the task is in this state. Programs use the task's conditions instead; see status/texts.ts. */
   readonly message: string;
   /** What went wrong; empty when nothing did. */
   readonly error: string;

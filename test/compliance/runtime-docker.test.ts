@@ -11,7 +11,7 @@ import { ManualClock, systemClock } from '../../src/base/clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import type { ConfigId, SecretId } from '../../src/model/ids.ts';
 import type { Task } from '../../src/model/objects.ts';
-import { warningsOf } from '../../src/model/status-texts.ts';
+import { warningsOf } from '../../src/model/status/texts.ts';
 import { DockerRuntime } from '../../src/worker/runtime/docker/runtime.ts';
 import { SecretDirectory } from '../../src/worker/runtime/docker/secrets.ts';
 import type { TaskSetup } from '../../src/worker/types.ts';

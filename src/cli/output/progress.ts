@@ -6,8 +6,8 @@ import type { ServiceView } from '../../model/api.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
-import { findCondition, type TaskReason, waitingFor } from '../../model/conditions.ts';
-import { serviceConditionsOf } from '../../model/service-conditions.ts';
+import { findCondition, type TaskReason, waitingFor } from '../../model/status/conditions.ts';
+import { serviceConditionsOf } from '../../model/status/service-conditions.ts';
 import { taskWarnings } from './rows.ts';
 
 /** With more slots, only the overall line is shown. */

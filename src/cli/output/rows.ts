@@ -4,7 +4,7 @@ import type { ClusterNode, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { conditionsOf, type TaskView, waitingFor } from '../../model/conditions.ts';
+import { conditionsOf, type TaskView, waitingFor } from '../../model/status/conditions.ts';
 import { autoscaleText, type ScaledView } from './autoscale.ts';
 import { humanDuration, familiarImage, naturalCompare, shortId, type Column, type Row } from './format.ts';
 import { lastRunText, nextRunText } from './schedule.ts';

@@ -4,7 +4,7 @@ import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.t
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { conditionsOf, findCondition, waitingFor } from '../../model/conditions.ts';
+import { conditionsOf, findCondition, waitingFor } from '../../model/status/conditions.ts';
 import { autoscaleText, type ScaledView } from '../../cli/output/autoscale.ts';
 import { formatBytes, humanDuration, naturalCompare } from '../../cli/output/format.ts';
 import { nodeLines, serviceLines } from '../../cli/output/pretty.ts';

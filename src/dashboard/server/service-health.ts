@@ -1,8 +1,8 @@
 /** Maps the conditions of a service to what the dashboard shows. */
 import type { ScaledView } from '../../cli/output/autoscale.ts';
-import type { HealthCondition } from '../../model/conditions.ts';
+import type { HealthCondition } from '../../model/status/conditions.ts';
 import type { Task } from '../../model/objects.ts';
-import { scalingConditions, serviceConditionsOf } from '../../model/service-conditions.ts';
+import { scalingConditions, serviceConditionsOf } from '../../model/status/service-conditions.ts';
 import type { Finding, Severity } from '../views.ts';
 
 export interface ServiceHealth {

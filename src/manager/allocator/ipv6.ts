@@ -12,7 +12,7 @@ import {
   prefixesOverlap,
   prefixStart,
 } from '../../model/network/ip-address.ts';
-import { subnetOverlapText } from '../../model/status-texts.ts';
+import { subnetOverlapText } from '../../model/status/texts.ts';
 import type { Ipv4Block } from './ipv4.ts';
 
 /** Number of automatic subnets: the /64s of the cluster's unique local /48 (RFC 4193). */

@@ -8,7 +8,7 @@ import type { Network } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { type IpPrefix, parseIpPrefix } from '../../model/network/ip-address.ts';
-import { subnetOverlapText } from '../../model/status-texts.ts';
+import { subnetOverlapText } from '../../model/status/texts.ts';
 import { chooseSubnet6 } from './ipv6.ts';
 import {
   blocksOverlap,

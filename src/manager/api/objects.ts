@@ -7,7 +7,7 @@ import { parseNetworkSpec } from '../../model/validation/objects.ts';
 import { networkRefusal } from '../allocator/network-allocation.ts';
 import { isEncrypted } from '../../model/defaults.ts';
 import type { NetworkSpec } from '../../model/spec.ts';
-import { isSubnetOverlap } from '../../model/status-texts.ts';
+import { isSubnetOverlap } from '../../model/status/texts.ts';
 import type { StateView } from '../state/view.ts';
 import { commit } from './commit.ts';
 import type { ApiContext } from './context.ts';

@@ -2,7 +2,7 @@
 import type { RemovedNode } from '../../model/api.ts';
 import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../../model/objects.ts';
-import { warningNote } from '../../model/status-texts.ts';
+import { warningNote } from '../../model/status/texts.ts';
 import { currentHolder, reportsVolume } from '../scheduler/volume-index.ts';
 import { volumeWarnings } from '../scheduler/volume-records.ts';
 import type { StateView } from '../state/view.ts';

@@ -17,7 +17,7 @@ import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { taskStateRank } from '../../model/task-state.ts';
-import { findCondition } from '../../model/conditions.ts';
+import { findCondition } from '../../model/status/conditions.ts';
 import { byCreation, isGlobal, isJob, slotsOf } from '../orchestrator/slots.ts';
 import { preparePipeline, type Filter } from '../scheduler/filters.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';

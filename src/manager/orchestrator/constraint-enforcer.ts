@@ -15,7 +15,7 @@ import {
   takeClaim,
   type AvailableResources,
 } from '../../model/placement/resource-claims.ts';
-import { NODE_CHANGED } from '../../model/status-texts.ts';
+import { NODE_CHANGED } from '../../model/status/texts.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';

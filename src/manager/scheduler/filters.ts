@@ -12,7 +12,7 @@ import { containersOf, earlySidecars, isPod } from '../../model/pod.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../model/placement/resource-claims.ts';
 import { localVolumes } from '../../model/placement/local-volumes.ts';
-import { type FilterName, filterPhrases as phrases, unschedulableText } from '../../model/status-texts.ts';
+import { type FilterName, filterPhrases as phrases, unschedulableText } from '../../model/status/texts.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
 import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';

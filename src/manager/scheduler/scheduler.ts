@@ -9,7 +9,7 @@
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
-import { AWAITS_PLACE_MESSAGE, AWAITS_VOLUME_MESSAGE, withoutNodeCounts } from '../../model/status-texts.ts';
+import { AWAITS_PLACE_MESSAGE, AWAITS_VOLUME_MESSAGE, withoutNodeCounts } from '../../model/status/texts.ts';
 import type { Action } from '../state/actions.ts';
 import {
   type Arrivals,

@@ -8,7 +8,7 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { updateFailureText } from '../../model/status-texts.ts';
+import { updateFailureText } from '../../model/status/texts.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
 import { isJob } from '../orchestrator/slots.ts';
 

@@ -10,7 +10,7 @@
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
-import { updateFailureText } from '../../model/status-texts.ts';
+import { updateFailureText } from '../../model/status/texts.ts';
 import { assertDefined } from '../../base/assert.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import {

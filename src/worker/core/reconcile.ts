@@ -11,7 +11,7 @@ import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
 import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
-import { progressText } from '../../model/status-texts.ts';
+import { progressText } from '../../model/status/texts.ts';
 import {
   DRAIN_MS,
   UNROUTED_WAIT_MS,

@@ -31,8 +31,8 @@ import {
 } from '../../../src/model/objects.ts';
 import type { ClusterSpec, ServiceSpec } from '../../../src/model/spec.ts';
 import type { TaskChannel } from '../../../src/model/task-io.ts';
-import { type TaskView, withConditions } from '../../../src/model/conditions.ts';
-import { serviceConditions } from '../../../src/model/service-conditions.ts';
+import { type TaskView, withConditions } from '../../../src/model/status/conditions.ts';
+import { serviceConditions } from '../../../src/model/status/service-conditions.ts';
 
 type Handlers = { [M in ApiMethod]: (params: ApiParams<M>) => ApiResult<M> };
 

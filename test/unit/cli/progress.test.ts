@@ -6,7 +6,7 @@ import type { ServiceView } from '../../../src/model/api.ts';
 import type { Task, UpdateStatus } from '../../../src/model/objects.ts';
 import type { ServiceMode } from '../../../src/model/spec.ts';
 import type { TaskState } from '../../../src/model/task-state.ts';
-import { updateFailureText } from '../../../src/model/status-texts.ts';
+import { updateFailureText } from '../../../src/model/status/texts.ts';
 import { TestCli } from '../../support/cli.ts';
 import { FakeApi } from '../../support/fakes/api.ts';
 

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import type { ScaledView } from '../../../src/cli/output/autoscale.ts';
 import { findingsOf, assessServices } from '../../../src/dashboard/server/findings.ts';
 import { serviceHealth } from '../../../src/dashboard/server/service-health.ts';
-import { FAILURE_WINDOW_MS, GRACE_PERIOD_MS } from '../../../src/model/service-conditions.ts';
+import { FAILURE_WINDOW_MS, GRACE_PERIOD_MS } from '../../../src/model/status/service-conditions.ts';
 import { overviewOf } from '../../../src/dashboard/server/pages.ts';
 import { placementHelp } from '../../../src/dashboard/server/placement-help.ts';
 import type { Finding } from '../../../src/dashboard/views.ts';
@@ -13,7 +13,7 @@ import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';
 import type { NodeExplanation } from '../../../src/model/forecast.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { Service, Task } from '../../../src/model/objects.ts';
-import { NODE_CHANGED } from '../../../src/model/status-texts.ts';
+import { NODE_CHANGED } from '../../../src/model/status/texts.ts';
 import { aNode, aService, aServiceSpec, aTask } from '../../support/fixtures/builders.ts';
 
 const NOW = 1_800_000_000_000;

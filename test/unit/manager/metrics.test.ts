@@ -6,7 +6,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { clusterMetrics, MEASURED_SERVICES_MAX, stateMetrics } from '../../../src/manager/cluster-metrics.ts';
 import { ManagerMetrics } from '../../../src/manager/metrics.ts';
 import { filters } from '../../../src/manager/scheduler/filters.ts';
-import { filterReasons, filtersIn } from '../../../src/model/status-texts.ts';
+import { filterReasons, filtersIn } from '../../../src/model/status/texts.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import { encodeBatch } from '../../../src/manager/state/codec.ts';
 import { StoreStateMachine } from '../../../src/manager/state-machine.ts';

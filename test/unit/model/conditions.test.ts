@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { planEnforcement } from '../../../src/manager/orchestrator/constraint-enforcer.ts';
 import { planScheduling } from '../../../src/manager/scheduler/scheduler.ts';
-import { conditionsOf, taskConditions, withConditions } from '../../../src/model/conditions.ts';
+import { conditionsOf, taskConditions, withConditions } from '../../../src/model/status/conditions.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import {
   AWAITS_PLACE_MESSAGE,
@@ -14,7 +14,7 @@ import {
   subnetOverlapText,
   updateFailureText,
   warningNote,
-} from '../../../src/model/status-texts.ts';
+} from '../../../src/model/status/texts.ts';
 import {
   applyAll,
   makeNode,

@@ -5,7 +5,7 @@
  * Invariant: values interpolated between quotes (IDs, states, timestamps) never need escaping.
  */
 import type { Network, Task, TaskStatus } from '../../../model/objects.ts';
-import { warningsOf } from '../../../model/status-texts.ts';
+import { warningsOf } from '../../../model/status/texts.ts';
 import { attachedNetwork } from './objects.ts';
 import { portToDocker } from './service-spec.ts';
 import { genericToDocker, taskSpecToDocker } from './task-spec.ts';

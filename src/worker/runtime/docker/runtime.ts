@@ -14,7 +14,7 @@ import { engineRequirements, unmetRequirement } from '../../../model/placement/e
 import { parseId, type TaskId } from '../../../model/ids.ts';
 import type { ContainerStatus, NodeDescription, Task } from '../../../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
-import { warningNote } from '../../../model/status-texts.ts';
+import { warningNote } from '../../../model/status/texts.ts';
 import { ApiMounts } from './api-mounts.ts';
 import { containerAddress, DockerChannels } from './channels.ts';
 import {

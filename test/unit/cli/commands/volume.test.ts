@@ -1,7 +1,7 @@
 /** What commands say about local volumes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { warningNote, warningsOf } from '../../../../src/model/status-texts.ts';
+import { warningNote, warningsOf } from '../../../../src/model/status/texts.ts';
 import { TestCli } from '../../../support/cli.ts';
 
 const create = ['service', 'create', '-d', '--no-resolve-image', '--name', 'db'];

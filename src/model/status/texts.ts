@@ -4,9 +4,9 @@
  * Tasks, updates and nodes store their status as text, and older managers and workers write nothing else. Other code uses the
  * reason codes of conditions.ts. These texts are a stored format and must not be reworded.
  */
-import type { PortConfig } from './spec.ts';
-import type { TaskState } from './task-state.ts';
-import { publishedPortName } from './validation/names.ts';
+import type { PortConfig } from '../spec.ts';
+import type { TaskState } from '../task-state.ts';
+import { publishedPortName } from '../validation/names.ts';
 
 /** The phrase that identifies each scheduler filter in the status of an unschedulable task. */
 export const filterPhrases = {

@@ -6,7 +6,7 @@
  *
  * @see docs/adr/0044-conditions.md
  */
-import type { Task } from './objects.ts';
+import type { Task } from '../objects.ts';
 import {
   type FilterReason,
   filtersIn,
@@ -14,8 +14,8 @@ import {
   pendingReasonOf,
   progressIn,
   warningsOf,
-} from './status-texts.ts';
-import { isTerminalState } from './task-state.ts';
+} from './texts.ts';
+import { isTerminalState } from '../task-state.ts';
 
 interface Condition<Type extends string, Reason extends string> {
   readonly type: Type;

@@ -1,5 +1,5 @@
 /** Computes the conditions of a service from its tasks and the nodes. */
-import type { AutoscaleView, ServiceView } from './api.ts';
+import type { AutoscaleView, ServiceView } from '../api.ts';
 import {
   findCondition,
   type HealthCondition,
@@ -10,10 +10,10 @@ import {
   type UpdateCondition,
   waitingFor,
 } from './conditions.ts';
-import type { ClusterNode, Service, Task } from './objects.ts';
-import { failedTaskIn, isPortWarning } from './status-texts.ts';
-import { isUpToDate } from './task-currency.ts';
-import { isTerminalState } from './task-state.ts';
+import type { ClusterNode, Service, Task } from '../objects.ts';
+import { failedTaskIn, isPortWarning } from './texts.ts';
+import { isUpToDate } from '../task-currency.ts';
+import { isTerminalState } from '../task-state.ts';
 
 /** Older failures do not affect a service's health. */
 export const FAILURE_WINDOW_MS = 10 * 60_000;
