@@ -48,6 +48,8 @@ describe('a daemon that is killed', () => {
       });
       const all = Promise.all(writers);
       all.catch(() => {});
+      const earlier = acknowledged.size;
+      await waitFor('writes of this round', () => acknowledged.size >= earlier + 2, { everyMs: 1 });
       // Not a wait for anything: the moment of the crash is what varies.
       await delay(20 + Math.random() * 200);
       stop.abort();
@@ -65,7 +67,7 @@ describe('a daemon that is killed', () => {
       );
       assert.deepEqual(manager.taskProcesses(), processes);
     }
-    assert.ok(acknowledged.size > KILLS, `only ${acknowledged.size} services were made`);
+    assert.ok(acknowledged.size > KILLS, `only ${acknowledged.size} services were created`);
     const slots = new Set<string>();
     await waitFor('the port', async () => {
       slots.add((await ask(port)).env['SWARMD_SLOT'] ?? '');
@@ -101,7 +103,7 @@ describe('a daemon that is killed', () => {
     assert.deepEqual(manager.taskProcesses(), before);
   });
 
-  test('a kill while tasks are being made, stopped and replaced leaves neither doubles nor strays', async () => {
+  test('a kill while tasks are being created, stopped and replaced leaves neither doubles nor strays', async () => {
     await manager.run(
       'service',
       'update',
