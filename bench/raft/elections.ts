@@ -1,6 +1,6 @@
 /**
- * Whether a group that is well ever elects a new leader: three members on loopback under a fixed rate of writes, their
- * terms looked at every second. Prints each election it sees, and the sum.
+ * Measures spurious elections in a healthy cluster: three members on loopback under a fixed write rate, with their
+ * terms sampled every second. Prints each election and the total.
  *
  * `node bench/raft/elections.ts [--minutes 60] [--rate 200] [--tick 50] [--ticks 5]`. Asserts nothing.
  */

@@ -1,8 +1,8 @@
 /**
- * etcd as a group: its gRPC spoken directly over Node's HTTP/2, so that no client library is the bottleneck.
+ * An etcd cluster, driven by gRPC directly over Node's HTTP/2 so that no client library is the bottleneck.
  *
- * Only what the benchmark needs of protobuf: Put(key = 1, value = 2) and Range(key = 1), linearizable by default.
- * Plain, as etcd's own figures are taken, or with TLS both ways, as swarmd always speaks.
+ * Implements only the protobuf that the benchmark needs: Put(key = 1, value = 2) and Range(key = 1), linearizable by
+ * default. Runs in plaintext, like etcd's published benchmarks, or with mutual TLS, which swarmd always uses.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -54,7 +54,7 @@ function call(session: ClientHttp2Session, path: string, message: Buffer): Promi
   });
 }
 
-/** Certificate and key files for everybody, made once a run. */
+/** Certificate and key files shared by all, created once per run. */
 async function makeTls(directory: string): Promise<{ readonly cert: string; readonly key: string }> {
   const [cert, key] = [`${directory}/cert.pem`, `${directory}/key.pem`];
   const args = [

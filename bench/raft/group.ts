@@ -1,4 +1,4 @@
-/** swarmd's consensus as a group: three member processes on loopback, and clients over its RPC. */
+/** A swarmd Raft cluster: three member processes on loopback, and clients over its RPC. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
@@ -20,7 +20,7 @@ export interface GroupOptions extends Timing {
   readonly firstPort: number;
 }
 
-/** What a member tells of itself. */
+/** The status that a member reports. */
 export type MemberStatus = RaftStatus & { readonly keys: number; readonly rss: number };
 
 const CLUSTER = 'bench';

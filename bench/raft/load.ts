@@ -1,4 +1,4 @@
-/** Load: so many callers with one request in flight each (closed loop), or so many requests a second (open loop). */
+/** Results of a load: N callers with one request in flight each (closed loop), or N requests per second (open loop). */
 export interface LoadResults {
   readonly perSecond: number;
   readonly p50Ms: number;
@@ -35,12 +35,12 @@ export async function closedLoop(
   return metricsOf(latencies, seconds, errors);
 }
 
-/** Milliseconds between the moments at which requests that are due are sent. */
+/** Interval in milliseconds at which due requests are sent. */
 const SLICE_MS = 2;
 
 /**
- * Sends `perSecond` requests a second for `seconds`, however long the answers take. A latency counts from the moment
- * the request was due, so that a stall is seen in every request it held up.
+ * Sends `perSecond` requests per second for `seconds`, regardless of response times. Latency is measured from when the
+ * request was due, so a stall shows in every request it delayed.
  */
 export async function fixedRate(
   perSecond: number,

@@ -1,6 +1,7 @@
 /**
- * One member of the benchmark's group: a key-value register over swarmd's consensus in its thread as the daemon
- * runs it, its log in LevelDB, its peers and clients over swarmd's RPC (mutual TLS). Started by run.ts with its settings as JSON in the first argument.
+ * One member of the benchmark cluster: a key-value store on swarmd's consensus thread, as the daemon runs it, with its
+ * log in LevelDB and its peers and clients on swarmd's RPC (mutual TLS). run.ts starts it with its settings as JSON in
+ * the first argument.
  */
 import { join } from 'node:path';
 import { systemClock } from '../../src/base/clock.ts';
@@ -59,7 +60,7 @@ function restore(data: Uint8Array): void {
   }
 }
 
-// As the daemon: it listens first, and serves consensus once that runs.
+// Like the daemon, listen first and serve consensus once it is running.
 const handlers: RpcHandlers = { calls: {}, streams: {}, notifications: {} };
 const server = await RpcServer.listen({
   host: '127.0.0.1',

@@ -4,7 +4,7 @@
  * `node bench/raft/run.ts [--parts throughput,rates,failover,restart] [--seconds 5] [--trials 20] [--megabytes 205]
  * [--clients 1,64,256] [--rates 1000,5000,10000] [--only swarmd|etcd|etcd-tls]`. swarmd speaks mutual TLS; etcd is
  * measured plain and with it. Needs Debian's etcd-server and etcd-client for the comparison; without them only
- * swarmd's figures are printed. Asserts nothing.
+ * swarmd's results are printed. Asserts nothing.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -63,7 +63,7 @@ function printTimes(name: string, what: string, times: number[]): void {
   print([name, what, `min ${least}`, `median ${middle}`, `max ${most}`, `${times.length} trials`]);
 }
 
-/** Runs `work` on a group of its own. */
+/** Runs `work` on a fresh cluster. */
 async function withGroup(
   system: System,
   directory: string,
@@ -95,10 +95,10 @@ async function rates(name: string, target: Target): Promise<void> {
   }
 }
 
-/** Milliseconds between attempts at a write, each of which may wait long for its answer. */
+/** Milliseconds between write attempts, each of which may wait long for its response. */
 const ATTEMPT_EVERY_MS = 2;
 
-/** Milliseconds since `begin` when the first of the writes that are tried again and again is acknowledged. */
+/** Milliseconds from `begin` until the first of the repeated write attempts is acknowledged. */
 async function firstWrite(targets: readonly Target[], begin: number): Promise<number> {
   let elapsed: number | null = null;
   const attempts: Promise<void>[] = [];
@@ -142,7 +142,7 @@ async function failovers(system: System, directory: string, timing: Timing): Pro
   });
 }
 
-/** How long a follower takes to have everything: after a kill, and as a new member with an empty directory. */
+/** Measures how long a follower takes to catch up: after a kill, and as a new member with an empty directory. */
 async function restart(system: System, directory: string): Promise<void> {
   await withGroup(system, directory, slow, async (group) => {
     const leader = await group.leader();

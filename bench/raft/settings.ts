@@ -1,8 +1,8 @@
-/** What the parts of the benchmark know of each other. */
+/** Types and helpers shared by the parts of the benchmark. */
 import type { RaftMember } from '../../src/raft/types.ts';
 import type { ServerCredentials } from '../../src/rpc/types.ts';
 
-/** What a member process of swarmd's group is told. */
+/** Settings of a swarmd member process. */
 export interface MemberSettings {
   readonly self: RaftMember;
   readonly directory: string;
@@ -13,14 +13,14 @@ export interface MemberSettings {
   readonly credentials: ServerCredentials;
 }
 
-/** How fast a group notices that its leader is gone. */
+/** Timing of leader failure detection. */
 export interface Timing {
   readonly name: string;
   readonly tickMs: number;
   readonly electionTicks: number;
 }
 
-/** One way of putting load on a group, whatever it is made of. */
+/** A client that puts load on a cluster of either system. */
 export interface Target {
   /** Writes one value of 256 bytes under a key; resolves once it is committed, rejects otherwise. */
   put(key: string): Promise<void>;
@@ -29,9 +29,9 @@ export interface Target {
   close(): Promise<void>;
 }
 
-/** A running group of three members, 0 to 2. */
+/** A running cluster of three members, 0 to 2. */
 export interface Group {
-  /** The member that leads; waits for one, and for the group to be whole. */
+  /** Waits for a leader and for all members to be present, and returns the leader. */
   leader(): Promise<number>;
   /** A client over `connections` to one member. */
   target(member: number, connections: number): Promise<Target>;
@@ -40,7 +40,7 @@ export interface Group {
   start(member: number): Promise<void>;
   /** Starts a member that was killed as a new one: with an empty directory, in place of the old one. */
   replace(member: number): Promise<void>;
-  /** Whether a member has everything that the group holds. */
+  /** Whether a member has caught up with the cluster. */
   hasAll(member: number): Promise<boolean>;
   stop(): Promise<void>;
 }

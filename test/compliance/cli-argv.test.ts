@@ -145,7 +145,7 @@ function preparedCli(file: ArgvFile, cwd: string): TestCli {
 
 const file = readVectorFile<ArgvFile>('cli-argv-to-api');
 
-test('service commands send what docker sends', {
+test('service commands send the same requests as docker', {
   skip: file === null ? 'vectors are not here' : false,
 }, async (t) => {
   const cwd = mkdtempSync(join(tmpdir(), 'swarmd-argv-'));
@@ -209,7 +209,7 @@ function isReading(method: string, params: unknown): boolean {
   return /\.(list|inspect)$|^info$/.test(method);
 }
 
-test('the other commands ask for what docker’s ask for', {
+test('the other commands make the same requests as docker’s', {
   skip: file === null ? 'vectors are not here' : false,
 }, async (t) => {
   const cwd = mkdtempSync(join(tmpdir(), 'swarmd-argv-'));

@@ -235,7 +235,7 @@ test('synthetic stacks become what docker deploys', {
   }
 });
 
-test('every listed difference still is one', {
+test('every listed difference still exists', {
   skip: synthetic === null || publicCases === null ? 'vectors are not here' : false,
 }, () => {
   const names = new Set([...(synthetic ?? []).map((c) => c.name), ...(publicCases ?? []).map((c) => c.id)]);
@@ -244,7 +244,7 @@ test('every listed difference still is one', {
   }
 });
 
-test('every public file loads, or says why not', {
+test('every public file loads or fails with a reason', {
   skip: publicCases === null ? 'vectors are not here' : false,
 }, () => {
   const reasons = new Map(

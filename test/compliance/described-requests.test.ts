@@ -99,7 +99,7 @@ async function sendAll(
   assert.ok(done > REQUESTS / 20, JSON.stringify([...statuses]));
 }
 
-describe('random requests of the right form', () => {
+describe('random well-formed requests', () => {
   it("to swarmd's own API", async () => {
     const never = new Set(['node.leave', 'service.logs', 'task.channel'].map((name) => `/swarmd/v1/${name}`));
     await sendAll(

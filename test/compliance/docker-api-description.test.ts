@@ -31,11 +31,11 @@ async function populate(node: ApiNode): Promise<Record<string, string>> {
   return { networks, secrets, configs, services, nodes: node.nodeId, tasks: task?.id ?? '' };
 }
 
-describe('Docker API: answers and their description', () => {
+describe('Docker API: responses against the API description', () => {
   for (const { file, baseline, version } of descriptions) {
     const [yaml, known] = [readData(`swagger/${file}`), readData(`swagger/${baseline}`)];
     const skip = yaml === null || known === null;
-    it(`${file}: nothing deviates that does not deviate in Docker's own answers`, { skip }, async () => {
+    it(`${file}: responses deviate only where Docker's own do`, { skip }, async () => {
       assert.ok(!skip);
       const swagger = new Swagger(yaml);
       const node = await startApiNode();

@@ -207,7 +207,7 @@ describe('Docker API: recorded requests', () => {
   for (const file of ['http-api.dockerd28-v1.50', 'http-api.dockerd20-v1.41']) {
     const vectors = readVectorFile<Vectors>(file);
     const skip = vectors === null;
-    it(`${file}: the same statuses, messages and specs, or a difference that is meant`, {
+    it(`${file}: the same statuses, messages and specs, or an intended difference`, {
       skip,
     }, async () => {
       assert.deepEqual(await surprises(vectors as Vectors), []);

@@ -30,7 +30,7 @@ const commands = ['/usr/bin/docker', '/usr/local/bin/docker'].filter(existsSync)
 // Both at a time: most of it is waiting for services to be stable.
 describe('docker’s command', { concurrency: true }, () => {
   for (const command of commands) {
-    it(`${command} answers as with Docker’s Swarm mode`, async (t) => {
+    it(`${command} behaves as with Docker’s Swarm mode`, async (t) => {
       const version = await clientVersion(command);
       const file = answersFile(version);
       if (!existsSync(file)) {

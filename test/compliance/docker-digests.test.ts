@@ -15,7 +15,7 @@ import { startApiNode } from '../support/api-node.ts';
 
 const DIGEST = `sha256:${'ab'.repeat(32)}`;
 
-test('docker service create and docker stack deploy run what a tag means now', async (t) => {
+test('docker service create and docker stack deploy run the image that a tag currently points to', async (t) => {
   const engine = createServer(({ url = '' }, response) => {
     const isKnown = /\/distribution\/.*\/json$/.test(url);
     const Descriptor = { mediaType: 'application/json', digest: DIGEST, size: 1 };

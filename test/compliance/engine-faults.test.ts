@@ -94,7 +94,7 @@ const states = (manager: FakeManager, { id }: Task): string[] =>
 
 const isRunning = (manager: FakeManager, task: Task): boolean => manager.status(task.id)?.state === 'running';
 
-test('an engine that restarts and keeps its containers costs nothing', async (t) => {
+test('an engine restart that keeps its containers does not affect tasks', async (t) => {
   const task = containerTask();
   const { engine, manager } = await makeWorld(t, [task]);
   await waitFor('running', () => isRunning(manager, task), patient);
@@ -107,7 +107,7 @@ test('an engine that restarts and keeps its containers costs nothing', async (t)
   assert.equal(engine.containers.size, 2);
 });
 
-test('containers that ended with their engine have failed, and are told only once it answers', async (t) => {
+test('containers that exited with their engine have failed, and are reported only once it responds', async (t) => {
   const task = containerTask();
   const { engine, manager } = await makeWorld(t, [task]);
   await waitFor('running', () => isRunning(manager, task), patient);
@@ -118,7 +118,7 @@ test('containers that ended with their engine have failed, and are told only onc
   assert.match(manager.status(task.id)?.error ?? '', /exited while the engine was down/);
 });
 
-test('an engine that is ending tells what ended, and is given nothing to make or start', async (t) => {
+test('an engine that is shutting down reports exits, and gets no create or start requests', async (t) => {
   const [first, late] = [containerTask(), containerTask()];
   const next = containerTask();
   const { engine, manager } = await makeWorld(t, [first, { ...next, desiredState: 'ready' }]);
@@ -138,7 +138,7 @@ test('an engine that is ending tells what ended, and is given nothing to make or
   await waitFor('the same tasks to run', () => isRunning(manager, next) && isRunning(manager, late));
 });
 
-test('a container that the engine cannot remove is told of, and tried ever more rarely until it goes', async (t) => {
+test('a container that the engine cannot remove is reported, and removal is retried with backoff until it succeeds', async (t) => {
   const task = containerTask();
   const { engine, manager, records } = await makeWorld(t, [task]);
   await waitFor('running', () => isRunning(manager, task));
@@ -151,7 +151,7 @@ test('a container that the engine cannot remove is told of, and tried ever more 
   assert.equal(engine.containers.size, 0);
 });
 
-test('an engine that hangs says nothing about its tasks; they go on when it answers', async (t) => {
+test('a hung engine does not change the state of its tasks; they continue when it responds', async (t) => {
   const [first, second] = [containerTask(), containerTask()];
   const { engine, manager } = await makeWorld(t, [first]);
   await waitFor('running', () => isRunning(manager, first), patient);
@@ -164,7 +164,7 @@ test('an engine that hangs says nothing about its tasks; they go on when it answ
   assert.ok(!states(manager, first).some((state) => state === 'failed' || state === 'rejected'));
 });
 
-test('containers killed or removed behind its back are failures of their tasks', async (t) => {
+test('containers killed or removed externally fail their tasks', async (t) => {
   const [killed, removed] = [containerTask(), containerTask()];
   const { engine, manager } = await makeWorld(t, [killed, removed]);
   await waitFor('running', () => [killed, removed].every((task) => isRunning(manager, task)), patient);
@@ -179,7 +179,7 @@ test('containers killed or removed behind its back are failures of their tasks',
   assert.match(manager.status(removed.id)?.error ?? '', /removed by another program/);
 });
 
-test('what an engine refuses ends in its words on the task, with no container left', async (t) => {
+test('an engine error is reported verbatim on the task, and no container is left', async (t) => {
   const [full, unmounted, nameless] = [
     containerTask('full:1'),
     containerTask('mount:1'),
@@ -201,7 +201,7 @@ test('what an engine refuses ends in its words on the task, with no container le
   assert.equal(engine.containers.size, 0);
 });
 
-test('500 tasks on one node run and go, a bounded number at a time', async (t) => {
+test('500 tasks on one node are started and removed with bounded concurrency', async (t) => {
   const tasks = Array.from({ length: 500 }, () => containerTask());
   const { engine, manager } = await makeWorld(t, tasks);
   await waitFor('all of them', () => tasks.every((task) => isRunning(manager, task)), { timeoutMs: 240_000 });
@@ -215,7 +215,7 @@ test('500 tasks on one node run and go, a bounded number at a time', async (t) =
   await waitFor('an empty engine', () => engine.containers.size === 0, { timeoutMs: 240_000 });
 });
 
-test('back after hours in which the cluster changed, it keeps what is still wanted and nothing else', async (t) => {
+test('a node that returns after hours of cluster changes keeps only what is still desired', async (t) => {
   const [kept, replaced, ended] = [containerTask(), containerTask(), containerTask()];
   const { engine, manager, restart } = await makeWorld(t, [kept, replaced, ended]);
   await waitFor('running', () => [kept, replaced, ended].every((task) => isRunning(manager, task)), patient);
@@ -234,7 +234,7 @@ test('back after hours in which the cluster changed, it keeps what is still want
   assert.equal(states(manager, kept).at(-1), 'running');
 });
 
-test('a slow pull is told of and shared, holds up no other task, and ends with the last who wants it', async (t) => {
+test('a slow pull is reported and shared, blocks no other task, and is cancelled when no task needs it', async (t) => {
   const [first, second, quick] = [containerTask('big:1'), containerTask('big:1'), containerTask()];
   const others = Array.from({ length: 8 }, (_, i) => containerTask(`big:${i + 2}`));
   const { engine, manager } = await makeWorld(t, []);

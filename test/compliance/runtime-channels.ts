@@ -60,7 +60,7 @@ export function registerChannels(
     return channel;
   };
 
-  test('a command beside the task has its surroundings, both outputs and its own exit code', async () => {
+  test('an exec has the task’s environment, both output streams and its own exit code', async () => {
     const task = await started({ env: ['GREETING=hello'], dir: '/tmp' });
     const said = await listen(
       await open(task, exec('echo $GREETING $MORE; pwd; echo oops >&2; exit 3', { env: ['MORE=you'] })),
@@ -69,7 +69,7 @@ export function registerChannels(
     assert.deepEqual([said.stderr, said.code], ['oops\n', 3]);
   });
 
-  test('its input arrives exactly, and ends when it is ended', async () => {
+  test('exec input arrives unchanged, including its end', async () => {
     const task = await started();
     const channel = await open(task, exec('cat', { stdin: true }));
     const heard = listen(channel);
@@ -83,7 +83,7 @@ export function registerChannels(
     assert.equal(code, 0);
   });
 
-  test('it may have a terminal, whose size follows', async () => {
+  test('an exec can have a terminal, which can be resized', async () => {
     const task = await started();
     // Bounded, and below 100 columns: busybox truncates longer values.
     const untilSize = (size: string): string =>
@@ -111,7 +111,7 @@ export function registerChannels(
     assert.equal(code, 4);
   });
 
-  test('it is signalled, and ends with its channel', async () => {
+  test('an exec receives signals, and exits when its channel closes', async () => {
     const task = await started();
     const signalled = await open(task, exec('trap "exit 5" USR1; echo ready; while :; do sleep 0.05; done'));
     let code: number | null = null;
@@ -130,7 +130,7 @@ export function registerChannels(
     );
   });
 
-  test('files go in and out as archives', async () => {
+  test('files are copied in and out as archives', async () => {
     const task = await started({ dir: '/tmp' });
     await listen(await open(task, exec('mkdir -p one/two; printf "a\\0b" >one/two/file; mkdir -p other')));
     const archive = await listen(await open(task, { kind: 'copy-out', path: '/tmp/one' }));
@@ -153,7 +153,7 @@ export function registerChannels(
     await assert.rejects(missing({ kind: 'copy-in', path: '/tmp/none' }), { code: 'NOT_FOUND' });
   });
 
-  test('attaching shows what the task says from now on, and its end', async () => {
+  test('attach streams the task’s new output and its exit', async () => {
     const go = `/tmp/go-${process.pid}`;
     const task = taskOf({
       kind: 'shell',
@@ -169,7 +169,7 @@ export function registerChannels(
     });
   });
 
-  test('output is told exactly, and read on from any position', async () => {
+  test('output is returned unchanged, and can be resumed from any position', async () => {
     const script =
       'printf "one\\ntwo\\n\\377\\000\\n"; head -c 40000 /dev/zero | tr "\\0" x; printf "\\nend"';
     const task = taskOf({ kind: 'shell', script });
@@ -204,7 +204,7 @@ export function registerChannels(
     assert.deepEqual(all.records.slice(all.records.length - rest.length), rest);
   });
 
-  test('what it uses is told while it runs', async () => {
+  test('resource usage is reported while the task runs', async () => {
     const task = await started();
     // A task that has just started may not have executed its own program yet.
     await waitFor('figures of the task', async () => {

@@ -64,7 +64,7 @@ describe('docker', () => {
 });
 
 function engineTests(): void {
-  describe('what only an engine does', () => {
+  describe('engine-only features', () => {
     let runtime: DockerRuntime;
     before(() => {
       runtime = openRuntime();
@@ -177,9 +177,9 @@ function engineTests(): void {
       assert.doesNotMatch(await engine.call({ method: 'GET', path: '/volumes' }), /swarmd-files-/);
     }
 
-    test('configs cover whatever lies beneath them, and change none of it', () => checkFilesCover(runtime));
+    test('configs are mounted over existing paths without changing them', () => checkFilesCover(runtime));
 
-    test('so they do where the engine does not see the files of the daemon', async (t) => {
+    test('configs are mounted over existing paths also when the engine cannot see the daemon’s files', async (t) => {
       const node = `unseen${process.pid}`;
       const hidden = ['/run', '/dev/shm'].find((path) => statfsSync(path).type === 0x01021994) ?? '';
       const directory = join(hidden, 'swarmd-secrets', node);
@@ -237,7 +237,7 @@ function engineTests(): void {
       );
     });
 
-    test('secrets are in memory and go with their task', async () => {
+    test('secrets are kept in memory and removed with their task', async () => {
       const id = 's'.repeat(25) as SecretId;
       const file = { name: 'key', uid: '7', gid: '8', mode: 0o440 };
       const task = shell('stat -c "%u %g %a" /run/secrets/key', { secrets: [{ id, name: 'key', file }] });
@@ -273,7 +273,7 @@ function engineTests(): void {
       assert.deepEqual(lines, ['one', 'two']);
     });
 
-    test('a port published on the node is told', async () => {
+    test('a port published on the node is reported', async () => {
       const task = {
         ...shell('sleep 60'),
         endpointPorts: [
@@ -293,7 +293,7 @@ function engineTests(): void {
       assert.ok((ports[0]?.hostPort ?? 0) > 0);
     });
 
-    test('images: missing, forbidden and unreachable are told apart; a digest that is there is not pulled again', async (t) => {
+    test('images: missing, forbidden and unreachable are distinguished; a digest that is present is not pulled again', async (t) => {
       const [registry, guarded] = [await Registry.start(), await Registry.start()];
       t.after(() => Promise.all([registry.stop(), guarded.stop()]));
       const open = await registry.add('open', '1');
@@ -354,7 +354,7 @@ function engineTests(): void {
       assert.deepEqual([images.includes(kept), images.includes(dropped)], [true, false]);
     });
 
-    test('every setting is taken by the engine', async () => {
+    test('the engine accepts every setting', async () => {
       const task = makeTask({
         spec: {
           runtime: 'docker',
@@ -423,7 +423,7 @@ function engineTests(): void {
       assert.deepEqual(listing, { code: 0, output: '/v/inside\n' });
     });
 
-    test('the engine is described, and not while it is gone; its return is noticed', async () => {
+    test('the engine is described only while it is reachable, and its return is detected', async () => {
       assert.equal((await runtime.describe(signal()))?.engineVersion?.startsWith('2'), true);
       const task = shell('sleep 60');
       await runtime.create(task, plainSetup, signal());

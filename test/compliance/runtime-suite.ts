@@ -92,7 +92,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       return records;
     };
 
-    test('a task is made, started, stopped and removed, and each step may be repeated', async () => {
+    test('a task is created, started, stopped and removed, and each step is idempotent', async () => {
       const task = taskOf({ kind: 'forever' });
       await runtime.prepare(task, signal());
       for (const _ of [1, 2]) await runtime.create(task, plainSetup, signal());
@@ -105,7 +105,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       assert.equal(await runtime.inspect(task.id, signal()), null);
     });
 
-    test('nothing there: stop and remove succeed, inspect is null, start says so', async () => {
+    test('for a missing task, stop and remove succeed, inspect returns null and start fails', async () => {
       const id = freshTaskId();
       await runtime.stop(id, signal());
       await runtime.remove(id, signal());
@@ -114,7 +114,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       await assert.rejects(logs({ taskId: id }), { code: 'NOT_FOUND' });
     });
 
-    test('the exit code of a task that ends by itself is told, and an event with it', async () => {
+    test('a task that exits by itself reports its exit code and emits an event', async () => {
       for (const code of [0, 3]) {
         const task = taskOf({ kind: 'exit', code });
         await run(task);
@@ -124,7 +124,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       }
     });
 
-    test('a task that has ended is not started again', async () => {
+    test('a task that has exited is not started again', async () => {
       const task = taskOf({ kind: 'exit', code: 0 });
       await run(task);
       await exited(task.id);
@@ -132,7 +132,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       assert.equal(await phase(task.id), 'exited');
     });
 
-    test('a task that ignores its stop signal is killed after its grace', async () => {
+    test('a task that ignores its stop signal is killed after its grace period', async () => {
       const task = taskOf({ kind: 'ignore-term' }, { stopGraceMs: 1_000 });
       await run(task);
       assert.equal(await phase(task.id), 'running');
@@ -142,14 +142,14 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       assert.equal((await exited(task.id)).container.exitCode, 137);
     });
 
-    test('remove ends what still runs', async () => {
+    test('remove stops a task that is still running', async () => {
       const task = taskOf({ kind: 'forever' });
       await run(task);
       await runtime.remove(task.id, signal());
       assert.equal(await runtime.inspect(task.id, signal()), null);
     });
 
-    test('everything held is listed', async () => {
+    test('all tasks of the runtime are listed', async () => {
       const [made, running] = [taskOf({ kind: 'forever' }), taskOf({ kind: 'forever' })];
       await runtime.prepare(made, signal());
       await runtime.create(made, plainSetup, signal());
@@ -159,7 +159,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       assert.equal(phases.get(running.id), 'running');
     });
 
-    test('output is read whole, by tail and by time', async () => {
+    test('output is read in full, by tail and by time', async () => {
       const task = taskOf({ kind: 'print', lines: ['one', 'two', 'three'] });
       const beforeMs = Date.now();
       await run(task);
@@ -180,7 +180,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       assert.deepEqual(await logs({ taskId: task.id, sinceMs: Date.now() + 60_000 }), []);
     });
 
-    test('following ends when the task does', async () => {
+    test('following output stops when the task exits', async () => {
       const task = taskOf({ kind: 'print', lines: ['first'] });
       await run(task);
       const lines: string[] = [];
@@ -194,7 +194,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       assert.deepEqual(lines, ['first']);
     });
 
-    test('following ends when the reader gives up', async () => {
+    test('following output stops when the reader cancels', async () => {
       const task = taskOf({ kind: 'print', lines: ['first'] });
       await run(task);
       const reader = new AbortController();
@@ -206,7 +206,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       assert.equal(await phase(task.id), 'running');
     });
 
-    test('a new life of the daemon finds what runs, what ended meanwhile, and the output of both', async () => {
+    test('a restarted daemon finds running tasks, tasks that exited meanwhile, and the output of both', async () => {
       const [keeps, ends] = [
         taskOf({ kind: 'print', lines: ['kept'] }),
         taskOf(
@@ -233,7 +233,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       assert.equal(await phase(keeps.id), 'exited');
     });
 
-    test('an aborted call gives up', async () => {
+    test('an aborted call is cancelled', async () => {
       const aborted = AbortSignal.abort(new Error('given up'));
       await assert.rejects(runtime.inspect(freshTaskId(), aborted));
     });
@@ -241,7 +241,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
     if (harness.real) realPrograms();
 
     function realPrograms(): void {
-      test('both streams are told apart and come in order', async () => {
+      test('stdout and stderr are kept separate and in order', async () => {
         const script = 'echo out; sleep 0.1; echo err >&2; sleep 0.1; printf partial';
         const task = taskOf({ kind: 'shell', script });
         await run(task);
@@ -253,7 +253,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
         );
       });
 
-      test('environment, unset names and the working directory are the spec’s', async () => {
+      test('environment, unset variables and the working directory follow the spec', async () => {
         const task = taskOf(
           { kind: 'shell', script: 'echo "$GREETING|$EMPTY|${LANG-none}"; pwd' },
           { env: ['GREETING=a b=c', 'EMPTY=', 'LANG'], dir: '/tmp' },
@@ -319,7 +319,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
 
       registerChannels(() => runtime, taskOf, run);
 
-      test('a command that does not exist is refused with its name', async () => {
+      test('a command that does not exist fails with an error that names it', async () => {
         const task = taskOf({ kind: 'forever' }, { command: ['no-such-command-here'], args: [] });
         await assert.rejects(run(task), /no-such-command-here/);
       });

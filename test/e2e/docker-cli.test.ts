@@ -64,7 +64,7 @@ function withLogDrivers(recording: string, drivers: readonly string[]): Record<s
   }) as Record<string, Answer>;
 }
 
-test('every answer is what Docker’s Swarm mode gave, or meant to differ', async () => {
+test('every response matches Docker’s Swarm mode or differs intentionally', async () => {
   const [{ host, engine, daemon, directory }] = nodes;
   const { Version } = await engine.callJson<{ Version: string }>({ method: 'GET', path: '/version' });
   const side = new DockerSide({
@@ -81,7 +81,7 @@ test('every answer is what Docker’s Swarm mode gave, or meant to differ', asyn
   assert.deepEqual(unexpectedDifferences(expected, found), []);
 });
 
-test('a second host joins, carries tasks, is drained and leaves', async () => {
+test('a second host joins, runs tasks, is drained and leaves', async () => {
   const [one, two] = nodes;
   const token = await docker(one, 'swarm', 'join-token', '-q', 'worker');
   const joined = await docker(two, 'swarm', 'join', '--token', token, `${one.host.address}:2377`);

@@ -57,7 +57,7 @@ async function labelNode(hostname: string): Promise<void> {
   await node.update(change);
 }
 
-test('a node is ready and can be updated as soon as init or join has answered', async () => {
+test('a node is ready and can be updated as soon as init or join has returned', async () => {
   await manager.docker.swarmInit({ AdvertiseAddr: manager.host.address });
   await labelNode('h1');
   const { JoinTokens } = await manager.docker.swarmInspect();

@@ -149,7 +149,7 @@ test('a port that is dropped in one direction is found at its receiver', async (
   );
 });
 
-test('a port that is dropped both ways is found, also from the worker', async () => {
+test('a port that is dropped in both directions is found, also from the worker', async () => {
   await h2.run(['iptables', '-I', 'INPUT', '-s', h3.address, '-p', 'udp', '--dport', '4790', '-j', 'DROP']);
   const [result, own] = await Promise.all([doctor(first), doctor(worker)]);
   assert.deepEqual(result.problems, [

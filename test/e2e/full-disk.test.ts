@@ -52,7 +52,7 @@ function fill(disk: string, name: string): string {
   return path;
 }
 
-test('a full disk: a clear error and exit code 1; with space again, everything acknowledged is there', async (t) => {
+test('a full disk gives a clear error and exit code 1; once space is freed, everything acknowledged is present', async (t) => {
   const { daemon, disk } = await daemonOnDisk(t, 'node');
   const ballast = fill(disk, 'ballast');
   const refused = await daemon.attempt('init', ...FLAGS);
@@ -117,7 +117,7 @@ test('a full disk: a clear error and exit code 1; with space again, everything a
   assert.equal(await daemon.stop(), 0);
 });
 
-test('a worker whose disk is full says so on its tasks; with space again they run and are remembered', async (t) => {
+test('a worker whose disk is full reports it on its tasks; once space is freed, they run and are persisted', async (t) => {
   const manager = new Daemon(plainPlace(directory), 'manager');
   t.after(() => manager.destroy());
   await manager.start('init', ...FLAGS);

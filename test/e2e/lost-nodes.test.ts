@@ -75,7 +75,7 @@ async function mend(host: Host): Promise<void> {
   await host.run(['nft', 'delete', 'table', 'inet', 'cut']);
 }
 
-test('a watch that is lost alone marks nobody down, and is replaced', async () => {
+test('losing only the keepalive connection marks no node down, and the connection is replaced', async () => {
   const [, two] = bed.hosts as [Host, Host];
   await atRest();
   // A keepalive connection carries almost no data.
@@ -95,7 +95,7 @@ test('a watch that is lost alone marks nobody down, and is replaced', async () =
   await mend(two);
 });
 
-test('a host that is cut off without a packet is down long before its next heartbeat', async () => {
+test('a silently partitioned host is marked down long before its next heartbeat', async () => {
   const [, two] = bed.hosts as [Host, Host];
   await atRest();
   const cutMs = Date.now();
@@ -109,7 +109,7 @@ test('a host that is cut off without a packet is down long before its next heart
   await happened(leader, 'ready', down.atMs);
 });
 
-test('a connection without pings is closed by the kernel when the other host does not answer', async () => {
+test('a connection without pings is closed by the kernel when the other host does not respond', async () => {
   const [, two] = bed.hosts as [Host, Host];
   const idler = await start(two, 'idler', 'w2');
   const { atMs } = await happened(idler, 'connected', 0);
@@ -119,7 +119,7 @@ test('a connection without pings is closed by the kernel when the other host doe
   await happened(leader, 'ready', atMs);
 });
 
-test('a daemon that hangs while its host answers is found out by its heartbeats', async () => {
+test('a daemon that hangs while its host responds is detected by missed heartbeats', async () => {
   await atRest();
   const stoppedMs = Date.now();
   worker.kill('SIGSTOP');

@@ -49,7 +49,7 @@ async function noContainers(): Promise<void> {
   });
 }
 
-test('the stop signal comes first; SIGKILL only after the grace time', async () => {
+test('the stop signal comes first; SIGKILL only after the grace period', async () => {
   await create(
     'polite',
     ['--stop-grace-period', '20s'],
@@ -82,7 +82,7 @@ test('the stop signal comes first; SIGKILL only after the grace time', async () 
   await daemon.run('service', 'rm', 'polite', 'stubborn');
 });
 
-test('a new version takes over only when its health check says so; one that never gets there is rolled back', async () => {
+test('a new version takes over only once it is healthy; one that never becomes healthy is rolled back', async () => {
   const checks = ['--health-interval', '300ms', '--health-retries', '20'];
   const health = ['--health-cmd', 'test -e /tmp/ready', ...checks];
   const update = ['--update-order', 'start-first', '--update-failure-action', 'rollback'];
@@ -117,7 +117,7 @@ test('a new version takes over only when its health check says so; one that neve
   await daemon.run('service', 'rm', 'web');
 });
 
-test('logs are followed over a replacement, stdout and stderr apart', async () => {
+test('logs are followed across a task replacement, with stdout and stderr separate', async () => {
   await create(
     'talker',
     ['--stop-signal', 'KILL'],
@@ -144,7 +144,7 @@ test('logs are followed over a replacement, stdout and stderr apart', async () =
   await daemon.run('service', 'rm', 'talker');
 });
 
-test('a volume is kept over a new version, a crash of the daemon and a restart of the engine', async () => {
+test('a volume survives an update, a daemon crash and an engine restart', async () => {
   const file = join(host.directory, 'volume.yml');
   const compose = (version: number): string =>
     [
@@ -198,7 +198,7 @@ test("network_mode of a compose file: the node's own network, or none", async ()
   await noContainers();
 });
 
-test('metrics tell what containers use', async () => {
+test('metrics report the resource usage of containers', async () => {
   await create('busy', ['--limit-memory', '64M', '--stop-signal', 'KILL'], 'while :; do :; done');
   const [task] = await daemon.waitForRunning('busy', 1);
   const labels = `{service="busy",slot="1",task="${task?.id}"}`;
@@ -214,7 +214,7 @@ test('metrics tell what containers use', async () => {
   await noContainers();
 });
 
-test('a task that somebody takes off its networks is put back; one that cannot return is replaced', async () => {
+test('a task that is disconnected from its networks is reconnected, or replaced if that fails', async () => {
   for (const name of ['front', 'back']) await daemon.run('network', 'create', name);
   const serve = 'mkdir /www; echo here > /www/index.html; exec httpd -f -p 80 -h /www';
   const networks = ['--network', 'front', '--network', 'back'];
@@ -273,7 +273,7 @@ test('a task that somebody takes off its networks is put back; one that cannot r
     await waitFor('a network to go', async () => (await daemon.cli(['network', 'rm', name])).code === 0);
 });
 
-test('docker run takes attachable networks of the cluster, and finds services there', async () => {
+test('docker run can use attachable networks of the cluster, and finds services there', async () => {
   await daemon.run('network', 'create', '--attachable', 'open');
   await daemon.run('network', 'create', 'closed');
   const docker = (network: string, script: string): ReturnType<Host['exec']> => {
@@ -299,7 +299,7 @@ test('docker run takes attachable networks of the cluster, and finds services th
   await waitFor('the addresses to be given back', isRemoved);
 });
 
-test('a container put on a network gives its address back when it is removed', async () => {
+test('a container attached to a network releases its address when it is removed', async () => {
   await daemon.run('network', 'create', '--attachable', 'shared');
   const mistyped = await daemon.cli(['network', 'connect', 'shared', 'tolo']);
   assert.match(mistyped.stderr, /No such container: tolo on this node/);
@@ -321,7 +321,7 @@ test('a container put on a network gives its address back when it is removed', a
   await daemon.run('network', 'rm', 'shared');
 });
 
-test('leave --force takes every container and network along, and nothing else', async () => {
+test('leave --force removes the cluster’s containers and networks, and nothing else', async () => {
   const own = await engine.runContainer({ Image: BUSYBOX_IMAGE }, 'not-ours');
   await create('last', ['--replicas', '2', '--stop-signal', 'KILL'], 'sleep 1000');
   await daemon.waitForRunning('last', 2);

@@ -116,7 +116,7 @@ test('a copy of the data directory is refused, and leaves without harm to the or
   assert.deepEqual([await containers(), one.daemon.taskProcesses()], running);
 });
 
-test('a restored node removes the tasks of the one before it, but not its volumes, nor tasks of a running daemon', async (t) => {
+test('a restored node removes its predecessor’s tasks, but not its volumes or the tasks of a running daemon', async (t) => {
   const neighbour = new Daemon(one.host, 'neighbour');
   t.after(() => neighbour.destroy());
   const snapshot = join(one.host.directory, 'cluster.snap');

@@ -54,7 +54,7 @@ async function containers(query = ''): Promise<string[]> {
   return found.flatMap(({ Names }) => Names);
 }
 
-test('init containers run once and in order, through a crash of the daemon; a sidecar serves the published port', async () => {
+test('init containers run once and in order, across a daemon crash; a sidecar serves the published port', async () => {
   const { daemon, bed, host } = one;
   const volumes = ['/www'];
   await deploy({
@@ -108,7 +108,7 @@ test('init containers run once and in order, through a crash of the daemon; a si
   await taskOf('p_web', ({ state }) => state === 'starting');
 });
 
-test('a job completes though its sidecar would run on; a failure names its container', async () => {
+test('a job completes although its sidecar would keep running; a failure names its container', async () => {
   await deploy({
     job: runs('sleep 1', { deploy: { mode: 'replicated-job' }, 'x-sidecars': { proxy: runs('sleep 1000') } }),
     brief: runs('true', { ...ONCE, 'x-sidecars': { proxy: runs('sleep 1000') } }),
@@ -175,7 +175,7 @@ test('an early sidecar is up before init containers and the main one, holds the 
   );
 });
 
-test('an early sidecar ends with its job, or with the init container that failed; its own failure is named', async () => {
+test('an early sidecar stops with its job or with a failed init container; its own failure is named', async () => {
   const proxy = runs('sleep 1000', { sidecar: true });
   const pod = (init: object): object => runs('true', { ...ONCE, 'x-init-containers': init });
   const sick = { ...proxy, healthcheck: { test: 'false', interval: '300ms', retries: 1 } };
@@ -199,7 +199,7 @@ test('an early sidecar ends with its job, or with the init container that failed
   );
 });
 
-test('removed, also in the midst of an init container, pods leave no container and no volume', async () => {
+test('removed pods leave no container and no volume, even while an init container is running', async () => {
   await one.daemon.run('stack', 'rm', 'p');
   await waitFor('no container', async () => (await containers('?all=1')).length === 0);
   await waitFor('no volume', async () => {

@@ -122,7 +122,7 @@ test('worker records of the release read the same', async () => {
   assert.deepEqual(await new WorkerStore(manager.dataDir, silentLogger).load(), expected);
 });
 
-test('the data directory of the release opens whole, and its tasks are adopted', async () => {
+test('the data directory of the release opens intact, and its tasks are adopted', async () => {
   await restartWith(manager, swarmdCommand);
   assert.deepEqual(await objectsOf(manager), written);
   assert.deepEqual(await runningNow(), processes);
@@ -160,7 +160,7 @@ test("the release reads this version's worker records, and refuses its log and l
   assert.deepEqual(globSync('**/*.corrupt', { cwd: manager.dataDir }), []);
 });
 
-test('a data directory that the release locked opens whole with its key', async () => {
+test('a data directory that the release locked opens intact with its key', async () => {
   await stopForRestart(manager);
   rmSync(raftDirectory, { recursive: true });
   cpSync(releaseLog, raftDirectory, { recursive: true });
@@ -174,7 +174,7 @@ test('a data directory that the release locked opens whole with its key', async 
   await manager.stop();
 });
 
-test('a snapshot that the release saved restores whole', async () => {
+test('a snapshot that the release saved is restored intact', async () => {
   const restored = new Daemon(manager.place, 'restored');
   const flags = ['--listen-addr', '127.0.0.1:0', '--advertise-addr', '127.0.0.1', '--availability', 'drain'];
   const { code, stderr } = await restored.attempt('snapshot', 'restore', snapshot, ...flags);

@@ -30,7 +30,7 @@ before(async () => {
 });
 after(() => bed.remove());
 
-test('every file of a release is there, and in the checksums', async () => {
+test('every file of a release exists and is listed in the checksums', async () => {
   const files = [
     'LICENSES.txt',
     ...['arm64', 'x64'].flatMap((arch) => [`swarmd-linux-${arch}`, `swarmd-linux-${arch}.cdx.json`]),
@@ -78,7 +78,7 @@ async function startEmulated(daemon: Daemon, ...args: readonly string[]): Promis
   daemon.command = [path];
 }
 
-test('arm64: a manager keeps its log over a crash, serves a task and gives it a terminal', async (t) => {
+test('arm64: a manager keeps its log across a crash, runs a task and gives it a terminal', async (t) => {
   const host = bed.hosts[0] as Host;
   const daemon = new Daemon(host, 'node');
   t.after(() => daemon.destroy());

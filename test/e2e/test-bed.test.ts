@@ -84,7 +84,7 @@ describe('two hosts with an engine each', () => {
     assert.ok(images.some((image) => image.RepoTags.includes(BUSYBOX_IMAGE)));
   });
 
-  test('an image with Node and files of its own runs them', async () => {
+  test('an image with Node and extra files runs those files', async () => {
     const engine = engines[1] as Engine;
     await makeNodeTestImage(engine);
     const text = 'require("node:dns"); console.log(`node ${process.versions.node} ${process.env.GREETING}`);';

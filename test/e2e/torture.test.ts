@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { execCommand } from './lib/processes.ts';
 import { projectRoot } from '../../tools/imports/check.ts';
 
-test('every fault once: histories are linearizable, managers come back or are replaced', async () => {
+test('every fault once: histories are linearizable, managers recover or are replaced', async () => {
   const argv = [
     process.execPath,
     'test/torture/run.ts',

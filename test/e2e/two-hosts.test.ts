@@ -110,7 +110,7 @@ async function castAndCount(): Promise<void> {
   }
 }
 
-test('the stack converges over both hosts', async () => {
+test('the stack converges across both hosts', async () => {
   const output = await manager.run(
     'stack',
     'deploy',
@@ -157,7 +157,7 @@ test('a request from a container reaches services by name, on its own host and o
   }
 });
 
-test('scaled to 4, every task answers; each host prefers its own', async () => {
+test('scaled to 4, every task responds; each host prefers its local tasks', async () => {
   await manager.run('service', 'scale', '-d', 'voting_vote=4');
   await converged({ ...STACK, voting_vote: 4 });
   await waitFor('four to answer', async () => {
@@ -286,7 +286,7 @@ const CUT = `table inet cut {
   chain f { type filter hook forward priority -300; iifname "eth0" drop; oifname "eth0" drop; }
 }`;
 
-test('a host that is cut off: its tasks are replaced, names forget it, and nothing is double when it is back', async () => {
+test('a partitioned host: its tasks are replaced and leave DNS, and nothing is duplicated when it returns', async () => {
   const [one, two] = nodes;
   const { nodeId } = await two.daemon.call('info', {});
   await two.host.run(['nft', '-f', '-'], { input: CUT });
@@ -339,7 +339,7 @@ async function castOn({ host }: Node): Promise<void> {
   await waitFor('its count', async () => ((await votes(host))['b'] ?? 0) > 0, { timeoutMs: 20_000 });
 }
 
-test('an image that nobody has is told as the reason', async () => {
+test('an unavailable image is reported as the reason', async () => {
   await manager.run(
     'service',
     'create',
@@ -362,7 +362,7 @@ test('an image that nobody has is told as the reason', async () => {
   await manager.run('service', 'rm', 'typo');
 });
 
-test('a published port in use: by a service it is refused, by a program the node warns and serves it later', async () => {
+test('a published port in use: refused if a service has it; if a program has it, the node warns and serves it later', async () => {
   const refused = await manager.cli([
     'service',
     'create',
@@ -401,7 +401,7 @@ test('a published port in use: by a service it is refused, by a program the node
   await manager.run('service', 'rm', 'late');
 });
 
-test('a stack that is removed and at once deployed again runs: nothing of the old one is in the way', async () => {
+test('a stack that is removed and immediately redeployed runs without conflicts with the old one', async () => {
   await manager.run('stack', 'rm', 'voting');
   await manager.run('stack', 'deploy', '-c', COMPOSE, 'voting');
   await converged(STACK);

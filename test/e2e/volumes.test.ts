@@ -103,7 +103,7 @@ test('a deploy warns once, and not where the volume is required', async () => {
   assert.equal(await deploy('{ placement: { x-volume-affinity: preferred } }'), '');
 });
 
-test('after a lost cable the database starts at its data, once the old task has stopped', async () => {
+test('after a network disconnect the database starts on the node with its data, once the old task has stopped', async () => {
   await bed.router.run(['ip', 'link', 'set', 'port-h2', 'down']);
   await expectPs(/waiting up to 5 minutes for node h2, which has volume s_data/);
   await bed.router.run(['ip', 'link', 'set', 'port-h2', 'up']);
@@ -119,7 +119,7 @@ test('a machine that leaves and joins again gets its database back', async () =>
   assert.deepEqual(await manager.call('node.remove', { ref: nodeId, force: false }), null);
 });
 
-test('node rm names the data, and the start without it shows', async () => {
+test('node rm names the affected data, and a start without that data is reported', async () => {
   const { stderr } = await manager.cli(['node', 'rm', '--force', 'h2']);
   assert.match(stderr, /abandoned volume s_data of s_db: its data stays on h2/);
   await expectLog('start');

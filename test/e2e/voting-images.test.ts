@@ -30,7 +30,7 @@ async function runService(name: string, version: string, hostPort?: number): Pro
   return await engine.runContainer(config, name);
 }
 
-test('the images are made, run, find one another by name, and count a vote', async () => {
+test('the images build, run, find one another by name, and count a vote', async () => {
   const images = await buildVotingImages(engine.socketPath);
   assert.equal(images.length, 10);
   await engine.call({ method: 'POST', path: '/networks/create', json: { Name: NETWORK } });

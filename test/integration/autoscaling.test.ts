@@ -35,7 +35,7 @@ describe('autoscaling', () => {
     );
   }
 
-  test('busy tasks are given others, which leave again when there is nothing to do', async () => {
+  test('a busy service is scaled up, and scaled down again when it is idle', async () => {
     const load = join(directory, 'load');
     await writeFile(load, '');
     const work = `while :; do if [ -e ${load} ]; then i=0; while [ $i -lt 9999 ]; do i=$((i+1)); done; else sleep 1; fi; done`;

@@ -59,7 +59,7 @@ describe('completion scripts', () => {
   }
 
   for (const shell of ['bash', 'zsh', 'fish']) {
-    it(`${shell} asks for the line and offers what comes back`, () => {
+    it(`${shell} requests completions for the line and offers the results`, () => {
       const names = offered(shell, 'swarmd service inspect w', 'web\tservice\nworker\n');
       assert.deepEqual(
         names.map((name) => name.split('\t')[0]),

@@ -49,7 +49,7 @@ describe('two managers that serve the API over TCP', () => {
     return { ca: issued.rootCertificatePem, cert: issued.certificatePem, key: issued.privateKeyPem };
   }
 
-  test('a rotation ends old certificates, their connections and the secrets of the tokens', async () => {
+  test('a rotation invalidates old certificates, their connections and the token secrets', async () => {
     const old = await newClient();
     const tokens = await leader.call('cluster.tokens', { rotate: null });
     for (const port of ports) await waitFor('the listener', () => accepts(port, old));

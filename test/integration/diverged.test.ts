@@ -18,7 +18,7 @@ before(() => {
 });
 after(() => cluster.remove());
 
-test('a daemon that cannot go on ends with the reason, also while it starts', async () => {
+test('a daemon that cannot continue exits with the reason, also during startup', async () => {
   const manager = await cluster.init('m1');
   await manager.stop();
   const { raftId } = JSON.parse(readFileSync(join(manager.dataDir, 'identity.json'), 'utf8')) as {

@@ -20,7 +20,7 @@ before(() => {
 });
 after(() => cluster.remove());
 
-test('managers whose certificates have ended make a cluster again, and workers join it anew', async () => {
+test('managers with expired certificates form a cluster again, and workers rejoin it', async () => {
   const first = await cluster.init('m1');
   const managers: readonly Daemon[] = [first, await cluster.join('m2', first, 'manager')];
   const areTogether = async (): Promise<boolean> => {

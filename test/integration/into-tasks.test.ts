@@ -26,7 +26,7 @@ const TALK = [
   join(projectRoot, 'test/integration/lib/talk.ts'),
 ];
 
-test('output, commands and copies lead through any manager to the node of the task', async () => {
+test('logs, exec and copy are routed through any manager to the task’s node', async () => {
   await waitFor('two voters', async () => (await other.call('info', {})).raft?.members === 2, slow);
   const script = 'echo "up on $SWARMD_NODE"; while :; do sleep 1; done';
   const create = ['service', 'create', '-d', '--name', 'web', '--runtime', 'process', '--replicas', '2'];
@@ -88,7 +88,7 @@ class Echo {
   }
 }
 
-test('output is followed without a gap, commands and connections go on', async () => {
+test('output is followed without a gap, and commands and connections continue', async () => {
   const third = await cluster.join('m3', leader, 'manager');
   const votes = async (daemon: Daemon): Promise<boolean> => {
     const { raft } = await daemon.call('info', {});

@@ -85,7 +85,7 @@ describe('a manager and a worker', () => {
     );
   });
 
-  test('a worker refuses commands about the cluster, and says where to go', async () => {
+  test('a worker refuses cluster commands and says where to run them', async () => {
     const result = await worker.cli(['service', 'ls']);
     assertRefused(result, /not a swarm manager/);
   });
@@ -120,7 +120,7 @@ describe('a manager and a worker', () => {
     await leaveAndForget(joiner);
   });
 
-  test('a join to a dead address says that nobody answers there', async () => {
+  test('a join to a dead address reports that nothing responds there', async () => {
     const port = await publishedPort();
     const joiner = cluster.daemon('dead-address');
     const result = await joiner.attempt('join', ...NODE_FLAGS, '--token', tokens.worker, `127.0.0.1:${port}`);
@@ -130,7 +130,7 @@ describe('a manager and a worker', () => {
     await leaveAndForget(joiner);
   });
 
-  test('a join to something that is no swarmd is refused in time', async () => {
+  test('a join to a server that is not swarmd fails in time', async () => {
     const server = createServer((socket) => socket.on('error', () => {}).end('SSH-2.0-OpenSSH_9.9\r\n'));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as { port: number };
@@ -145,7 +145,7 @@ describe('a manager and a worker', () => {
     }
   });
 
-  test('a directory that belongs to a cluster can be run only as what it is', async () => {
+  test('a data directory that belongs to a cluster can be run only as the node it holds', async () => {
     const inUse = await Promise.all([worker.attempt('daemon'), worker.attempt('init', ...NODE_FLAGS)]);
     assertRefused(inUse[0], /in use by another swarmd daemon \(pid \d+\)/);
     assertRefused(inUse[1], /already part of a swarm, as worker; run "swarmd leave" first/);
@@ -167,7 +167,7 @@ describe('a manager and a worker', () => {
     assert.deepEqual(worker.taskProcesses(), before);
   });
 
-  test('--detach: the command returns when the daemon answers, or tells why it does not', async () => {
+  test('--detach: the command returns when the daemon responds, or reports why it does not', async () => {
     const daemon = cluster.daemon('detached');
     const made = await daemon.attempt('init', '--detach', ...NODE_FLAGS);
     assert.equal(made.code, 0, made.stdout + made.stderr);
@@ -197,7 +197,7 @@ describe('a manager and a worker', () => {
     assert.ok(existsSync(join(broken.dataDir, 'raft')));
   });
 
-  test('an address that is taken or wrong is refused', async () => {
+  test('an address that is in use or invalid is refused', async () => {
     const taken = ['--listen-addr', address, '--advertise-addr', '127.0.0.1'];
     const daemon = cluster.daemon('taken');
     assertRefused(await daemon.attempt('init', ...taken), new RegExp(`${address} is in use`));
@@ -215,7 +215,7 @@ describe('a manager and a worker', () => {
     }
   });
 
-  test('a worker of another cluster is refused where it does not belong', async () => {
+  test('a worker of another cluster is refused', async () => {
     const other = await cluster.init('other');
     const otherAddress = await addressOf(other);
     await other.kill();

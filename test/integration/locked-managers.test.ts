@@ -70,7 +70,7 @@ describe('locked managers', () => {
     assert.deepEqual(readableIn(manager.dataDir, 'PRIVATE KEY'), []);
   });
 
-  test('a manager that starts again waits for the key, and takes no other', async () => {
+  test('a restarted manager waits for the key, and accepts no other', async () => {
     await restart();
     assert.equal(await stateOf(), 'locked');
     assert.match(
@@ -87,7 +87,7 @@ describe('locked managers', () => {
     assert.match((await docker(manager, ['swarm', 'unlock'], `${key}\n`)).stderr, /not locked/);
   });
 
-  test('after a rotation the new key opens, and the old one does not', async () => {
+  test('after a rotation the new key unlocks, and the old one does not', async () => {
     const before = keyFile();
     const next = await ok(['swarm', 'unlock-key', '--rotate', '-q']);
     assert.notEqual(next, key);

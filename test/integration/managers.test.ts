@@ -39,7 +39,7 @@ describe('three managers and a worker', () => {
     await manager.run('service', 'create', '--runtime', 'process', ...flags, ...ANSWER);
   }
 
-  test('all three take part, and any of them takes commands', async () => {
+  test('all three participate, and each accepts commands', async () => {
     await waitFor('three members', async () => {
       const infos = await Promise.all(managers.map((manager) => manager.call('info', {})));
       return infos.every(({ raft }) => raft?.members === 3);
@@ -52,7 +52,7 @@ describe('three managers and a worker', () => {
     assert.match(await (managers[2] as Daemon).run('service', 'logs', 'kept'), /slot 3 answers/);
   });
 
-  test('lists of any length come from every manager', async () => {
+  test('every manager returns lists of any length', async () => {
     const data = Buffer.alloc(1_000_000, 'x').toString('base64');
     for (let i = 0; i < 5; i++)
       await (managers[0] as Daemon).call('config.create', { spec: { name: `large${i}`, labels: {}, data } });
@@ -65,7 +65,7 @@ describe('three managers and a worker', () => {
     }
   });
 
-  test('kill -9 of the leader: writes go on, the worker finds the new one, its tasks are not touched', async () => {
+  test('kill -9 of the leader: writes continue, the worker finds the new leader, its tasks are not touched', async () => {
     const before = worker.taskProcesses();
     const killed = await leader(managers);
     await killed.kill();
@@ -102,7 +102,7 @@ describe('three managers and a worker', () => {
     assert.match(await killed.run('service', 'ls'), /after +replicated +1\/1/);
   });
 
-  test('one of three alone says that it has no leader, and how many it takes', async () => {
+  test('a lone manager of three reports that it has no leader, and how many managers are needed', async () => {
     const [one, two, three] = managers as [Daemon, Daemon, Daemon];
     const before = worker.taskProcesses();
     await Promise.all([two.kill(), three.kill()]);
@@ -127,7 +127,7 @@ describe('three managers and a worker', () => {
     assert.deepEqual(now, before);
   });
 
-  test('a manager leaves: the group has two, and takes writes', async () => {
+  test('a manager leaves: the Raft cluster has two members and accepts writes', async () => {
     const going = managers[2] as Daemon;
     await going.run('leave', '--force');
     assert.equal(await going.ended(), 0);

@@ -28,7 +28,7 @@ describe('metrics', () => {
   });
   after(() => cluster.remove());
 
-  test('a leader tells of the cluster and of its own tasks', async () => {
+  test('a leader reports on the cluster and on its own tasks', async () => {
     const flags = ['--runtime', 'process', '-d', '--restart-delay', '100ms'];
     await manager.run('service', 'create', '--name', 'web', '--replicas', '4', ...flags, ...ANSWER);
     await manager.run('service', 'create', '--name', 'bad', ...flags, 'sh', '-c', 'exit 3');
@@ -52,7 +52,7 @@ describe('metrics', () => {
     }
   });
 
-  test('a worker tells of itself alone, on its socket', async () => {
+  test('a worker reports only on itself, on its socket', async () => {
     const found = readMetrics(await fetchMetrics({ socketPath: worker.socketPath }));
     assert.equal(found.get('swarm_node_manager'), 0);
     assert.equal(found.get('swarmd_node_connected'), 1);
@@ -61,7 +61,7 @@ describe('metrics', () => {
     assert.doesNotMatch(names, /^(swarm_manager|swarmd_raft|swarmd_service|swarmd_nodes)/m);
   });
 
-  test('no secret is in them', async () => {
+  test('metrics contain no secret', async () => {
     await manager.cli(['secret', 'create', 'password', '-'], { input: SECRET });
     const { manager: token } = await manager.call('cluster.tokens', { rotate: null });
     const now = await waitFor('the secret to be counted', async () => {
@@ -73,7 +73,7 @@ describe('metrics', () => {
     }
   });
 
-  test('the address is remembered, and never keeps a daemon from coming back', async () => {
+  test('the address is persisted, and never prevents a daemon from restarting', async () => {
     assert.equal(await manager.stop(), 0);
     const other = cluster.daemon('other');
     await other.start('daemon', ...NODE_FLAGS, '--metrics-addr', `127.0.0.1:${port}`);
@@ -86,7 +86,7 @@ describe('metrics', () => {
     });
   });
 
-  test('an address that cannot work is refused, and nothing is left of the attempt', async () => {
+  test('an unusable address is refused, and the attempt leaves nothing behind', async () => {
     const bad: readonly (readonly [string, RegExp])[] = [
       [`127.0.0.1:${port}`, /process \d+\) listens there/],
       ['192.0.2.7:9323', /does not belong to this machine/],

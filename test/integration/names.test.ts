@@ -47,7 +47,7 @@ describe('names of a stack of processes', () => {
     assert.equal((await askTcp(dns, 'web.3')).code, 3);
   });
 
-  test('answers follow scale, down to none', async () => {
+  test('DNS responses follow scaling, down to zero', async () => {
     const srv = '_80._tcp.web';
     assert.equal((await askUdp(dns, srv, TYPE_SRV)).ports.length, 2);
     for (const replicas of [4, 1, 3]) {

@@ -39,7 +39,7 @@ describe('daemons in no cluster', () => {
     return await docker(daemon, 'info', '--format', '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}}');
   }
 
-  test('say so, and that a cluster can be made or entered', async () => {
+  test('report that, and that a cluster can be created or joined', async () => {
     assert.equal(await stateOf(first), 'inactive false');
     const { code, stderr } = await attempt(first, 'node', 'ls');
     assert.equal(code, 1);
@@ -49,7 +49,7 @@ describe('daemons in no cluster', () => {
     assert.equal(await stateOf(first), 'inactive false');
   });
 
-  test('one makes a cluster, the other enters it, each on the socket it had', async () => {
+  test('one creates a cluster and the other joins it, each keeping its socket', async () => {
     assert.match(await docker(first, 'swarm', 'init', '--task-history-limit', '3'), /is now a manager/);
     assert.equal(await stateOf(first), 'active true');
     assert.equal((await first.call('cluster.inspect', {})).spec.taskHistoryLimit, 3);
@@ -65,7 +65,7 @@ describe('daemons in no cluster', () => {
     assert.deepEqual(nodes.split('\n').sort(), ['Ready Active', 'Ready Drain']);
   });
 
-  test('what was made survives the daemon; who leaves is free for another cluster', async () => {
+  test('the cluster survives a daemon restart; a node that leaves can join another cluster', async () => {
     const { nodeId } = await second.call('info', {});
     assert.equal(await second.stop(), 0);
     await second.start('daemon', ...NODE_FLAGS);
@@ -78,7 +78,7 @@ describe('daemons in no cluster', () => {
     assert.equal(await docker(first, 'config', 'ls', '-q'), '');
   });
 
-  test('the last manager leaves by force alone, and can begin anew', async () => {
+  test('the last manager can leave only by force, and can then create a new cluster', async () => {
     assert.match((await attempt(first, 'swarm', 'leave')).stderr, /last manager/);
     const { clusterId } = await first.call('info', {});
     await docker(first, 'swarm', 'leave', '--force');

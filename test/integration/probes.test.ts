@@ -22,7 +22,7 @@ const PROBES = [
   ...['--liveness-probe', `${OFTEN},failures=2,http:80/unless/sick`],
 ];
 
-test('readiness leads requests and updates, liveness replaces', async () => {
+test('readiness gates requests and updates; a liveness failure replaces the task', async () => {
   const manager = await cluster.init('m1');
   const worker = await cluster.join('w1', manager, 'worker');
   const port = await publishedPort();

@@ -45,14 +45,14 @@ async function idOf(manager: Daemon): Promise<NodeId> {
   return (await manager.call('info', {})).nodeId as NodeId;
 }
 
-describe('the majority of the managers is lost for good', () => {
+describe('the majority of the managers is permanently lost', () => {
   let cluster: LocalCluster;
   before(() => {
     cluster = new LocalCluster();
   });
   after(() => cluster.remove());
 
-  test('the one that is left goes on as a cluster of its own, its tasks untouched', async () => {
+  test('the remaining manager continues as a new cluster, with its tasks untouched', async () => {
     const managers = await threeManagers(cluster);
     const [first] = managers;
     const worker = await cluster.join('w1', first, 'worker');
@@ -136,7 +136,7 @@ describe('the majority of the managers is lost for good', () => {
   });
 });
 
-describe('managers that come back', () => {
+describe('managers that return', () => {
   let cluster: LocalCluster;
   let managers: Three;
   before(async () => {
@@ -196,7 +196,7 @@ describe('managers that come back', () => {
     }
   });
 
-  test('two of three at once, so that there is no leader before they are found', async () => {
+  test('two of three at once, so that there is no leader until they are found', async () => {
     const [one, two, three] = managers;
     const ids = [await idOf(two), await idOf(three)] as const;
     await Promise.all([two.kill(), three.kill()]);
@@ -208,7 +208,7 @@ describe('managers that come back', () => {
     await one.run('service', 'scale', '-d', 'kept=3');
   });
 
-  test('with an empty directory join as somebody new; the old one is removed, unless that loses the quorum', async () => {
+  test('with an empty directory join as a new node; the old one is removed, unless that loses the quorum', async () => {
     const [one, two, three] = managers;
     const old = await idOf(three);
     await three.kill();

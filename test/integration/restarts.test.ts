@@ -10,7 +10,7 @@ after(() => cluster.remove());
 
 const nodeIdOf = async (daemon: Daemon): Promise<string> => (await daemon.call('info', {})).nodeId;
 
-test('the leader and a worker keep their tasks over a restart; a node that is just stopped does not', async () => {
+test('the leader and a worker keep their tasks across a restart; a node that is only stopped does not', async () => {
   const leader = await cluster.init('m1');
   const other = await cluster.join('m2', leader, 'manager');
   await cluster.join('m3', leader, 'manager');

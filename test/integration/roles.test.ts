@@ -69,7 +69,7 @@ describe('promote and demote', () => {
     assert.match(await (others[1] as Daemon).run('service', 'ls'), /kept/);
   });
 
-  test('the leader is demoted: it hands over, goes on as a worker, and is one after a restart', async () => {
+  test('the leader is demoted: it transfers leadership, continues as a worker, and stays one after a restart', async () => {
     const out = await (others[0] as Daemon).run('node', 'demote', await id(first));
     assert.match(out, /demoted in the swarm/);
     await waitFor(
@@ -84,7 +84,7 @@ describe('promote and demote', () => {
     await (others[0] as Daemon).waitForRunning('kept', 3);
   });
 
-  test('a demotion that would lose the quorum is refused with the numbers', async () => {
+  test('a demotion that would lose the quorum is refused with the manager counts', async () => {
     const [leader, other] = others as [Daemon, Daemon];
     await (others[0] as Daemon).run('node', 'promote', await id(first));
     await voters([...others, first]);
@@ -99,7 +99,7 @@ describe('promote and demote', () => {
     );
   });
 
-  test('the root certificate is rotated under a running cluster; old tokens end with it', async () => {
+  test('the root certificate is rotated in a running cluster, which invalidates old tokens', async () => {
     const [manager, dead] = others as [Daemon, Daemon];
     const before = await manager.call('cluster.inspect', {});
     const { worker: oldToken } = await manager.call('cluster.tokens', { rotate: null });

@@ -17,7 +17,7 @@ describe('scheduled jobs', () => {
   });
   after(() => cluster.remove());
 
-  test('a run is begun once by whoever leads when it is due, and none before', async () => {
+  test('a run is started once, by the leader at the time it is due, and not earlier', async () => {
     const flags = ['--runtime', 'process', '--mode', 'replicated-job', '--schedule', '* * * * *'];
     const made = await leader.run('service', 'create', '--name', 'tick', ...flags, 'true');
     assert.match(made, /service tick runs next at .* UTC/);

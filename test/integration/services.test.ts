@@ -29,7 +29,7 @@ describe('one daemon', () => {
     return slots;
   }
 
-  test('info and node ls show the node it is', async () => {
+  test('info and node ls show this node', async () => {
     const info = await manager.run('info');
     const { nodeId } = await manager.call('info', {});
     assert.match(info, new RegExp(nodeId));
@@ -38,7 +38,7 @@ describe('one daemon', () => {
     assert.equal((await manager.run('node', 'ls', '-q')).trim().length > 0, true);
   });
 
-  test('a created service runs, and its published port leads to each replica in turn', async () => {
+  test('a created service runs, and its published port balances round-robin over the replicas', async () => {
     const flags = ['--name', 'web', '--replicas', '3', '-p', `${port}:80`, '-e', 'VERSION=1', ...QUICK];
     const output = await manager.run('service', 'create', '--runtime', 'process', ...flags, ...ANSWER);
     assert.match(output, /overall progress: 3 out of 3 tasks/);
@@ -81,7 +81,7 @@ describe('one daemon', () => {
     assert.deepEqual(await slotsThatAnswer(4), new Set(['1', '2']));
   });
 
-  test('a rolling update replaces every task, and the port answers all the while', async () => {
+  test('a rolling update replaces every task, and the port responds throughout', async () => {
     const seen = { answered: 0, lost: 0, versions: new Set<string>() };
     const stop = new AbortController();
     const hammer = (async () => {
@@ -111,7 +111,7 @@ describe('one daemon', () => {
     assert.match(await manager.run('service', 'inspect', '--pretty', 'web'), /completed/);
   });
 
-  test('rollback brings the former version back', async () => {
+  test('rollback restores the previous version', async () => {
     await manager.run('service', 'rollback', 'web');
     await waitFor('version 1', async () => {
       const answers = [await ask(port), await ask(port)];
@@ -119,7 +119,7 @@ describe('one daemon', () => {
     });
   });
 
-  test('a task that ends is replaced after the delay', async () => {
+  test('a task that exits is replaced after the delay', async () => {
     const [first] = await manager.waitForRunning('web', 2);
     await ask(port, '/exit/7').catch(() => {});
     await manager.waitForTasks(
@@ -130,7 +130,7 @@ describe('one daemon', () => {
     assert.match(ps, /\\_ web\.\d .*Failed .*exit.*7/i);
   });
 
-  test('logs of all tasks, of the last lines, and as they come', async () => {
+  test('logs of all tasks, with tail, and with follow', async () => {
     const all = await manager.run('service', 'logs', 'web');
     assert.match(all, /web\.1\.\S+@\S+ +\| slot 1 answers, version 1/);
     assert.match(all, /web\.2\.\S+@\S+ +\| slot 2 answers/);
@@ -145,7 +145,7 @@ describe('one daemon', () => {
     assert.deepEqual(await follow.ended, { code: 0, signal: null });
   });
 
-  test('a constraint no node meets is told as the reason', async () => {
+  test('a constraint that no node meets is reported as the reason', async () => {
     const flags = ['--name', 'nowhere', '--constraint', 'node.labels.disk==ssd', '-d'];
     await manager.run('service', 'create', '--runtime', 'process', ...flags, ...ANSWER);
     const ps = await waitFor('the reason', async () => {
@@ -159,7 +159,7 @@ describe('one daemon', () => {
     await manager.run('service', 'rm', 'nowhere');
   });
 
-  test('a command that is not there is told as the reason', async () => {
+  test('a missing command is reported as the reason', async () => {
     const flags = ['--name', 'typo', '--restart-condition', 'none', '-d'];
     await manager.run('service', 'create', '--runtime', 'process', ...flags, 'no-such-command');
     await waitFor('the reason', async () =>
@@ -170,7 +170,7 @@ describe('one daemon', () => {
     await manager.run('service', 'rm', 'typo');
   });
 
-  test('published at another port, a service keeps its tasks', async () => {
+  test('a service keeps its tasks when its published port changes', async () => {
     const ids = async (): Promise<string[]> => (await manager.waitForRunning('web', 3)).map(({ id }) => id);
     const [before, former] = [await ids(), port];
     port = await publishedPort();
@@ -200,7 +200,7 @@ describe('one daemon', () => {
     assert.match(stderr, new RegExp(`${port}.*web`));
   });
 
-  test('what does not exist and what is misspelt: exit codes and messages', async () => {
+  test('missing objects and misspellings: exit codes and messages', async () => {
     const cases: [string[], number, RegExp][] = [
       [['service', 'inspect', 'wep'], 1, /wep.*web/s],
       [['service', 'rm', 'nothing'], 1, /nothing/],
@@ -247,7 +247,7 @@ describe('one daemon', () => {
     assert.deepEqual(tasks, []);
   });
 
-  test('SIGTERM ends the daemon with code 0, and nothing of it stays', async () => {
+  test('SIGTERM stops the daemon with exit code 0, and leaves nothing behind', async () => {
     assert.equal(await manager.stop(), 0);
     const { code, stderr } = await manager.cli(['node', 'ls']);
     assert.equal(code, 1);

@@ -43,7 +43,7 @@ describe('stacks', () => {
   });
   after(() => cluster.remove());
 
-  test('examples/hello deploys, is listed, and answers from each replica', async () => {
+  test('examples/hello deploys, is listed, and responds from each replica', async () => {
     const output = await manager.run('stack', 'deploy', '-c', file, '--detach=false', 'hello');
     assert.match(output, /hello_web/);
     assert.match(await manager.run('stack', 'ls'), /hello +1/);
@@ -58,7 +58,7 @@ describe('stacks', () => {
     await answersFromAll(port);
   });
 
-  test('examples/packages/notice.yml installs and upgrades; an upgrade that the managers refuse is no revision', async () => {
+  test('examples/packages/notice.yml installs and upgrades; an upgrade that the managers refuse creates no revision', async () => {
     const own = await publishedPort();
     const source = join(projectRoot, 'examples/packages/notice.yml');
     await manager.run(
@@ -82,7 +82,7 @@ describe('stacks', () => {
     assert.deepEqual(await manager.call('config.list', { stack: 'notice' }), []);
   });
 
-  test('deployed again without a change, nothing is touched; with a change, it rolls', async () => {
+  test('a redeploy without changes touches nothing; with a change, it is a rolling update', async () => {
     const before = (await manager.waitForRunning('hello_web', 3)).map((task) => task.id);
     await manager.run('stack', 'deploy', '-c', file, '--detach=false', 'hello');
     assert.deepEqual(
@@ -142,7 +142,7 @@ describe('the quickstart', () => {
   });
   after(() => cluster.remove());
 
-  test('shows an address that answers; Ctrl-C stops it; a second start finds the same', async () => {
+  test('shows an address that responds; Ctrl-C stops it; a second start finds the same state', async () => {
     // No engine answers there, as on a machine without one.
     const node = cluster.daemon('quick', { DOCKER_HOST: 'unix:///nowhere/docker.sock' });
     let former: { clusterId: string; services: readonly string[]; port: number } | null = null;
@@ -170,7 +170,7 @@ describe('the quickstart', () => {
     }
   });
 
-  test('the commands it proposes work as they are', async () => {
+  test('the commands it suggests work unchanged', async () => {
     const node = cluster.daemon('proposed', { SWARMD_ENGINE_HOST: 'none' });
     await node.start('quickstart');
     try {

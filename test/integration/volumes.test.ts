@@ -28,7 +28,7 @@ async function workerWithEngine(name: string, manager: Daemon, token: string): P
 
 const slow = { timeoutMs: 60_000 };
 
-test('a slot keeps to the node of its data, waits while it is away, and starts anew once it is removed', async () => {
+test('a slot stays on the node with its data, waits while that node is away, and starts fresh once it is removed', async () => {
   const manager = await cluster.init('m1');
   const { worker: token } = await manager.call('cluster.tokens', { rotate: null });
   const workers = [

@@ -1,8 +1,8 @@
 /**
- * A whole raft group in one thread, in virtual time: the real driver and core on simulated disks and network.
+ * A Raft cluster in one thread, in virtual time: the real driver and core on simulated disks and a simulated network.
  *
- * Everything random is drawn from one seed. Invariants of the protocol are checked at every event; a violation
- * is kept in `violations` and ends the run that asks for them.
+ * All randomness comes from one seed. Protocol invariants are checked at every event; a violation is recorded in
+ * `violations` and fails the run that checks them.
  */
 import { ManualClock, type Clock } from '../../src/base/clock.ts';
 import { type LogFields, type Logger, silentLogger } from '../../src/base/log.ts';
@@ -15,7 +15,7 @@ import type { RaftMember, RaftNodeOptions, RaftStatus, StateMachine } from '../.
 export class ListMachine implements StateMachine {
   readonly #onDigest: (index: number, digest: number) => void;
   commands: string[] = [];
-  /** Commands known, to count a command once however often it is in the log. */
+  /** Commands seen so far, to count a command once even if the log has duplicates. */
   seen = new Set<string>();
   digest = 0;
   applied = 0;
@@ -77,7 +77,7 @@ interface Frame {
 /** One member and what survives its crashes. */
 export class SimMember {
   readonly member: RaftMember;
-  /** Where it is reached; the group may not know it yet. */
+  /** The member's current address, which the cluster may not know yet. */
   address: string;
   readonly disk = new MemoryDisk();
   machine: ListMachine;
@@ -85,7 +85,7 @@ export class SimMember {
   storage: MemoryStorage | null = null;
   status: RaftStatus | null = null;
   fatal: Error | null = null;
-  /** Counts starts: what belongs to an earlier life is ignored. */
+  /** Start counter; events from an earlier start are ignored. */
   life = 0;
 
   constructor(member: RaftMember, machine: ListMachine) {
@@ -95,7 +95,7 @@ export class SimMember {
   }
 }
 
-/** A group of members. */
+/** A simulated Raft cluster. */
 export class SimCluster {
   readonly clock = new ManualClock();
   readonly random: Random;
@@ -107,9 +107,9 @@ export class SimCluster {
   passes: (from: number, to: number) => boolean = () => true;
   /** Called at every millisecond, before anything is delivered. */
   onStep: (nowMs: number) => void = () => {};
-  /** Told of every frame that is sent. */
+  /** Called for every frame that is sent. */
   onFrame: (bytes: Uint8Array) => void = () => {};
-  /** Asked before each step of a write. */
+  /** Called before each step of a write. */
   beforeStep: (id: number, step: StorageStep) => Promise<void> | void = () => {};
   #frames: Frame[] = [];
   #deferred: (() => void)[] = [];
@@ -121,7 +121,7 @@ export class SimCluster {
     this.options = { tickMs: 10, electionTicks: 10, snapshotIntervalMs: 0, ...options };
   }
 
-  /** Makes a member that is not started yet. */
+  /** Creates a member without starting it. */
   define(id: number): SimMember {
     const member = { id, nodeId: `node${id}`, address: `host${id}:1`, voter: true };
     const sim = new SimMember(member, new ListMachine());
@@ -187,7 +187,7 @@ export class SimCluster {
     return node;
   }
 
-  /** The power goes: what is not durable is gone. */
+  /** Simulates a power loss: whatever is not durable is lost. */
   crash(id: number): void {
     const sim = this.get(id);
     sim.life++;
@@ -198,7 +198,7 @@ export class SimCluster {
     this.#frames = this.#frames.filter((frame) => frame.to !== id || randomBelow(this.random, 2) === 0);
   }
 
-  /** Starts `ids[0]` as a new group and adds the others. */
+  /** Bootstraps a cluster on `ids[0]` and adds the others. */
   async form(ids: readonly number[]): Promise<void> {
     const [first = 1, ...others] = ids;
     this.define(first);
@@ -212,7 +212,7 @@ export class SimCluster {
     }
   }
 
-  /** The leader that the most recent term knows, or null. */
+  /** The leader of the most recent term, or null. */
   leader(): number | null {
     let best: SimMember | null = null;
     for (const sim of this.members.values()) {
@@ -252,7 +252,7 @@ export class SimCluster {
     throw new Error(`a promise did not settle in ${maxMs} ms of virtual time\n${this.describe()}`);
   }
 
-  /** One line a member, for failures. */
+  /** One line per member, for failure messages. */
   describe(): string {
     const lines = [...this.members.values()].map(({ member, node, fatal }) => {
       const status = node?.status();
@@ -286,7 +286,7 @@ export class SimCluster {
     await this.#drain();
   }
 
-  /** Runs deferred turns and finished promises until nothing is left to do at this instant. */
+  /** Runs deferred callbacks and settled promises until nothing is left to do at this instant. */
   async #drain(): Promise<void> {
     do {
       const deferred = this.#deferred;
@@ -296,7 +296,7 @@ export class SimCluster {
     } while (this.#deferred.length > 0);
   }
 
-  /** What goes to an address that a member has left is lost. */
+  /** Frames sent to a member's former address are lost. */
   #sendTo(from: number, { id, address }: RaftMember, frames: readonly Uint8Array[]): void {
     const known = this.members.get(id);
     if (known === undefined || known.address === address) this.#send(from, id, frames);

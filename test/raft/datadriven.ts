@@ -11,7 +11,7 @@ export interface ScriptArgument {
 
 /** One case of a script. */
 export interface ScriptCase {
-  /** `file:line`, to find it again. */
+  /** Location of the case, as `file:line`. */
   readonly place: string;
   readonly command: string;
   readonly args: readonly ScriptArgument[];
@@ -55,7 +55,7 @@ export function parseCommand(line: string): { command: string; args: readonly Sc
   return { command: tokens[0] ?? '', args };
 }
 
-/** Expected output without the lines of etcd's logger, which are no part of the protocol. */
+/** Expected output without the lines of etcd's logger, which are not part of the protocol. */
 export function withoutLogLines(output: string): string {
   const kept = output.split('\n').filter((line) => !/^\s*(DEBUG|INFO|WARN|ERROR|FATAL) /.test(line));
   const text = kept.join('\n').trimEnd();

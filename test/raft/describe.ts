@@ -1,6 +1,4 @@
-/**
- * Consensus objects as text, in the words of etcd's test scripts.
- */
+/** Formats consensus objects as etcd's test scripts print them. */
 import { configChangeOf } from '../../src/raft/core/config-codec.ts';
 import type { ConfigChangeStep } from '../../src/raft/core/membership.ts';
 import type { Ready } from '../../src/raft/core/node.ts';
@@ -17,7 +15,7 @@ import {
   type Snapshot,
 } from '../../src/raft/core/types.ts';
 
-/** Marks, in a change's context, that the script asked for the old kind of change. */
+/** Marker in a change's context: the script requested the old (V1) kind of change. */
 export const V1_MARK = 1;
 
 const typeNames: Partial<Record<MessageType, string>> = {

@@ -29,7 +29,7 @@ function parse(script: ScriptCase): QuorumCase {
 
 const shown = (index: number): string => (index === Number.POSITIVE_INFINITY ? '∞' : String(index));
 
-/** The table the scripts print: one bar a voter, as long as the number of voters behind it. */
+/** The table the scripts print: one bar per voter, whose length is the number of voters behind it. */
 function table(ids: readonly number[], known: ReadonlyMap<number, string>): string[] {
   const count = ids.length;
   if (count === 0) return ['<empty majority quorum>'];

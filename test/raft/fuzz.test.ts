@@ -1,6 +1,6 @@
 /**
- * A running group under frames that no honest member would send now: random, cut, lengthened, of members that are
- * none, for somebody else, and everything it ever said again. It must go on, agree, and count what it refused.
+ * Sends a running cluster frames that no correct member would send: random, truncated, extended, from non-members,
+ * misaddressed and replayed. The cluster must keep running, stay consistent and count the rejected frames.
  *
  * `FUZZ_SEEDS=1000 npm test -- raft fuzz` for a longer run.
  */
@@ -17,7 +17,7 @@ const forever = new AbortController().signal;
 /** Ids that no member has. */
 const STRANGER = 77;
 
-/** What is made of a frame that was sent once. */
+/** Mutations of a previously sent frame. */
 const tricks: Readonly<Record<string, (cluster: SimCluster, frame: Uint8Array) => Uint8Array | null>> = {
   random: (cluster) =>
     Uint8Array.from({ length: randomBelow(cluster.random, 200) }, () => cluster.random.uint32()),
@@ -33,8 +33,8 @@ function readdressed(frame: Uint8Array, fields: { from?: number; to?: number }):
   return decoded?.kind === 'message' ? encodeMessage({ ...decoded.message, ...fields }) : null;
 }
 
-describe('frames from outside', () => {
-  test(`neither end a member nor lead it astray (${SEEDS} seeds of ${FRAMES} frames)`, async () => {
+describe('invalid and replayed frames', () => {
+  test(`neither crash a member nor make it diverge (${SEEDS} seeds of ${FRAMES} frames)`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const cluster = new SimCluster(seed, { snapshotEntries: 40, snapshotKeepEntries: 5 });
       const said: Uint8Array[] = [];

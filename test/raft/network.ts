@@ -43,15 +43,15 @@ export const entry = (term: number, index: number, text = ''): Entry => ({
   kind: 'normal',
   data: bytes(text),
 });
-/** The group of these voters. */
+/** A configuration with these voters. */
 export const voters = (...ids: number[]): ConfigState => ({ ...EMPTY_CONFIG, voters: ids });
 
-/** Cores that exchange messages until nothing is left to say. */
+/** Cores that exchange messages until none is pending. */
 export class Network {
   readonly peers = new Map<number, Peer>();
   /** Which messages arrive. */
   passes: (sent: Message) => boolean = () => true;
-  /** Everything sent, for tests that look. */
+  /** Every message sent, for tests to inspect. */
   readonly sent: Message[] = [];
 
   /** Adds a core; with `log`, its disk holds those entries already. */
@@ -94,7 +94,7 @@ export class Network {
     peer.applied = peer.applied.filter((each) => each.index <= index);
   }
 
-  /** Delivers messages, persists and applies, until everybody is quiet. */
+  /** Delivers messages, persists and applies until no work is left. */
   settle(): void {
     for (let busy = true; busy; ) {
       busy = false;
@@ -127,7 +127,7 @@ export class Network {
     if (this.passes(sent)) this.peers.get(sent.to)?.core.receive(sent);
   }
 
-  /** Makes `id` campaign, and lets everybody react. */
+  /** Makes `id` campaign and delivers the resulting messages. */
   elect(id: number): void {
     this.core(id).campaign();
     this.settle();
@@ -154,7 +154,7 @@ export class Network {
     }
   }
 
-  /** Cuts these members off from everybody else. */
+  /** Partitions these members from all others. */
   isolate(...ids: number[]): void {
     this.passes = (sent) => ids.includes(sent.to) === ids.includes(sent.from);
   }
@@ -203,7 +203,7 @@ export class Network {
   }
 }
 
-/** A group of voters 1..count, with `1` elected. */
+/** A cluster of voters 1..count, with `1` elected. */
 export function group(count: number, options: Partial<CoreConfig> = {}): Network {
   const network = new Network();
   const ids = Array.from({ length: count }, (_, i) => i + 1);

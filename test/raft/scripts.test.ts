@@ -1,6 +1,4 @@
-/**
- * The project's own scripted clusters, in etcd-raft's format. `UPDATE=1` writes the outputs anew: read the difference.
- */
+/** The project's own scripted clusters, in etcd-raft's format. `UPDATE=1` rewrites the outputs; review the diff. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

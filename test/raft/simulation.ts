@@ -1,6 +1,6 @@
 /**
- * A raft group under random faults, then healed: nothing acknowledged may be lost, nothing may be read stale,
- * and the healed group must converge. One seed draws everything.
+ * A Raft cluster under random faults, then healed: nothing acknowledged may be lost, no read may be stale, and the
+ * healed cluster must converge. All randomness comes from one seed.
  */
 import { randomBelow } from '../../src/base/random.ts';
 import type { SwarmdError } from '../../src/base/errors.ts';
@@ -136,7 +136,7 @@ class Simulation {
     this.cluster.crash(id);
   }
 
-  /** Crashes whoever writes next, between two steps of that write. */
+  /** Crashes the next member that writes, between two steps of that write. */
   #crashInWrite(): void {
     let skip = this.#draw(6);
     this.cluster.beforeStep = (id) => {

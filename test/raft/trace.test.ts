@@ -1,4 +1,4 @@
-/** Traces for the TLA+ specification: their form, and that they tell of a run that raft allows. */
+/** Traces for the TLA+ specification: their format, and that they describe a run that Raft allows. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { traceNames } from '../../src/raft/core/trace.ts';
@@ -7,7 +7,7 @@ import { ndjson, type TracedEvent, TracedRun } from './tracing.ts';
 const SEEDS = 60;
 const EVENTS = 600;
 
-/** What a trace says of one member so far. */
+/** One member's state according to the trace so far. */
 interface Told {
   term: number;
   commit: number;
@@ -20,7 +20,7 @@ function key(event: TracedEvent, way: 'Send' | 'Receive'): string {
   return `${event.name.slice(way.length)} ${JSON.stringify(event.msg)}`;
 }
 
-/** Replays a trace by rules of its own, knowing nothing but the events. Returns the kinds it met. */
+/** Replays a trace with independent rules, using only the events. Returns the event kinds it saw. */
 function check(events: readonly TracedEvent[]): Set<string> {
   const members = new Map<string, Told>();
   const sent = new Map<string, number>();
@@ -76,17 +76,17 @@ function check(events: readonly TracedEvent[]): Set<string> {
 }
 
 describe('traces for the TLA+ specification', () => {
-  test('tell of runs that raft allows, and of every kind of event the specification distinguishes', () => {
+  test('describe runs that Raft allows, and contain every kind of event the specification distinguishes', () => {
     const kinds = new Set<string>();
     for (let seed = 1; seed <= SEEDS; seed++) {
       for (const kind of check(new TracedRun(seed).run(EVENTS))) kinds.add(kind);
     }
-    // Snapshots are told of as appends, by etcd too.
+    // Snapshots are traced as appends, as in etcd.
     const expected = traceNames.filter((name) => !name.endsWith('Snapshot'));
     assert.deepEqual([...kinds].filter((name) => name !== 'Bootstrap').sort(), [...expected].sort());
   });
 
-  test('a trace that was tampered with is found out', () => {
+  test('a trace that was tampered with is detected', () => {
     const events = [...new TracedRun(7).run(EVENTS)];
     const lead = events.findIndex((event) => event.name === 'BecomeLeader');
     const withoutVotes = events.filter(
@@ -97,7 +97,7 @@ describe('traces for the TLA+ specification', () => {
     assert.throws(() => check(events.filter((_, at) => at !== sending)), /nobody sent it/);
   });
 
-  test('one object a line, tagged', () => {
+  test('one tagged object per line', () => {
     const lines = ndjson(new TracedRun(1).run(50)).trimEnd().split('\n');
     assert.equal(lines.length, 50);
     for (const line of lines) {

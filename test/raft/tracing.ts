@@ -1,6 +1,6 @@
 /**
- * Runs of consensus cores, written down in the NDJSON form that etcd-raft's TLA+ trace specification reads: a random
- * schedule of ticks, messages in any order, proposals, restarts and changes of the group, drawn from one seed.
+ * Records runs of consensus cores in the NDJSON format of etcd-raft's TLA+ trace specification: a random schedule of
+ * ticks, reordered messages, proposals, restarts and membership changes, from one seed.
  */
 import { type Random, randomBelow, seededRandom } from '../../src/base/random.ts';
 import { encodeConfigChange } from '../../src/raft/core/config-codec.ts';
@@ -24,7 +24,7 @@ function addVoter(id: number): Entry {
   return { term: 1, index: id, kind: 'config', data: encodeConfigChange(change) };
 }
 
-/** How etcd tells of a member that begins with a known group. */
+/** The lines that etcd traces for a member that starts with a known configuration. */
 function bootstrapLines(id: number, count: number): TracedEvent[] {
   const nid = String(id);
   const group = Array.from({ length: count }, (_, i) => String(i + 1));
@@ -48,7 +48,7 @@ function bootstrapLines(id: number, count: number): TracedEvent[] {
   ];
 }
 
-/** A schedule that tells what it does. */
+/** A random schedule that records its events. */
 export class TracedRun {
   readonly events: TracedEvent[] = [];
   readonly #network = new Network();
@@ -90,7 +90,7 @@ export class TracedRun {
     };
   }
 
-  /** Goes on until there are `count` events. */
+  /** Runs until there are `count` events. */
   run(count: number): readonly TracedEvent[] {
     while (this.events.length < count) this.#step();
     return this.events.slice(0, count);
@@ -154,7 +154,7 @@ export class TracedRun {
   }
 }
 
-/** The trace as the specification's reader wants it: an object a line. */
+/** The trace in the specification's input format: one object per line. */
 export function ndjson(events: readonly TracedEvent[]): string {
   return events.map((event) => `${JSON.stringify({ tag: 'trace', event })}\n`).join('');
 }

@@ -1,6 +1,6 @@
 /**
- * The cluster that is tortured: daemons whose data directories are disks of their own where that is possible, and how a
- * manager that lost its log comes back.
+ * The cluster under test: daemons with a separate file system per data directory where possible, and the procedure to
+ * replace a manager that lost its log.
  */
 import { mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { delayEnvironment, type SlowDiskShim } from './slow-disk.ts';
 
 const DISK_MB = 64;
 
-/** What a cluster is made of. */
+/** Options of a torture cluster. */
 export interface ClusterOptions {
   readonly daemons: number;
   /** Each daemon in a network namespace of its own. Needs root. */
@@ -28,22 +28,22 @@ export interface Cluster {
   readonly daemons: readonly Daemon[];
   /** Null when all daemons share the machine's network. */
   readonly bed: TestBed | null;
-  /** Where the data of a daemon is. */
+  /** The path of a daemon's data. */
   disk(index: number): string;
-  /** Where the delay of a daemon's disk is written, in milliseconds. */
+  /** The file that holds the delay of a daemon's disk, in milliseconds. */
   delayFile(index: number): string;
-  /** Waits until every manager has a vote. */
+  /** Waits until every manager is a voter. */
   settled(): Promise<void>;
-  /** Replaces a stopped daemon as documented: its node is removed on another, its data emptied, it joins anew. */
+  /** Replaces a stopped daemon as documented: removes its node through another, clears its data and rejoins it. */
   rejoin(index: number): Promise<void>;
   remove(): void;
 }
 
-/** Makes the daemons and waits until every one of them has a vote. */
+/** Creates the daemons and waits until all are voters. */
 export async function makeCluster(options: ClusterOptions): Promise<Cluster> {
   const disks = makeDisks(options);
   try {
-    // The hosts see the disks because they were there first.
+    // The hosts see the disks because the disks were mounted first.
     const bed = options.hosts ? await makeTestBed({ hosts: options.daemons }) : null;
     const cluster = new TorturedCluster(options, disks, bed);
     try {
@@ -78,7 +78,7 @@ class TorturedCluster implements Cluster {
   readonly bed: TestBed | null;
   readonly #options: ClusterOptions;
   readonly #disks: readonly string[];
-  /** By position; a daemon that joins anew gets another. */
+  /** Node IDs by daemon index; a daemon that rejoins gets a new one. */
   readonly #nodeIds: string[] = [];
   #isRemoved = false;
 
@@ -174,7 +174,7 @@ export function canMount(): boolean {
   return process.getuid?.() === 0 && spawnSync('unshare', ['--mount', 'true']).status === 0;
 }
 
-/** Cuts a host off from the others, and joins it again. */
+/** Partitions a host from the others while `during` runs. */
 export async function cutOff(bed: TestBed, index: number, during: () => Promise<void>): Promise<void> {
   const host = bed.hosts[index];
   if (host === undefined) return;

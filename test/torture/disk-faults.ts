@@ -1,4 +1,4 @@
-/** What happens to disks: they fill up, they are slow, and what they hold is damaged. */
+/** Disk faults: full disks, slow disks and corrupted data. */
 import {
   appendFileSync,
   readdirSync,
@@ -29,14 +29,14 @@ function fill(path: string): void {
   }
 }
 
-/** Exit code of a daemon that ends by itself in time. */
+/** The exit code of a daemon that exits by itself in time. */
 async function ended(daemon: Daemon): Promise<number | null> {
   const code = await Promise.race([daemon.ended(), pause(END_MS, 'late' as const, { ref: false })]);
   if (code === 'late') throw new Error(`${daemon.name} did not end in ${END_MS} ms\n${daemon.log()}`);
   return code;
 }
 
-/** The disk is full: the daemon ends and says why; with space again it comes back with all it acknowledged. */
+/** Full disk: the daemon exits with the reason; once space is freed, it restarts with everything it acknowledged. */
 export const fillingDisk: Fault = {
   name: 'full-disk',
   async run({ cluster, daemon, index, lengthMs, begin, count }) {
@@ -59,10 +59,10 @@ export const fillingDisk: Fault = {
 };
 
 const DELAYS_MS = [50, 200, 1_000, 2_500, 5_000];
-/** From here on a leader must not keep its office: an election timeout, and some. */
+/** The disk delay from which a leader must step down: an election timeout plus a margin. */
 const DEPOSING_MS = 2_500;
 
-/** Syncs of one disk, or of a majority's, take long. Half of the time the leader's is among them. */
+/** Slows the syncs of one disk or of a majority. Half of the time the leader's disk is included. */
 export const slowingDisk: Fault = {
   name: 'slow-disk',
   async run(scene) {
@@ -101,12 +101,12 @@ async function deposed({ cluster, index }: Scene, delayMs: number): Promise<void
   );
 }
 
-/** One way to damage a log. */
+/** One kind of log corruption. */
 interface Harm {
   readonly name: string;
-  /** What the start afterwards must do; `either` where it depends on what was hit. */
+  /** The expected result of the next start; `either` if it depends on what was corrupted. */
   readonly expects: 'start' | 'either';
-  /** Does it; returns what was done, in words. */
+  /** Corrupts the log and returns a description of the damage. */
   run(raft: string, random: Random): string;
 }
 
@@ -119,7 +119,7 @@ function logFiles(raft: string, pattern: RegExp): string[] {
 const HARMS: readonly Harm[] = [
   {
     name: 'end cut',
-    // What was not acknowledged may be lost; and the journal may hold nothing since it was begun.
+    // Unacknowledged writes may be lost, and the journal may still be empty.
     expects: 'either',
     run(raft, random) {
       const name = logFiles(raft, /\.log$/).at(-1);
@@ -168,8 +168,8 @@ const HARMS: readonly Harm[] = [
 ];
 
 /**
- * The log is damaged while its daemon is dead. Either the daemon starts, and then nothing it acknowledged may be missing
- * (the histories tell), or it refuses, says so, and is replaced as documented.
+ * Corrupts the log while its daemon is down. Either the daemon starts and nothing it acknowledged is missing (the
+ * histories check this), or it refuses to start with an error and is replaced as documented.
  */
 export const damagingLog: Fault = {
   name: 'corrupt-log',
@@ -191,7 +191,7 @@ export const damagingLog: Fault = {
         throw new Error(`${daemon.name}: ${what}: ${said}`, { cause: error });
       console.log(`  ${daemon.name}: ${what}: refused: ${/is damaged: (.*?)\. This/.exec(said)?.[1]}`);
     }
-    // A refusal lasts, and the inspector sees the damage too, without a daemon.
+    // A second start fails too, and the inspector finds the damage without a daemon.
     const again = await daemon.attempt('daemon');
     const inspected = await daemon.attempt('log', 'inspect');
     if (again.code !== 1 || !REFUSAL.test(again.stderr) || inspected.code !== 1)

@@ -1,31 +1,31 @@
-/** The faults of a torture run: what is done to the cluster, and what must come of it. */
+/** The faults of a torture run and their expected outcomes. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Random, randomBelow } from '../../src/base/random.ts';
 import type { Daemon } from '../e2e/lib/daemon.ts';
 import { type Cluster, cutOff } from './cluster.ts';
 
-/** What a fault works with. */
+/** The context of a fault. */
 export interface Scene {
   readonly cluster: Cluster;
   readonly random: Random;
-  /** The daemon that the fault is done to. */
+  /** Index of the target daemon. */
   readonly index: number;
   readonly daemon: Daemon;
-  /** How long it lasts, in milliseconds. */
+  /** Duration of the fault, in milliseconds. */
   readonly lengthMs: number;
-  /** Says, once, that the fault is done to `victims` from now on. */
+  /** Records that the fault now affects `victims`. Called once. */
   begin(name: string, victims: readonly number[]): void;
-  /** Counts what came of it. */
+  /** Counts an outcome. */
   count(what: string): void;
 }
 
-/** A fault that heals what it did before it resolves; it rejects when what must come of it does not. */
+/** A fault that undoes its effects before it resolves; it rejects if the expected outcome does not occur. */
 export interface Fault {
   readonly name: string;
   run(scene: Scene): Promise<void>;
 }
 
-/** The process ends at once. */
+/** Kills the process. */
 export const killing: Fault = {
   name: 'kill',
   async run({ daemon, index, lengthMs, begin }) {
@@ -36,7 +36,7 @@ export const killing: Fault = {
   },
 };
 
-/** The process stands still. */
+/** Suspends the process. */
 export const stopping: Fault = {
   name: 'stop',
   async run({ daemon, index, lengthMs, begin }) {
@@ -47,7 +47,7 @@ export const stopping: Fault = {
   },
 };
 
-/** The process is asked to end. */
+/** Terminates the process gracefully. */
 export const terminating: Fault = {
   name: 'term',
   async run({ daemon, index, lengthMs, begin }) {
@@ -59,7 +59,7 @@ export const terminating: Fault = {
   },
 };
 
-/** The host reaches nobody. Needs hosts. */
+/** Partitions the host from all others. Needs hosts. */
 export const partitioning: Fault = {
   name: 'partition',
   async run({ cluster, index, lengthMs, begin }) {

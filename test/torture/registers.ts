@@ -1,6 +1,6 @@
 /**
- * What the clients of a torture run do, and what they saw: registers (labels of services) are read and changed by
- * compare-and-set through the API, every operation is recorded, and the histories are judged.
+ * The clients of a torture run. They read registers (service labels) and change them by compare-and-set through the
+ * API; every operation is recorded, and the histories are checked for linearizability.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,13 +27,13 @@ const CALL_MS = 3_000;
 
 type Recorded = Operation<RegisterInput, RegisterOutput>;
 
-/** A fault that is under way: its name, and the daemons (by position) that it is done to. */
+/** An active fault: its name and the indexes of the daemons it affects. */
 export interface Condition {
   readonly name: string;
   readonly victims: readonly number[];
 }
 
-/** Nothing is being done. */
+/** No fault is active. */
 export const CALM: Condition = { name: 'no fault', victims: [] };
 
 function spec(name: string, value: string): ServiceSpec {
@@ -51,17 +51,17 @@ function spec(name: string, value: string): ServiceSpec {
 export class Registers {
   readonly #daemons: readonly Daemon[];
   readonly #histories: Recorded[][] = Array.from({ length: REGISTERS }, () => []);
-  /** How long changes took in milliseconds, asked of daemons that nothing was done to, by what was done to others. */
+  /** Write latencies in milliseconds on unaffected daemons, by active fault. */
   readonly #tookMs = new Map<string, number[]>();
   readonly counts = { reads: 0, changes: 0, conflicts: 0, unknown: 0, failed: 0 };
-  /** What is being done to the cluster. */
+  /** The active fault. */
   condition: Condition = CALM;
 
   constructor(daemons: readonly Daemon[]) {
     this.#daemons = daemons;
   }
 
-  /** Makes the registers. */
+  /** Creates the registers. */
   async create(): Promise<void> {
     const [first] = this.#daemons as readonly [Daemon];
     for (const [register, history] of this.#histories.entries()) {
@@ -126,7 +126,7 @@ export class Registers {
       took.push(returnedAt - calledAt);
       this.#tookMs.set(condition.name, took);
     } catch (error) {
-      // Another change came first: this one did not happen. Whatever else went wrong, it may have.
+      // A conflict means that this change was not applied. After any other error it may have been.
       if (error instanceof SwarmdError && error.code === 'CONFLICT') {
         this.counts.conflicts += 1;
         return;
@@ -136,7 +136,7 @@ export class Registers {
     }
   }
 
-  /** Waits until every daemon answers, then reads every register through each. */
+  /** Waits until every daemon responds, then reads every register through each. */
   async readEverywhere(): Promise<void> {
     for (const [index, daemon] of this.#daemons.entries()) {
       await waitFor(
@@ -150,7 +150,7 @@ export class Registers {
     }
   }
 
-  /** How long changes took, a line a condition. */
+  /** Write latencies, one line per condition. */
   latencies(): string[] {
     return [...this.#tookMs].map(([name, took]) => {
       const sorted = took.toSorted((a, b) => a - b);

@@ -1,13 +1,13 @@
 /**
- * Torture of real daemons: managers are killed, stopped and cut off, their disks fill up, slow down and lose what they
- * hold, while clients change and read registers through the API; the recorded histories must be linearizable, and
- * nothing acknowledged may be lost.
+ * Fault injection on real daemons: managers are killed, suspended and partitioned, and their disks fill up, slow down
+ * and lose data, while clients write and read registers through the API. The recorded histories must be linearizable,
+ * and nothing acknowledged may be lost.
  *
  * `npm run torture -- [--daemons 3] [--seconds 60] [--clients 6] [--seed N] [--hosts] [--faults NAME,NAME] [--each]`.
- * With `--hosts` (root) each daemon is a host of its own in a network namespace, and partitions are among the faults.
- * The seed draws the faults, their victims and lengths; `--each` begins with every kind of fault once. Exits 1 when a
- * history is not linearizable or a fault does not end as it must; what there is to see is then left in the directory that
- * is printed.
+ * With `--hosts` (root) each daemon runs in its own network namespace, and the faults include partitions. The seed
+ * determines the faults, their victims and durations; `--each` begins with every kind of fault once. Exits 1 when a
+ * history is not linearizable or a fault has an unexpected outcome; the artifacts are then kept in the printed
+ * directory.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -42,7 +42,7 @@ const daemonCount = Number(flags.daemons);
 const seconds = Number(flags.seconds);
 const seed = Number(flags.seed);
 
-/** Of the faults that were asked for, those that this machine can do; the others with a notice. */
+/** The requested faults that this machine supports; prints a notice for the others. */
 function possible(directory: string): { kinds: Fault[]; shim: ReturnType<typeof compileShim> } {
   const names = flags.faults.split(',');
   const unknown = names.filter((name) => !ALL.some((fault) => fault.name === name));

@@ -1,6 +1,6 @@
 /**
- * A slow disk without the kernel's help: a library that is loaded before the C library, compiled where a run needs it,
- * delays every fsync and fdatasync by what a file says at that moment.
+ * Simulates a slow disk in user space: a preloaded library, compiled on demand, delays every fsync and fdatasync by the
+ * current value in a file.
  */
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

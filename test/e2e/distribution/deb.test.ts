@@ -80,7 +80,7 @@ test('policy-rc.d, a disabled service and a host without systemd each keep the d
   await host.sh('test ! -e /run/daemon.log');
 });
 
-test('the package and `swarmd install` refuse to cover each other', async (t) => {
+test('the package and `swarmd install` refuse to overwrite each other', async (t) => {
   const host = await newHost(t);
   await host.sh(`${INSTALL} "$NEW"`);
   assert.match(await host.sh('! "$BINARY" install 2>&1'), /Debian package; upgrade it with: apt install/);

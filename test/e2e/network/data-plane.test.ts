@@ -29,12 +29,12 @@ test('no lookup fails during ten restarts, and only the upgrade replaces the pro
   assert.deepEqual(pids, [...Array.from({ length: 7 }, () => first), last, last, last, last]);
 });
 
-test('the process holds at most 60 MiB', async () => {
+test('the process uses at most 60 MiB', async () => {
   const pid = site.daemon.dataPlanePid() ?? assert.fail('no data plane');
   await waitFor('the memory of its start to be returned', () => memoryOf(pid).rss <= 60 * 1024 ** 2);
 });
 
-test('leave ends the process, frees its ports and removes its files', async () => {
+test('leave stops the process, frees its ports and removes its files', async () => {
   const { daemon, host } = site;
   const pid = daemon.dataPlanePid() ?? assert.fail('no data plane');
   const listening = (): Promise<string> => host.run(['ss', '-Hltn', `sport = ${PUBLISHED_PORT}`]);

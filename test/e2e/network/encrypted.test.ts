@@ -55,7 +55,7 @@ async function countPackets(host: Host): Promise<() => Promise<Record<keyof type
   };
 }
 
-test('tasks of an encrypted network talk between hosts through the tunnel alone', async () => {
+test('tasks of an encrypted network communicate between hosts only through the tunnel', async () => {
   const counts = await Promise.all(bed.hosts.map(countPackets));
   await manager.run('network', 'create', '--opt', 'encrypted', 'private');
   const common = ['service', 'create', '--runtime', 'process', '--network', 'private', '-d'];
@@ -79,7 +79,7 @@ test('tasks of an encrypted network talk between hosts through the tunnel alone'
   for (const count of counts) assert.equal((await count()).open, 0, 'nothing leaves a host in the clear');
 });
 
-test('the key is on no disk: it stays with its device, and a node without one has another that works, too', async () => {
+test('the key is never on disk: it stays with its device, and a node without the device gets a new key that works', async () => {
   const [, host] = bed.hosts as [Host, Host];
   const keyOf = (): Promise<string> => host.run(['wg', 'show', 'swwg', 'private-key']);
   const key = (await keyOf()).trim();

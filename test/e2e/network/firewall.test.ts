@@ -176,7 +176,7 @@ test('link-local IPv6 passes over a shared network, and not over the ingress net
   await closed(await pathOver('ingress'));
 });
 
-test('a port on loopback answers there and nowhere else', async () => {
+test('a port published on loopback is reachable only there', async () => {
   await open([one.host, '[::1]:8082'], [two.host, '127.0.0.1:8082'], [two.host, '127.0.0.1:8083']);
   // A neighbour that routes the loopback address to the node.
   await bed.router.run([

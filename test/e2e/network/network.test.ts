@@ -208,7 +208,7 @@ before(async () => {
 
 after(() => bed.remove());
 
-test('three hosts: overlay, names, virtual addresses, published ports', async (t) => {
+test('three hosts: overlay, names, virtual IPs, published ports', async (t) => {
   const [a, b, c] = [nodeAt(0), nodeAt(1), nodeAt(2)];
   const [one, two] = [webTask(a, 1), webTask(b, 2)];
   const both = [one, two];

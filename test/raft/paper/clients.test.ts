@@ -1,6 +1,6 @@
 /**
- * Client interaction: the extended Raft paper, §8, and the thesis, chapter 6 (finding the leader, linearizable
- * reads, at most once). A test a claim. We do not use leases for reads (thesis §6.4.1); the core can.
+ * Client interaction: the extended Raft paper, §8, and the thesis, chapter 6 (finding the leader, linearizable reads,
+ * at most once). One test per claim. We do not use lease reads (thesis §6.4.1), though the core supports them.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -20,7 +20,7 @@ const never = new AbortController().signal;
 
 const readsOf = (network: Network, id: number): readonly ReadState[] => network.peer(id).reads;
 
-/** Leader 2 of term 2 whose first entry did not get out, so that nothing of its term is committed. */
+/** Leader 2 of term 2 whose first entry was not delivered, so nothing of its term is committed. */
 function newLeader(): Network {
   const network = group(3);
   network.propose(1, 'acknowledged');
@@ -45,14 +45,14 @@ async function cluster3(seed: number): Promise<{ cluster: SimCluster; leader: nu
 }
 
 describe('finding the leader (§8, thesis §6.2)', () => {
-  test('a member that does not lead refuses a command, and says who leads', async () => {
+  test('a non-leader refuses a command and names the leader', async () => {
     const { cluster, leader, others } = await cluster3(1);
     const outcome = await cluster.nodeOf(others[0] ?? 0).propose(bytes('x'), never);
     assert.deepEqual(outcome, { kind: 'refused', reason: 'not-leader', leaderId: leader });
     await cluster.stop();
   });
 
-  test('a refused command is not in any log: it may be sent to another member without care', async () => {
+  test('a refused command is in no log, so it can safely be sent to another member', async () => {
     const { cluster, leader, others } = await cluster3(2);
     await cluster.nodeOf(others[0] ?? 0).propose(bytes('x'), never);
     await cluster.whilePumping(cluster.nodeOf(leader).propose(bytes('x'), never));
@@ -64,7 +64,7 @@ describe('finding the leader (§8, thesis §6.2)', () => {
     await cluster.stop();
   });
 
-  test('a leader that reaches no majority for an election timeout steps down, and then sends its clients away', () => {
+  test('a leader that reaches no majority for an election timeout steps down, and then refuses clients', () => {
     const network = group(5, { electionTicks: 10 });
     network.isolate(1, 2);
     network.tick(1, 20);
@@ -72,7 +72,7 @@ describe('finding the leader (§8, thesis §6.2)', () => {
     assert.equal(network.core(1).propose([bytes('x')]), 'dropped');
   });
 
-  test('a leader that reaches a majority, itself included, goes on', () => {
+  test('a leader that reaches a majority, itself included, stays leader', () => {
     const network = group(5, { electionTicks: 10 });
     network.isolate(1, 2, 3);
     network.tick(1, 50);
@@ -81,7 +81,7 @@ describe('finding the leader (§8, thesis §6.2)', () => {
 });
 
 describe('at most once (§8, thesis §6.3)', () => {
-  test('a command whose leader fails before it answers ends unknown: committed or not, never "refused"', async () => {
+  test('a command whose leader fails before responding has an unknown outcome: committed or not, never "refused"', async () => {
     const { cluster, leader, others } = await cluster3(3);
     let isCut = false;
     cluster.passes = (_, to) => !isCut || to !== leader;
@@ -96,7 +96,7 @@ describe('at most once (§8, thesis §6.3)', () => {
     await cluster.stop();
   });
 
-  test('a command that another one replaced in the log ends refused, so that it may be repeated', async () => {
+  test('a command that was overwritten in the log is refused, so it can be retried', async () => {
     const { cluster, leader, others } = await cluster3(4);
     cluster.passes = (source, to) => source !== leader && to !== leader;
     const lost = cluster.nodeOf(leader).propose(bytes('lost'), never);
@@ -112,7 +112,7 @@ describe('at most once (§8, thesis §6.3)', () => {
     await cluster.stop();
   });
 
-  test('one entry is applied once by each member, over crashes and restarts', async () => {
+  test('each member applies an entry once, across crashes and restarts', async () => {
     const { cluster, leader } = await cluster3(5);
     for (let i = 0; i < 5; i++)
       await cluster.whilePumping(cluster.nodeOf(leader).propose(bytes(`${i}`), never));
@@ -130,13 +130,13 @@ describe('at most once (§8, thesis §6.3)', () => {
   });
 });
 
-describe('at most once in the state machine (§8, thesis §6.3): every change may carry a key, which is used once', () => {
+describe('at most once in the state machine (§8, thesis §6.3): every change may carry an idempotency key', () => {
   const key = 'a-key-of-one-call-1';
   const create = (id: string): Action => ({ kind: 'create', table: 'node', object: aNode(id) });
   const apply = (machine: StoreStateMachine, index: number, batch: Batch): ApplyResult =>
     machine.apply(index, encodeBatch(batch));
 
-  test('a command that arrives again is not executed again, and answered as it was the first time', () => {
+  test('a duplicate command is not executed again, and gets the original response', () => {
     const machine = new StoreStateMachine(silentLogger);
     assert.deepEqual(apply(machine, 5, { at: 1, actions: [create('a')], once: key }), { ok: true, index: 5 });
     const again = apply(machine, 9, { at: 2, actions: [create('b')], once: key });
@@ -144,7 +144,7 @@ describe('at most once in the state machine (§8, thesis §6.3): every change ma
     assert.equal(machine.store.get('node', 'b'), undefined);
   });
 
-  test('what was answered is part of the replicated state: a replica that began with a snapshot knows it too', () => {
+  test('responses are part of the replicated state: a replica restored from a snapshot has them too', () => {
     const [first, second] = [new StoreStateMachine(silentLogger), new StoreStateMachine(silentLogger)];
     apply(first, 5, { at: 1, actions: [create('a')], once: key });
     second.restore(Buffer.concat([...first.snapshot()]), 5);
@@ -155,7 +155,7 @@ describe('at most once in the state machine (§8, thesis §6.3): every change ma
     assert.equal(first.store.digest(), second.store.digest());
   });
 
-  test('it is forgotten on all replicas at the same entry: by the time in the log, not by their clocks', () => {
+  test('a key expires on all replicas at the same entry: by the time in the log, not by their clocks', () => {
     const [first, second] = [new StoreStateMachine(silentLogger), new StoreStateMachine(silentLogger)];
     const batches: Batch[] = [
       { at: 1, actions: [create('a')], once: key },
@@ -174,7 +174,7 @@ describe('at most once in the state machine (§8, thesis §6.3): every change ma
 });
 
 describe('reads without the log (§8, thesis §6.4)', () => {
-  test('a new leader does not know what is committed: it answers no read before its first commit', () => {
+  test('a new leader does not know what is committed: it serves no read before its first commit', () => {
     const network = newLeader();
     network.core(2).readIndex(1);
     network.settle();
@@ -184,7 +184,7 @@ describe('reads without the log (§8, thesis §6.4)', () => {
     assert.deepEqual(readsOf(network, 2), [{ index: 3, context: 1 }]);
   });
 
-  test('for this it commits an empty entry as soon as it is elected', () => {
+  test('a new leader commits an empty entry as soon as it is elected', () => {
     const network = newLeader();
     network.heal();
     network.tick(2, 2);
@@ -192,7 +192,7 @@ describe('reads without the log (§8, thesis §6.4)', () => {
     assert.equal(network.peer(3).applied.at(-1)?.data.length, 0);
   });
 
-  test('a read is given the commit index of its arrival, and no newer one', () => {
+  test('a read gets the commit index at its arrival, not a newer one', () => {
     const network = group(3);
     network.propose(1, 'before');
     network.core(1).readIndex(1);
@@ -229,7 +229,7 @@ describe('reads without the log (§8, thesis §6.4)', () => {
     assert.deepEqual(readsOf(network, 1), []);
   });
 
-  test('a leader that was replaced answers no read', () => {
+  test('a deposed leader serves no read', () => {
     const network = group(3);
     network.isolate(1);
     lapse(network, 2, 3);
@@ -252,7 +252,7 @@ describe('reads without the log (§8, thesis §6.4)', () => {
     await cluster.stop();
   });
 
-  test('one round of heartbeats confirms every read that waits', () => {
+  test('one round of heartbeats confirms every pending read', () => {
     const network = group(3);
     for (let context = 1; context <= 4; context++) network.core(1).readIndex(context);
     const newest = sentOf(network, 'heartbeat', 2).length;
@@ -268,7 +268,7 @@ describe('reads without the log (§8, thesis §6.4)', () => {
     );
   });
 
-  test('a follower asks the leader for a read index, and then reads its own state', () => {
+  test('a follower requests a read index from the leader, and then reads its own state', () => {
     const network = group(3);
     network.propose(1, 'x');
     network.core(3).readIndex(9);
@@ -277,14 +277,14 @@ describe('reads without the log (§8, thesis §6.4)', () => {
     assert.deepEqual(readsOf(network, 1), []);
   });
 
-  test('a lone leader needs nobody to confirm it', () => {
+  test('a single-member leader needs no confirmation', () => {
     const network = group(1);
     network.core(1).readIndex(1);
     network.settle();
     assert.deepEqual(readsOf(network, 1), [{ index: 1, context: 1 }]);
   });
 
-  test('reads trust no clock unless asked to, and then only with check-quorum (thesis §6.4.1)', () => {
+  test('lease reads are used only when enabled, and only with check-quorum (thesis §6.4.1)', () => {
     assert.equal(coreDefaults.readOnly, 'safe');
     const lease = { ...coreDefaults, id: 1, readOnly: 'lease' } as const;
     assert.throws(() => checkConfig({ ...lease, checkQuorum: false }), /lease reads need checkQuorum/);

@@ -1,6 +1,6 @@
 /**
- * The extended Raft paper, §5.1 (terms and roles) and §5.2 (leader election): a test a claim. Pre-vote and
- * check-quorum are our additions (thesis §9.6, §6.2); where they change what the paper says, the test says so.
+ * The extended Raft paper, §5.1 (terms and roles) and §5.2 (leader election): one test per claim. Pre-vote and
+ * check-quorum are our additions (thesis §9.6, §6.2); tests note where they change the paper's behaviour.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -10,7 +10,7 @@ import { ask, lapse, pending, sentOf } from './scenes.ts';
 
 const plain = { preVote: false, checkQuorum: false } as const;
 
-/** Members 1..count of one group, nobody elected; without pre-vote and check-quorum. */
+/** A cluster of members 1..count with no leader, without pre-vote and check-quorum. */
 function fresh(count: number, options = {}): Network {
   const network = new Network();
   const ids = Array.from({ length: count }, (_, i) => i + 1);
@@ -22,7 +22,7 @@ const voteIn = (term: number, candidate: number, to: number): Message =>
   from(candidate, 'vote', to, { term });
 
 describe('§5.1 terms and roles', () => {
-  test('in normal operation there is exactly one leader, and everybody else follows it', () => {
+  test('in normal operation there is exactly one leader, and all others follow it', () => {
     const network = group(5);
     assert.equal(network.role(1), 'leader');
     for (const id of [2, 3, 4, 5]) {
@@ -31,14 +31,14 @@ describe('§5.1 terms and roles', () => {
     }
   });
 
-  test('a follower is passive: before its timeout it says nothing of its own', () => {
+  test('a follower is passive: it initiates no message before its timeout', () => {
     const network = group(3);
     network.sent.length = 0;
     network.tick(2, 9);
     assert.deepEqual(network.sent, []);
   });
 
-  test('a follower does not take commands: it refuses them, and knows whom to name instead', () => {
+  test('a follower refuses commands and knows the leader to redirect to', () => {
     const network = group(3);
     assert.equal(network.core(2).propose([bytes('x')]), 'dropped');
     assert.equal(network.core(2).state.leader, 1);
@@ -60,7 +60,7 @@ describe('§5.1 terms and roles', () => {
     }
   });
 
-  test('our pre-vote asks about the next term without moving anybody into it', () => {
+  test('our pre-vote requests the next term without changing any member’s term', () => {
     const network = fresh(3);
     ask(network, from(2, 'pre-vote', 1, { term: 7 }));
     assert.equal(network.term(1), 0);
@@ -100,7 +100,7 @@ describe('§5.1 terms and roles', () => {
     assert.equal(before, 6);
   });
 
-  test('a request of an older term is refused: no entry taken, no vote given', () => {
+  test('a request of an older term is rejected: no entry appended, no vote granted', () => {
     const network = fresh(3);
     ask(network, voteIn(5, 2, 1));
     ask(network, from(3, 'append', 1, { term: 4, entries: [entry(4, 1)] }));
@@ -113,7 +113,7 @@ describe('§5.1 terms and roles', () => {
     assert.equal(network.core(1).state.vote, 2);
   });
 
-  test('the leader of an older term is told the newer one, so that it steps down', () => {
+  test('the leader of an older term is sent the newer term, so that it steps down', () => {
     const network = group(3);
     network.peer(3).hardState = { term: 5, vote: 0, commit: 0 };
     network.restart(3);
@@ -122,7 +122,7 @@ describe('§5.1 terms and roles', () => {
     assert.equal(network.term(1), 5);
   });
 
-  test('what was not answered is sent again', () => {
+  test('a request without a response is retried', () => {
     const network = group(2);
     network.passes = (sent) => sent.type !== 'append';
     network.propose(1, 'lost at first');
@@ -131,7 +131,7 @@ describe('§5.1 terms and roles', () => {
     assert.deepEqual(network.texts(2), ['lost at first']);
   });
 
-  test('requests go out to all at once, without waiting for anybody', () => {
+  test('requests are sent to all peers in parallel', () => {
     const network = group(5);
     network.core(1).propose([bytes('x')]);
     const appends = pending(network, 1).filter((sent) => sent.type === 'append');
@@ -147,7 +147,7 @@ describe('§5.2 leader election', () => {
     assert.equal(fresh(3).role(1), 'follower');
   });
 
-  test('it stays follower while it hears from a leader', () => {
+  test('a member stays follower while it receives messages from a leader', () => {
     const network = group(3, { electionTicks: 10 });
     for (let i = 0; i < 10; i++) {
       network.tick(2, 5);
@@ -165,7 +165,7 @@ describe('§5.2 leader election', () => {
     assert.equal(network.role(1), 'follower');
   });
 
-  test('a leader sends heartbeats to everybody, regularly', () => {
+  test('a leader sends periodic heartbeats to all members', () => {
     const network = group(3, { heartbeatTicks: 2, electionTicks: 10 });
     network.sent.length = 0;
     network.tick(1, 6);
@@ -173,14 +173,14 @@ describe('§5.2 leader election', () => {
     assert.equal(sentOf(network, 'heartbeat', 3).length, 3);
   });
 
-  test('without a word over the election timeout a follower starts an election', () => {
+  test('a follower that receives nothing for an election timeout starts an election', () => {
     const network = fresh(3, { electionTicks: 10 });
     network.passes = () => false;
     network.tick(1, 20);
     assert.equal(network.role(1), 'candidate');
   });
 
-  test('with pre-vote it first asks whether it could win, in its old term', () => {
+  test('with pre-vote a follower first checks whether it could win, in its old term', () => {
     const network = fresh(3, { electionTicks: 10, preVote: true });
     network.passes = () => false;
     network.tick(1, 20);
@@ -188,7 +188,7 @@ describe('§5.2 leader election', () => {
     assert.equal(network.term(1), 0);
   });
 
-  test('a candidate raises its term, votes for itself and asks all others in parallel', () => {
+  test('a candidate increments its term, votes for itself and requests all other votes in parallel', () => {
     const network = fresh(5);
     network.core(1).campaign();
     const asked = pending(network, 1).filter((sent) => sent.type === 'vote');
@@ -200,7 +200,7 @@ describe('§5.2 leader election', () => {
     assert.deepEqual(network.peer(1).hardState, { term: 1, vote: 1, commit: 0 });
   });
 
-  test('its own vote counts only once it is durable', () => {
+  test('a candidate’s own vote counts only once it is durable', () => {
     const network = new Network();
     const { core } = network.add(1, voters(1), { ...plain, asyncStorage: true });
     core.campaign();
@@ -210,7 +210,7 @@ describe('§5.2 leader election', () => {
     assert.equal(core.state.role, 'leader');
   });
 
-  test('it wins with the votes of a majority of the whole group, and not with fewer', () => {
+  test('a candidate wins with the votes of a majority of the whole cluster, and not with fewer', () => {
     for (const [count, needed] of [
       [1, 0],
       [2, 1],
@@ -230,7 +230,7 @@ describe('§5.2 leader election', () => {
     }
   });
 
-  test('the same vote twice counts once', () => {
+  test('a duplicate vote counts once', () => {
     const network = fresh(5);
     network.core(1).campaign();
     pending(network, 1);
@@ -249,7 +249,7 @@ describe('§5.2 leader election', () => {
     assert.equal(network.term(1), 2);
   });
 
-  test('a member votes for one candidate a term, whoever asks first', () => {
+  test('a member votes for one candidate per term, first come first served', () => {
     const network = fresh(3);
     assert.equal(ask(network, voteIn(1, 2, 1))[0]?.reject, false);
     assert.equal(ask(network, voteIn(1, 3, 1))[0]?.reject, true);
@@ -263,7 +263,7 @@ describe('§5.2 leader election', () => {
     assert.equal(ask(network, voteIn(1, 3, 1))[0]?.reject, true);
   });
 
-  test('a new leader makes itself known to everybody at once, and so prevents further elections', () => {
+  test('a new leader announces itself to all members immediately, which prevents further elections', () => {
     const network = fresh(3);
     network.core(1).campaign();
     pending(network, 1);
@@ -285,7 +285,7 @@ describe('§5.2 leader election', () => {
     }
   });
 
-  test('a candidate that hears from a leader of an older term goes on', () => {
+  test('a candidate that hears from a leader of an older term stays candidate', () => {
     const network = fresh(3);
     for (let i = 0; i < 2; i++) network.core(1).campaign();
     network.core(1).receive(from(2, 'append', 1, { term: 1, entries: [entry(1, 1)] }));
@@ -293,7 +293,7 @@ describe('§5.2 leader election', () => {
     assert.deepEqual(network.log(1), []);
   });
 
-  test('when votes are split nobody leads that term, and a timeout starts the next one', () => {
+  test('a split vote leaves the term without a leader, and a timeout starts the next term', () => {
     const network = fresh(4, { electionTicks: 10 });
     network.passes = (sent) => [1, 2].includes(sent.from) === [1, 2].includes(sent.to);
     network.core(1).campaign();
@@ -306,7 +306,7 @@ describe('§5.2 leader election', () => {
     assert.equal(network.term(1), 2);
   });
 
-  test('timeouts are drawn from a fixed interval, anew for every election', () => {
+  test('timeouts are drawn from a fixed interval, again for every election', () => {
     const { core } = fresh(3, { electionTicks: 10 }).peer(1);
     const drawn = new Set<number>();
     for (let i = 0; i < 100; i++) {
@@ -327,7 +327,7 @@ describe('§5.2 leader election', () => {
     assert.equal(network.term(1), 2);
   });
 
-  test('whoever campaigns at the same moment, a leader emerges within a few timeouts', () => {
+  test('with simultaneous candidates, a leader emerges within a few timeouts', () => {
     for (let count = 2; count <= 7; count++) {
       const network = fresh(count, { electionTicks: 10, preVote: true, checkQuorum: true });
       const ids = [...network.peers.keys()];

@@ -1,9 +1,9 @@
 /**
- * Membership changes: the extended Raft paper, §6, and the thesis, chapter 4. A test a claim.
+ * Membership changes: the extended Raft paper, §6, and the thesis, chapter 4. One test per claim.
  *
- * Ours differs in one thing throughout: a change counts from the moment it is applied, not from the moment it is
- * in the log. It is safe because a member with a committed change it did not apply does not stand, and no change
- * is begun before the last one is applied and the leader has committed in its own term.
+ * Our implementation differs in one respect: a change takes effect when it is applied, not when it is appended. This is
+ * safe because a member with a committed but unapplied change does not campaign, and no change starts before the
+ * previous one is applied and the leader has committed in its own term.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -43,7 +43,7 @@ describe('thesis §4.1 single-server changes', () => {
     assert.deepEqual(votersOf(network, 1), [1, 2]);
   });
 
-  test('ours: a change in the log counts for nothing until it is committed and applied', () => {
+  test('ours: a change in the log has no effect until it is committed and applied', () => {
     const network = group(3);
     network.passes = (sent) => sent.type !== 'append-response';
     network.change(1, [addVoter(4)]);
@@ -51,7 +51,7 @@ describe('thesis §4.1 single-server changes', () => {
     for (const id of [1, 2]) assert.deepEqual(votersOf(network, id), [1, 2, 3]);
   });
 
-  test('so there is nothing to take back when a change is replaced in the log by another leader', () => {
+  test('nothing needs to be undone when another leader overwrites a change in the log', () => {
     const network = group(3);
     network.isolate(1);
     network.change(1, [remove(2)]);
@@ -64,7 +64,7 @@ describe('thesis §4.1 single-server changes', () => {
     for (const id of [1, 2, 3]) assert.deepEqual(votersOf(network, id), [1, 2, 3]);
   });
 
-  test('the next change waits until the last one is in force', () => {
+  test('the next change waits until the previous one has taken effect', () => {
     const network = group(3);
     network.isolate(1);
     network.change(1, [addVoter(4)]);
@@ -88,7 +88,7 @@ describe('thesis §4.1 single-server changes', () => {
     assert.equal(network.core(2).configChangeRefusal(change(remove(3))), null);
   });
 
-  test('requests are served whoever sends them: entries from a leader that is no member here are taken', () => {
+  test('entries are accepted from a leader that is not in the local configuration', () => {
     const network = new Network();
     network.add(1, voters(1, 2), { log: logOf(1) });
     const [answer] = ask(
@@ -99,20 +99,20 @@ describe('thesis §4.1 single-server changes', () => {
     assert.deepEqual(network.log(1), ['1/1', '2/2']);
   });
 
-  test('and a vote is given to a candidate that is no member here', () => {
+  test('a vote is granted to a candidate that is not in the local configuration', () => {
     const network = new Network();
     network.add(1, voters(1, 2), { log: logOf(1) });
     const [answer] = ask(network, from(9, 'vote', 1, { term: 2, index: 1, logTerm: 1 }));
     assert.equal(answer?.reject, false);
   });
 
-  test('and by a learner that does not know of its promotion yet', () => {
+  test('a vote is granted by a learner that does not know of its promotion yet', () => {
     const network = new Network();
     network.add(1, { ...voters(2, 3), learners: [1] }, { log: logOf(1) });
     assert.equal(ask(network, from(3, 'vote', 1, { term: 2, index: 1, logTerm: 1 }))[0]?.reject, false);
   });
 
-  test('more than one voter at a time changes through a joint configuration only', () => {
+  test('changing more than one voter at a time requires a joint configuration', () => {
     const network = group(3);
     const core = network.core(1);
     const twoAtOnce = {
@@ -166,7 +166,7 @@ describe('thesis §4.2.1 new members catch up first', () => {
     await cluster.stop();
   });
 
-  test('why they must: a voter that never answers costs the group its quorum', () => {
+  test('why they must: a voter that never responds costs the cluster its quorum', () => {
     const network = group(1, { electionTicks: 10 });
     network.change(1, [addVoter(2)]);
     network.tick(1, 30);
@@ -175,7 +175,7 @@ describe('thesis §4.2.1 new members catch up first', () => {
 });
 
 describe('thesis §4.2.2 removing the leader', () => {
-  test('it leads on until the change is committed', () => {
+  test('it stays leader until the change is committed', () => {
     const network = group(3);
     network.core(1).proposeConfigChange(change(remove(1)));
     pending(network, 1);
@@ -196,7 +196,7 @@ describe('thesis §4.2.2 removing the leader', () => {
     assert.deepEqual(network.texts(3), ['x']);
   });
 
-  test('while it manages a group without itself it does not count itself', () => {
+  test('while it leads a configuration that excludes it, it does not count itself', () => {
     const network = group(3, { stepDownOnRemoval: false });
     network.core(1).proposeConfigChange(change(remove(1)));
     network.core(1).propose([bytes('x')]);
@@ -212,7 +212,7 @@ describe('thesis §4.2.2 removing the leader', () => {
     assert.equal(network.core(1).propose([bytes('y')]), 'dropped', 'ours: it takes no more commands');
   });
 
-  test('our driver hands leadership over instead of leaving the group without a leader', async () => {
+  test('our driver transfers leadership instead of leaving the cluster without a leader', async () => {
     const cluster = new SimCluster(2);
     await cluster.form([1, 2, 3]);
     const old = cluster.leader() ?? 0;
@@ -221,7 +221,7 @@ describe('thesis §4.2.2 removing the leader', () => {
     await cluster.stop();
   });
 
-  test('ours: a removed member that knows of its removal does not stand', () => {
+  test('ours: a removed member that knows of its removal does not campaign', () => {
     const network = group(3);
     network.change(1, [remove(3)]);
     network.tick(1, 2);
@@ -243,7 +243,7 @@ describe('thesis §4.2.3, paper §6: disruptive members', () => {
     return network;
   };
 
-  test('a removed member that does not know it does not disturb the group', () => {
+  test('a member that is unaware of its removal does not disrupt the cluster', () => {
     const network = withOutcast();
     for (let i = 0; i < 20; i++) {
       network.tick(3, 10);
@@ -254,7 +254,7 @@ describe('thesis §4.2.3, paper §6: disruptive members', () => {
     assert.equal(network.term(1), 1);
   });
 
-  test('pre-vote alone would not do, were its log long enough: who hears from a leader ignores votes', () => {
+  test('pre-vote alone is not enough if its log is up to date: a member with a live leader ignores vote requests', () => {
     const network = group(3, { electionTicks: 10 });
     const wish = { term: 2, index: 99, logTerm: 1 };
     assert.deepEqual(ask(network, from(3, 'pre-vote', 2, wish)), []);
@@ -268,7 +268,7 @@ describe('thesis §4.2.3, paper §6: disruptive members', () => {
     assert.equal(network.role(1), 'leader');
   });
 
-  test('after an election timeout without a word from the leader votes are given again', () => {
+  test('votes are granted again after an election timeout without a message from the leader', () => {
     const network = group(3, { electionTicks: 10 });
     network.core(2).state.electionDueTicks = 19;
     for (let i = 0; i < 9; i++) network.core(2).tick();
@@ -279,7 +279,7 @@ describe('thesis §4.2.3, paper §6: disruptive members', () => {
 });
 
 describe('thesis §4.3, paper §6: joint consensus', () => {
-  /** Voters 1, 2, 3 on their way to 1, 4, 5; left only when asked. */
+  /** A joint configuration from voters 1, 2, 3 to 1, 4, 5, which is left only on request. */
   const joint = (): Network => {
     const network = group(3);
     for (const id of [4, 5]) network.add(id, voters(1, 2, 3));
@@ -313,7 +313,7 @@ describe('thesis §4.3, paper §6: joint consensus', () => {
     }
   });
 
-  test('so does an election', () => {
+  test('an election needs a majority of each', () => {
     for (const [alive, role] of [
       [[2, 1, 4], 'leader'],
       [[2, 1, 3], 'pre-candidate'],
@@ -338,7 +338,7 @@ describe('thesis §4.3, paper §6: joint consensus', () => {
     }
   });
 
-  test('it is left by an entry of its own, after which the old members count for nothing', () => {
+  test('a separate entry leaves the joint configuration, after which the old members no longer count', () => {
     const network = joint();
     network.change(1, []);
     assert.deepEqual(network.core(1).config(), { ...EMPTY_CONFIG, voters: [1, 4, 5] });
@@ -354,7 +354,7 @@ describe('thesis §4.3, paper §6: joint consensus', () => {
     assert.deepEqual(network.core(1).config().votersOutgoing, [1, 2, 3]);
   });
 
-  test('a leader outside the new configuration steps down when that is in force', () => {
+  test('a leader outside the new configuration steps down when that takes effect', () => {
     const network = group(3);
     for (const id of [4, 5]) network.add(id, voters(1, 2, 3));
     network.change(1, [addVoter(4), addVoter(5), remove(1), remove(2)], 'joint-explicit');
@@ -365,7 +365,7 @@ describe('thesis §4.3, paper §6: joint consensus', () => {
     assert.deepEqual(votersOf(network, 1), [3, 4, 5]);
   });
 
-  test('a voter to be demoted keeps its vote until it is left, and is a learner then', () => {
+  test('a demoted voter keeps its vote until the joint configuration is left, and then becomes a learner', () => {
     const network = group(3);
     network.change(1, [addLearner(3)], 'joint-explicit');
     assert.deepEqual(network.core(1).config().learnersNext, [3]);
@@ -374,7 +374,7 @@ describe('thesis §4.3, paper §6: joint consensus', () => {
     assert.deepEqual(network.core(1).config(), { ...EMPTY_CONFIG, voters: [1, 2], learners: [3] });
   });
 
-  test('an unfinished one is finished by the next leader', () => {
+  test('the next leader completes an unfinished joint change', () => {
     const network = group(3);
     for (const id of [4, 5]) network.add(id, voters(1, 2, 3));
     network.passes = (sent) => !sent.entries.some((each) => each.kind === 'config' && each.data.length === 0);

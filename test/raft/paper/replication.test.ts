@@ -1,4 +1,4 @@
-/** The extended Raft paper, §5.3 (log replication), §5.5 (crashes) and §5.6 (timing): a test a claim. */
+/** The extended Raft paper, §5.3 (log replication), §5.5 (crashes) and §5.6 (timing): one test per claim. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { coreDefaults } from '../../../src/raft/core/config.ts';
@@ -24,8 +24,8 @@ function leaderOver(own: readonly number[], other: readonly number[], term: numb
   return network;
 }
 
-describe('§5.3 the normal course', () => {
-  test('a command becomes a new entry of the leader, and goes out to all others in parallel', () => {
+describe('§5.3 normal operation', () => {
+  test('the leader appends a command as a new entry and sends it to all others in parallel', () => {
     const network = group(3);
     network.core(1).propose([bytes('x')]);
     const appends = pending(network, 1).filter((sent) => sent.type === 'append');
@@ -49,7 +49,7 @@ describe('§5.3 the normal course', () => {
     assert.deepEqual(network.texts(1), ['x']);
   });
 
-  test('a follower that lost messages is sent them again and again, also after the commit', () => {
+  test('lost messages to a follower are retried, also after the commit', () => {
     const network = group(3);
     network.isolate(3);
     network.propose(1, 'x');
@@ -60,7 +60,7 @@ describe('§5.3 the normal course', () => {
     assert.deepEqual(network.texts(3), ['x']);
   });
 
-  test('every entry carries the term in which a leader received it, and its place', () => {
+  test('every entry carries its index and the term in which a leader received it', () => {
     const network = group(3);
     network.propose(1, 'a');
     lapse(network, 2, 3);
@@ -81,14 +81,14 @@ describe('§5.3 the normal course', () => {
     assert.equal(committed(network, 1), 2);
   });
 
-  test('committing an entry commits everything before it, also what earlier leaders made', () => {
+  test('committing an entry commits everything before it, including entries of earlier leaders', () => {
     const network = leaderOver([1, 2], [1], 3);
     network.elect(1);
     assert.deepEqual(network.texts(1), ['1/1', '2/2']);
     assert.equal(committed(network, 1), 3);
   });
 
-  test('the leader tells its followers what is committed, with the next message whatever it is', () => {
+  test('the leader sends its commit index to followers with the next message of any type', () => {
     for (const type of ['append', 'heartbeat'] as const) {
       const network = group(3);
       network.passes = (sent) => sent.type === type || sent.entries.length > 0 || sent.to === 1;
@@ -114,7 +114,7 @@ describe('§5.3 the normal course', () => {
     assert.equal(committed(network, 2), 0);
   });
 
-  test('one slow follower costs the others nothing', () => {
+  test('one slow follower does not delay the others', () => {
     const network = group(3);
     network.passes = (sent) => sent.to !== 3 && sent.from !== 3;
     for (let i = 0; i < 300; i++) network.propose(1, `${i}`);
@@ -123,7 +123,7 @@ describe('§5.3 the normal course', () => {
 });
 
 describe('§5.3 log matching', () => {
-  test('two entries of one place and term hold the same command: a leader makes one only, and keeps it', () => {
+  test('two entries with the same index and term hold the same command: a leader creates only one, and keeps it', () => {
     const network = group(3);
     for (const text of ['a', 'b', 'c']) network.propose(1, text);
     const places = network.log(1);
@@ -148,7 +148,7 @@ describe('§5.3 log matching', () => {
     assert.deepEqual(network.log(1), ['1/1', '1/2']);
   });
 
-  test('when it accepts, its log is the leader\u2019s up to the last new entry, and it says so', () => {
+  test('when a follower accepts, its log matches the leader’s up to the last new entry, and it acknowledges that', () => {
     const network = follower([1, 1]);
     const [accepted] = ask(
       network,
@@ -165,7 +165,7 @@ describe('§5.3 log matching', () => {
     assert.deepEqual(network.log(1), ['1/1', '1/2', '3/3']);
   });
 
-  test('entries that are there already are left alone, with what follows them', () => {
+  test('entries that are already present are kept, along with those after them', () => {
     const network = follower([1, 1, 1, 1]);
     const [accepted] = ask(
       network,
@@ -175,14 +175,14 @@ describe('§5.3 log matching', () => {
     assert.deepEqual(network.log(1), ['1/1', '1/2', '1/3', '1/4']);
   });
 
-  test('an empty append confirms the place it names, and deletes nothing', () => {
+  test('an empty append confirms the index it names, and deletes nothing', () => {
     const network = follower([1, 1, 1]);
     const [accepted] = ask(network, from(2, 'append', 1, { term: 1, index: 2, logTerm: 1 }));
     assert.equal(accepted?.index, 2);
     assert.equal(network.log(1).length, 3);
   });
 
-  test('what a follower lacks, has too much, or both, becomes the leader\u2019s log', () => {
+  test('a follower’s log with missing entries, extra entries or both converges to the leader’s', () => {
     const leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
     for (const other of [
       leader.slice(0, 4),
@@ -206,7 +206,7 @@ describe('§5.3 log matching', () => {
     assert.equal(first?.index, 3);
   });
 
-  test('after a refusal it goes back until the logs agree', () => {
+  test('after a rejection the leader backs up until the logs match', () => {
     const network = leaderOver([1, 1, 1, 1, 1], [1, 1], 2);
     network.elect(1);
     const tried = sentOf(network, 'append', 2).map((sent) => sent.index);
@@ -214,7 +214,7 @@ describe('§5.3 log matching', () => {
     assert.deepEqual(network.log(2), network.log(1));
   });
 
-  test('it skips a whole term of conflicts with each refusal', () => {
+  test('the leader skips a whole term of conflicts with each rejection', () => {
     const leader = [1, ...Array.from({ length: 40 }, () => 4)];
     const other = [1, ...Array.from({ length: 20 }, () => 2), ...Array.from({ length: 20 }, () => 3)];
     const network = leaderOver(leader, other, 5);
@@ -239,7 +239,7 @@ describe('§5.3 log matching', () => {
     assert.deepEqual(network.log(1), before);
   });
 
-  test('a new leader does nothing special to repair logs: the normal course does', () => {
+  test('a new leader does nothing special to repair logs: normal replication does it', () => {
     const network = leaderOver([1, 2, 2], [1, 1, 1, 1], 3);
     network.elect(1);
     assert.deepEqual([...new Set(sentOf(network, 'snapshot').map((sent) => sent.type))], []);
@@ -248,7 +248,7 @@ describe('§5.3 log matching', () => {
 });
 
 describe('§5.5 crashes of followers and candidates', () => {
-  test('requests to a crashed member are repeated until it is back', () => {
+  test('requests to a crashed member are retried until it is back', () => {
     const network = group(3);
     const sleeping = network.peer(3);
     network.peers.delete(3);
@@ -260,7 +260,7 @@ describe('§5.5 crashes of followers and candidates', () => {
     assert.deepEqual(network.texts(3), ['x']);
   });
 
-  test('the same request twice does what it does once', () => {
+  test('requests are idempotent', () => {
     const network = follower([1]);
     const append = from(2, 'append', 1, {
       term: 1,
@@ -277,7 +277,7 @@ describe('§5.5 crashes of followers and candidates', () => {
     assert.deepEqual(ask(network, vote), ask(network, vote));
   });
 
-  test('a member that crashed before it answered is asked the same again, and answers', () => {
+  test('a member that crashed before responding gets the same request again, and responds', () => {
     const network = follower([1]);
     const append = from(2, 'append', 1, { term: 1, index: 1, logTerm: 1, entries: [entry(1, 2)] });
     ask(network, append);

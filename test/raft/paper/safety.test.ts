@@ -47,7 +47,7 @@ describe('§5.4.1 election restriction', () => {
     assert.equal(granted(voter(1, 1), 1, 2, 'pre-vote'), true);
   });
 
-  test('who lacks a committed entry cannot win, however often it tries', () => {
+  test('a candidate that lacks a committed entry cannot win, however often it tries', () => {
     const network = group(5, plain);
     network.isolate(4, 5);
     network.propose(1, 'committed');
@@ -74,7 +74,7 @@ describe('§5.4.1 election restriction', () => {
     assert.deepEqual(network.log(2).slice(0, 2), ['1/1', '1/2']);
   });
 
-  test('a leader takes entries from nobody', () => {
+  test('a leader accepts entries from no other member', () => {
     const network = group(3, plain);
     network
       .core(1)
@@ -104,7 +104,7 @@ describe('§5.4.2 entries of earlier terms', () => {
     assert.equal(committed(network, 1), 1);
   });
 
-  test('an entry of the own term on a majority commits them along with it', () => {
+  test('an entry of the current term on a majority commits them along with it', () => {
     const network = leader();
     network.core(1).receive(from(2, 'append-response', 1, { term: 4, index: 3 }));
     assert.equal(committed(network, 1), 3);
@@ -116,7 +116,7 @@ describe('§5.4.2 entries of earlier terms', () => {
     assert.equal(network.peer(1).stable.entries(3, 4, 1e9)[0]?.data.length, 0);
   });
 
-  test('they keep the term of their making when a later leader replicates them', () => {
+  test('they keep their original term when a later leader replicates them', () => {
     const network = new Network();
     const hardState = { term: 3, vote: 0, commit: 0 };
     network.add(1, voters(1, 2), { ...plain, log: logOf(1, 2, 2), hardState });
@@ -146,7 +146,7 @@ class Schedule {
     const ids = Array.from({ length: count }, (_, i) => i + 1);
     const careful = this.#draw(2) === 0;
     this.#careful = careful;
-    // Members beyond `count` are none yet: they know the group, and wait to be added.
+    // Nodes beyond `count` are not members yet: they know the configuration and wait to be added.
     for (let id = 1; id <= count + spare; id++) {
       this.network.add(id, voters(...ids), { preVote: careful, checkQuorum: careful });
     }
@@ -179,7 +179,7 @@ class Schedule {
     if (core.proposeConfigChange(change) === 'ok') this.changed++;
   }
 
-  /** Any message on the wire, in any order; some are lost, some arrive again later. */
+  /** Delivers any in-flight message, in any order; some are lost, some are duplicated. */
   #deliver(): void {
     const at = this.#draw(this.#wire.length + 1);
     const sent = this.#wire[at];
@@ -219,7 +219,7 @@ class Schedule {
     }
   }
 
-  /** Log matching, over whole logs: too dear for every step. */
+  /** Checks log matching over whole logs; too expensive for every step. */
   checkLogs(): void {
     const logs = [...this.network.peers.values()].map(({ stable }) =>
       stable.entries(1, stable.lastIndex() + 1, 1e9),
@@ -246,10 +246,10 @@ class Schedule {
     return lines.join('\n');
   }
 
-  /** With a reliable network and time the group agrees on everything. */
+  /** Given a reliable network and enough time, the cluster converges. */
   heal(): void {
     this.#wire.length = 0;
-    // Without pre-vote and check-quorum a removed member that does not know it may disturb the group forever (§6).
+    // Without pre-vote and check-quorum, a member unaware of its removal may disrupt the cluster forever (§6).
     if (this.#changes && !this.#careful) return;
     const all = [...this.network.peers.keys()];
     for (let i = 0; i < 100; i++) for (const id of all) this.network.tick(id);
@@ -278,7 +278,7 @@ describe('figure 3: the properties that always hold', () => {
   });
 
   for (const count of [3, 5]) {
-    test(`under random schedules of ${count} members with loss, repetition, disorder and restarts`, () => {
+    test(`under random schedules of ${count} members with loss, duplication, reordering and restarts`, () => {
       let commits = 0;
       for (let seed = 1; seed <= 10; seed++) {
         const schedule = new Schedule(seed * 10 + count, count);

@@ -1,6 +1,6 @@
 /**
- * What tests of single rules set up again and again: logs by their terms, one question to one core, a group
- * whose leader has fallen silent.
+ * Shared fixtures for tests of single rules: logs built from terms, one request to one core, a cluster whose leader is
+ * silent.
  */
 import type { Entry, Message } from '../../../src/raft/core/types.ts';
 import { entry, type Network } from '../network.ts';
@@ -9,18 +9,18 @@ import { entry, type Network } from '../network.ts';
 export const logOf = (...terms: number[]): Entry[] =>
   terms.map((term, position) => entry(term, position + 1, `${term}/${position + 1}`));
 
-/** Delivers one message, and returns what its receiver then says to the sender (nothing else is delivered). */
+/** Delivers one message and returns the receiver's responses to the sender; nothing else is delivered. */
 export function ask(network: Network, received: Message): readonly Message[] {
   return sayings(network, received).filter((sent) => sent.to === received.from);
 }
 
-/** Delivers one message, and returns everything its receiver then says. */
+/** Delivers one message and returns everything the receiver then sends. */
 export function sayings(network: Network, received: Message): readonly Message[] {
   network.core(received.to).receive(received);
   return pending(network, received.to);
 }
 
-/** Everything a core wants to say now, undelivered; what it wants persisted and applied is. */
+/** Persists and applies a core's pending work, and returns its outgoing messages undelivered. */
 export function pending(network: Network, id: number): readonly Message[] {
   const peer = network.peer(id);
   const sent: Message[] = [];
@@ -28,7 +28,7 @@ export function pending(network: Network, id: number): readonly Message[] {
   return sent;
 }
 
-/** As if an election timeout had passed for these members without a word from their leader. */
+/** Simulates an election timeout without a message from the leader on these members. */
 export function lapse(network: Network, ...ids: readonly number[]): void {
   for (const id of ids) network.core(id).forgetLeader();
 }

@@ -1,4 +1,4 @@
-/** The extended Raft paper, §7 (log compaction): a test a claim. */
+/** The extended Raft paper, §7 (log compaction): one test per claim. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { EMPTY_BYTES, type Snapshot } from '../../../src/raft/core/types.ts';
@@ -13,7 +13,7 @@ const snapshotAt = (index: number, term: number, ids = [1, 2, 3]): Snapshot => (
   data: EMPTY_BYTES,
 });
 
-/** A group of three with ten committed entries, of which member 3 got the first only. */
+/** A cluster of three with ten committed entries, of which member 3 has only the first. */
 function withStraggler(): Network {
   const network = group(3);
   network.isolate(3);
@@ -22,7 +22,7 @@ function withStraggler(): Network {
 }
 
 describe('§7 taking snapshots', () => {
-  test('each member takes its own, of committed entries, whether it leads or not', () => {
+  test('each member snapshots its committed entries independently, leader or not', () => {
     const network = group(3);
     for (let i = 0; i < 5; i++) network.propose(1, `${i}`);
     for (const id of [1, 2]) {
@@ -34,7 +34,7 @@ describe('§7 taking snapshots', () => {
     for (const id of [1, 2, 3]) assert.equal(network.texts(id).at(-1), 'after');
   });
 
-  test('it remembers the place it replaces, so that the next append can be checked against it', () => {
+  test('a snapshot records the last entry it replaces, so that the next append can be checked against it', () => {
     const network = group(3);
     for (let i = 0; i < 5; i++) network.propose(1, `${i}`);
     const { index, term } = network.compact(2);
@@ -46,7 +46,7 @@ describe('§7 taking snapshots', () => {
     assert.equal(next?.reject, false);
   });
 
-  test('it holds the configuration as of its last entry', () => {
+  test('a snapshot holds the configuration as of its last entry', () => {
     const network = group(1);
     network.add(2, voters(1));
     network.change(1, [{ kind: 'add-learner', id: 2 }]);
@@ -55,7 +55,7 @@ describe('§7 taking snapshots', () => {
     assert.deepEqual(network.core(1).config().learners, [2]);
   });
 
-  test('a restart begins with it and goes on with the entries behind it', () => {
+  test('a restart loads the snapshot and continues with the entries after it', () => {
     const network = group(1);
     network.propose(1, 'before');
     network.compact(1);
@@ -65,7 +65,7 @@ describe('§7 taking snapshots', () => {
     assert.deepEqual(network.texts(1), ['before', 'after'], 'what the snapshot covers is not applied again');
   });
 
-  test('a new one takes the place of the old one and of the log up to it', () => {
+  test('a new snapshot replaces the old one and the log up to its index', () => {
     const network = group(1);
     network.propose(1, 'a');
     network.compact(1);
@@ -75,7 +75,7 @@ describe('§7 taking snapshots', () => {
     assert.equal(network.peer(1).stable.firstIndex(), second.index + 1);
   });
 
-  test('a member takes one by itself when its log has grown enough, and works on meanwhile', async () => {
+  test('a member takes a snapshot automatically when its log has grown enough, and keeps working meanwhile', async () => {
     const cluster = new SimCluster(1, { snapshotEntries: 10, snapshotKeepEntries: 2 });
     await cluster.form([1]);
     const hold = Promise.withResolvers<void>();
@@ -120,7 +120,7 @@ describe('§7 sending snapshots', () => {
     assert.deepEqual(network.texts(2), ['next']);
   });
 
-  test('the leader goes on from the log once the follower has it', () => {
+  test('the leader continues from the log once the follower has the snapshot', () => {
     const network = withStraggler();
     network.compact(1);
     network.propose(1, 'behind the snapshot');
@@ -130,7 +130,7 @@ describe('§7 sending snapshots', () => {
     assert.equal(network.core(1).state.replicas.get(3)?.mode.kind, 'streaming');
   });
 
-  test('a follower that has what it brings only moves its commit index, and keeps its log', () => {
+  test('a follower that already has the snapshot’s entries only advances its commit index, and keeps its log', () => {
     const network = new Network();
     network.add(1, voters(1, 2, 3), { log: logOf(1, 1, 1, 1) });
     const [answer] = ask(network, from(2, 'snapshot', 1, { term: 1, snapshot: snapshotAt(2, 1) }));
@@ -139,7 +139,7 @@ describe('§7 sending snapshots', () => {
     assert.equal(network.log(1).length, 4);
   });
 
-  test('a follower whose log it contradicts drops all of it', () => {
+  test('a follower whose log conflicts with the snapshot discards the whole log', () => {
     const network = new Network();
     const hardState = { term: 3, vote: 0, commit: 1 };
     network.add(1, voters(1, 2, 3), { log: logOf(1, 1, 1, 1, 1), hardState });
@@ -149,7 +149,7 @@ describe('§7 sending snapshots', () => {
     assert.equal(network.core(1).state.log.lastIndex(), 4);
   });
 
-  test('one that is older than what the follower committed changes nothing', () => {
+  test('a snapshot older than the follower’s commit index changes nothing', () => {
     const network = group(3);
     for (let i = 0; i < 5; i++) network.propose(1, `${i}`);
     const before = network.log(2);
@@ -158,14 +158,14 @@ describe('§7 sending snapshots', () => {
     assert.deepEqual(network.log(2), before);
   });
 
-  test('one of an older term is ignored', () => {
+  test('a snapshot from an older term is ignored', () => {
     const network = group(3);
     network.core(2).receive(from(3, 'vote', 2, { term: 4, index: 1, logTerm: 1, context: 1 }));
     ask(network, from(1, 'snapshot', 2, { term: 1, snapshot: snapshotAt(50, 1) }));
     assert.equal(network.core(2).state.log.committed, 1);
   });
 
-  test('our chunks: the core hears of a snapshot only when its whole state arrived', async () => {
+  test('our chunks: the core receives a snapshot only after its whole state has arrived', async () => {
     const cluster = new SimCluster(2, { snapshotEntries: 10, snapshotKeepEntries: 2 });
     await cluster.form([1]);
     const never = new AbortController().signal;

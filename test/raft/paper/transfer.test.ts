@@ -1,4 +1,4 @@
-/** Leadership transfer: the thesis, §3.10. A test a claim; what our driver adds says "ours". */
+/** Leadership transfer: the thesis, §3.10. One test per claim; our driver's additions are marked "ours". */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { SimCluster } from '../cluster.ts';
@@ -7,7 +7,7 @@ import { ask, lapse, pending, sentOf } from './scenes.ts';
 
 const never = new AbortController().signal;
 
-/** Leader 1 wants to hand over to 2, which lacks the last entry and cannot be reached. */
+/** Leader 1 is transferring leadership to 2, which lacks the last entry and is unreachable. */
 function stuck(): Network {
   const network = group(3, { electionTicks: 10 });
   network.isolate(2);
@@ -18,7 +18,7 @@ function stuck(): Network {
 }
 
 describe('thesis §3.10 leadership transfer', () => {
-  test('the old leader takes no new commands while it hands over', () => {
+  test('the old leader accepts no new commands during a transfer', () => {
     const network = stuck();
     assert.equal(network.core(1).propose([bytes('y')]), 'dropped');
   });
@@ -34,7 +34,7 @@ describe('thesis §3.10 leadership transfer', () => {
     assert.deepEqual(network.texts(2), ['x']);
   });
 
-  test('a target that is up to date is asked at once', () => {
+  test('a target that is up to date gets the transfer request immediately', () => {
     const network = group(3);
     network.core(1).transferLeadership(2);
     assert.deepEqual(
@@ -54,7 +54,7 @@ describe('thesis §3.10 leadership transfer', () => {
     );
   });
 
-  test('ours: it skips the pre-vote, and its votes are answered although a leader is known (§4.2.3)', () => {
+  test('ours: the target skips the pre-vote, and gets votes although a leader is known (§4.2.3)', () => {
     const network = group(5);
     network.core(1).transferLeadership(3);
     network.settle();
@@ -74,7 +74,7 @@ describe('thesis §3.10 leadership transfer', () => {
     assert.equal(network.term(1), 2);
   });
 
-  test('it takes about one election timeout; then the old leader gives up and takes commands again', () => {
+  test('a transfer times out after about one election timeout; then the old leader accepts commands again', () => {
     const network = stuck();
     network.tick(1, 20);
     assert.equal(network.role(1), 'leader');
@@ -82,7 +82,7 @@ describe('thesis §3.10 leadership transfer', () => {
     assert.equal(network.core(1).propose([bytes('y')]), 'ok');
   });
 
-  test('a target that fails leaves the group as it was', () => {
+  test('a target that fails leaves the cluster unchanged', () => {
     const network = group(3, { electionTicks: 10 });
     network.peers.delete(2);
     network.core(1).transferLeadership(2);
@@ -111,7 +111,7 @@ describe('thesis §3.10 leadership transfer', () => {
     assert.notEqual(network.role(3), 'leader');
   });
 
-  test('to itself, to a learner, or to a stranger there is nothing to hand over', () => {
+  test('a transfer to the leader itself, a learner or a non-member does nothing', () => {
     const network = group(3);
     network.add(4, voters(1, 2, 3));
     network.change(1, [{ kind: 'add-learner', id: 4 }]);
@@ -124,7 +124,7 @@ describe('thesis §3.10 leadership transfer', () => {
     }
   });
 
-  test('a second target takes the place of the first', () => {
+  test('a second target replaces the first', () => {
     const network = stuck();
     network.core(1).transferLeadership(3);
     network.settle();
@@ -141,7 +141,7 @@ describe('thesis §3.10 leadership transfer', () => {
     }
   });
 
-  test('ours: a handover ends with an answer: done, or TIMEOUT with the old leader still leading', async () => {
+  test('ours: a transfer has a result: success, or TIMEOUT with the old leader still leading', async () => {
     const cluster = new SimCluster(1);
     await cluster.form([1, 2, 3]);
     const old = cluster.leader() ?? 0;

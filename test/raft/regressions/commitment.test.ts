@@ -86,7 +86,7 @@ describe('regressions: commitment', () => {
   });
 
   test('ravendb-13612: a follower answered with the end of its own log, entries of an older term included', () => {
-    // 2 holds entries of term 2 that no leader knows of; the leader of term 3 asks where their logs agree.
+    // 2 holds entries of term 2 that no leader knows of; the leader of term 3 probes for where their logs match.
     const network = new Network();
     const hardState = { term: 2, vote: 0, commit: 0 };
     network.add(2, voters(1, 2, 3), { ...plain, log: logOf(1, 2, 2), hardState });
@@ -95,7 +95,7 @@ describe('regressions: commitment', () => {
     assert.equal(answer.index, 1, 'nothing after the entry that was asked about is known to agree');
   });
 
-  test('append-aba: the late acknowledgement of a replaced write counted for the same entry written anew', () => {
+  test('append-aba: the late acknowledgement of a replaced write counted for the same entry written again', () => {
     const network = new Network();
     const { core, stable } = network.add(1, voters(1, 2, 3), { asyncStorage: true });
     const append = (term: number, leader: number, entryTerm: number): Message => {
@@ -146,14 +146,14 @@ describe('regressions: commitment', () => {
     assert.equal(answer?.index, 1, 'the answer waits for the write');
   });
 
-  test('dragonboat-254: a heartbeat committed more than its receiver held, and ended it', () => {
+  test('dragonboat-254: a heartbeat committed more than its receiver held, and crashed it', () => {
     const network = group(3);
     network.passes = (sent) => sent.to !== 3 || sent.type === 'heartbeat';
     for (let i = 0; i < 5; i++) network.propose(1, `${i}`);
     network.tick(1, 3);
     assert.equal(committed(network, 1), 6);
     assert.equal(committed(network, 3), 1, 'the heartbeats said no more than it acknowledged');
-    // A log that did lose its tail is noticed, and ends the member: going on would forge an acknowledgement.
+    // A log that did lose its tail is detected and stops the member: continuing would forge an acknowledgement.
     assert.throws(
       () => network.core(3).receive(from(1, 'heartbeat', 3, { term: 1, commit: 6 })),
       /commit 6 is past the end 1: the log was lost/,
@@ -179,7 +179,7 @@ describe('regressions: commitment', () => {
     await cluster.stop();
   });
 
-  test('etcd-14143: when the whole group lost its unsynced writes, acknowledged ones were among them', async () => {
+  test('etcd-14143: when the whole cluster lost its unsynced writes, acknowledged ones were among them', async () => {
     for (let seed = 1; seed <= 4; seed++) {
       const cluster = new SimCluster(seed);
       await cluster.form([1, 2, 3]);
@@ -217,7 +217,7 @@ describe('regressions: commitment', () => {
     }
   });
 
-  test('redisraft-28: a vote left before it was durable, and after a crash another one was given in the same term', () => {
+  test('redisraft-28: a vote was sent before it was durable, and after a crash another was granted in the same term', () => {
     const network = new Network();
     const peer = network.add(1, voters(1, 2, 3), { ...plain, asyncStorage: true });
     const { core } = peer;
@@ -232,11 +232,11 @@ describe('regressions: commitment', () => {
       write.responses.filter((sent) => sent.to === 2).map((sent) => sent.type),
       ['vote-response'],
     );
-    // The power goes before the write: nothing left, so the other candidate may have the vote.
+    // Power loss before the write: nothing was sent, so the other candidate may have the vote.
     network.restart(1);
     network.core(1).receive(from(3, 'vote', 1, { term: 5 }));
     assert.equal(writeOf(network.core(1).ready().messages).vote, 3);
-    // It goes after the write: the vote stands.
+    // Power loss after the write: the vote stands.
     peer.hardState = { term: write.term, vote: write.vote, commit: write.commit };
     network.restart(1);
     network.core(1).receive(from(3, 'vote', 1, { term: 5 }));
@@ -244,7 +244,7 @@ describe('regressions: commitment', () => {
     assert.equal(refusal?.reject, true);
   });
 
-  test('etcd-13766: the state and the index it stands for were saved apart, and a restart applied entries twice or not at all', async () => {
+  test('etcd-13766: the state and its applied index were saved separately, and a restart applied entries twice or not at all', async () => {
     const cluster = new SimCluster(5, { snapshotEntries: 1, snapshotKeepEntries: 1 });
     await cluster.form([1]);
     const big = 'x'.repeat(300_000);

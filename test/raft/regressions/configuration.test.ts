@@ -1,4 +1,4 @@
-/** Named regressions of membership changes: split groups, and groups that could not elect anybody. */
+/** Named regressions of membership changes: split brain, and clusters that could not elect a leader. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { encodeConfigChange } from '../../../src/raft/core/config-codec.ts';
@@ -22,9 +22,9 @@ const changeEntry = (term: number, index: number, step: ConfigChangeStep): Entry
 });
 
 describe('regressions: membership', () => {
-  test('single-server change of 2015: a new leader changed the group while a change of an earlier term could still win', () => {
-    // 1, 2, 3, 4 in term 1: the leader 1 proposes to add 5 and is cut off with it. 2 leads in term 2. Were it to
-    // remove 1 before it commits anything of its own, {2, 3} would decide, and so would {1, 4, 5}.
+  test('single-server change of 2015: a new leader changed the membership while a change of an earlier term could still win', () => {
+    // 1, 2, 3, 4 in term 1: leader 1 proposes to add 5 and is partitioned with it. 2 leads in term 2. If it removed 1
+    // before committing an entry of its own term, both {2, 3} and {1, 4, 5} would be quorums.
     const network = group(4);
     network.isolate(1);
     network.core(1).proposeConfigChange(change(addVoter(5)));
@@ -48,7 +48,7 @@ describe('regressions: membership', () => {
     assert.deepEqual(network.log(3), ['1/1', '2/2'], 'now {1, 4, 5} cannot elect 1 any more');
   });
 
-  test('rethinkdb-5289: a member whose log was deleted came back under its old id, and voted anew', async () => {
+  test('rethinkdb-5289: a member whose log was deleted came back under its old id, and voted again', async () => {
     const cluster = new SimCluster(1);
     await cluster.form([1, 2, 3]);
     const [wiped = 0] = [1, 2, 3].filter((id) => id !== cluster.leader());
@@ -61,7 +61,7 @@ describe('regressions: membership', () => {
     await cluster.stop();
   });
 
-  test('redisraft-17: a leader cut off from the others removed them, and then was a majority by itself', () => {
+  test('redisraft-17: a partitioned leader removed the others, and then was a majority by itself', () => {
     const network = group(3);
     network.isolate(1);
     for (const id of [2, 3]) network.change(1, [remove(id)]);
@@ -79,8 +79,9 @@ describe('regressions: membership', () => {
     }
   });
 
-  test('redisraft-44: a member two changes behind stood for election in the group of long ago, and won beside another', () => {
-    // {1, 2, 3} + 4 + 5. Who applied both needs three of five; who applied none would do with {1, 3}.
+  test('redisraft-44: a member two changes behind campaigned in an outdated configuration, and became a second leader', () => {
+    // {1, 2, 3} + 4 + 5. A member that applied both changes needs three of five; for one that applied neither, {1, 3}
+    // is a quorum.
     const log = [entry(1, 1), changeEntry(1, 2, addVoter(4)), changeEntry(1, 3, addVoter(5))];
     for (const campaign of ['timeout', 'handover'] as const) {
       const network = new Network();
@@ -118,7 +119,7 @@ describe('regressions: membership', () => {
     assert.ok(leads(), 'somebody was elected');
   });
 
-  test('etcd-12359: the refusal of a removed member was final, as nobody told the candidate of the removal', () => {
+  test('etcd-12359: a removed member’s rejection was final, as the candidate never learned of the removal', () => {
     const network = new Network();
     const hardState = { term: 1, vote: 0, commit: 2 };
     network.add(1, voters(1, 2), {
@@ -153,7 +154,7 @@ describe('regressions: membership', () => {
     assert.equal(core.state.role, 'follower');
   });
 
-  test('camunda-57386: members refused votes by their own role and their own idea of the group', () => {
+  test('camunda-57386: members refused votes based on their own role and their own view of the membership', () => {
     const learner = new Network();
     learner.add(1, { ...voters(2, 3), learners: [1] }, { log: logOf(1) });
     assert.equal(ask(learner, from(3, 'vote', 1, { term: 2, index: 1, logTerm: 1 }))[0]?.reject, false);
@@ -165,7 +166,7 @@ describe('regressions: membership', () => {
     assert.equal(ask(outside, from(4, 'pre-vote', 1, { term: 2, index: 1, logTerm: 1 }))[0]?.reject, false);
   });
 
-  test('camunda-57386: a restart forgot a change of the group that had taken effect', async () => {
+  test('camunda-57386: a restart lost a membership change that had taken effect', async () => {
     const cluster = new SimCluster(2);
     await cluster.form([1, 2]);
     const leader = cluster.leader() ?? 0;
@@ -190,7 +191,7 @@ describe('regressions: membership', () => {
     assert.ok(committed(network, 1) >= 2);
   });
 
-  test('matrixone-23281: a snapshot taken right after a change of the group did not hold it', async () => {
+  test('matrixone-23281: a snapshot taken right after a membership change did not include it', async () => {
     const cluster = new SimCluster(3, { snapshotEntries: 1, snapshotKeepEntries: 1 });
     await cluster.form([1]);
     cluster.define(2);

@@ -53,7 +53,7 @@ async function cluster3(seed: number): Promise<{ cluster: SimCluster; leader: nu
 }
 
 describe('regressions: disks that hang', () => {
-  test('hashicorp-503: a leader whose disk hangs kept its office by heartbeats, and the group stood still', async () => {
+  test('hashicorp-503: a leader with a hung disk stayed leader through heartbeats, and the cluster stalled', async () => {
     const { cluster, leader } = await cluster3(1);
     cluster.beforeStep = (id) => (id === leader ? new Promise(() => {}) : undefined);
     const lost = cluster.nodeOf(leader).propose(bytes('x'), never);
@@ -69,7 +69,7 @@ describe('regressions: disks that hang', () => {
     assert.equal((await lost).kind, 'unknown', 'whoever waits is told');
   });
 
-  test('hashicorp-666: a leader whose disk stalled for a while never gave way, nor caught up when it was back', async () => {
+  test('hashicorp-666: a leader whose disk stalled for a while neither stepped down nor caught up afterwards', async () => {
     const { cluster, leader } = await cluster3(2);
     const gate = Promise.withResolvers<void>();
     cluster.beforeStep = (id) => (id === leader ? gate.promise : undefined);
@@ -86,7 +86,7 @@ describe('regressions: disks that hang', () => {
     await cluster.stop();
   });
 
-  test('hashicorp-612: entries to a follower stopped for good after a stall, while its heartbeats were answered', () => {
+  test('hashicorp-612: replication to a follower stopped permanently after a stall, while its heartbeats were acknowledged', () => {
     for (const options of [{}, { maxInflightMessages: 2 }]) {
       const network = group(3, options);
       network.passes = (sent) => !(sent.type === 'append' && sent.to === 3);
@@ -100,7 +100,7 @@ describe('regressions: disks that hang', () => {
 });
 
 describe('regressions: half-written logs', () => {
-  test('redisraft-43: after a crash the log began behind the end of the snapshot, and nobody noticed', async () => {
+  test('redisraft-43: after a crash there was an undetected gap between the snapshot and the log', async () => {
     await inDirectory(async (directory) => {
       await opened(directory, async (storage) => {
         await storage.load();

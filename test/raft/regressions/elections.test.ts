@@ -15,8 +15,8 @@ function ticksToLeader(network: Network, ids: readonly number[], ticksMax: numbe
 }
 
 describe('regressions: elections', () => {
-  test('etcd-8243: a member of an older term answered pre-votes in its own, and was never heard', () => {
-    // 1 went through elections up to term 5 with a leader that is gone; 3 was cut off in term 1 all the while.
+  test('etcd-8243: a member of an older term responded to pre-votes with its own term, and was always ignored', () => {
+    // 1 went through elections up to term 5 with a leader that is gone; 3 stayed partitioned in term 1.
     const network = new Network();
     network.add(1, voters(1, 2, 3), { log: logOf(1, 5), hardState: { term: 5, vote: 2, commit: 1 } });
     network.add(3, voters(1, 2, 3), { log: logOf(1), hardState: { term: 1, vote: 2, commit: 1 } });
@@ -26,7 +26,7 @@ describe('regressions: elections', () => {
     assert.deepEqual(network.log(3), network.log(1));
   });
 
-  test('etcd-8501: a higher term with a shorter log faced a lower term with a longer one, and neither gave way', () => {
+  test('etcd-8501: a higher term with a shorter log faced a lower term with a longer one, and neither was elected', () => {
     const network = new Network();
     network.add(1, voters(1, 2, 3), { log: logOf(1), hardState: { term: 5, vote: 1, commit: 1 } });
     network.add(2, voters(1, 2, 3), { log: logOf(1, 1, 1), hardState: { term: 3, vote: 2, commit: 1 } });
@@ -35,7 +35,7 @@ describe('regressions: elections', () => {
     assert.ok(network.term(2) > 5);
   });
 
-  test('etcd-10355: pre-candidates kept the lost leader in mind, and ignored each other\u2019s pre-votes in turn', () => {
+  test('etcd-10355: pre-candidates still remembered the lost leader, and ignored each other’s pre-votes in turn', () => {
     for (let lag = 0; lag < 12; lag++) {
       const network = group(3, { electionTicks: 10 });
       network.peers.delete(1);

@@ -1,8 +1,8 @@
 /**
- * What each named regression is proved with: the defect, put back into a copy of the sources as a textual change,
- * and the test that must then fail.
+ * The mutant for each named regression: the defect as a textual change to a copy of the sources, and the test that must
+ * then fail.
  *
- * Invariant: every `find` occurs exactly once in its file; when the code moves on, the mutation moves with it.
+ * Invariant: every `find` occurs exactly once in its file; update the mutation when the code changes.
  */
 
 /** One defect to put back. */
@@ -42,7 +42,7 @@ export const mutations: readonly Mutation[] = [
     "member.sendWhenDurable('append-response', member.id, { index: log.lastIndex() });",
     'leader.replicas.get(member.id)?.onAccepted(log.lastIndex(), 0); advanceCommit(member, leader);',
   ),
-  // What is not known to be committed does not count when votes are asked for: as good as rolled back.
+  // Entries not known to be committed are ignored in vote requests, which amounts to rolling them back.
   inCommitment(
     'ccf-5674',
     'core/log.ts',
@@ -113,7 +113,7 @@ export const mutations: readonly Mutation[] = [
     'if (!member.hasCommittedInTerm) {',
     'if (!member.hasCommittedInTerm && soleVoter(member.membership) !== member.id) {',
   ),
-  // The round of heartbeats is named by the reader's own number, which a repeated request brings again.
+  // The heartbeat round is identified by the reader's own number, which a retried request reuses.
   inReads(
     'etcd-20418',
     'core/linearizable-reads.ts',
@@ -155,7 +155,7 @@ export const mutations: readonly Mutation[] = [
     'assertLeader(control);\n  const { state, members } = control;\n  const self',
     'const { state, members } = control;\n  const self',
   ),
-  // The successor asks for a pre-vote first, in the old term.
+  // The successor runs a pre-vote first, in the old term.
   inTransfer(
     'hashicorp-487',
     'core/follower.ts',
@@ -182,7 +182,7 @@ export const mutations: readonly Mutation[] = [
     'if (bootstrap === undefined && options.join !== true) {',
     'if (memberId < 0) {',
   ),
-  // A change counts from the moment it is proposed.
+  // A change takes effect as soon as it is proposed.
   inConfiguration(
     'redisraft-17',
     'core/leader.ts',
@@ -264,7 +264,7 @@ export const mutations: readonly Mutation[] = [
     'this.#states.delete(index);',
   ),
 
-  // Found here, by the test: the change undid what the snapshot said about the group.
+  // Found here, by the test: the change overwrote the snapshot's configuration.
   inSnapshots(
     'a change of the group that waited',
     'applier.ts',

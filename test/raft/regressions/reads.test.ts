@@ -1,4 +1,4 @@
-/** Named regressions of linearizable reads: a read was answered that was already out of date. */
+/** Named regressions of linearizable reads: a read returned stale state. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { coreDefaults } from '../../../src/raft/core/config.ts';
@@ -31,7 +31,7 @@ describe('regressions: reads', () => {
     assert.deepEqual(network.texts(2), ['acknowledged']);
   });
 
-  test('redisraft-18: after a restart of the whole group reads were empty for a while', async () => {
+  test('redisraft-18: after a restart of the whole cluster reads were empty for a while', async () => {
     const lone = new Network();
     const hardState = { term: 1, vote: 1, commit: 1 };
     const { core } = lone.add(1, voters(1), { log: logOf(1, 1), hardState, preVote: false });
@@ -54,7 +54,7 @@ describe('regressions: reads', () => {
     await cluster.stop();
   });
 
-  test('etcd-20418: an answer to an earlier round confirmed a read that was asked again under the same context', () => {
+  test('etcd-20418: a response to an earlier round confirmed a read that was retried with the same context', () => {
     const network = group(3);
     const requestOf3 = from(3, 'read-index', 1, { context: 77 });
     network.core(1).receive(requestOf3);
@@ -66,7 +66,8 @@ describe('regressions: reads', () => {
       pending(network, 1).map((sent) => sent.type),
       ['read-index-response'],
     );
-    // Cut off, replaced without knowing it, and asked again; the network delivers the old answer once more.
+    // The leader is partitioned, deposed without knowing it, and gets the read again; the network redelivers the old
+    // response.
     network.isolate(1);
     lapse(network, 2, 3);
     network.elect(2);
@@ -79,7 +80,7 @@ describe('regressions: reads', () => {
     );
   });
 
-  test('d-engine-381: a leader cut off with a minority answered reads from its own state', () => {
+  test('d-engine-381: a leader in a minority partition served reads from its own state', () => {
     const network = group(3);
     network.propose(1, 'old');
     network.isolate(1);
@@ -92,7 +93,7 @@ describe('regressions: reads', () => {
     assert.deepEqual(network.peer(1).reads, []);
   });
 
-  test('raft-rs-368: reads that waited for a voter waited on when that voter was removed', () => {
+  test('raft-rs-368: reads that waited for a voter kept waiting after that voter was removed', () => {
     const network = group(2);
     network.passes = (sent) => sent.type !== 'heartbeat-response';
     network.core(1).readIndex(1);
@@ -104,7 +105,7 @@ describe('regressions: reads', () => {
     assert.equal(network.leading(1).reads.unconfirmed.length, 0);
   });
 
-  test('stale reads by default: without asking for it, any member answered from its own state (etcd 0.4.1)', async () => {
+  test('stale reads by default: any member served reads from its own state unless the client opted out (etcd 0.4.1)', async () => {
     assert.equal(coreDefaults.readOnly, 'safe');
     const cluster = new SimCluster(4);
     await cluster.form([1, 2, 3]);

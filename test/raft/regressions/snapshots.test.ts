@@ -88,8 +88,8 @@ describe('regressions: snapshots', () => {
   });
 
   test('a change of the group that waited for the disk was applied on top of a newer snapshot\u2019s group', async () => {
-    // Member 3 learns that "4 is a learner" is committed, while its disk is slow; then a snapshot comes in which 4
-    // is a voter. Whatever the order in which they are finished, 4 is a voter in the end, and is asked for its vote.
+    // Member 3 learns that "4 is a learner" is committed while its disk is slow; then a snapshot arrives in which 4 is
+    // a voter. In whichever order they complete, 4 ends up a voter and gets a vote request.
     const contacts = [1, 2, 3, 4].map((id) => ({ id, nodeId: `node${id}`, address: `host${id}:1` }));
     const config = (index: number, step: ConfigChangeStep): Entry => ({
       term: 1,

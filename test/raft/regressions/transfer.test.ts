@@ -8,7 +8,7 @@ import { ask, pending, sentOf } from '../paper/scenes.ts';
 const never = new AbortController().signal;
 
 describe('regressions: leadership transfer', () => {
-  test('hashicorp-413: asked to hand over, a candidate waited for an election that it could not win', async () => {
+  test('hashicorp-413: a candidate that got a leadership transfer request waited for an election that it could not win', async () => {
     const cluster = new SimCluster(1);
     await cluster.form([1, 2, 3]);
     const old = cluster.leader() ?? 0;
@@ -24,7 +24,7 @@ describe('regressions: leadership transfer', () => {
     await cluster.stop();
   });
 
-  test('hashicorp-487: a message of the old leader, still under way, turned its successor back into a follower', () => {
+  test('hashicorp-487: an in-flight message of the old leader turned its successor back into a follower', () => {
     for (const type of ['append', 'heartbeat'] as const) {
       const network = group(3);
       ask(network, from(1, 'timeout-now', 2, { term: 1 }));
@@ -37,7 +37,7 @@ describe('regressions: leadership transfer', () => {
     }
   });
 
-  test('hashicorp-570: the mark of a handover stayed on, and a later election broke into a working group', () => {
+  test('hashicorp-570: the transfer flag stayed set, and a later election disrupted a healthy cluster', () => {
     const network = group(3, { electionTicks: 10 });
     network.isolate(2);
     ask(network, from(1, 'timeout-now', 2, { term: 1 }));
@@ -54,7 +54,7 @@ describe('regressions: leadership transfer', () => {
     );
   });
 
-  test('hashicorp-581: commands taken during a handover made the old log the longer one, and the handover fail', () => {
+  test('hashicorp-581: commands accepted during a transfer made the old leader’s log longer, and the transfer failed', () => {
     const network = group(3);
     network.core(1).transferLeadership(2);
     const [request] = pending(network, 1);

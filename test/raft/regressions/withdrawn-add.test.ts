@@ -11,7 +11,7 @@ const settled = (work: Promise<void>): Promise<string> =>
   );
 
 for (const waitMs of [0, 5, 15, 30]) {
-  test(`a member removed ${waitMs} ms after its addition began is not promoted after all`, async () => {
+  test(`a member removed ${waitMs} ms after its addition began is never promoted`, async () => {
     const cluster = new SimCluster(7);
     cluster.faults = { ...cluster.faults, delayMaxMs: 8, diskDelayMaxMs: 20 };
     await cluster.form([1, 2]);
