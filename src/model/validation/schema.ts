@@ -183,9 +183,20 @@ export function jsonSchemaOf(schema: z.ZodType): JsonSchema {
       // zod omits the default of anything that contains a transform, as `record` does.
       if (def.type === 'default') jsonSchema.default = def.defaultValue;
       if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) delete jsonSchema.maximum;
-      if (jsonSchema.oneOf !== undefined) jsonSchema.anyOf = jsonSchema.oneOf;
-      delete jsonSchema.oneOf;
     },
   });
-  return Object.fromEntries(Object.entries(json).filter(([key]) => key !== '$schema'));
+  return JSON.parse(JSON.stringify(json, (_key, value: unknown) => inReleasedForm(value))) as JsonSchema;
+}
+
+/** Rewrites one node to the equivalent keywords that 0.1.0 published, since clients are generated from them. */
+function inReleasedForm(node: unknown): unknown {
+  if (typeof node !== 'object' || node === null || Array.isArray(node)) return node;
+  const { $schema: _, const: only, oneOf, anyOf = oneOf, ...rest } = node as z.core.JSONSchema.JSONSchema;
+  if (only !== undefined) return { ...rest, enum: [only] };
+  if (anyOf === undefined) return rest;
+  const [first, second] = anyOf;
+  if (anyOf.length !== 2 || second?.type !== 'null') return { ...rest, anyOf };
+  if (first?.type === 'array') return { ...rest, ...first, type: ['array', 'null'] };
+  // An optional reference: leaving it out means the same as null.
+  return first?.$ref === undefined ? { ...rest, anyOf } : first;
 }
