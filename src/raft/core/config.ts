@@ -24,7 +24,7 @@ export interface CoreConfig {
    * Vote requests and rejections carry the commit point, since the recipient may not know that a change is committed.
    */
   readonly shareCommitInElections: boolean;
-  /** Followers that are up to date are told not to respond to heartbeats, except about once per election timeout. */
+  /** Heartbeats to up-to-date followers request no response, except about once per election timeout. */
   readonly quietHeartbeats: boolean;
   /** `safe` confirms each batch of reads with a quorum; `lease` relies on clocks and requires `checkQuorum`. */
   readonly readOnly: 'safe' | 'lease';
