@@ -5,6 +5,7 @@
  * stamped once, by the leader; objects are replaced, never mutated.
  */
 import type { ClusterId, ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId, VolumeId } from './ids.ts';
+import type { Meta } from './meta.ts';
 import type {
   Annotations,
   ClusterSpec,
@@ -19,15 +20,10 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from './spec.ts';
+import type { Stack, StackRevision } from './stack/objects.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
 
-export interface Meta {
-  /** Log index of the last change. 0 before the first commit. */
-  readonly version: number;
-  /** Wall-clock milliseconds. */
-  readonly createdAt: number;
-  readonly updatedAt: number;
-}
+export type { Meta };
 
 /** The cluster itself: one object, written at init. */
 export interface Cluster {
@@ -418,6 +414,8 @@ export interface Tables {
   readonly config: Config;
   readonly credential: Credential;
   readonly volume: VolumeLocation;
+  readonly stack: Stack;
+  readonly revision: StackRevision;
 }
 
 export type TableName = keyof Tables;
@@ -431,6 +429,8 @@ export const tableNames = [
   'config',
   'credential',
   'volume',
+  'stack',
+  'revision',
 ] as const satisfies TableName[];
 
 /** Label that groups the objects of a stack. */

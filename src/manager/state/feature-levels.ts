@@ -38,6 +38,8 @@ export const featureTable: FeatureTable = {
     config: 1,
     credential: 1,
     volume: 1,
+    stack: 3,
+    revision: 3,
   },
   actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1 },
   features,

@@ -230,6 +230,8 @@ describe('state digest', () => {
           config: [],
           credential: [],
           volume: [],
+          stack: [],
+          revision: [],
         },
       });
     };
