@@ -27,6 +27,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   'update.monitorMs': both('update-monitor', 'deploy.update_config.monitor'),
   rollback: { key: 'deploy.rollback_config' },
   'rollback.failureAction': both('rollback-failure-action', 'deploy.rollback_config.failure_action'),
+  dependsOn: both('dependsOn', 'depends_on'),
   rebalance: both('rebalance', 'deploy.x-rebalance'),
   schedule: both('schedule', 'deploy.x-schedule'),
   'schedule.timeZone': both('time-zone', 'deploy.x-schedule.time_zone'),

@@ -5,6 +5,7 @@
  * - Durations are in milliseconds (fractions allowed), memory is in bytes, and CPU is in billionths of a core.
  */
 import type { ConfigId, NetworkId, SecretId } from './ids.ts';
+import type { ServiceDependency } from './stack/dependencies.ts';
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -423,6 +424,8 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   readonly schedule?: ScheduleConfig;
   /** Replicated services only. Absent: only users change the replica count. */
   readonly autoscale?: AutoscaleConfig;
+  /** The services that this one waits for. Changing them restarts no task. */
+  readonly dependsOn?: readonly ServiceDependency[];
 }
 
 export type NodeRole = 'manager' | 'worker';

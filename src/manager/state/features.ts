@@ -1,6 +1,7 @@
 /** The uses of existing object kinds that need a higher feature level. Released entries never change. */
 import type { Service } from '../../model/objects.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
+import { DEPENDENCIES_LEVEL } from '../../model/stack/dependencies.ts';
 import type { Action } from './actions.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
@@ -22,6 +23,11 @@ function serviceFeature(name: string, level: number, isUsed: (spec: Service['spe
 export const features: readonly Feature[] = [
   serviceFeature('API access for process tasks', 2, ({ task }) => task.apiAccess !== undefined),
   serviceFeature('a port on one address', HOST_IPS_LEVEL, ({ endpoint }) => endpoint.ports.some(isBound)),
+  serviceFeature(
+    'a dependency between services',
+    DEPENDENCIES_LEVEL,
+    ({ dependsOn }) => dependsOn !== undefined,
+  ),
   serviceFeature('volume affinity', 2, ({ task }) => task.placement.volumeAffinity !== undefined),
   {
     name: "the echo of a Docker client's settings",

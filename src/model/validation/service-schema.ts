@@ -15,6 +15,7 @@ import {
   defaultTaskSpec,
   defaultUpdateConfig,
 } from '../defaults.ts';
+import { dependencySchema } from './dependencies.ts';
 import { integer, list, nonEmptyText, number, object, record, text, variants } from './schema.ts';
 import type { ConfigId, NetworkId, SecretId } from '../ids.ts';
 import type {
@@ -396,5 +397,6 @@ export const serviceSpecSchema = object<ServiceSpec>({
   rebalance: rebalance.optional(),
   schedule: schedule.optional(),
   autoscale: autoscale.optional(),
+  dependsOn: list(dependencySchema).optional(),
   dockerEcho: text.optional(),
 });

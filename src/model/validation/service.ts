@@ -7,6 +7,7 @@ import { canonicalHostIp } from '../network/port-addresses.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import type { EndpointSpec, Placement, ServiceSpec, UpdateConfig } from '../spec.ts';
 import { checkAutoscale } from './autoscale.ts';
+import { checkDependencies } from './dependencies.ts';
 import { checkSchedule } from './schedule.ts';
 import { checkTaskSpec } from './task.ts';
 
@@ -23,6 +24,7 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkLabels(spec.labels, 'labels', problems);
   checkTaskSpec(spec.task, 'task', problems);
   checkMode(spec, problems);
+  checkDependencies(spec, problems);
   checkStaticAddresses(spec, problems);
   checkEndpoint(spec.endpoint, 'endpoint', problems);
   checkHostIps(spec, problems);

@@ -1,0 +1,25 @@
+/** Dependencies between services: what a service waits for before it starts or is updated. */
+
+export const dependencyConditions = ['started', 'healthy', 'completed'] as const;
+
+/**
+ * `started`: the tasks of the dependency have been started. `healthy`: they also pass their health checks and probes.
+ * `completed`: they have exited with code 0.
+ */
+export type DependencyCondition = (typeof dependencyConditions)[number];
+
+export interface ServiceDependency {
+  /** The full name of a service: `shop_db`. */
+  readonly service: string;
+  readonly condition: DependencyCondition;
+  /** False: a dependency that is missing or has failed is skipped. */
+  readonly required: boolean;
+  /** The dependant is restarted after each update of the dependency. */
+  readonly restart: boolean;
+}
+
+/** The cluster feature level that dependencies need. */
+export const DEPENDENCIES_LEVEL = 3;
+
+/** The most dependencies of one service. */
+export const DEPENDENCIES_MAX = 2_000;
