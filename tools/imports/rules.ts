@@ -106,7 +106,8 @@ export const importRules: readonly ImportRule[] = [
     mayImportTypes: [...NODE_PARTS, 'data-plane/protocol.ts'],
     pure: true,
   },
-  { files: ['compose/**'], mayImport: LEAVES, pure: true },
+  { files: ['stack/**'], mayImport: LEAVES, pure: true },
+  { files: ['compose/**'], mayImport: [...LEAVES, 'stack/**'], pure: true },
   { files: ['http/**'], mayImport: LEAVES, mayImportTypes: ['manager/api/**'] },
   { files: ['install/**'], mayImport: [...LEAVES, 'system/**', 'data-plane/stop.ts'] },
   { files: ['remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'install/**'] },
@@ -118,6 +119,7 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [
       ...LEAVES,
       'rpc/**',
+      'stack/**',
       'compose/**',
       'daemon/**',
       'install/**',

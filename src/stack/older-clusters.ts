@@ -1,0 +1,39 @@
+/**
+ * What a cluster below feature level 3 cannot store of a compose file.
+ *
+ * Invariant: a file that 0.1.0 deployed still deploys while a cluster is being upgraded. The keys that it ignored are
+ * omitted, each with a warning. A key that it refused has no row here: the managers refuse it and name those to upgrade.
+ */
+import { deepEqual } from '../base/deep-equal.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+
+/** The feature level from which the managers store stacks, and the settings below. */
+export const STACKS_LEVEL = 3;
+
+export interface NewerSetting {
+  /** The key below a service in a compose file. */
+  readonly key: string;
+  /** The spec as it would be without the key; an equal spec if it does not use it. */
+  omit(spec: ServiceSpec): ServiceSpec;
+}
+
+const newerSettings: readonly NewerSetting[] = [];
+
+/** The services without the settings that need {@link STACKS_LEVEL}, and a warning for each one that is omitted. */
+export function omitNewerSettings(
+  services: readonly ServiceSpec[],
+  settings: readonly NewerSetting[] = newerSettings,
+): { readonly services: readonly ServiceSpec[]; readonly warnings: readonly string[] } {
+  const warnings: string[] = [];
+  const reduced = services.map((service) =>
+    settings.reduce((spec, setting) => {
+      const without = setting.omit(spec);
+      if (!deepEqual(spec, without))
+        warnings.push(
+          `service ${spec.name}: ${setting.key} is ignored until the cluster is at feature level ${STACKS_LEVEL}; upgrade all managers, then deploy again`,
+        );
+      return without;
+    }, service),
+  );
+  return { services: reduced, warnings };
+}
