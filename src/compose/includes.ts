@@ -34,27 +34,34 @@ export interface FileReader {
 /** Maximum nesting of `include` and `extends`. */
 const DEPTH_MAX = 20;
 
-/** Parses a file, interpolates its variables and resolves its `extends`. */
-export function readTreeOf(file: string, content: string, reader: FileReader): MappingNode {
-  const start = { file, line: 1, column: 1 };
-  const tree = parseSkippingErrors(file, content, reader);
-  if (tree === null) throw composeError(start, 'the file is empty; it needs at least `services:`');
+/** Parses a file into its documents; there is at least one. */
+export function parseDocuments(file: string, content: string, errors: CollectedErrors): MappingNode[] {
+  const tree = parseSkippingErrors(file, content, errors);
+  if (tree === null)
+    throw composeError({ file, line: 1, column: 1 }, 'the file is empty; it needs at least `services:`');
   if (tree.kind !== 'mapping') {
     throw composeError(tree.mark, 'the file must be a mapping with `services:` at its top level');
   }
-  const filled = interpolateTree(tree, reader.environment, reader.warnings);
-  return extended(filled as MappingNode, file, reader);
+  return [tree];
 }
 
-function parseSkippingErrors(file: string, content: string, { errors }: FileReader): YamlNode | null {
+/** Interpolates a document's variables and resolves its `extends`. */
+export function resolveDocument(tree: MappingNode, reader: FileReader): MappingNode {
+  const filled = interpolateTree(tree, reader.environment, reader.warnings);
+  return extended(filled as MappingNode, tree.mark.file, reader);
+}
+
+function parseSkippingErrors(file: string, content: string, errors: CollectedErrors): YamlNode | null {
   errors.charactersRead += content.length;
   const tree = parseYaml(file, content, (mark) => isErrorSite(errors, mark));
   return tree === null ? null : withoutErrorSites(tree, errors);
 }
 
-function loadOther(path: string, mark: Mark, at: string, reader: FileReader): MappingNode {
+function loadOther(path: string, mark: Mark, at: string, reader: FileReader): YamlNode {
   const content = parsed(reader.readFile(path), mark, at);
-  return readTreeOf(path, Buffer.from(content).toString('utf8'), { ...reader, directory: dirname(path) });
+  return parseDocuments(path, Buffer.from(content).toString('utf8'), reader.errors)
+    .map((tree): YamlNode => resolveDocument(tree, { ...reader, directory: dirname(path) }))
+    .reduce(mergeFiles);
 }
 
 function servicesOf(root: MappingNode): ReadonlyMap<string, MappingEntry> {
@@ -119,7 +126,7 @@ function extendedService(
 /** Parses and interpolates another file without resolving its `extends`. */
 function parseOther(path: string, mark: Mark, at: string, reader: FileReader): MappingNode {
   const content = parsed(reader.readFile(path), mark, at);
-  const tree = parseSkippingErrors(path, Buffer.from(content).toString('utf8'), reader);
+  const tree = parseSkippingErrors(path, Buffer.from(content).toString('utf8'), reader.errors);
   if (tree?.kind !== 'mapping') throw composeError(mark, `${at}: ${path} contains no services`);
   return interpolateTree(tree, reader.environment, reader.warnings) as MappingNode;
 }
@@ -161,7 +168,7 @@ function readIncluded(item: YamlNode, at: string, reader: FileReader, depth: num
   const environment: Lookup = (name) => reader.environment(name) ?? variables.get(name);
   const inner = { ...reader, environment, directory };
   const merged = paths
-    .map((path) => loadOther(path, item.mark, at, inner) as YamlNode)
+    .map((path) => loadOther(path, item.mark, at, inner))
     .reduce((base, next) => mergeFiles(base, next));
   return rebaseFile(withIncluded(mapping(merged, at), inner, depth + 1), inner);
 }

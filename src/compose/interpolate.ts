@@ -5,7 +5,7 @@ import { substitute, type Lookup } from './substitute.ts';
 import type { MappingEntry, YamlNode } from './yaml/tree.ts';
 
 /** The tree with its variables replaced. Results are strings, which the readers also accept for numbers. */
-export function interpolateTree(root: YamlNode, lookup: Lookup, warnings: Warnings): YamlNode {
+export function interpolateTree(root: YamlNode, lookup: Lookup, warnings: Warnings, at = ''): YamlNode {
   const warned = new Set<string>();
   const visit = (node: YamlNode, path: string): YamlNode => {
     if (node.kind === 'sequence') {
@@ -32,5 +32,5 @@ export function interpolateTree(root: YamlNode, lookup: Lookup, warnings: Warnin
     }
     return { ...node, value: result.value.text, text: result.value.text };
   };
-  return visit(root, '');
+  return visit(root, at);
 }

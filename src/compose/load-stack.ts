@@ -21,7 +21,9 @@ import {
 import { readCollectingErrors, type CollectedErrors } from './collect-errors.ts';
 import type { Declared, LoadContext, NamedObject, ReadFile } from './load-context.ts';
 import { dropResets, mergeFiles } from './merge-files.ts';
-import { readTreeOf, withIncluded } from './includes.ts';
+import { parseDocuments, resolveDocument, withIncluded } from './includes.ts';
+import { interpolateTree } from './interpolate.ts';
+import { activeProfiles, withProfiles } from './profiles.ts';
 import {
   checkKeys,
   get,
@@ -48,6 +50,10 @@ export interface LoadStackInput {
   readonly sources: readonly StackSource[];
   /** The stack's name; null to use the files' `name`. */
   readonly stack: string | null;
+  /** The name to use if neither `stack` nor the files give one. */
+  readonly fallbackName?: string;
+  /** The active profiles; `*` is all of them. If there are none, COMPOSE_PROFILES in `environment` applies. */
+  readonly profiles?: readonly string[];
   readonly environment: Lookup;
   readonly readFile: ReadFile;
   /** Absolute directory of the first file; the base of relative paths. */
@@ -59,6 +65,8 @@ export interface LoadStackInput {
 export interface StackPlan {
   readonly name: string;
   readonly services: readonly ServiceSpec[];
+  /** Names of the services that are omitted because none of their profiles is active. */
+  readonly disabledServices: readonly string[];
   /** The networks to create. */
   readonly networks: readonly NetworkSpec[];
   readonly secrets: readonly SecretSpec[];
@@ -106,16 +114,15 @@ export function loadStack(input: LoadStackInput): StackPlan {
 }
 
 function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: Warnings): StackPlan {
-  const root = readTree(input, warnings, errors);
+  const { root, stack, environment, disabled } = readTree(input, warnings, errors);
   checkKeys(root, '', rootKeys, warnings);
-  const stack = input.stack ?? optional(root, '', 'name', text) ?? '';
   checkStackName(stack);
   checkVersion(root);
   const context: LoadContext = {
     stack,
     services: new Set(optional(root, '', 'services', (node, path) => mapping(node, path).entries.keys())),
     warnings,
-    environment: input.environment,
+    environment,
     readFile: input.readFile,
     directory: input.directory,
     home: input.home,
@@ -145,6 +152,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   return {
     name: stack,
     services,
+    disabledServices: [...disabled.keys()].map((key) => `${stack}_${key}`),
     networks: [...specs.filter((spec) => used.has(spec.name)), ...ofNodes],
     secrets: ownPayloads(secrets),
     configs: ownPayloads(configs),
@@ -191,18 +199,37 @@ function externalNames(objects: ReadonlyMap<string, NamedObject>): string[] {
   return [...objects.values()].filter((object) => object.external).map((object) => object.name);
 }
 
-/** Parses, interpolates and merges the files, including those that they reference, into one mapping. */
-export function readTree(input: LoadStackInput, warnings: Warnings, errors: CollectedErrors): MappingNode {
-  const { readFile, environment, directory, home, sources } = input;
-  const reader = { readFile, environment, directory, home, warnings, errors };
-  let merged: YamlNode | null = null;
-  for (const source of sources) {
-    const tree = readTreeOf(source.file, source.text, reader);
-    merged = merged === null ? tree : mergeFiles(merged, tree);
-  }
-  if (merged === null)
+/** The files as one mapping. */
+export interface StackTree {
+  readonly root: MappingNode;
+  /** The stack's name; '' if it has none. */
+  readonly stack: string;
+  /** The caller's variables, and COMPOSE_PROJECT_NAME. */
+  readonly environment: Lookup;
+  /** The profiles of each service that was removed from `root`. */
+  readonly disabled: ReadonlyMap<string, readonly string[]>;
+}
+
+/** Parses, interpolates and merges the files, including those that they reference, and applies the profiles. */
+export function readTree(input: LoadStackInput, warnings: Warnings, errors: CollectedErrors): StackTree {
+  const { readFile, directory, home, sources } = input;
+  if (sources.length === 0)
     throw new SwarmdError('INVALID_ARGUMENT', 'no compose file was given; name one with -c');
-  return mapping(dropResets(withIncluded(mapping(merged, ''), reader)), '');
+  const files = sources.flatMap((source) => parseDocuments(source.file, source.text, errors));
+  const stack = input.stack ?? nameIn(files, input.environment) ?? input.fallbackName ?? '';
+  const environment: Lookup = (name) =>
+    input.environment(name) ?? (name === 'COMPOSE_PROJECT_NAME' && stack !== '' ? stack : undefined);
+  const reader = { readFile, environment, directory, home, warnings, errors };
+  const merged = files.map((file): YamlNode => resolveDocument(file, reader)).reduce(mergeFiles);
+  const whole = mapping(dropResets(withIncluded(mapping(merged, ''), reader)), '');
+  return { ...withProfiles(whole, activeProfiles(input.profiles, environment)), stack, environment };
+}
+
+/** The last `name` that is not empty. It is read first, because the rest of the files may refer to it. */
+function nameIn(files: readonly MappingNode[], environment: Lookup): string | undefined {
+  const read = (node: YamlNode, path: string): string =>
+    text(interpolateTree(node, environment, [], path), path);
+  return files.map((file) => optional(file, '', 'name', read) ?? '').findLast((name) => name !== '');
 }
 
 /** Accepts `version` 2.x, 3.x or none, as in the Compose specification. */

@@ -16,7 +16,7 @@ export function renderStack(input: LoadStackInput, interpolate: boolean, warning
   const sources = interpolate
     ? input.sources
     : input.sources.map((source) => ({ ...source, text: source.text.replaceAll('$', DOLLAR) }));
-  const tree = readCollectingErrors((errors) => readTree({ ...input, sources }, warnings, errors));
+  const tree = readCollectingErrors((errors) => readTree({ ...input, sources }, warnings, errors).root);
   const text = yaml.dump(plain(tree), { lineWidth: -1 });
   return text.replaceAll(DOLLAR, '$');
 }

@@ -64,6 +64,7 @@ export const serviceKeys: KeyTable = {
     'expose',
     'attach',
     'label_file',
+    'profiles',
     'devices',
     'gpus',
     'ipc',
@@ -103,7 +104,6 @@ export const serviceKeys: KeyTable = {
     post_start: 'hooks are not run',
     pre_stop: 'hooks are not run',
     privileged: 'tasks never run privileged; use `cap_add`',
-    profiles: 'there are no profiles in a cluster; the service is deployed',
     provider: 'providers are not run',
     pull_policy: 'a pinned image is pulled where it is missing, and a tag for each new task',
     storage_opt: ONE_HOST,
@@ -130,6 +130,7 @@ const OF_TASK = [
   'depends_on',
   'logging',
   'platform',
+  'profiles',
   'mem_reservation',
 ];
 

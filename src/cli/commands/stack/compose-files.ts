@@ -39,6 +39,9 @@ const readFile: ReadFile = (path) => {
 export const ENV_FILE =
   'file of variables for the compose files, such as .env; the environment takes precedence';
 
+/** Help text of `--profile`. */
+export const PROFILE = 'also deploy the services of this profile; "*" for all (default: $COMPOSE_PROFILES)';
+
 /** Formats a warning as `compose.yml:4: services.web.build: message`. */
 export function warningText({ file, line, key, message }: StackWarning): string {
   return `${file}:${line}: ${key}: ${message}`;
@@ -48,6 +51,8 @@ export function warningText({ file, line, key, message }: StackWarning): string 
 export interface StackFiles {
   readonly composeFile: readonly string[];
   readonly envFile?: readonly string[];
+  /** The values of `--profile`. */
+  readonly profile?: readonly string[];
 }
 
 /** Loads the stack `name`. Throws SwarmdError COMPOSE. */
@@ -114,7 +119,7 @@ async function readVariables(cli: CliEnv, file: string): Promise<Result<Readonly
 export async function readSources(
   cli: CliEnv,
   name: string | null,
-  { composeFile: files, envFile = [] }: StackFiles,
+  { composeFile: files, envFile = [], profile = [] }: StackFiles,
 ): Promise<LoadStackInput> {
   const sources: StackSource[] = [];
   for (const file of files)
@@ -129,6 +134,7 @@ export async function readSources(
   return {
     sources,
     stack: name,
+    profiles: profile,
     environment: (variable) => cli.env[variable] ?? variables.get(variable),
     readFile,
     directory: first === undefined ? cli.cwd : dirname(resolve(cli.cwd, first)),

@@ -2,7 +2,14 @@
 import type { StackWarning } from '../../../compose/yaml/reader.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import { printError, printRaw } from '../../output/format.ts';
-import { ENV_FILE, loadSources, readSources, type StackFiles, warningText } from './compose-files.ts';
+import {
+  ENV_FILE,
+  PROFILE,
+  loadSources,
+  readSources,
+  type StackFiles,
+  warningText,
+} from './compose-files.ts';
 
 export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
@@ -10,14 +17,14 @@ export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
     .sub('config', 'validate compose files and print the merged result')
     .list('-c, --compose-file <file>', 'compose file, "-" for standard input; several are merged')
     .list('--env-file <file>', ENV_FILE)
+    .list('--profile <name>', PROFILE)
     .flag('--skip-interpolation', 'do not interpolate variables or validate');
   command.run(run, async (_args, self) => {
     const flags = self.opts<StackFiles & { skipInterpolation?: boolean }>();
     if (flags.composeFile.length === 0)
       throw new UsageError('specify at least one compose file with -c', fullName(self), 1);
     const { renderStack } = await import('../../../compose/render.ts');
-    // The stack's name does not appear in the output, so any will do.
-    const input = await readSources(cli, 'stack', flags);
+    const input = { ...(await readSources(cli, null, flags)), fallbackName: 'stack' };
     const warnings: StackWarning[] = [];
     if (flags.skipInterpolation !== true) warnings.push(...(await loadSources(cli, input, flags)).warnings);
     const text = renderStack(input, flags.skipInterpolation !== true, warnings);

@@ -11,7 +11,7 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { pinStack, resolveModes, type ResolveMode } from '../../image-digest.ts';
 import { printError } from '../../output/format.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
-import { ENV_FILE, readStack, type StackFiles, warningText } from './compose-files.ts';
+import { ENV_FILE, PROFILE, readStack, type StackFiles, warningText } from './compose-files.ts';
 import { reportOutcome, waitForServices } from '../../wait.ts';
 
 /** How long an unchanged service is monitored, so that a crash loop is noticed. */
@@ -36,6 +36,7 @@ export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
     .argument('[stack]', "name of the stack (default: the file's `name`)")
     .list('-c, --compose-file <file>', 'compose file, "-" for standard input; several are merged')
     .list('--env-file <file>', ENV_FILE)
+    .list('--profile <name>', PROFILE)
     .flag(
       '--prune',
       'remove services that are no longer in the file, and unused versions of its secrets and configs',

@@ -1,0 +1,112 @@
+/**
+ * Applies `profiles`: a service that lists some is deployed only if one of them is active. The other services are
+ * removed from the tree before it is converted, so that nothing of them is checked or read.
+ */
+import { composeError } from './compose-error.ts';
+import type { Lookup } from './substitute.ts';
+import { bool, get, optional, textList } from './yaml/reader.ts';
+import type { MappingEntry, MappingNode, Mark, YamlNode } from './yaml/tree.ts';
+
+/** The profiles of each service that is not deployed, by its key. */
+type Disabled = ReadonlyMap<string, readonly string[]>;
+
+/** The profiles that were requested, or else those in COMPOSE_PROFILES. `*` stands for all. */
+export function activeProfiles(requested: readonly string[] | undefined, environment: Lookup): string[] {
+  if (requested !== undefined && requested.length > 0) return [...requested];
+  return (environment('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim());
+}
+
+/**
+ * The tree without the disabled services and the secrets and configs that only they use, and the keys of those
+ * services. Throws COMPOSE if an enabled service requires a disabled one.
+ */
+export function withProfiles(
+  root: MappingNode,
+  active: readonly string[],
+): { readonly root: MappingNode; readonly disabled: Disabled } {
+  const services = get(root, 'services');
+  const disabled = new Map<string, readonly string[]>();
+  if (services?.kind !== 'mapping') return { root, disabled };
+  for (const [name, { value }] of services.entries) {
+    if (value.kind !== 'mapping' || name.startsWith('x-')) continue;
+    const profiles = optional(value, `services.${name}`, 'profiles', textList) ?? [];
+    if (profiles.length > 0 && !active.some((one) => one === '*' || profiles.includes(one)))
+      disabled.set(name, profiles);
+  }
+  if (disabled.size === 0) return { root, disabled };
+  const enabled = new Map<string, MappingEntry>();
+  for (const [name, entry] of services.entries)
+    if (!disabled.has(name))
+      enabled.set(name, { ...entry, value: withoutDisabled(entry.value, `services.${name}`, disabled) });
+  let result = withValue(root, 'services', { ...services, entries: enabled });
+  for (const section of ['secrets', 'configs'] as const) {
+    const declared = get(root, section);
+    if (declared?.kind !== 'mapping') continue;
+    const unused = usedBy(services.entries, section).difference(usedBy(enabled, section));
+    result = withValue(result, section, without(declared, unused));
+  }
+  return { root: result, disabled };
+}
+
+/** Drops the service's optional dependencies on disabled services, and throws for any other. */
+function withoutDisabled(service: YamlNode, path: string, disabled: Disabled): YamlNode {
+  if (service.kind !== 'mapping') return service;
+  const require = (name: string, mark: Mark, key: string): void => {
+    const [profile] = disabled.get(name) ?? [];
+    if (profile === undefined) return;
+    throw composeError(
+      mark,
+      `${path}.${key}: the service "${name}" is disabled by its profiles; enable it with --profile ${profile}`,
+    );
+  };
+  for (const key of ['depends_on', 'links', 'volumes_from'])
+    for (const item of listed(get(service, key)))
+      if (item.kind === 'scalar') require(item.text.replace(/:.*/, ''), item.mark, key);
+  for (const key of ['network_mode', 'ipc', 'pid']) {
+    const node = get(service, key);
+    if (node?.kind === 'scalar' && node.text.startsWith('service:'))
+      require(node.text.slice('service:'.length), node.mark, key);
+  }
+  const dependencies = get(service, 'depends_on');
+  if (dependencies?.kind !== 'mapping') return service;
+  for (const [name, { value, mark }] of dependencies.entries) {
+    const at = `${path}.depends_on.${name}`;
+    if (value.kind !== 'mapping' || optional(value, at, 'required', bool) !== false)
+      require(name, mark, 'depends_on');
+  }
+  return withValue(service, 'depends_on', without(dependencies, disabled));
+}
+
+/** The keys in `section` that the services refer to anywhere: in their pods, builds and artifacts too. */
+function usedBy(services: ReadonlyMap<string, MappingEntry>, section: 'secrets' | 'configs'): Set<string> {
+  const used = new Set<string>();
+  const visit = (node: YamlNode): void => {
+    if (node.kind === 'scalar') {
+      if (section === 'configs' && node.text.startsWith('config:'))
+        used.add(node.text.slice('config:'.length));
+    } else if (node.kind === 'sequence') node.items.forEach(visit);
+    else {
+      const single = section === 'configs' ? get(node, 'config') : undefined;
+      for (const item of [single, ...listed(get(node, section))]) {
+        const source = item?.kind === 'mapping' ? get(item, 'source') : item;
+        if (source?.kind === 'scalar') used.add(source.text);
+      }
+      for (const { value } of node.entries.values()) visit(value);
+    }
+  };
+  for (const { value } of services.values()) visit(value);
+  return used;
+}
+
+function listed(node: YamlNode | undefined): readonly YamlNode[] {
+  return node?.kind === 'sequence' ? node.items : [];
+}
+
+function without(node: MappingNode, keys: { has(key: string): boolean }): MappingNode {
+  return { ...node, entries: new Map([...node.entries].filter(([key]) => !keys.has(key))) };
+}
+
+function withValue(node: MappingNode, key: string, value: YamlNode): MappingNode {
+  const { mark } = node.entries.get(key) ?? value;
+  return { ...node, entries: new Map(node.entries).set(key, { mark, value }) };
+}
