@@ -22,11 +22,27 @@ export interface NamedObject {
 /** Reads a file named by a compose file; the path is absolute. */
 export type ReadFile = (path: string) => Result<Uint8Array>;
 
+/** A bind mount of a service. */
+export interface StackBind {
+  /** The service's name in the cluster. */
+  readonly service: string;
+  /** An absolute path. */
+  readonly source: string;
+  /** Where it is written: `compose.yml:7: services.web.volumes[0]`. */
+  readonly origin: string;
+  /** Whether the file gives the path relative to itself or to the home directory. */
+  readonly isRelative: boolean;
+  /** Whether Compose creates the directory if it is missing: in the short syntax, or with `create_host_path`. */
+  readonly isCreated: boolean;
+}
+
 export interface LoadContext {
   readonly stack: string;
   /** Keys under top-level `services`. */
   readonly services: ReadonlySet<string>;
   readonly warnings: Warnings;
+  /** Collects the bind mounts of the service that is being read. */
+  readonly binds?: Omit<StackBind, 'service'>[];
   readonly environment: Lookup;
   readonly readFile: ReadFile;
   /** Absolute directory of the first compose file; the base of relative paths. */

@@ -19,7 +19,7 @@ import {
   type DeclaredPayload,
 } from './declarations.ts';
 import { readCollectingErrors, type CollectedErrors } from './collect-errors.ts';
-import type { Declared, LoadContext, NamedObject, ReadFile } from './load-context.ts';
+import type { Declared, LoadContext, NamedObject, ReadFile, StackBind } from './load-context.ts';
 import { dropResets, mergeFiles } from './merge-files.ts';
 import { parseDocuments, resolveDocument, withIncluded } from './includes.ts';
 import { interpolateTree } from './interpolate.ts';
@@ -67,6 +67,10 @@ export interface StackPlan {
   readonly services: readonly ServiceSpec[];
   /** Names of the services that are omitted because none of their profiles is active. */
   readonly disabledServices: readonly string[];
+  /** The bind mounts of all services. */
+  readonly binds: readonly StackBind[];
+  /** Those with a relative source, which is a path of the machine that read the files. */
+  readonly relativeBinds: readonly StackBind[];
   /** The networks to create. */
   readonly networks: readonly NetworkSpec[];
   readonly secrets: readonly SecretSpec[];
@@ -133,7 +137,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   const declared: Declared = { networks, volumes: readVolumes(root, context), secrets, configs };
   const fallback = networks.get('default')?.spec ?? defaultNetwork(stack);
   const fallbackName = networks.get('default')?.name ?? fallback.name;
-  const services = readServices(root, context, declared, fallbackName);
+  const { services, binds } = readServices(root, context, declared, fallbackName);
   const used = new Set(
     services.flatMap((service) => service.task.networks.map((network) => network.target as string)),
   );
@@ -153,6 +157,8 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
     name: stack,
     services,
     disabledServices: [...disabled.keys()].map((key) => `${stack}_${key}`),
+    binds,
+    relativeBinds: binds.filter(({ isRelative }) => isRelative),
     networks: [...specs.filter((spec) => used.has(spec.name)), ...ofNodes],
     secrets: ownPayloads(secrets),
     configs: ownPayloads(configs),
@@ -261,12 +267,13 @@ function readServices(
   context: LoadContext,
   declared: Declared,
   defaultNetworkName: string,
-): ServiceSpec[] {
+): Pick<StackPlan, 'services' | 'binds'> {
   const node = get(root, 'services');
   if (node === undefined) {
     throw composeError(root.mark, '`services` is missing or empty; a stack needs at least one service');
   }
   const specs: ServiceSpec[] = [];
+  const binds: StackBind[] = [];
   for (const [name, entry] of mapping(node, 'services').entries) {
     if (name.startsWith('x-')) continue;
     if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(name))
@@ -277,9 +284,17 @@ function readServices(
     if (isNull(entry.value))
       throw composeError(entry.mark, `services.${name} is empty; it needs at least an \`image\``);
     const service = mapping(entry.value, `services.${name}`);
-    const spec = readService(name, { ...service, mark: entry.mark }, context, declared, defaultNetworkName);
+    const own: Required<LoadContext>['binds'] = [];
+    const spec = readService(
+      name,
+      { ...service, mark: entry.mark },
+      { ...context, binds: own },
+      declared,
+      defaultNetworkName,
+    );
     checkSpec(parseServiceSpec(spec), root, ['services', name], spec.task);
     specs.push(spec);
+    binds.push(...own.map((bind) => ({ service: spec.name, ...bind })));
   }
-  return specs.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));
+  return { services: specs.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0)), binds };
 }

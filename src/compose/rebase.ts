@@ -9,7 +9,7 @@ type Change = (node: YamlNode, base: Base) => YamlNode;
 const file: Change = (node, base) => {
   if (node.kind !== 'scalar' || node.value === null) return node;
   const path = absolutePath(base, node.text);
-  return { ...node, text: path, value: path };
+  return { ...node, text: path, value: path, ...(path === node.text ? {} : { wasRelative: true }) };
 };
 
 const hostPath: Change = (node, base) =>
@@ -20,7 +20,7 @@ const shortVolume: Change = (node, base) => {
   if (node.kind !== 'scalar' || !/^\.{1,2}(\/|:)/.test(node.text)) return node;
   const [source = '', ...rest] = node.text.split(':');
   const value = [absolutePath(base, source), ...rest].join(':');
-  return { ...node, text: value, value };
+  return { ...node, text: value, value, wasRelative: true };
 };
 
 const profile: Change = (node, base) => {

@@ -178,7 +178,7 @@ function readHealthCheck(node: YamlNode, path: string, context: LoadContext): He
   const disable = optional(check, path, 'disable', bool) ?? false;
   const test = optional(check, path, 'test', readHealthTest);
   if (disable) {
-    if (test !== undefined && test[0] !== 'NONE') {
+    if ((test?.[0] ?? 'NONE') !== 'NONE') {
       throw composeError(check.mark, `${path}: \`disable: true\` and a \`test\` cannot be combined`);
     }
     return { test: ['NONE'] };
@@ -198,7 +198,7 @@ function readHealthCheck(node: YamlNode, path: string, context: LoadContext): He
 function readHealthTest(node: YamlNode, path: string): string[] {
   if (node.kind !== 'sequence') return ['CMD-SHELL', text(node, path)];
   const words = textList(node, path);
-  if (['NONE', 'CMD', 'CMD-SHELL'].includes(words[0] ?? '')) return words;
+  if (words[0] === undefined || ['NONE', 'CMD', 'CMD-SHELL'].includes(words[0])) return words;
   throw composeError(node.mark, `${path} as a list must start with NONE, CMD or CMD-SHELL`);
 }
 

@@ -1,8 +1,9 @@
 /** Converts a service's `volumes` and `tmpfs` to mounts. */
+import { deepEqual } from '../../base/deep-equal.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { Mount } from '../../model/spec.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
-import type { Declared, LoadContext } from '../load-context.ts';
+import type { Declared, LoadContext, StackBind } from '../load-context.ts';
 import { absolutePath } from '../paths.ts';
 import {
   bool,
@@ -32,34 +33,71 @@ export function readMounts(
   declared: Declared,
 ): Mount[] {
   const volumes = get(service, 'volumes');
-  const mounts =
-    volumes === undefined
-      ? []
-      : itemsOf(volumes, `${path}.volumes`).map(([item, at]) =>
-          item.kind === 'mapping'
-            ? readLong(item, at, context, declared)
-            : readShort(text(item, at), item.mark, at, context, declared),
-        );
-  const tmpfs = optional(service, path, 'tmpfs', textOrList) ?? [];
-  return [...mounts, ...tmpfs.map((entry) => ({ type: 'tmpfs' as const, ...readTmpfsShort(entry) }))];
+  const mounts = new Map<string, { mount: Mount; item: YamlNode; at: string }>();
+  for (const [item, at] of volumes === undefined ? [] : itemsOf(volumes, `${path}.volumes`)) {
+    const mount =
+      item.kind === 'mapping'
+        ? readLong(item, at, context, declared)
+        : readShort(text(item, at), item.mark, at, context, declared);
+    const target = mount.target.replace(/(.)\/+$/, '$1');
+    // As in Compose, the last mount of a target wins.
+    const earlier = mounts.get(target);
+    if (earlier !== undefined && !deepEqual(earlier.mount, mount))
+      warn(context.warnings, earlier.item.mark, earlier.at, `ignored: ${at} has the same target`);
+    mounts.set(target, { mount, item, at });
+  }
+  for (const { mount, item, at } of mounts.values())
+    if (mount.type === 'bind') context.binds?.push(describeBind(mount, item, at));
+  const tmpfs = optional(service, path, 'tmpfs', (node, at) =>
+    textOrList(node, at).map((entry) => readTmpfsShort(entry, node.mark, at, context)),
+  );
+  return [...[...mounts.values()].map(({ mount }) => mount), ...(tmpfs ?? [])];
 }
 
-/** `/run` or `/run:size=64m,mode=1777`; options other than these are left to the engine's defaults. */
-function readTmpfsShort(entry: string): Pick<Mount, 'target' | 'readOnly' | 'tmpfs'> {
+function describeBind(
+  { source = '', bind }: Mount,
+  item: YamlNode,
+  path: string,
+): Omit<StackBind, 'service'> {
+  const written = item.kind === 'mapping' ? get(item, 'source') : item;
+  return {
+    source,
+    origin: `${item.mark.file}:${item.mark.line}: ${path}`,
+    isRelative:
+      written?.kind === 'scalar' && (written.wasRelative === true || !written.text.startsWith(source)),
+    isCreated: item.kind !== 'mapping' || bind?.createMountpoint === true,
+  };
+}
+
+/** The options that the engine gives every tmpfs. */
+const TMPFS_DEFAULTS: ReadonlySet<string> = new Set(['', 'rw', 'noexec', 'nosuid', 'nodev']);
+
+/** `/run` or `/run:ro,size=64m,mode=1777`. */
+function readTmpfsShort(entry: string, mark: Mark, path: string, context: LoadContext): Mount {
   const [target = '', options = ''] = entry.split(':');
-  const mode = /(?:^|,)mode=([0-7]+)/.exec(options)?.[1];
-  const size = /(?:^|,)size=([0-9]+)([kmg]?)/i.exec(options);
-  const unit = { '': 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 }[(size?.[2] ?? '').toLowerCase()] ?? 1;
-  const tmpfs = compact({
-    sizeBytes: size === null ? undefined : Number(size[1]) * unit,
-    mode: mode === undefined ? undefined : Number.parseInt(mode, 8),
-  });
-  return { target, readOnly: false, ...(Object.keys(tmpfs).length === 0 ? {} : { tmpfs }) };
+  const tmpfs: { sizeBytes?: number; mode?: number } = {};
+  let readOnly = false;
+  for (const option of options.split(',')) {
+    const [, size, unit = ''] = /^size=([0-9]+)([kmg]?)b?$/i.exec(option) ?? [];
+    if (size !== undefined)
+      tmpfs.sizeBytes = Number(size) * 1024 ** ['', 'k', 'm', 'g'].indexOf(unit.toLowerCase());
+    else if (/^mode=[0-7]+$/.test(option)) tmpfs.mode = Number.parseInt(option.slice('mode='.length), 8);
+    else if (option === 'ro') readOnly = true;
+    else if (!TMPFS_DEFAULTS.has(option))
+      warn(
+        context.warnings,
+        mark,
+        path,
+        `the tmpfs option "${option}" is ignored; supported: size in bytes, mode and ro`,
+      );
+  }
+  return { type: 'tmpfs', target, readOnly, ...(Object.keys(tmpfs).length === 0 ? {} : { tmpfs }) };
 }
 
 function readShort(value: string, mark: Mark, path: string, context: LoadContext, declared: Declared): Mount {
   const short = parsed(parseVolumeShort(value), mark, path);
-  for (const option of short.unknown)
+  const ofOtherType = short.type === 'bind' ? short.noCopy && 'nocopy' : short.propagation;
+  for (const option of [...short.unknown, ...(typeof ofOtherType === 'string' ? [ofOtherType] : [])])
     warn(context.warnings, mark, path, `the volume option "${option}" is ignored`);
   const base = { target: short.target, readOnly: short.readOnly };
   if (short.type === 'bind') {
@@ -128,7 +166,7 @@ function readLong(node: MappingNode, path: string, context: LoadContext, declare
     readOnly: optional(node, path, 'read_only', bool) ?? false,
     ...compact({ consistency: optional(node, path, 'consistency', text) }),
   };
-  refuseForeignOptions(node, path, type);
+  checkForeignOptions(node, path, type, context);
   switch (type) {
     case 'bind':
       if (source === undefined)
@@ -162,10 +200,16 @@ function readLong(node: MappingNode, path: string, context: LoadContext, declare
   }
 }
 
-function refuseForeignOptions(node: MappingNode, path: string, type: string): void {
+function checkForeignOptions(node: MappingNode, path: string, type: string, context: LoadContext): void {
   for (const other of ['bind', 'volume', 'tmpfs', 'image']) {
     const entry = node.entries.get(other);
     if (other === type || entry === undefined || get(node, other) === undefined) continue;
+    // `docker compose config` writes the options of `data:/data:z` under `bind`.
+    if (other === 'bind' && type === 'volume') {
+      for (const [key, { mark }] of mapping(entry.value, `${path}.bind`).entries)
+        warn(context.warnings, mark, `${path}.bind.${key}`, 'ignored: the mount is a volume');
+      continue;
+    }
     throw composeError(
       entry.mark,
       `${path}.${other}: these options cannot be used with a mount of type ${type}`,

@@ -23,9 +23,9 @@ export function parsePortShort(value: string): Result<readonly PortConfig[]> {
   if (!address.ok) return bad(address.reason);
   const target = parseRange(sections.target);
   if (target === null) return bad(`"${sections.target}" is not a port number or range`);
-  const published = sections.published === '' ? null : parseRange(sections.published);
-  if (published === null && sections.published !== '')
-    return bad(`"${sections.published}" is not a port number or range`);
+  const isDynamic = sections.published === '' || sections.published === '0';
+  const published = isDynamic ? null : parseRange(sections.published);
+  if (published === null && !isDynamic) return bad(`"${sections.published}" is not a port number or range`);
   const targets = target.last - target.first + 1;
   const publisheds = published === null ? 0 : published.last - published.first + 1;
   if (published !== null && targets !== publisheds && targets !== 1)
@@ -80,6 +80,12 @@ export function parseProtocol(value: string): PortProtocol | null {
 /** Whether a number is a port, 1 .. 65535. */
 export function isPort(port: number): boolean {
   return Number.isInteger(port) && port >= 1 && port <= 65_535;
+}
+
+/** The ports of a range such as `8000-8002`; null for other text. */
+export function portsInRange(text: string): number[] | null {
+  const range = text.includes('-') ? parseRange(text) : null;
+  return range && Array.from({ length: range.last - range.first + 1 }, (_, i) => range.first + i);
 }
 
 function parseRange(text: string): Range | null {

@@ -11,6 +11,7 @@ import {
   parseHostIp,
   parsePortShort,
   parseProtocol,
+  portsInRange,
   samePort,
   samePublishedPort,
 } from './ports.ts';
@@ -205,15 +206,14 @@ function readPort(node: YamlNode, path: string, context: LoadContext): readonly 
     if (read === null) throw wrongKind(value, at, 'tcp, udp or sctp');
     return read;
   });
-  return [
-    {
-      ...compact({ name: optional(node, path, 'name', text) }),
-      protocol: protocol ?? 'tcp',
-      targetPort: target,
-      publishedPort: port('published') ?? 0,
-      publishMode: optional(node, path, 'mode', choice(['ingress', 'host'])) ?? 'ingress',
-      ...parsed(parseHostIp(optional(node, path, 'host_ip', text) ?? ''), node.mark, `${path}.host_ip`),
-      ...compact({ proxyProtocol: optional(node, path, 'x-proxy-protocol', choice(['v1', 'v2'])) }),
-    },
-  ];
+  const published = optional(node, path, 'published', (value, at) => portsInRange(text(value, at)));
+  return (published ?? [port('published') ?? 0]).map((publishedPort) => ({
+    ...compact({ name: optional(node, path, 'name', text) }),
+    protocol: protocol ?? 'tcp',
+    targetPort: target,
+    publishedPort,
+    publishMode: optional(node, path, 'mode', choice(['ingress', 'host'])) ?? 'ingress',
+    ...parsed(parseHostIp(optional(node, path, 'host_ip', text) ?? ''), node.mark, `${path}.host_ip`),
+    ...compact({ proxyProtocol: optional(node, path, 'x-proxy-protocol', choice(['v1', 'v2'])) }),
+  }));
 }

@@ -9,15 +9,15 @@ export interface ShortVolume {
   readonly readOnly: boolean;
   readonly propagation?: NonNullable<Mount['bindPropagation']>;
   readonly noCopy?: boolean;
-  /** Unrecognized options, which the caller warns about. */
+  /** Unsupported options, which the caller warns about. */
   readonly unknown: readonly string[];
 }
 
 /** Propagation modes of bind mounts. */
 export const PROPAGATIONS = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'] as const;
 
-/** Valid options without effect here: SELinux labels, consistency, read-write and nosuid. */
-const WITHOUT_EFFECT = new Set(['rw', 'z', 'Z', 'cached', 'delegated', 'consistent', 'nosuid']);
+/** Options that change nothing on Linux: read-write is the default, and consistency is for Docker Desktop. */
+const WITHOUT_EFFECT = new Set(['rw', 'cached', 'delegated', 'consistent']);
 
 /** Parses the short syntax. A source that starts with `.`, `/` or `~` is a host path, any other a volume's name. */
 export function parseVolumeShort(spec: string): Result<ShortVolume> {

@@ -24,6 +24,8 @@ export interface ScalarNode {
   readonly text: string;
   readonly mark: Mark;
   readonly tag: string;
+  /** The file has a relative path here, which was made absolute (rebase.ts). */
+  readonly wasRelative?: true;
 }
 
 export interface SequenceNode {
