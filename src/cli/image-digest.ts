@@ -3,29 +3,23 @@
  * previous one. The daemon's engine queries the registry, with its own mirrors and certificates, as it does for the
  * Docker CLI.
  */
-import { type DistributionInfo, type ImageInfo, imageOrigin } from '../model/image-origin.ts';
-import { repositoryOf } from '../model/image-reference.ts';
+import type { ResolveMode } from '../model/image-origin.ts';
 import type { Service } from '../model/objects.ts';
-import { platformMatches } from '../model/placement/platform.ts';
-import { mapContainers, podContainers } from '../model/pod.ts';
-import type { Placement, ServiceSpec } from '../model/spec.ts';
-import { STACK_IMAGE_LABEL } from '../compose/service/service.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import { pinServices } from '../registry/pin-images.ts';
+import {
+  type QueryEngine,
+  RESOLVE_TIMEOUT_MS,
+  type ResolvedImage,
+  resolveWith,
+} from '../registry/resolve-image.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { CliEnv } from './context.ts';
 import { endpointOf } from './connection/host.ts';
 import { printError } from './output/format.ts';
 
-/** Timeout for resolving one image. */
-const RESOLVE_TIMEOUT_MS = 15_000;
-
-type Platforms = Placement['platforms'];
-
-export interface ResolvedImage {
-  /** The reference, with a digest if the registry returned one. */
-  readonly image: string;
-  /** Empty means any platform; absent means unknown. */
-  readonly platforms?: Platforms;
-}
+export { resolveModes } from '../model/image-origin.ts';
+export type { ResolvedImage, ResolveMode };
 
 /** Resolves `image`. If the registry lookup fails, prints a warning and returns it unchanged. */
 export async function resolveImage(
@@ -57,14 +51,7 @@ export function withImage(spec: ServiceSpec, resolved: ResolvedImage, before?: S
   return { ...spec, task };
 }
 
-/** When a stack's images are resolved: at every deployment, only if the file names another image, or never. */
-export const resolveModes = ['always', 'changed', 'never'] as const;
-export type ResolveMode = (typeof resolveModes)[number];
-
-/**
- * Pins the images of a stack's services according to `mode`. A service whose image name is unchanged keeps its current
- * digest if the lookup is skipped or fails.
- */
+/** {@link pinServices} through the daemon's engine, with a warning for each lookup that fails. */
 export async function pinStack(
   cli: CliEnv,
   command: SwarmdCommand,
@@ -73,7 +60,6 @@ export async function pinStack(
   existing: readonly Service[],
   registryAuthOf: (image: string) => string | undefined,
 ): Promise<ServiceSpec[]> {
-  const lookups = new Map<string, Promise<ResolvedImage>>();
   const query = async (image: string): Promise<ResolvedImage> => {
     const found = await queryRegistry(cli, command, image, registryAuthOf(image));
     if (found !== null) return found;
@@ -84,54 +70,7 @@ export async function pinStack(
     );
     return { image };
   };
-  const lookUp = (image: string): Promise<ResolvedImage> => {
-    const found = lookups.get(image) ?? query(image);
-    lookups.set(image, found);
-    return found;
-  };
-  const pinImage: PinImage = async (image, running) => {
-    const isLookedUp = mode === 'always' || (mode === 'changed' && running === null);
-    const found = isLookedUp ? await lookUp(image) : { image };
-    return found.platforms === undefined ? (running ?? found) : found;
-  };
-  const before = new Map(existing.map(({ spec }) => [spec.name, spec]));
-  return await Promise.all(services.map((spec) => pinService(spec, before.get(spec.name), pinImage)));
-}
-
-/** `running` is the service's current image, if it has the same name. */
-type PinImage = (image: string, running: ResolvedImage | null) => Promise<ResolvedImage>;
-
-async function pinService(
-  spec: ServiceSpec,
-  before: ServiceSpec | undefined,
-  pinImage: PinImage,
-): Promise<ServiceSpec> {
-  const running = (image: string): ResolvedImage =>
-    image.includes('@') ? { image, platforms: before?.task.placement.platforms ?? [] } : { image };
-  const { image } = spec.task.container;
-  const isSame = before?.labels[STACK_IMAGE_LABEL] === image;
-  const images = new Map([['', await pinImage(image, isSame ? running(before.task.container.image) : null)]]);
-  for (const { name, container } of podContainers(spec.task)) {
-    const was = before && podContainers(before.task).find((one) => one.name === name)?.container.image;
-    const isKept = was !== undefined && was.split('@')[0] === container.image;
-    images.set(name, await pinImage(container.image, isKept ? running(was) : null));
-  }
-  const task = mapContainers(spec.task, (one, name) => ({
-    ...one,
-    image: images.get(name)?.image ?? one.image,
-  }));
-  if (task.placement.platforms.length > 0) return { ...spec, task };
-  const platforms = commonPlatforms([...images.values()].map((one) => one.platforms ?? []));
-  return { ...spec, task: { ...task, placement: { ...task.placement, platforms } } };
-}
-
-/** The platforms that all images of a pod run on; an empty list allows any. Without a common one, the first image decides. */
-function commonPlatforms(lists: readonly Platforms[]): Platforms {
-  const [first = [], ...others] = lists.filter((list) => list.length > 0);
-  const common = first.filter((one) =>
-    others.every((list) => list.some((other) => platformMatches(other, one))),
-  );
-  return common.length > 0 ? common : first;
+  return await pinServices(mode, services, existing, query);
 }
 
 /** Resolves `image`. Returns it unchanged if no registry applies, and null if the lookup fails. */
@@ -158,46 +97,4 @@ async function queryRegistry(
   }
   // A reference with a digest means the same on every node without a registry's help.
   return found ?? (image.includes('@') ? { image } : null);
-}
-
-type QueryEngine = (path: string) => Promise<{ readonly status: number; readonly body: unknown }>;
-
-async function resolveWith(
-  query: QueryEngine,
-  image: string,
-  warn: (text: string) => void,
-): Promise<ResolvedImage | null> {
-  const isPinned = image.includes('@');
-  const local = await query(`/images/${image}/json`);
-  // The daemon has no working engine, so nothing can be resolved.
-  if (local.status !== 200 && local.status !== 404) return { image };
-  const info = (local.body ?? {}) as ImageInfo;
-  const origin = local.status === 404 || isPinned ? 'registry' : imageOrigin(image, info);
-  const own = { image, platforms: [] };
-  if (origin === 'local') return own;
-  const { status, body } = await query(`/distribution/${image}/json`);
-  const found = (body ?? {}) as DistributionInfo & { readonly message?: string; readonly reason?: string };
-  // A daemon of version 0.1.0 sends only the text.
-  if (found.reason === 'no-engine' || found.message?.includes('no container engine') === true)
-    return { image };
-  const digest = found.Descriptor?.digest;
-  if (status !== 200 || digest === undefined) return null;
-  if (origin === 'unknown' && digest !== info.Id) {
-    const pushed = await query(`/distribution/${repositoryOf(image)}@${info.Id}/json`);
-    if ((pushed.body as DistributionInfo | null)?.Descriptor?.digest !== info.Id) {
-      warn(
-        `${image} is not pinned: this node has a build that is not in the registry; push it, or pull the registry's`,
-      );
-      return own;
-    }
-  }
-  return { image: isPinned ? image : `${image}@${digest}`, platforms: platformsOf(found) };
-}
-
-/** Without variants, which nodes do not report, and without attestations, which are listed as `unknown/unknown`. */
-function platformsOf({ Platforms: listed }: DistributionInfo): Platforms {
-  const platforms = (listed ?? [])
-    .map(({ os = '', architecture = '' }) => ({ os, architecture }))
-    .filter(({ os, architecture }) => os !== 'unknown' && architecture !== 'unknown');
-  return [...new Map(platforms.map((one) => [`${one.os}/${one.architecture}`, one])).values()];
 }

@@ -11,7 +11,15 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
   [
     deployKeys,
     'deploy.',
-    ['x-autoscale', 'x-rebalance', 'x-schedule', 'x-session-affinity', 'x-volume-affinity', 'x-when-cut-off'],
+    [
+      'x-auto-update',
+      'x-autoscale',
+      'x-rebalance',
+      'x-schedule',
+      'x-session-affinity',
+      'x-volume-affinity',
+      'x-when-cut-off',
+    ],
   ],
   [
     placementKeys,

@@ -28,6 +28,8 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   rollback: { key: 'deploy.rollback_config' },
   'rollback.failureAction': both('rollback-failure-action', 'deploy.rollback_config.failure_action'),
   dependsOn: both('dependsOn', 'depends_on'),
+  autoUpdate: both('auto-update', 'deploy.x-auto-update'),
+  'autoUpdate.intervalMs': both('auto-update', 'deploy.x-auto-update.interval'),
   rebalance: both('rebalance', 'deploy.x-rebalance'),
   schedule: both('schedule', 'deploy.x-schedule'),
   'schedule.timeZone': both('time-zone', 'deploy.x-schedule.time_zone'),

@@ -29,3 +29,7 @@ export function imageOrigin(image: string, info: ImageInfo): 'local' | 'registry
   const isPulled = (info.Identity?.Pull ?? []).some(({ Repository = '' }) => isSameRepository(Repository));
   return isPulled ? 'registry' : 'unknown';
 }
+
+/** When a stack's images are resolved: at every deployment, only if the file names another image, or never. */
+export const resolveModes = ['always', 'changed', 'never'] as const;
+export type ResolveMode = (typeof resolveModes)[number];

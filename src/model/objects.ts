@@ -231,6 +231,16 @@ export interface AutoscaleStatus {
   readonly reason: string;
 }
 
+/** What automatic image updates have done to a service. */
+export interface AutoUpdateStatus {
+  /** The last update, at the leader's wall-clock milliseconds. */
+  readonly last?: { readonly at: number; readonly digest: string };
+  /** Digests that were rolled back, oldest first. They are not tried again. */
+  readonly rejected: readonly string[];
+  /** Why the service may not run its tag's latest digest; empty if it does. */
+  readonly problem: string;
+}
+
 export interface Service {
   readonly id: ServiceId;
   readonly meta: Meta;
@@ -246,6 +256,7 @@ export interface Service {
   /** Jobs that have, or had, a schedule: their tasks belong to the last run, if there was one. */
   readonly scheduleStatus?: ScheduleStatus;
   readonly autoscaleStatus?: AutoscaleStatus;
+  readonly autoUpdateStatus?: AutoUpdateStatus;
   /** Set by removal: the reaper deletes the service once its tasks are gone. */
   readonly pendingDelete: boolean;
 }
@@ -440,3 +451,6 @@ export const STACK_LABEL = 'com.docker.stack.namespace';
 export function isNodeUp({ status }: Pick<ClusterNode, 'status'>): boolean {
   return status.state === 'ready' || status.state === 'disconnected';
 }
+
+/** Service label with the image as written in the file, before it is pinned to a digest. */
+export const STACK_IMAGE_LABEL = 'com.docker.stack.image';

@@ -420,6 +420,8 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   readonly endpoint: EndpointSpec;
   /** Absent: running tasks are never moved. */
   readonly rebalance?: RebalanceConfig;
+  /** The leader polls the image's tag, and updates the service to each new digest. Absent: only users change the image. */
+  readonly autoUpdate?: { readonly intervalMs: number };
   /** Jobs only. Absent: the job runs when it is created and on every update. */
   readonly schedule?: ScheduleConfig;
   /** Replicated services only. Absent: only users change the replica count. */

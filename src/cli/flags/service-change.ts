@@ -14,6 +14,7 @@ import { compact } from '../../compose/yaml/reader.ts';
 import type { IdsByName } from '../../compose/resolve.ts';
 import { changeCapabilities } from '../../compose/service/capabilities.ts';
 import { changedArtifacts } from './artifact.ts';
+import { autoUpdateOf } from './auto-update.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale.ts';
 import { UsageError } from '../command.ts';
 import {
@@ -52,11 +53,12 @@ export interface ChangeInput {
 
 export function changeSpec(input: ChangeInput): ServiceSpec {
   const { flags, spec } = input;
-  const { rebalance, schedule, autoscale: before, ...kept } = spec;
+  const { autoUpdate, rebalance, schedule, autoscale: before, ...kept } = spec;
   const autoscale = autoscaleOf(flags, before);
   return {
     ...kept,
     ...compact({
+      autoUpdate: autoUpdateOf(flags, autoUpdate),
       rebalance: rebalanceOf(flags, rebalance),
       schedule: scheduleOf(flags, schedule),
       autoscale,

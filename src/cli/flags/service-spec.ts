@@ -27,6 +27,7 @@ import { effectiveCapabilities } from '../../compose/service/capabilities.ts';
 import { didYouMean } from '../../compose/compose-error.ts';
 import { notFound, SwarmdError } from '../../base/errors.ts';
 import { parseArtifact } from './artifact.ts';
+import { autoUpdateOf } from './auto-update.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale.ts';
 import { UsageError } from '../command.ts';
 import { changePreferences, whenCutOffOf } from './placement.ts';
@@ -70,6 +71,7 @@ export function createSpec(input: CreateInput): ServiceSpec {
   const autoscale = autoscaleOf(flags, undefined);
   return {
     ...compact({
+      autoUpdate: autoUpdateOf(flags, undefined),
       rebalance: rebalanceOf(flags, undefined),
       schedule: scheduleOf(flags, undefined),
       autoscale,

@@ -107,6 +107,10 @@ function addScalingFlags(command: SwarmdCommand): void {
       '--rebalance <options>',
       'move tasks to nodes that join or return: on, off, or max-moves=1,margin=2,cooldown=1m',
     )
+    .value(
+      '--auto-update <options>',
+      "update the service when its image's tag moves: on, off, or interval=5m",
+    )
     .value('--autoscale <options>', 'scale by resource usage: off, or min=2,max=10,cpu=70%,memory=300M');
 }
 

@@ -5,6 +5,7 @@ import type { Network } from '../../model/objects.ts';
 import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, UpdateConfig } from '../../model/spec.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import { formatDuration } from '../../model/quantities.ts';
+import { autoUpdateFacts } from './auto-update.ts';
 import { autoscaleFacts, type ScaledView } from './autoscale.ts';
 import { formatBytes } from './format.ts';
 import { containerLines, type Line, pairsText, withDetails } from './pretty-container.ts';
@@ -99,6 +100,7 @@ export function serviceLines(
     ['Tasks:', `${running} of ${desired} running`],
     ...scheduleFacts(service, nowMs),
     ...autoscaleFacts(service, nowMs),
+    ...autoUpdateFacts(service, nowMs),
     ['Last update:', service.updateStatus?.message || service.updateStatus?.state],
     ['Update started:', timeText(service.updateStatus?.startedAt)],
     ['Update completed:', timeText(service.updateStatus?.completedAt)],

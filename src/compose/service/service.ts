@@ -1,6 +1,6 @@
 /** Converts one compose service to a service spec. Networks are referenced by name until resolved. */
 import { defaultServiceSpec, defaultTaskSpec } from '../../model/defaults.ts';
-import { STACK_LABEL } from '../../model/objects.ts';
+import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../model/objects.ts';
 import { isLoopback } from '../../model/network/port-addresses.ts';
 import type { EndpointSpec, PortConfig, RuntimeKind, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { composeError } from '../compose-error.ts';
@@ -50,11 +50,11 @@ import {
 import { readEngineSettings } from './engine.ts';
 import { loggingKeys, portKeys, serviceKeys } from './keys.ts';
 import { portsOnNode, readNetworkMode, readServiceNetworks } from './networks.ts';
+import { readAutoUpdate } from './auto-update.ts';
 import { readPod } from './pod.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 
-/** Service label with the image as written in the file, before it is pinned to a digest. */
-export const STACK_IMAGE_LABEL = 'com.docker.stack.image';
+export { STACK_IMAGE_LABEL };
 
 export function readService(
   name: string,
@@ -117,6 +117,7 @@ export function readService(
       ...compact({ sessionAffinity: readSessionAffinity(deploy, path) }),
     },
     ...compact({
+      autoUpdate: readAutoUpdate(deploy, path, image, context),
       rebalance: readRebalance(deploy, path, context),
       schedule: readSchedule(deploy, path, context),
       autoscale,

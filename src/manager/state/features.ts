@@ -28,6 +28,7 @@ export const features: readonly Feature[] = [
     DEPENDENCIES_LEVEL,
     ({ dependsOn }) => dependsOn !== undefined,
   ),
+  serviceFeature('automatic image updates', 3, ({ autoUpdate }) => autoUpdate !== undefined),
   serviceFeature('volume affinity', 2, ({ task }) => task.placement.volumeAffinity !== undefined),
   {
     name: "the echo of a Docker client's settings",

@@ -6,6 +6,7 @@
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
+import { withRejectedDigest } from '../../model/follow/auto-update.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { updateFailureText } from '../../model/status/texts.ts';
@@ -84,7 +85,7 @@ export function startRollback(service: Service, nowMs: number): Result<Service> 
     return refuse(`service ${service.spec.name} does not have a previous spec to roll back to`);
   }
   const swapped = withSpec(service, keepScaledReplicas(service.previousSpec, service.spec), nowMs);
-  return ok({ ...swapped, updateStatus: manualRollback(service, nowMs) });
+  return ok(withRejectedDigest(service, { ...swapped, updateStatus: manualRollback(service, nowMs) }));
 }
 
 function manualRollback(service: Service, nowMs: number): NonNullable<Service['updateStatus']> {
@@ -104,7 +105,7 @@ export function laterThan(before: number | undefined, nowMs: number): number {
 export function automaticRollback(service: Service, taskId: string, nowMs: number): Service | null {
   if (service.previousSpec === undefined) return null;
   const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
-  return {
+  return withRejectedDigest(service, {
     ...rest,
     spec: keepScaledReplicas(service.previousSpec, service.spec),
     specVersion: service.specVersion + 1,
@@ -113,5 +114,5 @@ export function automaticRollback(service: Service, taskId: string, nowMs: numbe
       startedAt: laterThan(service.updateStatus?.startedAt, nowMs),
       message: updateFailureText('update rolled back', taskId),
     },
-  };
+  });
 }

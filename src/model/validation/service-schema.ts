@@ -49,6 +49,11 @@ import type {
   UpdateConfig,
   UseTarget,
 } from '../spec.ts';
+import {
+  AUTO_UPDATE_INTERVAL_MS,
+  POLL_INTERVAL_MS_MAX,
+  POLL_INTERVAL_MS_MIN,
+} from '../follow/auto-update.ts';
 
 /** The most replicas of one service, so that a typo cannot fill the cluster. */
 export const REPLICAS_MAX = 100_000;
@@ -395,6 +400,9 @@ export const serviceSpecSchema = object<ServiceSpec>({
   rollback: updateConfig.default(defaultServiceSpec.rollback),
   endpoint: endpoint.default(defaultServiceSpec.endpoint),
   rebalance: rebalance.optional(),
+  autoUpdate: object<NonNullable<ServiceSpec['autoUpdate']>>({
+    intervalMs: number(POLL_INTERVAL_MS_MIN, POLL_INTERVAL_MS_MAX).default(AUTO_UPDATE_INTERVAL_MS),
+  }).optional(),
   schedule: schedule.optional(),
   autoscale: autoscale.optional(),
   dependsOn: list(dependencySchema).optional(),

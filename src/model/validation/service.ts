@@ -28,7 +28,15 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkStaticAddresses(spec, problems);
   checkEndpoint(spec.endpoint, 'endpoint', problems);
   checkHostIps(spec, problems);
+  checkAutoUpdate(spec, problems);
   return resultOf(spec, problems);
+}
+
+function checkAutoUpdate({ autoUpdate, task }: ServiceSpec, problems: Problems): void {
+  if (autoUpdate === undefined) return;
+  if (task.runtime !== 'docker') problems.push('autoUpdate: a process task has no image to update; omit it');
+  else if (/(?:^|\/)[^:/]*@/.test(task.container.image))
+    problems.push('autoUpdate: the image has a digest but no tag to follow; name its tag');
 }
 
 function checkMode(spec: ServiceSpec, problems: Problems): void {

@@ -1,6 +1,7 @@
 /** `service explain`, `task explain` and `whatif`. */
 import { escapeValue } from '../../../base/control-characters.ts';
 import type { NodeExplanation, TaskExplanation } from '../../../model/forecast.ts';
+import { autoUpdateFacts } from '../../output/auto-update.ts';
 import { autoscaleFacts } from '../../output/autoscale.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
@@ -28,7 +29,11 @@ export function registerServiceExplain(parent: SwarmdCommand, run: Run): void {
       if (isJson(self)) printLine(cli, JSON.stringify(found));
       else {
         const nowMs = cli.clock.nowMs();
-        for (const fact of [...scheduleFacts(service, nowMs), ...autoscaleFacts(service, nowMs)])
+        for (const fact of [
+          ...scheduleFacts(service, nowMs),
+          ...autoscaleFacts(service, nowMs),
+          ...autoUpdateFacts(service, nowMs),
+        ])
           printLine(cli, fact.join(' '));
         const help = scheduleHelp(service);
         if (help !== null) printLine(cli, `  ${help}`);

@@ -63,6 +63,7 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
       endpointToDocker,
     ),
     rebalance: stored?.rebalance,
+    autoUpdate: stored?.autoUpdate,
     dependsOn: stored?.dependsOn,
     schedule: stored?.schedule,
     autoscale: stored?.autoscale,

@@ -1,0 +1,80 @@
+/**
+ * Automatic image updates: a service follows the digest of its image's tag.
+ * Invariant: a digest that was rolled back is recorded in the same write as the rollback, so no leader tries it again.
+ */
+import { deepEqual } from '../../base/deep-equal.ts';
+import type { Service } from '../objects.ts';
+import { mapContainers } from '../pod.ts';
+import type { Placement, ServiceSpec } from '../spec.ts';
+
+/** The default and the range of the intervals at which the leader polls a registry or a repository. */
+export const AUTO_UPDATE_INTERVAL_MS = 300_000;
+export const POLL_INTERVAL_MS_MIN = 1_000;
+export const POLL_INTERVAL_MS_MAX = 7 * 24 * 3_600_000;
+
+/** Rolled-back digests that a service remembers. */
+export const REJECTED_DIGESTS_MAX = 10;
+
+/** An image with its digest, and the platforms that it runs on. */
+export interface PinnedImage {
+  readonly image: string;
+  readonly platforms: Placement['platforms'];
+}
+
+/** The reference without its digest. */
+export function tagOf(image: string): string {
+  return image.replace(/@.*$/, '');
+}
+
+/** The digest of a reference; '' if it has none. */
+export function digestOf(image: string): string {
+  return image.slice(tagOf(image).length + 1);
+}
+
+/** The first 12 hexadecimal digits of a digest. */
+export function shortDigest(digest: string): string {
+  return digest.replace(/^.*:/, '').slice(0, 12);
+}
+
+export function pinnedImageOf({ task }: ServiceSpec): PinnedImage {
+  return { image: task.container.image, platforms: task.placement.platforms };
+}
+
+/** The spec with this image in every container that has its tag, so that a pod never mixes two versions of it. */
+export function withPinnedImage(spec: ServiceSpec, { image, platforms }: PinnedImage): ServiceSpec {
+  const task = mapContainers(spec.task, (one) =>
+    tagOf(one.image) === tagOf(image) ? { ...one, image } : one,
+  );
+  return { ...spec, task: { ...task, placement: { ...task.placement, platforms } } };
+}
+
+/** The spec without what automatic updates change, for comparisons that must not see them. */
+export function withoutAutoUpdates(spec: ServiceSpec): ServiceSpec {
+  if (spec.autoUpdate === undefined) return spec;
+  return withPinnedImage(spec, { image: tagOf(spec.task.container.image), platforms: [] });
+}
+
+/**
+ * The spec to deploy over `current`. If the digest is all that would change in the tasks, a deployment neither unpins
+ * the image nor returns to a digest that was rolled back. With other changes it may: they may be the fix.
+ */
+export function keepAutoUpdatedImage(spec: ServiceSpec, current: Service): ServiceSpec {
+  const running = pinnedImageOf(current.spec);
+  const { image } = spec.task.container;
+  if (spec.autoUpdate === undefined || tagOf(image) !== tagOf(running.image)) return spec;
+  const kept = withPinnedImage(spec, running);
+  const isRejected = current.autoUpdateStatus?.rejected.includes(digestOf(image)) === true;
+  return digestOf(image) === '' || (isRejected && deepEqual(kept.task, current.spec.task)) ? kept : spec;
+}
+
+/** `after`, the result of rolling back `before`, with a record of the digest that it left. */
+export function withRejectedDigest(before: Service, after: Service): Service {
+  const left = before.spec.task.container.image;
+  const restored = after.spec.task.container.image;
+  if (after.spec.autoUpdate === undefined || digestOf(left) === '' || left === restored) return after;
+  const earlier = (after.autoUpdateStatus?.rejected ?? []).filter(
+    (digest) => digest !== digestOf(left) && digest !== digestOf(restored),
+  );
+  const rejected = [...earlier, digestOf(left)].slice(-REJECTED_DIGESTS_MAX);
+  return { ...after, autoUpdateStatus: { problem: '', ...after.autoUpdateStatus, rejected } };
+}

@@ -1,0 +1,69 @@
+/** Pins the images of a stack's services to digests, for `stack deploy` and for the leader when it deploys a commit. */
+import { type Service, STACK_IMAGE_LABEL } from '../model/objects.ts';
+import { platformMatches } from '../model/placement/platform.ts';
+import { mapContainers, podContainers } from '../model/pod.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import type { ResolveMode } from '../model/image-origin.ts';
+import type { Platforms, ResolvedImage } from './resolve-image.ts';
+
+/**
+ * Pins the images of a stack's services according to `mode`. A service whose image name is unchanged keeps its current
+ * digest if the lookup is skipped or fails.
+ * @param query resolves one image; it is called once for each.
+ */
+export async function pinServices(
+  mode: ResolveMode,
+  services: readonly ServiceSpec[],
+  existing: readonly Service[],
+  query: (image: string) => Promise<ResolvedImage>,
+): Promise<ServiceSpec[]> {
+  const lookups = new Map<string, Promise<ResolvedImage>>();
+  const lookUp = (image: string): Promise<ResolvedImage> => {
+    const found = lookups.get(image) ?? query(image);
+    lookups.set(image, found);
+    return found;
+  };
+  const pinImage: PinImage = async (image, running) => {
+    const isLookedUp = mode === 'always' || (mode === 'changed' && running === null);
+    const found = isLookedUp ? await lookUp(image) : { image };
+    return found.platforms === undefined ? (running ?? found) : found;
+  };
+  const before = new Map(existing.map(({ spec }) => [spec.name, spec]));
+  return await Promise.all(services.map((spec) => pinService(spec, before.get(spec.name), pinImage)));
+}
+
+/** `running` is the service's current image, if it has the same name. */
+type PinImage = (image: string, running: ResolvedImage | null) => Promise<ResolvedImage>;
+
+async function pinService(
+  spec: ServiceSpec,
+  before: ServiceSpec | undefined,
+  pinImage: PinImage,
+): Promise<ServiceSpec> {
+  const running = (image: string): ResolvedImage =>
+    image.includes('@') ? { image, platforms: before?.task.placement.platforms ?? [] } : { image };
+  const { image } = spec.task.container;
+  const isSame = before?.labels[STACK_IMAGE_LABEL] === image;
+  const images = new Map([['', await pinImage(image, isSame ? running(before.task.container.image) : null)]]);
+  for (const { name, container } of podContainers(spec.task)) {
+    const was = before && podContainers(before.task).find((one) => one.name === name)?.container.image;
+    const isKept = was !== undefined && was.split('@')[0] === container.image;
+    images.set(name, await pinImage(container.image, isKept ? running(was) : null));
+  }
+  const task = mapContainers(spec.task, (one, name) => ({
+    ...one,
+    image: images.get(name)?.image ?? one.image,
+  }));
+  if (task.placement.platforms.length > 0) return { ...spec, task };
+  const platforms = commonPlatforms([...images.values()].map((one) => one.platforms ?? []));
+  return { ...spec, task: { ...task, placement: { ...task.placement, platforms } } };
+}
+
+/** The platforms that all images of a pod run on; an empty list allows any. Without a common one, the first image decides. */
+function commonPlatforms(lists: readonly Platforms[]): Platforms {
+  const [first = [], ...others] = lists.filter((list) => list.length > 0);
+  const common = first.filter((one) =>
+    others.every((list) => list.some((other) => platformMatches(other, one))),
+  );
+  return common.length > 0 ? common : first;
+}
