@@ -34,6 +34,7 @@ import {
   type StackWarning,
   type Warnings,
 } from './yaml/reader.ts';
+import { readBuilds, type ServiceBuild, withBuiltImage } from './service/build.ts';
 import { readService } from './service/service.ts';
 import { rootKeys } from './service/keys.ts';
 import type { Lookup } from './substitute.ts';
@@ -71,6 +72,7 @@ export interface StackPlan {
   readonly binds: readonly StackBind[];
   /** Those with a relative source, which is a path of the machine that read the files. */
   readonly relativeBinds: readonly StackBind[];
+  readonly builds: readonly ServiceBuild[];
   /** The networks to create. */
   readonly networks: readonly NetworkSpec[];
   readonly secrets: readonly SecretSpec[];
@@ -156,6 +158,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   return {
     name: stack,
     services,
+    builds: readBuilds(root, context, services),
     disabledServices: [...disabled.keys()].map((key) => `${stack}_${key}`),
     binds,
     relativeBinds: binds.filter(({ isRelative }) => isRelative),
@@ -283,7 +286,7 @@ function readServices(
       );
     if (isNull(entry.value))
       throw composeError(entry.mark, `services.${name} is empty; it needs at least an \`image\``);
-    const service = mapping(entry.value, `services.${name}`);
+    const service = withBuiltImage(name, mapping(entry.value, `services.${name}`), context.stack);
     const own: Required<LoadContext>['binds'] = [];
     const spec = readService(
       name,

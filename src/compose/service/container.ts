@@ -93,10 +93,7 @@ function readImage(service: MappingNode, path: string, runtime: RuntimeKind): st
     }
     return '';
   }
-  if (node === undefined) {
-    const built = service.entries.has('build') ? ' Build it, push it to a registry and name it here.' : '';
-    throw composeError(service.mark, `${path} has no \`image\`.${built}`);
-  }
+  if (node === undefined) throw composeError(service.mark, `${path} has no \`image\`.`);
   const image = text(node, `${path}.image`);
   const problem = imageReferenceProblem(image);
   if (problem !== null)

@@ -19,6 +19,7 @@ export const rootKeys: KeyTable = {
 export const serviceKeys: KeyTable = {
   known: [
     'image',
+    'build',
     'runtime',
     'command',
     'entrypoint',
@@ -80,7 +81,6 @@ export const serviceKeys: KeyTable = {
   ignored: {
     annotations: 'annotations are not supported',
     blkio_config: ONE_HOST,
-    build: 'a cluster runs prebuilt images; build the image, push it to a registry and name it in `image`',
     cgroup: ONE_HOST,
     cgroup_parent: ONE_HOST,
     cgroupns_mode: ONE_HOST,
@@ -137,7 +137,11 @@ const OF_TASK = [
 /** Keys of an init container or a sidecar. */
 export const podContainerKeys: KeyTable = {
   ...serviceKeys,
-  known: [...serviceKeys.known.filter((key) => key !== 'deploy' && !OF_TASK.includes(key)), 'sidecar'],
+  known: [...serviceKeys.known.filter((key) => !['deploy', 'build', ...OF_TASK].includes(key)), 'sidecar'],
+  ignored: {
+    ...serviceKeys.ignored,
+    build: 'only services are built; name the image of a service that has a `build`',
+  },
   refused: {
     ...Object.fromEntries(OF_TASK.map((key) => [key, 'it belongs to the whole task; set it on the service'])),
     deploy: 'it belongs to the service; limit this container with `cpus`, `mem_limit` and `pids_limit`',

@@ -368,7 +368,7 @@ describe('errors name file, line and key', () => {
       /^compose\.yml:5: services\.web\.environment\[0\] must be NAME=value; .* omit the dash$/,
     ],
     ['services as a list', 'services: [web]', /^compose\.yml:1: services must be a mapping, but is a list$/],
-    ['no image', 'services:\n  web: {build: .}', /^compose\.yml:2: services\.web has no `image`/],
+    ['no image', 'services:\n  web: {user: www}', /^compose\.yml:2: services\.web has no `image`/],
     ['a bad image', 'services: {web: {image: "Nginx:1"}}', /must be lowercase/],
     [
       'an unknown base',
@@ -421,12 +421,12 @@ function bomb(): string {
 describe('warnings', () => {
   it('report each key that a cluster cannot honor, with its line', () => {
     const plan = load(
-      'services:\n  web:\n    image: x\n    build: .\n    profiles: [dev]\n    privileged: false\n',
+      'services:\n  web:\n    image: x\n    cgroup_parent: x\n    profiles: [dev]\n    privileged: false\n',
     );
     assert.deepEqual(
       plan.warnings.map(({ line, key }) => [line, key]),
       [
-        [4, 'services.web.build'],
+        [4, 'services.web.cgroup_parent'],
         [5, 'services.web.profiles'],
       ],
     );
