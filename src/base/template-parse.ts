@@ -183,7 +183,7 @@ function asCall(terms: readonly { token: string; expression: Expression }[], tex
 }
 
 function parseTerm(token: string): Expression {
-  if (token.startsWith('"')) return { kind: 'literal', value: JSON.parse(token) as string };
+  if (token.startsWith('"')) return { kind: 'literal', value: parseString(token) };
   if (token.startsWith('`')) return { kind: 'literal', value: token.slice(1, -1) };
   if (/^-?\d+(\.\d+)?$/.test(token)) return { kind: 'literal', value: Number(token) };
   if (token === 'true' || token === 'false') return { kind: 'literal', value: token === 'true' };
@@ -193,4 +193,12 @@ function parseTerm(token: string): Expression {
   }
   if (/^[A-Za-z]\w*$/.test(token)) return { kind: 'call', name: token, args: [] };
   throw new TemplateSyntaxError(`"${token}" cannot be read`);
+}
+
+function parseString(token: string): string {
+  try {
+    return JSON.parse(token) as string;
+  } catch {
+    throw new TemplateSyntaxError(`${token} cannot be read`);
+  }
 }

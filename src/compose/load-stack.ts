@@ -35,6 +35,7 @@ import {
   type Warnings,
 } from './yaml/reader.ts';
 import { readBuilds, type ServiceBuild, withBuiltImage } from './service/build.ts';
+import { withExtraNames } from './service/extra-names.ts';
 import { readService } from './service/service.ts';
 import { rootKeys } from './service/keys.ts';
 import type { Lookup } from './substitute.ts';
@@ -279,10 +280,10 @@ function readServices(
   const binds: StackBind[] = [];
   for (const [name, entry] of mapping(node, 'services').entries) {
     if (name.startsWith('x-')) continue;
-    if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(name))
+    if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(name))
       throw composeError(
         entry.mark,
-        `services.${name}: a service name may contain only letters, digits, "-" and "_"`,
+        `services.${name}: a service name may contain only letters, digits, "-", "_" and "."`,
       );
     if (isNull(entry.value))
       throw composeError(entry.mark, `services.${name} is empty; it needs at least an \`image\``);
@@ -299,5 +300,6 @@ function readServices(
     specs.push(spec);
     binds.push(...own.map((bind) => ({ service: spec.name, ...bind })));
   }
-  return { services: specs.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0)), binds };
+  const named = withExtraNames(specs, mapping(node, 'services'), context);
+  return { services: named.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0)), binds };
 }

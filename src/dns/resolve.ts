@@ -132,7 +132,9 @@ function tasksOf(names: Names, client: QueryClient, base: string): readonly Name
 
 /** The response for a name without a target in the client's scope. */
 function resolveMissing(names: Names, client: QueryClient, name: string): Resolution {
-  const state = names.serviceState(name.replace(/^tasks\./, ''));
+  const service = name.replace(/^tasks\./, '');
+  // A name with a dot may be a real domain, which a service outside the client's scope must not hide.
+  const state = service.includes('.') ? undefined : names.serviceState(service);
   // A service without tasks still exists.
   if (state === 'empty') return EMPTY;
   // No top-level domain looks like a slot or a node id.

@@ -38,9 +38,9 @@ export function imageReferenceProblem(text: string): string | null {
   if (domain !== '' && !DOMAIN.test(domain)) return `invalid registry address '${domain}'`;
   if (domain.length + path.length > NAME_LENGTH_MAX)
     return `the name is longer than ${NAME_LENGTH_MAX} characters`;
-  if (path !== path.toLowerCase()) return `invalid image name '${path}': must be lowercase`;
+  if (path !== path.toLowerCase()) return 'the name must be lowercase';
   if (!path.split('/').every((component) => PATH_COMPONENT.test(component)))
-    return `invalid image name '${path}'`;
+    return "the name must be letters and digits, separated by '/', '.', '_' or '-'";
   return null;
 }
 

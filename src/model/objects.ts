@@ -83,6 +83,8 @@ export interface NodeDescription {
   readonly runtimes: readonly RuntimeKind[];
   /** Empty if no engine is reachable. */
   readonly engineVersion: string;
+  /** The engine's OCI runtimes. Absent if no engine is reachable, and on nodes of 0.1.0. */
+  readonly engineRuntimes?: readonly string[];
   readonly engineLabels: Readonly<Record<string, string>>;
   readonly plugins: readonly { readonly type: string; readonly name: string }[];
   /** Absent if no engine is reachable, and on nodes of 0.1.0. */

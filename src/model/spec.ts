@@ -160,10 +160,14 @@ export interface FileReference<Id extends SecretId | ConfigId> {
 export interface ContainerSpec {
   /** Image reference. Empty for the process runtime. */
   readonly image: string;
-  /** Replaces the image's entrypoint. */
+  /** Replaces the image's entrypoint; an empty list clears it. */
   readonly command?: readonly string[];
   /** Arguments (compose `command`). The process runtime runs `command ++ args`. */
   readonly args?: readonly string[];
+  /** Without `args`, the image's entrypoint gets no arguments, instead of the image's default ones. */
+  readonly clearArgs?: boolean;
+  /** When a node pulls the image: `always`, `missing`, `never`, `daily`, `weekly` or `every_12h` (pull-policy.ts). */
+  readonly pullPolicy?: string;
   /** `NAME=value` entries; `NAME` alone unsets. */
   readonly env: readonly string[];
   readonly labels: Labels;
@@ -193,6 +197,7 @@ export interface ContainerSpec {
   readonly capabilityDrop?: readonly string[];
   readonly sysctls?: Labels;
   readonly ulimits?: readonly { readonly name: string; readonly soft: number; readonly hard: number }[];
+  readonly privileged?: boolean;
   readonly privileges?: Privileges;
   readonly isolation?: 'default' | 'process' | 'hyperv';
   /** -1000 .. 1000 */
@@ -303,6 +308,8 @@ export interface PodContainer {
 /** Everything that defines a task; two tasks with equal specs are interchangeable. */
 export interface TaskSpec {
   readonly runtime: RuntimeKind;
+  /** The engine's OCI runtime for all containers of the task, such as `nvidia`. Absent: its default. */
+  readonly engineRuntime?: string;
   readonly container: ContainerSpec;
   /** Run in order before `container`, on the task's networks. Each must succeed, or be up if it is a sidecar. */
   readonly initContainers?: readonly PodContainer[];

@@ -4,6 +4,7 @@
  * Invariant: a template that passes validation expands for every task. The exception is a payload that refers to a
  * missing secret or config, which is detected only when the task is created.
  */
+import { nearestName } from '../base/nearest-name.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
 import { parseTemplate } from '../base/template-parse.ts';
 import { runTemplate, type TemplateFunction } from '../base/template.ts';
@@ -34,6 +35,8 @@ const PLACEHOLDERS = [
   '.Task.Name',
   '.Task.Slot',
 ];
+
+const ROOTS = ['Service', 'Node', 'Task'];
 
 const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   // Docker's order: the separator, then what to join.
@@ -118,4 +121,23 @@ export function payloadTemplateProblem(text: string): string | null {
   const unknown = (): string => '';
   const result = expandTemplate(text, ANY_TASK, { secret: unknown, config: unknown, env: unknown });
   return result.ok ? null : result.reason;
+}
+
+/**
+ * Whether a variable's value has braces that are meant for another program, such as `{{ year }}`, and so reaches the
+ * task as it is. A valid template is expanded, and an invalid one that refers to swarmd's data is an error.
+ */
+export function hasPlainBraces(value: string): boolean {
+  return isTemplate(value) && !mentionsPlaceholder(value) && templateProblem(value) !== null;
+}
+
+/** Whether an action has a field of `.Service`, `.Node` or `.Task`, or one that resembles a placeholder. */
+function mentionsPlaceholder(text: string): boolean {
+  const actions = text.split('{{').slice(1);
+  return actions.some((action) =>
+    [...(action.split('}}', 1)[0] ?? '').matchAll(/(?<![\w.)\]])\.(\w+)(\.\w+)?/g)].some(
+      ([, root = '', member]) =>
+        member === undefined ? ROOTS.includes(root) : nearestName(root, ROOTS) !== null,
+    ),
+  );
 }

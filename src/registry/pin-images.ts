@@ -1,8 +1,9 @@
 /** Pins the images of a stack's services to digests, for `stack deploy` and for the leader when it deploys a commit. */
 import { type Service, STACK_IMAGE_LABEL } from '../model/objects.ts';
 import { platformMatches } from '../model/placement/platform.ts';
+import { pinsDigest } from '../model/placement/pull-policy.ts';
 import { mapContainers, podContainers } from '../model/pod.ts';
-import type { ServiceSpec } from '../model/spec.ts';
+import type { ContainerSpec, ServiceSpec } from '../model/spec.ts';
 import type { ResolveMode } from '../model/image-origin.ts';
 import type { Platforms, ResolvedImage } from './resolve-image.ts';
 
@@ -23,7 +24,8 @@ export async function pinServices(
     lookups.set(image, found);
     return found;
   };
-  const pinImage: PinImage = async (image, running) => {
+  const pinImage: PinImage = async ({ image, pullPolicy }, running) => {
+    if (!pinsDigest(pullPolicy)) return { image };
     const isLookedUp = mode === 'always' || (mode === 'changed' && running === null);
     const found = isLookedUp ? await lookUp(image) : { image };
     return found.platforms === undefined ? (running ?? found) : found;
@@ -33,7 +35,7 @@ export async function pinServices(
 }
 
 /** `running` is the service's current image, if it has the same name. */
-type PinImage = (image: string, running: ResolvedImage | null) => Promise<ResolvedImage>;
+type PinImage = (container: ContainerSpec, running: ResolvedImage | null) => Promise<ResolvedImage>;
 
 async function pinService(
   spec: ServiceSpec,
@@ -44,11 +46,13 @@ async function pinService(
     image.includes('@') ? { image, platforms: before?.task.placement.platforms ?? [] } : { image };
   const { image } = spec.task.container;
   const isSame = before?.labels[STACK_IMAGE_LABEL] === image;
-  const images = new Map([['', await pinImage(image, isSame ? running(before.task.container.image) : null)]]);
+  const images = new Map([
+    ['', await pinImage(spec.task.container, isSame ? running(before.task.container.image) : null)],
+  ]);
   for (const { name, container } of podContainers(spec.task)) {
     const was = before && podContainers(before.task).find((one) => one.name === name)?.container.image;
     const isKept = was !== undefined && was.split('@')[0] === container.image;
-    images.set(name, await pinImage(container.image, isKept ? running(was) : null));
+    images.set(name, await pinImage(container, isKept ? running(was) : null));
   }
   const task = mapContainers(spec.task, (one, name) => ({
     ...one,

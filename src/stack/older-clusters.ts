@@ -5,7 +5,8 @@
  * omitted, each with a warning. A key that it refused has no row here: the managers refuse it and name those to upgrade.
  */
 import { deepEqual } from '../base/deep-equal.ts';
-import type { ServiceSpec } from '../model/spec.ts';
+import { mapContainers } from '../model/pod.ts';
+import type { ContainerSpec, ServiceSpec } from '../model/spec.ts';
 
 /** The feature level from which the managers store stacks, and the settings below. */
 export const STACKS_LEVEL = 3;
@@ -17,7 +18,16 @@ export interface NewerSetting {
   omit(spec: ServiceSpec): ServiceSpec;
 }
 
-const newerSettings: readonly NewerSetting[] = [];
+function containerSetting(key: string, field: 'privileged' | 'pullPolicy' | 'clearArgs'): NewerSetting {
+  const omit = ({ [field]: _omitted, ...rest }: ContainerSpec): ContainerSpec => rest;
+  return { key, omit: (spec) => ({ ...spec, task: mapContainers(spec.task, omit) }) };
+}
+
+const newerSettings: readonly NewerSetting[] = [
+  containerSetting('privileged', 'privileged'),
+  containerSetting('pull_policy', 'pullPolicy'),
+  containerSetting('command: []', 'clearArgs'),
+];
 
 /** The services without the settings that need {@link STACKS_LEVEL}, and a warning for each one that is omitted. */
 export function omitNewerSettings(

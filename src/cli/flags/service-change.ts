@@ -16,6 +16,7 @@ import { changeCapabilities } from '../../compose/service/capabilities.ts';
 import { changedArtifacts } from './artifact.ts';
 import { autoUpdateOf } from './auto-update.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale.ts';
+import { withEngineFlags, withEngineRuntime } from './engine.ts';
 import { UsageError } from '../command.ts';
 import {
   keyValues,
@@ -105,8 +106,8 @@ function changeTask(input: ChangeInput): TaskSpec {
     Object.entries(resources.reservations?.generic ?? {}).filter(([kind]) => !removedGeneric.has(kind)),
   );
   return {
-    ...withApiAccess(flags, task),
-    container: changeContainer(input),
+    ...withEngineRuntime(flags, withApiAccess(flags, task)),
+    container: withEngineFlags(flags, changeContainer(input)),
     resources:
       removedGeneric.size === 0
         ? resources

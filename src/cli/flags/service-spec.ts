@@ -20,6 +20,7 @@ import type {
   UpdateConfig,
 } from '../../model/spec.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
+import { runtimeOf } from '../../compose/service/engine.ts';
 import { mergeHostIps } from '../../compose/service/ports.ts';
 import { compact } from '../../compose/yaml/reader.ts';
 import type { IdsByName } from '../../compose/resolve.ts';
@@ -29,6 +30,7 @@ import { notFound, SwarmdError } from '../../base/errors.ts';
 import { parseArtifact } from './artifact.ts';
 import { autoUpdateOf } from './auto-update.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale.ts';
+import { withEngineFlags } from './engine.ts';
 import { UsageError } from '../command.ts';
 import { changePreferences, whenCutOffOf } from './placement.ts';
 import { withApiAccess } from './process.ts';
@@ -64,8 +66,8 @@ export interface CreateInput {
 /** The spec of a new service. */
 export function createSpec(input: CreateInput): ServiceSpec {
   const { flags } = input;
-  const runtime: RuntimeKind = flags.oneOf('runtime', ['docker', 'process']) ?? 'docker';
-  const container = createContainer(input, runtime);
+  const runtimes = runtimeOf(flags.text('runtime'));
+  const container = withEngineFlags(flags, createContainer(input, runtimes.runtime));
   const logDriver = flags.text('log-driver');
   const logOptions = keyValues('log-opt', flags.list('log-opt'));
   const autoscale = autoscaleOf(flags, undefined);
@@ -90,7 +92,7 @@ export function createSpec(input: CreateInput): ServiceSpec {
     },
     task: {
       ...withApiAccess(flags, defaultTaskSpec),
-      runtime,
+      ...runtimes,
       container,
       resources: resourcesOf(flags, {}, flags.list('generic-resource')),
       restart: restartOf(flags, defaultTaskSpec.restart),

@@ -70,6 +70,11 @@ function addContainerFlags(command: SwarmdCommand): void {
     .value('-w, --workdir <path>', 'working directory inside the task')
     .flag('-t, --tty', 'allocate a pseudo-terminal')
     .flag('--read-only', 'mount the root file system read-only')
+    .flag('--privileged', 'give the containers all capabilities and devices of their node')
+    .value(
+      '--pull <policy>',
+      'when nodes pull the image: always, missing, never, daily, weekly, every_12h or default',
+    )
     .flag('--api-access', "process runtime: give the tasks their node's API socket")
     .flag('--init', 'run an init inside each container')
     .value('--stop-signal <signal>', 'signal that stops a task')

@@ -8,6 +8,7 @@ import { effectiveCapabilities } from './capabilities.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
 import { parseEnvFile } from '../env-file.ts';
 import type { Declared, LoadContext, NamedObject } from '../load-context.ts';
+import { readPullPolicy } from './engine.ts';
 import { readMounts } from './mounts.ts';
 import { absolutePath } from '../paths.ts';
 import { readArtifacts, readProbes } from './probes.ts';
@@ -44,6 +45,7 @@ export function readContainer(
   context: LoadContext,
   declared: Declared,
 ): ContainerSpec {
+  const entrypoint = optional(service, path, 'entrypoint', command);
   return {
     ...defaultContainerSpec,
     image: readImage(service, path, runtime),
@@ -57,8 +59,9 @@ export function readContainer(
     secrets: readReferences<SecretId>(service, path, 'secrets', context, declared.secrets),
     configs: readReferences<ConfigId>(service, path, 'configs', context, declared.configs),
     ...readCapabilities(service, path),
+    ...(runtime === 'docker' ? readImageUse(service, path, context) : {}),
     ...compact({
-      command: nonEmpty(optional(service, path, 'entrypoint', command)),
+      command: runtime === 'docker' ? entrypoint : nonEmpty(entrypoint),
       args: nonEmpty(optional(service, path, 'command', command)),
       hostname: optional(service, path, 'hostname', text),
       user: optional(service, path, 'user', text),
@@ -79,6 +82,17 @@ export function readContainer(
       artifacts: readArtifacts(service, path, context, declared),
     }),
   };
+}
+
+/** The keys that the process runtime ignores. */
+function readImageUse(service: MappingNode, path: string, context: LoadContext): Partial<ContainerSpec> {
+  const args = get(service, 'command');
+  return compact({
+    // An empty string clears nothing: it usually comes from an unset variable, and Compose then runs the image's command.
+    clearArgs: (args?.kind === 'sequence' && args.items.length === 0) || undefined,
+    pullPolicy: readPullPolicy(service, path, context),
+    privileged: optional(service, path, 'privileged', bool) || undefined,
+  });
 }
 
 function nonEmpty(words: readonly string[] | undefined): readonly string[] | undefined {
@@ -288,6 +302,8 @@ function readReferences<Id extends SecretId | ConfigId>(
 export function warnOfProcessLimits(service: MappingNode, path: string, context: LoadContext): void {
   const reasons: Record<string, string> = {
     image: 'a process has no image; its command runs on the node itself',
+    pull_policy: 'a process has no image',
+    privileged: 'a process has the privileges of its user',
   };
   for (const [key, reason] of Object.entries(reasons)) {
     const entry = service.entries.get(key);

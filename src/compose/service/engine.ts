@@ -1,6 +1,7 @@
 /** Reads a service's low-level container settings: devices, privileges, namespaces and swap. */
 import { Buffer } from 'node:buffer';
-import type { ContainerSpec, DeviceMapping, DeviceRequest, Privileges } from '../../model/spec.ts';
+import { isPullPolicy, PULL_POLICIES } from '../../model/placement/pull-policy.ts';
+import type { ContainerSpec, DeviceMapping, DeviceRequest, Privileges, TaskSpec } from '../../model/spec.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import { absolutePath } from '../paths.ts';
@@ -66,6 +67,30 @@ function readNamespace<const T extends string>(
     warn(context.warnings, node.mark, `${path}.${key}`, reason);
   }
   return found;
+}
+
+/** `docker` and `process` are swarmd's runtimes; any other name is one of the engine's. */
+export function runtimeOf(name = ''): Pick<TaskSpec, 'runtime' | 'engineRuntime'> {
+  if (name === 'process') return { runtime: name };
+  return name === '' || name === 'docker'
+    ? { runtime: 'docker' }
+    : { runtime: 'docker', engineRuntime: name };
+}
+
+/** `pull_policy`. `build` concerns the client alone, and leaves the nodes to the default. */
+export function readPullPolicy(service: MappingNode, path: string, context: LoadContext): string | undefined {
+  const written = optional(service, path, 'pull_policy', text) ?? '';
+  const period = optional(service, path, 'pull_refresh_after', text);
+  const warnOf = (key: string, message: string): void =>
+    warn(context.warnings, service.entries.get(key)?.mark ?? service.mark, `${path}.${key}`, message);
+  if (period !== undefined && written !== 'refresh')
+    warnOf('pull_refresh_after', 'ignored: it requires `pull_policy: refresh`');
+  if (written === '' || written === 'build') return undefined;
+  if (written === 'if_not_present' || (written === 'refresh' && period === undefined)) return 'missing';
+  const policy = written === 'refresh' ? `every_${period}` : written;
+  if (isPullPolicy(policy)) return policy;
+  warnOf('pull_policy', `"${policy}" is ignored: use ${PULL_POLICIES}`);
+  return undefined;
 }
 
 function readDevices(

@@ -77,6 +77,11 @@ export const serviceKeys: KeyTable = {
     'oom_score_adj',
     'mem_swappiness',
     'memswap_limit',
+    'privileged',
+    'pull_policy',
+    'pull_refresh_after',
+    'container_name',
+    'links',
   ],
   ignored: {
     annotations: 'annotations are not supported',
@@ -84,7 +89,6 @@ export const serviceKeys: KeyTable = {
     cgroup: ONE_HOST,
     cgroup_parent: ONE_HOST,
     cgroupns_mode: ONE_HOST,
-    container_name: 'a service has many containers; they are named service.slot.task',
     cpu_count: USE_DEPLOY,
     cpu_percent: USE_DEPLOY,
     cpu_period: USE_DEPLOY,
@@ -97,15 +101,12 @@ export const serviceKeys: KeyTable = {
     device_cgroup_rules: ONE_HOST,
     domainname: 'put the domain into `hostname`',
     external_links: 'connect the services with a network instead',
-    links: 'services on the same network find each other by name',
     mac_address: ONE_HOST,
     models: 'models are not supported',
     oom_kill_disable: ONE_HOST,
     post_start: 'hooks are not run',
     pre_stop: 'hooks are not run',
-    privileged: 'tasks never run privileged; use `cap_add`',
     provider: 'providers are not run',
-    pull_policy: 'a pinned image is pulled where it is missing, and a tag for each new task',
     storage_opt: ONE_HOST,
     use_api_socket: ONE_HOST,
     userns_mode: ONE_HOST,
@@ -137,10 +138,17 @@ const OF_TASK = [
 /** Keys of an init container or a sidecar. */
 export const podContainerKeys: KeyTable = {
   ...serviceKeys,
-  known: [...serviceKeys.known.filter((key) => !['deploy', 'build', ...OF_TASK].includes(key)), 'sidecar'],
+  known: [
+    ...serviceKeys.known.filter(
+      (key) => !['deploy', 'build', 'container_name', 'links', ...OF_TASK].includes(key),
+    ),
+    'sidecar',
+  ],
   ignored: {
     ...serviceKeys.ignored,
     build: 'only services are built; name the image of a service that has a `build`',
+    container_name: 'set it on the service',
+    links: 'set it on the service',
   },
   refused: {
     ...Object.fromEntries(OF_TASK.map((key) => [key, 'it belongs to the whole task; set it on the service'])),

@@ -55,7 +55,7 @@ export function readServiceNetworks(
 }
 
 /** The engine's predefined networks. */
-const NODE_NETWORKS: ReadonlySet<string> = new Set(['host', 'bridge', 'none', 'default']);
+export const NODE_NETWORKS: ReadonlySet<string> = new Set(['host', 'bridge', 'none', 'default']);
 
 function readAttachment(
   node: YamlNode,

@@ -2,7 +2,7 @@
 import { defaultServiceSpec, defaultTaskSpec } from '../../model/defaults.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../model/objects.ts';
 import { isLoopback } from '../../model/network/port-addresses.ts';
-import type { EndpointSpec, PortConfig, RuntimeKind, ServiceSpec, TaskSpec } from '../../model/spec.ts';
+import type { EndpointSpec, PortConfig, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { composeError } from '../compose-error.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import {
@@ -47,7 +47,7 @@ import {
   readUpdateConfig,
   readWhenCutOff,
 } from './deploy.ts';
-import { readEngineSettings } from './engine.ts';
+import { readEngineSettings, runtimeOf } from './engine.ts';
 import { loggingKeys, portKeys, serviceKeys } from './keys.ts';
 import { portsOnNode, readNetworkMode, readServiceNetworks } from './networks.ts';
 import { readAutoUpdate } from './auto-update.ts';
@@ -65,7 +65,8 @@ export function readService(
 ): ServiceSpec {
   const path = `services.${name}`;
   checkKeys(service, path, serviceKeys, context.warnings);
-  const runtime: RuntimeKind = optional(service, path, 'runtime', choice(['docker', 'process'])) ?? 'docker';
+  const runtimes = runtimeOf(optional(service, path, 'runtime', text));
+  const { runtime } = runtimes;
   if (runtime === 'process') warnOfProcessLimits(service, path, context);
   const deploy = deploySection(service, path, context);
   const image = runtime === 'docker' ? optional(service, path, 'image', text) : undefined;
@@ -81,7 +82,7 @@ export function readService(
   const ports = readPorts(service, path, mode, context);
   const task: TaskSpec = {
     ...defaultTaskSpec,
-    runtime,
+    ...runtimes,
     container: {
       ...readContainer(service, path, runtime, context, declared),
       ...readEngineSettings(service, deploy, path, context, declared),

@@ -89,6 +89,7 @@ const description = openObject<NodeDescription>({
   }).overwrite(compact),
   runtimes: validItems(z.enum(['docker', 'process'])),
   engineVersion: text,
+  engineRuntimes: list(text).optional(),
   engineLabels: record(text),
   plugins: list(orEmpty(z.object({ type: text, name: text }))),
   volumes: orEmpty(

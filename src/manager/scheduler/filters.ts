@@ -8,6 +8,11 @@ import { type Constraint, constraintsHold, parseConstraints } from '../../model/
 import { engineRequirements, unmetRequirement } from '../../model/placement/engine-requirements.ts';
 import type { Task } from '../../model/objects.ts';
 import { platformMatches } from '../../model/placement/platform.ts';
+import {
+  CONTAINER_SETTINGS_LEVEL,
+  hasEngineRuntime,
+  newerTaskSetting,
+} from '../../model/placement/worker-requirements.ts';
 import { containersOf, earlySidecars, isPod } from '../../model/pod.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../model/placement/resource-claims.ts';
@@ -66,6 +71,25 @@ const hostIpFilter: Filter = {
   prepare: ({ endpointPorts }) =>
     endpointPorts.some(isBound) ? ({ node }) => reportedLevel(node) >= HOST_IPS_LEVEL : null,
   explain: (count) => `swarmd is ${phrases['host-ips']} on ${nodesText(count)}`,
+};
+
+/** An older worker would ignore the setting. */
+const settingsFilter: Filter = {
+  name: 'settings',
+  prepare: ({ spec }) =>
+    newerTaskSetting(spec) === undefined
+      ? null
+      : ({ node }) => reportedLevel(node) >= CONTAINER_SETTINGS_LEVEL,
+  explain: (count, { spec }) => `${newerTaskSetting(spec)} ${phrases.settings} on ${nodesText(count)}`,
+};
+
+const engineRuntimeFilter: Filter = {
+  name: 'engine-runtime',
+  prepare: ({ spec: { engineRuntime } }) =>
+    engineRuntime === undefined
+      ? null
+      : ({ node }) => hasEngineRuntime(node.description.engineRuntimes, engineRuntime),
+  explain: (count, { spec }) => `${phrases['engine-runtime']} ${spec.engineRuntime} on ${nodesText(count)}`,
 };
 
 const engineFilter: Filter = {
@@ -189,7 +213,9 @@ export const filters: readonly Filter[] = [
   runtimeFilter,
   podFilter,
   hostIpFilter,
+  settingsFilter,
   engineFilter,
+  engineRuntimeFilter,
   resourceFilter,
   pluginFilter,
   constraintFilter,
@@ -205,6 +231,7 @@ const classFilters: ReadonlySet<Filter> = new Set([
   runtimeFilter,
   podFilter,
   engineFilter,
+  engineRuntimeFilter,
   pluginFilter,
   platformFilter,
   affinityFilter,

@@ -71,6 +71,7 @@ function classNameOf({ spec, description }: ClusterNode): string {
     runsPods,
     runsEarlySidecars,
     engineVersion,
+    description.engineRuntimes,
     plugins,
   ]);
 }

@@ -2,6 +2,7 @@
 import type { Service } from '../../model/objects.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { DEPENDENCIES_LEVEL } from '../../model/stack/dependencies.ts';
+import { CONTAINER_SETTINGS_LEVEL, newerTaskSettings } from '../../model/placement/worker-requirements.ts';
 import type { Action } from './actions.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
@@ -30,6 +31,17 @@ export const features: readonly Feature[] = [
   ),
   serviceFeature('automatic image updates', 3, ({ autoUpdate }) => autoUpdate !== undefined),
   serviceFeature('volume affinity', 2, ({ task }) => task.placement.volumeAffinity !== undefined),
+  ...newerTaskSettings.map(([name, isUsed]) =>
+    serviceFeature(name, CONTAINER_SETTINGS_LEVEL, ({ task }) => isUsed(task)),
+  ),
+  {
+    name: 'a dot in the name of a service or network',
+    level: 3,
+    isUsedBy: (action) =>
+      'object' in action &&
+      (action.table === 'service' || action.table === 'network') &&
+      action.object.spec.name.includes('.'),
+  },
   {
     name: "the echo of a Docker client's settings",
     level: 2,

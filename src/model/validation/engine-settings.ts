@@ -1,6 +1,8 @@
 /** Validation rules for settings that only containers have: privileges, devices, namespaces and mount options. */
+import { nearestName } from '../../base/nearest-name.ts';
 import type { Problems } from './schema.ts';
 import { imageReferenceProblem } from '../image-reference.ts';
+import { isPullPolicy, PULL_POLICIES } from '../placement/pull-policy.ts';
 import type {
   ContainerSpec,
   DeviceMapping,
@@ -8,9 +10,13 @@ import type {
   Mount,
   Privileges,
   ResourceAmount,
+  TaskSpec,
 } from '../spec.ts';
 
 const ENGINE_ONLY = [
+  'clearArgs',
+  'pullPolicy',
+  'privileged',
   'privileges',
   'isolation',
   'shmSizeBytes',
@@ -35,12 +41,33 @@ export function checkEngineSettings(
     }
     return;
   }
+  if (spec.pullPolicy !== undefined && !isPullPolicy(spec.pullPolicy))
+    problems.push(`${path}.pullPolicy: invalid pull policy '${spec.pullPolicy}': use ${PULL_POLICIES}`);
   if (spec.privileges !== undefined) checkPrivileges(spec.privileges, `${path}.privileges`, problems);
   for (const [index, device] of (spec.devices ?? []).entries()) {
     checkDevice(device, `${path}.devices[${index}]`, problems);
   }
   for (const [index, request] of (spec.deviceRequests ?? []).entries()) {
     checkDeviceRequest(request, `${path}.deviceRequests[${index}]`, problems);
+  }
+}
+
+/** Checks the name of the engine's runtime. Whether a node has it is up to the scheduler. */
+export function checkEngineRuntime(
+  { runtime, engineRuntime }: TaskSpec,
+  path: string,
+  problems: Problems,
+): void {
+  if (engineRuntime === undefined) return;
+  if (runtime === 'process')
+    problems.push(`${path}: the process runtime has no such setting; use runtime docker`);
+  else if (!/^[A-Za-z0-9][\w.-]{0,127}$/.test(engineRuntime))
+    problems.push(
+      `${path}: invalid runtime '${engineRuntime}': use a name that the engine lists, such as runc`,
+    );
+  else {
+    const meant = nearestName(engineRuntime, ['docker', 'process']);
+    if (meant !== null) problems.push(`${path}: unknown runtime '${engineRuntime}'; did you mean ${meant}?`);
   }
 }
 

@@ -2,24 +2,42 @@
 import type { Problems } from './schema.ts';
 import type { Labels } from '../spec.ts';
 
-/** Longest name of a service or network: one DNS label. */
+/** Longest name of a service or network: that of one DNS label. */
 export const NAME_LENGTH_MAX = 63;
 /** Longest name of a secret or config. */
 export const FILE_OBJECT_NAME_LENGTH_MAX = 64;
 
-const DNS_NAME = /^[A-Za-z0-9](?:[A-Za-z0-9_-]*[A-Za-z0-9])?$/;
+const DNS_LABEL = /^[A-Za-z0-9](?:[A-Za-z0-9_-]*[A-Za-z0-9])?$/;
 const FILE_OBJECT_NAME = /^[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?$/;
 
-/** Checks the name of a service or network: it becomes a DNS name. */
+/** Checks the name of a service or network: it becomes a DNS name, which may have several labels. */
 export function checkDnsName(name: string, path: string, problems: Problems): void {
+  const isValid = name.split('.').every((label) => DNS_LABEL.test(label));
+  checkName(
+    name,
+    isValid,
+    "letters, digits, '-', '_' and '.', with a letter or digit at both ends and around each dot",
+    path,
+    problems,
+  );
+}
+
+/** Checks a name without dots. */
+export function checkDnsLabel(name: string, path: string, problems: Problems): void {
+  checkName(
+    name,
+    DNS_LABEL.test(name),
+    "letters, digits, '-' and '_', with a letter or digit at both ends",
+    path,
+    problems,
+  );
+}
+
+function checkName(name: string, isValid: boolean, rule: string, path: string, problems: Problems): void {
   if (name === '') problems.push(`${path}: must be given`);
   else if (name.length > NAME_LENGTH_MAX) {
     problems.push(`${path}: '${name}' has ${name.length} characters; use ${NAME_LENGTH_MAX} or fewer`);
-  } else if (!DNS_NAME.test(name)) {
-    problems.push(
-      `${path}: '${name}' cannot be a DNS name; use letters, digits, '-' and '_', with a letter or digit at both ends`,
-    );
-  }
+  } else if (!isValid) problems.push(`${path}: '${name}' cannot be a DNS name; use ${rule}`);
 }
 
 /** Checks the name of a secret or config. */

@@ -200,6 +200,8 @@ const container = object<ContainerSpec>({
   image: text.default(defaultContainerSpec.image),
   command: texts.optional(),
   args: texts.optional(),
+  clearArgs: z.boolean().optional(),
+  pullPolicy: text.optional(),
   env: texts.default(defaultContainerSpec.env),
   labels: labels.default(defaultContainerSpec.labels),
   hostname: text.optional(),
@@ -222,6 +224,7 @@ const container = object<ContainerSpec>({
   capabilityDrop: texts.optional(),
   sysctls: labels.optional(),
   ulimits: list(ulimit).optional(),
+  privileged: z.boolean().optional(),
   privileges: privileges.optional(),
   isolation: z.enum(['default', 'process', 'hyperv']).optional(),
   oomScoreAdj: integer(-1000, 1000).optional(),
@@ -311,6 +314,7 @@ const podContainer = object<PodContainer>({
 
 const task = object<TaskSpec>({
   runtime: z.enum(['docker', 'process']).default(defaultTaskSpec.runtime),
+  engineRuntime: text.optional(),
   container: container.default(defaultTaskSpec.container),
   initContainers: list(podContainer).optional(),
   sidecars: list(podContainer).optional(),

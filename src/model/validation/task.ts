@@ -7,7 +7,7 @@ import { MEMORY_BYTES_MIN, NANO_CPUS_MIN } from '../defaults.ts';
 import type { Problems } from './schema.ts';
 import { imageReferenceProblem } from '../image-reference.ts';
 import { parseIpAddress } from '../network/ip-address.ts';
-import { checkDnsName, checkLabels } from './names.ts';
+import { checkDnsLabel, checkLabels } from './names.ts';
 import { isPod, POD_CONTAINERS_MAX, podLists, sharedMount } from '../pod.ts';
 import type {
   ContainerSpec,
@@ -21,14 +21,15 @@ import type {
 import type { ConfigId, SecretId } from '../ids.ts';
 import { checkProbes } from './probes.ts';
 import { checkProcessSpec } from './process.ts';
-import { isTemplate, templateProblem } from '../task-template.ts';
-import { checkEngineSettings, checkMountDetails, checkSwap } from './engine-settings.ts';
+import { hasPlainBraces, isTemplate, templateProblem } from '../task-template.ts';
+import { checkEngineRuntime, checkEngineSettings, checkMountDetails, checkSwap } from './engine-settings.ts';
 
 /** Appends the problems of a task spec, each prefixed with `path`. */
 export function checkTaskSpec(spec: TaskSpec, path: string, problems: Problems): void {
   checkRuntime(spec, path, problems);
   checkContainer(spec.container, `${path}.container`, problems);
   checkEngineSettings(spec.container, spec.runtime, `${path}.container`, problems);
+  checkEngineRuntime(spec, `${path}.engineRuntime`, problems);
   const { limits = {}, reservations = {} } = spec.resources;
   checkAmounts(limits, reservations, `${path}.resources`, problems);
   if (reservations.pids !== undefined) {
@@ -63,7 +64,7 @@ function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
       if (spec.runtime !== 'docker') problems.push(`${at}: only containers form pods; use runtime docker`);
       if (names.size === POD_CONTAINERS_MAX)
         problems.push(`${at}: a task has ${POD_CONTAINERS_MAX} init containers and sidecars at most`);
-      checkDnsName(name, `${at}.name`, problems);
+      checkDnsLabel(name, `${at}.name`, problems);
       if (names.has(name)) problems.push(`${at}.name: another container of the task is called '${name}'`);
       names.add(name);
       checkRuntime({ ...spec, runtime: 'docker', container }, at, problems);
@@ -121,7 +122,8 @@ function checkContainer(spec: ContainerSpec, path: string, problems: Problems): 
     if (entry === '' || entry.startsWith('=')) {
       problems.push(`${path}.env[${index}]: '${entry}' has no name; write NAME=value`);
     }
-    checkTemplate(entry.slice(entry.indexOf('=') + 1), `${path}.env[${index}]`, problems);
+    const value = entry.slice(entry.indexOf('=') + 1);
+    if (!hasPlainBraces(value)) checkTemplate(value, `${path}.env[${index}]`, problems);
   }
   if (spec.hostname !== undefined) checkTemplate(spec.hostname, `${path}.hostname`, problems);
   if (spec.dir !== undefined && spec.dir !== '' && !isAbsolute(spec.dir)) {
@@ -293,8 +295,7 @@ function checkNetworks(spec: TaskSpec, path: string, problems: Problems): void {
       problems.push(`${path}[${index}].${name}: invalid IPv${version} address '${text}'`);
     }
     for (const alias of aliases) {
-      if (!alias.includes('.')) checkDnsName(alias, `${path}[${index}].aliases`, problems);
-      else for (const part of alias.split('.')) checkDnsName(part, `${path}[${index}].aliases`, problems);
+      for (const part of alias.split('.')) checkDnsLabel(part, `${path}[${index}].aliases`, problems);
     }
   }
 }

@@ -9,7 +9,7 @@ import type { TemplateFunction } from '../../base/template.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ContainerSpec, FileReference } from '../../model/spec.ts';
 import type { ConfigId, SecretId } from '../../model/ids.ts';
-import { expandTemplate, type TaskTemplateData } from '../../model/task-template.ts';
+import { expandTemplate, hasPlainBraces, type TaskTemplateData } from '../../model/task-template.ts';
 import type { AssignedFile } from '../../model/session/messages.ts';
 
 function filled(result: Result<string>, what: string): string {
@@ -25,6 +25,7 @@ export function expandTask(task: Task, data: TaskTemplateData): Task {
     ...container,
     env: container.env.map((entry) => {
       const value = entry.indexOf('=') + 1;
+      if (hasPlainBraces(entry.slice(value))) return entry;
       return entry.slice(0, value) + expand(entry.slice(value), `the variable ${entry.slice(0, value - 1)}`);
     }),
     mounts: container.mounts.map((mount) => ({

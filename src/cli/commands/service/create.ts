@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { errorMessage } from '../../../base/errors.ts';
 import { randomBase36, systemRandom } from '../../../base/random.ts';
 import { parseEnvFile } from '../../../compose/env-file.ts';
+import { pinsDigest } from '../../../model/placement/pull-policy.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
 import { FlagReader, unwrap } from '../../flags/values.ts';
@@ -27,7 +28,10 @@ export function registerServiceCreate(parent: SwarmdCommand, run: Run): void {
     .stopAtOperand()
     .value('--name <name>', 'name of the service')
     .value('--mode <mode>', 'replicated, global, replicated-job or global-job')
-    .value('--runtime <runtime>', 'docker, or process: run the command on the node itself');
+    .value(
+      '--runtime <runtime>',
+      "docker, process (run the command on the node itself), or one of the engine's, such as nvidia",
+    );
   addServiceFlags(command, 'create');
   // `--host` is a hosts entry here, as in docker's command: the daemon is chosen with -H.
   withConnectionFlags(command, '-H <address>');
@@ -58,7 +62,7 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
     const credentials =
       flags.bool('with-registry-auth') === true ? registryAuthFor(cli, spec.task.container.image) : {};
     const named =
-      flags.bool('resolve-image') === false
+      flags.bool('resolve-image') === false || !pinsDigest(spec.task.container.pullPolicy)
         ? spec
         : withImage(
             spec,

@@ -1,6 +1,7 @@
 /** `service update`, `service rollback` and `service scale`. */
 import { SwarmdError } from '../../../base/errors.ts';
 import type { Service } from '../../../model/objects.ts';
+import { pinsDigest } from '../../../model/placement/pull-policy.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -26,6 +27,7 @@ export function registerServiceUpdate(parent: SwarmdCommand, run: Run): void {
     .argument('<service>', 'name or id')
     .value('--image <image>', 'image to run')
     .value('--args <command>', 'arguments of the command')
+    .value('--runtime <runtime>', "one of the engine's runtimes, such as nvidia; docker for its default")
     .flag('--force', 'replace the tasks even if nothing changed')
     .flag('--rollback', 'go back to the previous spec');
   addServiceFlags(command, 'update');
@@ -58,9 +60,9 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
     let resolved: ResolvedImage | undefined;
     const service = await retryOnConflict(async () => {
       const { service: latest, spec } = await changed();
-      const { image } = spec.task.container;
+      const { image, pullPolicy } = spec.task.container;
       const credentials = flags.bool('with-registry-auth') === true ? registryAuthFor(cli, image) : {};
-      if (flags.has('image') && flags.bool('resolve-image') !== false)
+      if (flags.has('image') && flags.bool('resolve-image') !== false && pinsDigest(pullPolicy))
         resolved ??= await resolveImage(cli, command, image, credentials.registryAuth);
       const named = flags.has('image') ? withImage(spec, resolved ?? { image }, latest.spec) : spec;
       const params = { ref: latest.id, version: latest.meta.version, spec: named, ...credentials };

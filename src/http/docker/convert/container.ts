@@ -93,8 +93,12 @@ export function containerFromDocker(
   );
   return compact<ContainerSpec>({
     image: spec.Image ?? '',
-    command: omitEmptyList(spec.Command),
+    // Docker's API cannot tell a cleared entrypoint from none.
+    command: omitEmptyList(spec.Command) ?? (stored?.command?.length === 0 ? [] : undefined),
     args: omitEmptyList(spec.Args),
+    clearArgs: omitEmptyList(spec.Args) === undefined ? stored?.clearArgs : undefined,
+    pullPolicy: stored?.pullPolicy,
+    privileged: stored?.privileged,
     env: spec.Env ?? [],
     labels: spec.Labels ?? {},
     hostname: omitZero(spec.Hostname),

@@ -67,6 +67,7 @@ export function taskSpecFromDocker(
   const placement = placementFromDocker(spec.Placement, stored?.placement);
   return compact<TaskSpec>({
     runtime: stored?.runtime === 'process' && container.image === '' ? 'process' : 'docker',
+    engineRuntime: stored?.engineRuntime,
     container: keepIfEquivalent(stored?.container, container, containerToDocker),
     initContainers: stored?.initContainers,
     sidecars: stored?.sidecars,

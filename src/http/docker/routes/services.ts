@@ -153,7 +153,8 @@ export async function updateService(
     return { status: 200, body: { Warnings: null } };
   }
   const read = serviceSpecFromDocker(body, current.spec);
-  if (read.name === current.spec.name) await check(swarm, body, read, signal);
+  // Docker's rule for names has no dots, but the service already has its name.
+  if (read.name === current.spec.name) await check(swarm, body, { ...read, name: 'unchanged' }, signal);
   requireSameKind(current, read);
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);

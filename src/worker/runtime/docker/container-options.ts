@@ -135,7 +135,7 @@ function healthConfig(check: HealthCheck): Dockerode.HealthConfig {
 }
 
 function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
-  const { container, logDriver, resources } = task.spec;
+  const { container, engineRuntime, logDriver, resources } = task.spec;
   const dns = [...setup.networking.dnsServers, ...(container.dns?.nameservers ?? [])];
   const binds = container.mounts.filter(hasShortForm).map(shortBind);
   const mounts = container.mounts
@@ -144,6 +144,7 @@ function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
   return {
     RestartPolicy: { Name: 'no' },
     Isolation: 'default',
+    ...(engineRuntime === undefined ? {} : { Runtime: engineRuntime }),
     Mounts: mounts,
     ...(binds.length === 0 ? {} : { Binds: binds }),
     ...limits(resources),

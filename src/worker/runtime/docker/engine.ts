@@ -386,6 +386,7 @@ export function engineFacts(info: Readonly<Record<string, unknown>>): Partial<No
     },
     runtimes: ['docker'],
     engineVersion: textOf(info['ServerVersion']),
+    engineRuntimes: Object.keys(info['Runtimes'] ?? {}).sort(),
     engineLabels: labels,
     plugins,
   };

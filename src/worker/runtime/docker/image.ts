@@ -1,16 +1,18 @@
 /**
- * Pulls images: when missing, and again for each new task of an unpinned tag.
+ * Pulls images: when missing, and again for each new task of an unpinned tag, unless a pull policy says otherwise.
  *
  * Invariants:
  * - Concurrent tasks share one pull of an image.
- * - An image that was built or loaded on the node is never replaced.
- * - A registry failure does not block a task whose image is already present.
+ * - An image that was built or loaded on the node is replaced only under a policy that pulls.
+ * - A registry failure does not block a task whose image is already present, except under the policy `always`.
  */
 import { json } from 'node:stream/consumers';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import { type DistributionInfo, type ImageInfo, imageOrigin } from '../../../model/image-origin.ts';
 import { registryOf, repositoryOf } from '../../../model/image-reference.ts';
+import type { Task } from '../../../model/objects.ts';
+import { pullPeriodMs } from '../../../model/placement/pull-policy.ts';
 import type { DockerEngine } from './engine.ts';
 import { engineText, pullError, statusOf } from './errors.ts';
 import { throttleProgress, PullProgress } from '../pull-progress.ts';
@@ -49,6 +51,8 @@ export interface EnsuredImage {
   readonly note?: string;
 }
 
+type InspectedImage = ImageInfo & { readonly Config?: { readonly Entrypoint?: readonly string[] | null } };
+
 /** One pull, or one check of a tag. */
 interface Pull {
   readonly image: string;
@@ -65,6 +69,8 @@ export class DockerImages {
   readonly #outages = new Map<string, { readonly reason: string; readonly retryAtMs: number }>();
   /** By repository, the image id that its registry was last seen to have. */
   readonly #confirmed = new Map<string, string>();
+  /** When each tag with a periodic policy was last pulled. */
+  readonly #pulledAtMs = new Map<string, number>();
 
   constructor(engine: DockerEngine, clock: Pick<Clock, 'setTimer' | 'monotonicMs'>) {
     this.#engine = engine;
@@ -77,24 +83,70 @@ export class DockerImages {
     signal: AbortSignal,
     registryAuth?: string,
     onProgress?: OnProgress,
+    policy?: string,
   ): Promise<EnsuredImage> {
     if (image === '')
       throw new SwarmdError('INVALID_ARGUMENT', 'a container needs an image; its service has none');
     const fetch = async (abort: AbortController, report: OnProgress): Promise<EnsuredImage> => {
       const pull = { image: withTag(image), registryAuth, abort, onProgress: report };
       const present = await this.#inspect(image, abort.signal);
-      if (present === null) await this.#pull(pull, PULL_SILENCE_MS);
-      const note = present === null || image.includes('@') ? null : await this.#refresh(pull, present);
+      if (present === null) {
+        if (policy === 'never') {
+          const advice = 'load it on the node, or change the policy';
+          throw new SwarmdError(
+            'NOT_FOUND',
+            `image ${image} is not on this node, and its pull policy is never; ${advice}`,
+          );
+        }
+        await this.#pull(pull, PULL_SILENCE_MS);
+        this.#notePull(pull, policy);
+      }
+      const note = present === null || image.includes('@') ? null : await this.#update(pull, present, policy);
       return { isNew: present === null, ...(note === null ? {} : { note }) };
     };
-    // The key includes the credentials, so that no task succeeds or fails on another's.
-    return await this.#fetches.join(`${image} ${registryAuth ?? ''}`, fetch, signal, onProgress);
+    // The key includes the credentials and the policy, so that no task succeeds or fails on another's.
+    return await this.#fetches.join(
+      `${image} ${policy ?? ''} ${registryAuth ?? ''}`,
+      fetch,
+      signal,
+      onProgress,
+    );
   }
 
-  async #inspect(image: string, signal: AbortSignal): Promise<ImageInfo | null> {
+  /** The engine adds the image's default arguments unless it is given an entrypoint, so this repeats the image's own. */
+  async withClearedArgs(task: Task, signal: AbortSignal): Promise<Task> {
+    const { container } = task.spec;
+    const { clearArgs = false, command, args = [], image } = container;
+    if (!clearArgs || command !== undefined || args.length > 0) return task;
+    const entrypoint = (await this.#inspect(image, signal))?.Config?.Entrypoint ?? [];
+    // Without an entrypoint, the default arguments are the only program to run.
+    if (entrypoint.length === 0) return task;
+    return { ...task, spec: { ...task.spec, container: { ...container, command: entrypoint } } };
+  }
+
+  /** Applies the policy to a tag that the node has. Returns a note for the task if its copy may be out of date. */
+  async #update(pull: Pull, present: ImageInfo, policy: string | undefined): Promise<string | null> {
+    if (policy === undefined) return await this.#refresh(pull, present, imageOrigin(pull.image, present));
+    if (policy === 'always') {
+      await this.#pull(pull, PULL_SILENCE_MS);
+      return null;
+    }
+    const periodMs = pullPeriodMs(policy);
+    const ageMs = this.#clock.monotonicMs() - (this.#pulledAtMs.get(pull.image) ?? -Infinity);
+    if (periodMs === null || ageMs < periodMs) return null;
+    const note = await this.#refresh(pull, present, 'registry');
+    if (note === null) this.#notePull(pull, policy);
+    return note;
+  }
+
+  #notePull({ image }: Pull, policy = ''): void {
+    if (pullPeriodMs(policy) !== null) this.#pulledAtMs.set(image, this.#clock.monotonicMs());
+  }
+
+  async #inspect(image: string, signal: AbortSignal): Promise<InspectedImage | null> {
     try {
       const inspect = (abortSignal: AbortSignal) =>
-        this.#engine.reads.getImage(image).inspect({ abortSignal } as object);
+        this.#engine.reads.getImage(image).inspect({ abortSignal } as object) as Promise<InspectedImage>;
       return await this.#engine.call(`look for image ${image}`, signal, inspect);
     } catch (error) {
       if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
@@ -103,8 +155,11 @@ export class DockerImages {
   }
 
   /** Pulls the tag again, unless the node's copy is local. Returns a note for the task if that failed. */
-  async #refresh(pull: Pull, present: ImageInfo): Promise<string | null> {
-    const origin = imageOrigin(pull.image, present);
+  async #refresh(
+    pull: Pull,
+    present: ImageInfo,
+    origin: ReturnType<typeof imageOrigin>,
+  ): Promise<string | null> {
     if (origin === 'local') return null;
     const registry = registryOf(pull.image);
     const note = (reason: string): string => `uses this node's copy of ${pull.image}: ${reason}`;

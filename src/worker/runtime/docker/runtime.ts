@@ -135,10 +135,10 @@ export class DockerRuntime implements Runtime {
     registryAuth?: string,
     onProgress?: (text: string) => void,
   ): Promise<void> {
-    const { image, mounts } = task.spec.container;
+    const { image, mounts, pullPolicy } = task.spec.container;
     const sources = mounts.flatMap(({ type, source = '' }) => (type === 'image' ? [source] : []));
     for (const name of [image, ...sources]) {
-      const { isNew, note } = await this.#images.ensure(name, signal, registryAuth, onProgress);
+      const { isNew, note } = await this.#images.ensure(name, signal, registryAuth, onProgress, pullPolicy);
       if (isNew) await this.#trackGarbage(task, 'image', [name]);
       if (note !== undefined) this.#addNotes(task.id, [warningNote(note)]);
     }
@@ -181,7 +181,8 @@ export class DockerRuntime implements Runtime {
     if (found !== null && !found.partial) return;
     // A remapped user cannot access the data directory, which holds the socket for tasks.
     const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
-    const bare = containerCreateOptions(redirected ?? task, setup, this.#options);
+    const runnable = await this.#images.withClearedArgs(redirected ?? task, signal);
+    const bare = containerCreateOptions(runnable, setup, this.#options);
     const named = task.spec.container.mounts.flatMap(({ type, source = '' }) =>
       type === 'volume' && source !== '' ? [source] : [],
     );

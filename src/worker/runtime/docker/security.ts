@@ -11,6 +11,7 @@ export function isolationSettings(
   const { privileges, isolation, oomScoreAdj, shmSizeBytes, devices, deviceRequests, ipc, pid } = container;
   const security = privileges === undefined ? [] : securityOptions(privileges, configs);
   return {
+    ...(container.privileged === undefined ? {} : { Privileged: container.privileged }),
     ...(security.length === 0 ? {} : { SecurityOpt: security }),
     ...(isolation === undefined ? {} : { Isolation: isolation }),
     ...(oomScoreAdj === undefined ? {} : { OomScoreAdj: oomScoreAdj }),
