@@ -69,6 +69,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   'task.container.privileged': both('privileged', 'privileged'),
   'task.apiAccess': both('api-access', 'x-api-access'),
   'task.initContainers': { key: 'x-init-containers' },
+  'task.shares': { key: 'volumes_from' },
   'task.sidecars': { key: 'x-sidecars' },
   'task.whenCutOff': { key: 'deploy.x-when-cut-off' },
   'task.container.image': both('image', 'image'),

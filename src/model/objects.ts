@@ -331,6 +331,8 @@ export interface Task {
   readonly genericResources?: Readonly<Record<string, number>>;
   /** The names of the claimed generic resources, if the node names them. */
   readonly genericNames?: Readonly<Record<string, readonly string[]>>;
+  /** The tasks that `spec.shares` refers to, set by the scheduler together with the node. */
+  readonly providers?: readonly { readonly service: string; readonly taskId: TaskId }[];
   readonly jobIteration?: number;
   /**
    * Set on a replacement task. Its desired state stays `ready` until `notBefore` has passed and `afterTask` has ended

@@ -6,6 +6,7 @@
  */
 import type { ConfigId, NetworkId, SecretId } from './ids.ts';
 import type { ServiceDependency } from './stack/dependencies.ts';
+import type { Share } from './placement/sharing.ts';
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -329,6 +330,8 @@ export interface TaskSpec {
   readonly whenCutOff?: 'keep' | 'stop';
   /** Process runtime only: the task gets a socket of its node's API, with full rights. */
   readonly apiAccess?: boolean;
+  /** Namespaces and volumes of other services that the task uses. It runs on their node. */
+  readonly shares?: readonly Share[];
 }
 
 export interface UpdateConfig {

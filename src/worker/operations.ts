@@ -19,7 +19,8 @@ import { failureCode } from './core/rebuild.ts';
 import { expandTask, taskFiles } from './core/task-expansion.ts';
 import { awaitsUnrouting } from '../model/session/messages.ts';
 import type { TaskSockets } from './tasks/listening-sockets.ts';
-import type { Runtime, TaskNetworking, TaskNetworkProvider } from './types.ts';
+import type { Runtime, RuntimeTaskState, TaskNetworking, TaskNetworkProvider } from './types.ts';
+import { type Borrowed, borrowed, withMounts } from './core/sharing.ts';
 
 export interface OperationDependencies {
   readonly runtimes: readonly Runtime[];
@@ -216,10 +217,20 @@ export class OperationRunner {
       const expanded = expandTask(one, data);
       return { expanded, own: { ...place, ...taskFiles(expanded, data, assignments()) } };
     });
-    const networking = this.#networking.get(task.id) ?? (await this.#prepareNetworks(task, signal));
-    for (const { expanded, own } of containers)
-      await runtime.create(expanded, { networking, ...own, nodeAddress, hostname }, signal);
+    const { networking: joined, mounts = [], ...namespaces } = task.providers === undefined ? {} : await this.#borrow(runtime, task, signal);
+    const networking = joined ?? this.#networking.get(task.id) ?? (await this.#prepareNetworks(task, signal));
+    for (const { expanded, own } of containers) {
+      const setup = { networking, ...own, nodeAddress, hostname };
+      if (expanded.id !== task.id) await runtime.create(expanded, setup, signal);
+      else await runtime.create(withMounts(expanded, mounts), { ...setup, ...namespaces }, signal);
+    }
     this.#networking.delete(task.id);
+  }
+
+  async #borrow(runtime: Runtime, task: Task, signal: AbortSignal): Promise<Borrowed> {
+    const states = new Map<string, RuntimeTaskState | null>();
+    for (const { service, taskId } of task.providers ?? []) states.set(service, await runtime.inspect(taskId, signal));
+    return borrowed(task, states);
   }
 
   /** The service's stored credentials for the registry of its image. */

@@ -4,7 +4,7 @@
  * Every runtime call is idempotent by task id, and `list` finds everything that a runtime created, even after a daemon
  * restart.
  */
-import type { RuntimeKind } from '../model/spec.ts';
+import type { Mount, RuntimeKind } from '../model/spec.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { ContainerStatus, NodeDescription, PortMapping, Task } from '../model/objects.ts';
 import type { TaskId } from '../model/ids.ts';
@@ -51,6 +51,8 @@ export interface RuntimeTaskState extends Pick<Observation, 'reason' | 'needs' |
   /** A remark for the task's status message, such as a limit this host cannot enforce. */
   readonly note?: string;
   readonly finishedAtMs?: number;
+  /** The volumes and bind mounts that a task which shares its volumes gets. */
+  readonly mounts?: readonly Mount[];
   /** For a pod's container: the pod's shape, and the container's volume names by mount path. */
   readonly pod?: { readonly shape: PodShape; readonly volumes: ReadonlyMap<string, string> };
 }
@@ -66,6 +68,8 @@ export interface TaskSetup {
   readonly hostname: string;
   /** Set if the task represents one container of a pod. */
   readonly pod?: PodPlace;
+  /** The ids of the containers whose namespaces it joins. */
+  readonly namespaces?: { readonly ipc?: string; readonly pid?: string };
   /** Names of the volumes that replace anonymous ones, by mount path. */
   readonly sharedVolumes?: ReadonlyMap<string, string>;
 }

@@ -26,6 +26,7 @@ const PURE_MANAGER = [
   'manager/orchestrator/**',
   'manager/update/**',
   'manager/scheduler/**',
+  'manager/sharing/**',
   'manager/allocator/**',
   'manager/forecast/**',
 ];
@@ -78,6 +79,12 @@ export const importRules: readonly ImportRule[] = [
   // A start-first update asks the scheduler whether the old task keeps the new one out.
   {
     files: ['manager/update/slot-step.ts'],
+    mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/scheduler/**'],
+    pure: true,
+  },
+  // Groups of services are placed by the scheduler's filters, and moved like the orchestrators' tasks.
+  {
+    files: ['manager/sharing/**'],
     mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/scheduler/**'],
     pure: true,
   },

@@ -27,10 +27,14 @@ import { clusterUsage, holdsPlace, type ClusterUsage } from '../scheduler/usage.
 import { volumeBinding } from '../scheduler/volume-affinity.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
+import { groupRefusals } from '../sharing/place-groups.ts';
+import { filtersIn } from '../../model/status/texts.ts';
+import { sharerIndex } from '../state/sharer-index.ts';
 
 /** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for one more task. */
 export function explainService(view: StateView, service: Service, nowMs: number): ServiceExplanation {
   const nodes = explainNodes(view, hypotheticalTask(service), null, nowMs);
+  const isShared = view.derived(sharerIndex).includes(service);
   const tasks = isJob(service.spec)
     ? tasksOfRun(view, service)
     : slotsOf(view, service).flatMap((slot) =>
@@ -40,8 +44,8 @@ export function explainService(view: StateView, service: Service, nowMs: number)
     service: service.spec.name,
     mode: service.spec.mode.kind,
     tasks: tasks.map((task) => {
-      // A slot's volumes constrain this task, but not the hypothetical next one.
-      const isBound = task.status.state === 'pending' && localVolumes(task).length > 0;
+      // A slot's volumes and group constrain this task, but not the hypothetical next one.
+      const isBound = task.status.state === 'pending' && (localVolumes(task).length > 0 || isShared);
       return explainState(view, task, isBound ? explainNodes(view, task, task, nowMs) : nodes);
     }),
     nodes,
@@ -89,10 +93,11 @@ function hypotheticalTask(service: Service): Task {
 /** Evaluates every node for the task: best first, rejected nodes last. The task `without` is not counted as load. */
 function explainNodes(view: StateView, task: Task, without: Task | null, nowMs: number): NodeExplanation[] {
   const usage = view.derived(clusterUsage);
+  const ofGroup = groupRefusals(view, task, nowMs);
   return usage.attempt(() => {
     const place = without === null ? undefined : usage.get(without.nodeId);
     if (without !== null && place !== undefined && holdsPlace(without)) usage.displace(place, without);
-    return evaluateNodes(view, usage, task, replacedTasks(view, task.serviceId, without?.id), nowMs);
+    return evaluateNodes(view, usage, task, replacedTasks(view, task.serviceId, without?.id), ofGroup, nowMs);
   });
 }
 
@@ -101,6 +106,7 @@ function evaluateNodes(
   usage: ClusterUsage,
   task: Task,
   replaced: ReadonlyMap<string, number>,
+  ofGroup: ReadonlyMap<NodeInfo, string>,
   nowMs: number,
 ): NodeExplanation[] {
   const { nodes } = usage;
@@ -119,7 +125,7 @@ function evaluateNodes(
     keys,
     strategy: strategyOf(view, placement),
     nowMs,
-    accepts: (info) => pipeline.accepts(info),
+    accepts: (info) => pipeline.accepts(info) && !ofGroup.has(info),
     unmet: pipeline.unmet,
     replaced,
   });
@@ -131,12 +137,13 @@ function evaluateNodes(
   return nodes
     .map((info): NodeExplanation => {
       const failures = recentFailures(info, version, nowMs);
+      const own = pipeline
+          .failedFilters(info)
+          .map((filter) => ({ filter: filter.name, ...detailOf(filter, task, info) }));
       return {
         nodeId: info.node.id,
         hostname: info.node.description.hostname,
-        refusals: pipeline
-          .failedFilters(info)
-          .map((filter) => ({ filter: filter.name, ...detailOf(filter, task, info) })),
+        refusals: own.length > 0 ? own : groupRefusal(ofGroup.get(info)),
         rank: ranks.get(info) ?? null,
         serviceTasks: tasksOf(info, task.serviceId),
         allTasks: info.activeTasks,
@@ -147,6 +154,12 @@ function evaluateNodes(
       };
     })
     .toSorted((a, b) => (a.rank ?? Infinity) - (b.rank ?? Infinity) || (a.hostname < b.hostname ? -1 : 1));
+}
+
+function groupRefusal(obstacle: string | undefined): NodeRefusal[] {
+  if (obstacle === undefined) return [];
+  const help = 'services that share namespaces or volumes need one node that suits them all';
+  return [{ filter: 'group', reason: `cannot take ${obstacle}`, help }];
 }
 
 /** Counts the service's tasks in each branch of the nested spread preferences. */
@@ -343,10 +356,11 @@ function delayOf(view: StateView, task: Task): string | null {
 
 function waiting(task: Task, statusText: string, nodes: readonly NodeExplanation[]): Reason {
   const reason = findCondition(task, 'Waiting')?.reason;
-  if (reason === 'AwaitingPredecessor' || reason === 'AwaitingVolume')
+  if (reason === 'AwaitingPredecessor' || reason === 'AwaitingVolume' || reason === 'AwaitingProvider')
     return { reason: statusText, help: [] };
   const considered = task.nodeId === '' ? nodes : nodes.filter((node) => node.nodeId === task.nodeId);
-  if (considered.some((node) => node.refusals.length === 0))
+  // A group may be waiting for its own node although others have room.
+  if (considered.some((node) => node.refusals.length === 0) && !filtersIn(statusText).includes('group'))
     return { reason: 'a node can take it; it will be scheduled shortly', help: [] };
   if (considered.length === 0) return { reason: 'the cluster has no node for it', help: ['add a node'] };
   // The most useful advice is for nodes that fail only one filter.

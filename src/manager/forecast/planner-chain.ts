@@ -13,6 +13,8 @@ import { planVolumeRecords } from '../scheduler/volume-records.ts';
 import { emptyPlan, type Planner } from '../state/planner.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
 import { planUpdates } from '../update/updates.ts';
+import { planFollowing } from '../sharing/follow.ts';
+import { placeGroups } from '../sharing/place-groups.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -29,7 +31,7 @@ const allocate: Planner = (view, context) => {
 
 /** Schedules tasks, then attaches their nodes to their networks: a task cannot be dispatched before that. */
 const place: Planner = (view, context) => {
-  const { arrivals, ...plan } = planScheduling(view, context);
+  const { arrivals, ...plan } = planScheduling(view, context, placeGroups);
   if (arrivals.size === 0 && context.scope?.attachments === false) return plan;
   const { actions, notes } = planAttachments(view, arrivals);
   return { ...plan, actions: plan.actions.concat(actions), notes: [...plan.notes, ...notes] };
@@ -48,6 +50,7 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'jobs', plan: planJobs },
   { name: 'schedules', plan: planSchedules },
   { name: 'updates', plan: planUpdates },
+  { name: 'sharing', plan: planFollowing },
   { name: 'delayed-starts', plan: planDelayedStarts },
   { name: 'allocator', plan: allocate },
   { name: 'scheduler', plan: place, concludes: true },

@@ -8,7 +8,7 @@
  * 3. A service has at most `maxMoves` moves in progress. None starts during an update or while a slot is not up.
  * 4. A node receives tasks only after its record has been unchanged for `cooldownMs`, and a service waits as long after
  *    a failed move. Both derive from stored timestamps, so a new leader continues where the old one stopped.
- * 5. A task with a local volume is never moved.
+ * 5. A task with a local volume is never moved, nor is one that shares with another service.
  */
 import { spreadValue } from '../../model/placement/constraint.ts';
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
@@ -34,6 +34,7 @@ import {
 } from './plan-builder.ts';
 import { isOccupied, isStopped, isUp, slotsOf, type Slot } from './slots.ts';
 import { newTask } from './task-factory.ts';
+import { sharerIndex } from '../state/sharer-index.ts';
 
 /** Completes the moves in progress, and starts new ones. */
 export function planRebalancing(view: StateView, context: PlanContext): Plan {
@@ -49,6 +50,7 @@ export function planRebalancing(view: StateView, context: PlanContext): Plan {
     if (builder.actions.length > planned) continue;
     const config = service.spec.rebalance;
     if (config === undefined || inProgress >= config.maxMoves) continue;
+    if (view.derived(sharerIndex).includes(service)) continue;
     if (isSettled(builder, view, service, config, slots)) {
       const usage = view.derived(clusterUsage);
       usage.attempt(() => beginMoves({ builder, usage, service, config }, view, slots, inProgress));

@@ -9,6 +9,7 @@ import type { ClusterNode, Service } from '../../model/objects.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { isActive, type Slot } from './slots.ts';
+import { sharerIndex } from '../state/sharer-index.ts';
 
 /** A slot, represented by its running task or else its newest. */
 interface Entry {
@@ -25,6 +26,8 @@ function byKeepPriority(a: Entry, b: Entry): number {
 
 /** Sorts occupied slots so that those to keep come first. */
 export function keepOrder(view: StateView, service: Service, slots: readonly Slot[]): Slot[] {
+  // Services that share are paired by slot number, so all of them keep their lowest slots.
+  if (view.derived(sharerIndex).includes(service)) return [...slots];
   const entries = slots.map((slot): Entry => {
     const task = slot.active.find(({ status }) => status.state === 'running') ?? slot.active.at(-1);
     return { slot, node: view.get('node', task?.nodeId ?? ''), isRunning: task?.status.state === 'running' };

@@ -21,6 +21,7 @@ import { type FilterName, filterPhrases as phrases, unschedulableText } from '..
 import { reportedLevel } from '../state/feature-levels.ts';
 import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
+import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 
 /** Whether a node passes a filter, for the task that the check was prepared for. */
 export type NodeCheck = (info: NodeInfo) => boolean;
@@ -38,7 +39,7 @@ export interface Filter {
   explain(count: number, task: Task): string;
 }
 
-function nodesText(count: number): string {
+export function nodesText(count: number): string {
   return count === 1 ? '1 node' : `${count} nodes`;
 }
 
@@ -90,6 +91,13 @@ const engineRuntimeFilter: Filter = {
       ? null
       : ({ node }) => hasEngineRuntime(node.description.engineRuntimes, engineRuntime),
   explain: (count, { spec }) => `${phrases['engine-runtime']} ${spec.engineRuntime} on ${nodesText(count)}`,
+};
+
+/** An older worker would ignore `shares` and start the task with namespaces and volumes of its own. */
+const sharingFilter: Filter = {
+  name: 'sharing',
+  prepare: ({ spec }) => (spec.shares === undefined ? null : ({ node }) => reportedLevel(node) >= SHARING_LEVEL),
+  explain: (count) => `swarmd is ${phrases.sharing} on ${nodesText(count)}`,
 };
 
 const engineFilter: Filter = {
@@ -214,6 +222,7 @@ export const filters: readonly Filter[] = [
   podFilter,
   hostIpFilter,
   settingsFilter,
+  sharingFilter,
   engineFilter,
   engineRuntimeFilter,
   resourceFilter,

@@ -36,6 +36,7 @@ import {
   volumeBinding,
 } from './volume-affinity.ts';
 import { recordPlacement } from './volume-records.ts';
+import { sharerIndex } from '../state/sharer-index.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
@@ -74,10 +75,25 @@ interface Unplaced {
   readonly binding: VolumeBinding | null;
 }
 
-/** Plans the placement of every task in PENDING. */
+/** The scheduler's steps, for the placement of services that run together. */
+export interface Placer {
+  /** Returns false if the task has to wait for its volume instead. */
+  assign(task: Task, info: NodeInfo, pipeline: Pipeline, more: Pick<Task, 'providers'>): boolean;
+  wait(task: Task, message: string): void;
+  /** Marks the task as unschedulable. */
+  refuse(task: Task, reason: string): void;
+  add(actions: readonly Action[]): void;
+  wakeBy(atMs: number | null): void;
+}
+
+/** Places the pending tasks of sharers and providers. */
+export type SharingPlanner = (view: StateView, context: PlanContext, tasks: readonly Task[], placer: Placer) => void;
+
+/** Plans the placement of every task in PENDING. Without `placeSharing`, sharers and providers stay pending. */
 export function planScheduling(
   view: StateView,
   context: PlanContext,
+  placeSharing?: SharingPlanner,
 ): Plan & { readonly arrivals: Arrivals } {
   const { pending } = view.derived(waitingTasks);
   if (pending.size === 0) return { ...emptyPlan, arrivals: new Map() };
@@ -97,8 +113,33 @@ export function planScheduling(
     assigned: 0,
     wakeAt: null,
   };
-  usage.attempt(() => planGroups(draft, pending.values()));
+  const sharers = view.derived(sharerIndex);
+  usage.attempt(() => {
+    if (sharers.isEmpty) return planGroups(draft, pending.values());
+    const { shared = [], alone = [] } = Object.groupBy(pending.values(), (task) =>
+      sharers.includesTask(task) ? 'shared' : 'alone',
+    );
+    planGroups(draft, alone, () => placeSharing?.(view, context, shared, placerOf(draft)));
+  });
   return { actions: draft.actions, wakeAt: draft.wakeAt, notes: notesOf(draft), arrivals: draft.arrivals };
+}
+
+function placerOf(draft: Draft): Placer {
+  const wakeBy = (atMs: number | null): void => {
+    draft.wakeAt = earlier(draft.wakeAt, atMs);
+  };
+  return {
+    assign(task, info, pipeline, more) {
+      if (isRecordPending(draft, task) || awaitsVolume(draft, task, info)) return false;
+      if (task.nodeId === '') recordVolumes(draft, task, info);
+      assign(draft, task, info, pipeline, more);
+      return true;
+    },
+    wait: (task, message) => setWaitingMessage(draft, task, message),
+    refuse: (task, reason) => wakeBy(explainTask(task, reason, draft)),
+    add: (actions) => draft.actions.push(...actions),
+    wakeBy,
+  };
 }
 
 function notesOf(draft: Draft): readonly PlanNote[] {
@@ -107,9 +148,11 @@ function notesOf(draft: Draft): readonly PlanNote[] {
   return [{ message: 'tasks scheduled', fields: { assigned: draft.assigned, unplaced } }];
 }
 
-function planGroups(draft: Draft, pending: Iterable<Task>): void {
+function planGroups(draft: Draft, pending: Iterable<Task>, placeShared?: () => void): void {
   const { preassigned, free } = groupTasks(draft.view, pending);
   for (const [key, tasks] of preassigned) placePreassigned(draft, key, tasks);
+  // These need the most room on one node, so they go before the rest.
+  placeShared?.();
   const previous = new Map(draft.usage.unschedulable);
   draft.usage.unschedulable.clear();
   for (const [key, tasks] of free) {
@@ -306,10 +349,10 @@ function rank(
 }
 
 /** Assigns the task. Returns true if that changes the ranking of other nodes. */
-function assign(draft: Draft, task: Task, info: NodeInfo, pipeline: Pipeline): boolean {
+function assign(draft: Draft, task: Task, info: NodeInfo, pipeline: Pipeline, more?: Pick<Task, 'providers'>): boolean {
   const claim = claimOf(task, info);
   const place = { nodeId: info.node.id, status: draft.status };
-  const patch = claim === null ? place : { ...place, ...claim };
+  const patch = claim === null && more === undefined ? place : { ...place, ...claim, ...more };
   draft.actions.push({ kind: 'patch-task', id: task.id, expect: task.meta.version, patch });
   for (const { networkId } of task.networks)
     draft.arrivals.set(place.nodeId, (draft.arrivals.get(place.nodeId) ?? new Set<string>()).add(networkId));

@@ -15,6 +15,7 @@ export type TaskPatch = Partial<
     | 'endpointPorts'
     | 'genericResources'
     | 'genericNames'
+    | 'providers'
     | 'status'
     | 'spec'
     | 'specVersion'

@@ -18,6 +18,7 @@ const patchable = [
   'endpointPorts',
   'genericResources',
   'genericNames',
+  'providers',
   'status',
   'spec',
   'specVersion',

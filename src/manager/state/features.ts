@@ -4,6 +4,7 @@ import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { DEPENDENCIES_LEVEL } from '../../model/stack/dependencies.ts';
 import { CONTAINER_SETTINGS_LEVEL, newerTaskSettings } from '../../model/placement/worker-requirements.ts';
 import type { Action } from './actions.ts';
+import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
 export interface Feature {
@@ -30,6 +31,7 @@ export const features: readonly Feature[] = [
     ({ dependsOn }) => dependsOn !== undefined,
   ),
   serviceFeature('automatic image updates', 3, ({ autoUpdate }) => autoUpdate !== undefined),
+  serviceFeature('sharing with another service', SHARING_LEVEL, ({ task }) => task.shares !== undefined),
   serviceFeature('volume affinity', 2, ({ task }) => task.placement.volumeAffinity !== undefined),
   ...newerTaskSettings.map(([name, isUsed]) =>
     serviceFeature(name, CONTAINER_SETTINGS_LEVEL, ({ task }) => isUsed(task)),

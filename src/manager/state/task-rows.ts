@@ -32,6 +32,7 @@ const taskMembers = [
   'finished',
   'movedFrom',
   'update',
+  'providers',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

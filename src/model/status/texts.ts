@@ -25,6 +25,8 @@ export const filterPhrases = {
   'max-replicas': 'max replicas per node limit',
   affinity: 'affinity to other services not satisfied',
   volumes: 'no data of volume',
+  sharing: 'too old to share namespaces and volumes',
+  group: 'one node must take',
 } as const;
 
 export type FilterName = keyof typeof filterPhrases;
@@ -58,9 +60,13 @@ export const AWAITS_PLACE_MESSAGE = 'waiting for the place of the task that it r
 /** Prefix of the status of a pending task whose volume is still in use by the task it replaces. */
 export const AWAITS_VOLUME_MESSAGE = 'waiting for the previous user of its volume to stop';
 
+/** Prefix of the status of a pending task that shares with a service whose task has no node. */
+export const AWAITS_PROVIDER_MESSAGE = 'waiting for the service that it shares with';
+
 /** What a pending task without an error is waiting for. */
-export function pendingReasonOf(message: string): 'AwaitingPredecessor' | 'AwaitingVolume' | 'Scheduling' {
+export function pendingReasonOf(message: string): 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'Scheduling' {
   if (message === AWAITS_PLACE_MESSAGE) return 'AwaitingPredecessor';
+  if (message.startsWith(AWAITS_PROVIDER_MESSAGE)) return 'AwaitingProvider';
   return message.startsWith(AWAITS_VOLUME_MESSAGE) ? 'AwaitingVolume' : 'Scheduling';
 }
 

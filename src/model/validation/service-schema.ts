@@ -54,6 +54,7 @@ import {
   POLL_INTERVAL_MS_MAX,
   POLL_INTERVAL_MS_MIN,
 } from '../follow/auto-update.ts';
+import { shareSchema } from './sharing.ts';
 
 /** The most replicas of one service, so that a typo cannot fill the cluster. */
 export const REPLICAS_MAX = 100_000;
@@ -326,6 +327,7 @@ const task = object<TaskSpec>({
   forceUpdate: integer(0).default(defaultTaskSpec.forceUpdate),
   whenCutOff: z.enum(['keep', 'stop']).optional(),
   apiAccess: z.boolean().optional(),
+  shares: list(shareSchema).optional(),
 });
 
 const updateConfig = object<UpdateConfig>({

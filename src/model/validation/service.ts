@@ -10,6 +10,7 @@ import { checkAutoscale } from './autoscale.ts';
 import { checkDependencies } from './dependencies.ts';
 import { checkSchedule } from './schedule.ts';
 import { checkTaskSpec } from './task.ts';
+import { checkShares } from './sharing.ts';
 
 /** Parses and validates untrusted input as a service spec. Network targets and file IDs may still be names. */
 export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
@@ -29,6 +30,7 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkEndpoint(spec.endpoint, 'endpoint', problems);
   checkHostIps(spec, problems);
   checkAutoUpdate(spec, problems);
+  checkShares(spec, problems);
   return resultOf(spec, problems);
 }
 

@@ -24,6 +24,7 @@ import {
 } from './local-task.ts';
 import { rebuildAfter, withEvidence } from './rebuild.ts';
 import { advance, afterFailure } from './task-step.ts';
+import { waitingForOthers } from './sharing.ts';
 
 /** The error of a task that was stopped on a partition, as its service requires. */
 export const PARTITIONED_VERDICT = 'the node lost all managers';
@@ -54,6 +55,7 @@ export function reconcile(state: WorkerState, event: WorkerEvent, nowMs: number)
     nowMs,
   };
   for (const id of applyEvent(draft, event)) settleTask(draft, id);
+  for (const id of waitingForOthers(state.tasks, draft.tasks)) settleTask(draft, id);
   const { tasks, complete, leaving, sequence, effects } = draft;
   return { state: { tasks, complete, leaving, sequence }, effects, wakeAt: earliestRetry(tasks, nowMs) };
 }

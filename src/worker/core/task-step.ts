@@ -25,6 +25,9 @@ import {
 } from './local-task.ts';
 import { isSettled } from './pod.ts';
 import { beginRebuild, isIncomplete, rebuildOperation } from './rebuild.ts';
+import { awaitedProvider, lendsVolumes } from './sharing.ts';
+import type { TaskId } from '../../model/ids.ts';
+import { progressText } from '../../model/status/texts.ts';
 
 /** The next step of a task. */
 export type Advance =
@@ -40,6 +43,8 @@ export interface StepContext {
   readonly nowMs: number;
   readonly complete: boolean;
   readonly leaving: boolean;
+  /** All tasks of the node, for those that share. */
+  readonly tasks: ReadonlyMap<TaskId, LocalTask>;
 }
 
 /** The next transition of a task, or null when there is nothing to do for now. */
@@ -77,7 +82,8 @@ function settle(local: LocalTask, context: StepContext): Advance | null {
     // A task that could not be stopped has since exited by itself.
     return local.stuck === null ? null : { kind: 'record', local: { ...local, stuck: null } };
   }
-  return local.observed === null ? { kind: 'forget' } : { kind: 'run', operation: 'remove' };
+  if (local.observed === null) return { kind: 'forget' };
+  return !context.leaving && lendsVolumes(local.id, context.tasks) ? null : { kind: 'run', operation: 'remove' };
 }
 
 function bringDown(local: LocalTask, observed: Observation | null, context: StepContext): Advance | null {
@@ -109,7 +115,7 @@ function bringUp(local: LocalTask, seen: Observation | null, context: StepContex
       return withStatus(local, context, 'preparing', { message: 'preparing', error: '' });
     case 'preparing':
       if (observed !== null) return withStatus(local, context, 'ready', { message: 'prepared', error: '' });
-      return { kind: 'run', operation: local.prepared ? 'create' : 'prepare' };
+      return local.prepared ? createWhenDue(local, context) : { kind: 'run', operation: 'prepare' };
     case 'ready':
       if (observed === null) {
         return fail(local, context, 'the task was removed by another program before it started');
@@ -129,6 +135,15 @@ function bringUp(local: LocalTask, seen: Observation | null, context: StepContex
     default:
       return assertNever(state);
   }
+}
+
+/** Creates a prepared task, unless it has to wait for a container that it shares with. */
+function createWhenDue(local: LocalTask, { tasks, nowMs }: StepContext): Advance | null {
+  const provider = awaitedProvider(local.task, tasks);
+  if (provider === undefined) return { kind: 'run', operation: 'create' };
+  const message = progressText('preparing', `waiting for ${provider} to start`);
+  if (local.status.message === message) return null;
+  return { kind: 'status', local: { ...local, status: { ...local.status, message, at: nowMs } } };
 }
 
 /** Handles a task that lost its container before its command started. */
@@ -300,6 +315,6 @@ export function afterFailure(
     const status = { ...local.status, message, error: failure.message, at: nowMs };
     return { local: isReported ? retrying : { ...retrying, status }, mustReport: !isReported };
   }
-  const ended = fail({ ...idle, attempts: 0 }, { nowMs, complete: true, leaving: false }, failure.message);
+  const ended = fail({ ...idle, attempts: 0 }, { nowMs, complete: true, leaving: false, tasks: new Map() }, failure.message);
   return { local: ended.kind === 'status' ? ended.local : idle, mustReport: true };
 }

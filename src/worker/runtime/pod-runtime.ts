@@ -30,6 +30,7 @@ import type {
   TaskPurpose,
   TaskSetup,
 } from '../types.ts';
+import { namespaceOf } from '../core/sharing.ts';
 
 type Containers = Required<Runtime>;
 
@@ -227,11 +228,6 @@ export class PodRuntime implements Runtime {
     }
     return states;
   }
-}
-
-function namespaceOf({ container }: Pick<RuntimeTaskState, 'container'>): TaskNetworking {
-  const attachment = { engineNetwork: `container:${container.containerId}`, address: '', aliases: [] };
-  return { attachments: [attachment], dnsServers: [], publishOnNode: false };
 }
 
 /** Runs `work` on one container of a pod, and adds the container's name to any error. */

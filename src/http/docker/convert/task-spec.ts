@@ -83,6 +83,7 @@ export function taskSpecFromDocker(
         : { name: log?.Name ?? '', options: log?.Options ?? {} },
     forceUpdate: spec.ForceUpdate ?? 0,
     whenCutOff: stored?.whenCutOff,
+    shares: stored?.shares,
     apiAccess: container.image === '' ? stored?.apiAccess : undefined,
   });
 }

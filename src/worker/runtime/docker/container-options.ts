@@ -149,6 +149,8 @@ function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
     ...(binds.length === 0 ? {} : { Binds: binds }),
     ...limits(resources),
     ...isolationSettings(container, setup.configs),
+    ...(setup.namespaces?.ipc === undefined ? {} : { IpcMode: `container:${setup.namespaces.ipc}` }),
+    ...(setup.namespaces?.pid === undefined ? {} : { PidMode: `container:${setup.namespaces.pid}` }),
     ...(dns.length === 0 ? {} : { Dns: dns }),
     ...(container.dns === undefined
       ? {}

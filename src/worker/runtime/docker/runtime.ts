@@ -46,6 +46,7 @@ import type {
   TaskPurpose,
   TaskSetup,
 } from '../../types.ts';
+import { networkOwner } from './shared.ts';
 
 export interface DockerRuntimeOptions {
   /** `unix:///var/run/docker.sock` or `tcp://host:port`. */
@@ -383,7 +384,8 @@ export class DockerRuntime implements Runtime {
   }
 
   async addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress> {
-    return containerAddress(await this.#required(taskId, signal), port);
+    const info = await this.#required(taskId, signal);
+    return containerAddress(await networkOwner(info, (id) => this.#inspect(id, signal)), port);
   }
 
   async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {

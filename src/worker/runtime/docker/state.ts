@@ -5,6 +5,7 @@ import type { PortMapping } from '../../../model/objects.ts';
 import { parseShape } from '../../core/pod.ts';
 import { POD_LABEL } from './container-options.ts';
 import type { RuntimeTaskState } from '../../types.ts';
+import { sharedMounts } from './shared.ts';
 
 /** Whether the container has processes. */
 export function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
@@ -14,7 +15,8 @@ export function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
 export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo): RuntimeTaskState {
   const { State } = info;
   const container = { containerId: info.Id, pid: State.Pid };
-  const base = { taskId, ports: portMappings(info), ...podOf(taskId, info) };
+  const mounts = sharedMounts(info);
+  const base = { taskId, ports: portMappings(info), ...(mounts.length === 0 ? {} : { mounts }), ...podOf(taskId, info) };
   if (isUp(info)) {
     const status = State.Health?.Status;
     const health =

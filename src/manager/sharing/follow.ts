@@ -1,0 +1,85 @@
+/**
+ * Replaces a sharer's task when the task that it shares with is replaced: a container cannot change its namespaces or
+ * mounts. Such a replacement is no restart: it has no delay, and needs no permission from the restart policy.
+ */
+import type { Service, Task } from '../../model/objects.ts';
+import {
+  createTask,
+  eachService,
+  finishPlan,
+  newPlanBuilder,
+  type PlanBuilder,
+  raiseDesired,
+} from '../orchestrator/plan-builder.ts';
+import { runningState } from '../orchestrator/restart.ts';
+import { isGlobal, slotsOf } from '../orchestrator/slots.ts';
+import { newTask } from '../orchestrator/task-factory.ts';
+import { emptyPlan, type Plan, type PlanContext } from '../state/planner.ts';
+import { sharerIndex } from '../state/sharer-index.ts';
+import type { StateView } from '../state/view.ts';
+import { Groups, isLive, usableTask } from './groups.ts';
+
+/** Plans the replacement of every task whose provider is gone. */
+export function planFollowing(view: StateView, context: PlanContext): Plan {
+  const index = view.derived(sharerIndex);
+  if (index.isEmpty) return emptyPlan;
+  const builder = newPlanBuilder(context);
+  const sharers = new Set<Service>();
+  for (const service of eachService(builder, view)) {
+    if (service.spec.task.shares !== undefined && !service.pendingDelete) sharers.add(service);
+    for (const sharer of index.sharersOf(service.spec.name)) sharers.add(sharer);
+  }
+  // A whole chain is replaced in one plan, so that its end does not hold the group on its old node.
+  for (const service of sharers) for (const sharer of index.sharersOf(service.spec.name)) sharers.add(sharer);
+  const isStale = staleCheck(view);
+  for (const service of sharers) {
+    for (const slot of slotsOf(view, service)) {
+      const live = slot.tasks.filter(isLive);
+      const stale = live.filter(isStale);
+      if (stale.length === live.length && live.length > 0) replaceTasks(builder, service, live);
+      else for (const task of stale) raiseDesired(builder, task, 'shutdown');
+    }
+  }
+  return finishPlan(builder);
+}
+
+function staleCheck(view: StateView): (task: Task) => boolean {
+  const groups = new Groups(view);
+  const known = new Map<Task, boolean>();
+  const isStale = (task: Task): boolean => {
+    const result =
+      known.get(task) ??
+      (task.providers ?? []).some(({ service, taskId }) => {
+        const member = groups.providerOf(task, service, task.nodeId);
+        const bound = member?.tasks.find(({ id }) => id === taskId);
+        if (member === undefined || bound === undefined) return true;
+        // During a start-first update, the old task serves until the new one is up.
+        return isLive(bound) ? isStale(bound) : usableTask(task, member) !== bound;
+      });
+    known.set(task, result);
+    return result;
+  };
+  return isStale;
+}
+
+/** Stops the tasks of one slot, oldest first in `tasks`, and creates one that starts when they have stopped. */
+export function replaceTasks(builder: PlanBuilder, service: Service, tasks: readonly Task[]): void {
+  const last = tasks.at(-1) as Task;
+  const before = tasks.find(({ status }) => status.state === 'running') ?? last;
+  // A task that never started passes on what it was waiting for.
+  const inherited = before.desiredState === 'ready' ? before.delayedStart : undefined;
+  const isSameSpec = last.specVersion === service.specVersion;
+  const request = {
+    slot: last.slot,
+    nodeId: isGlobal(service) ? last.nodeId : '',
+    desiredState: isLive(last) ? 'ready' : runningState(service),
+    delayedStart: inherited ?? { notBefore: builder.context.nowMs, afterTask: before.id },
+    ...(isSameSpec && last.restarts !== undefined ? { restarts: last.restarts } : {}),
+    // An update keeps watching its slot.
+    ...(isSameSpec && last.update !== undefined && last.update.runningAt === undefined
+      ? { update: { startedAt: last.update.startedAt } }
+      : {}),
+  } as const;
+  createTask(builder, newTask(service, request, builder.context));
+  for (const task of tasks) raiseDesired(builder, task, 'shutdown');
+}

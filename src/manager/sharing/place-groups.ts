@@ -1,0 +1,174 @@
+/**
+ * Places the pending tasks of sharers and providers, a whole group at a time.
+ *
+ * - A sharer is assigned only to the node of its providers' tasks, and records them in `providers`.
+ * - A group stays on a node that has some of it, if that node can take the rest.
+ * - A running member is replaced only when another node can take the whole group. It is never replaced for a job, nor
+ *   because its node is paused or restarting.
+ */
+import type { Service, Task } from '../../model/objects.ts';
+import { providerNames } from '../../model/placement/sharing.ts';
+import { AWAITS_PLACE_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../model/status/texts.ts';
+import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
+import { isJob } from '../orchestrator/slots.ts';
+import { preparePipeline } from '../scheduler/filters.ts';
+import { type NodeInfo, versionKey } from '../scheduler/node-info.ts';
+import { replacedTasks } from '../scheduler/replaced.ts';
+import type { Placer } from '../scheduler/scheduler.ts';
+import { rankFor } from '../scheduler/shortlist.ts';
+import { rankAll } from '../scheduler/ranking.ts';
+import { clusterUsage, holdsPlace } from '../scheduler/usage.ts';
+import { type PlanContext, strategyOf } from '../state/planner.ts';
+import type { StateView } from '../state/view.ts';
+import { replaceTasks } from './follow.ts';
+import { type Candidate, explainFit, type GroupFit, withGroupFit } from './group-fit.ts';
+import { Groups, isLive, type Member, memberName, usableTask } from './groups.ts';
+import { sharerIndex } from '../state/sharer-index.ts';
+
+interface Run {
+  readonly view: StateView;
+  readonly groups: Groups;
+  readonly time: PlanContext;
+  readonly placer: Placer;
+  /** The tasks that this plan assigns, with their nodes. */
+  readonly assigned: Map<Task, NodeInfo>;
+  readonly replaced: Map<Service, ReadonlyMap<string, number>>;
+}
+
+/** Places `pending`, which holds only tasks of sharers and providers. */
+export function placeGroups(view: StateView, time: PlanContext, pending: readonly Task[], placer: Placer): void {
+  const groups = new Groups(view);
+  const run: Run = { view, groups, time, placer, assigned: new Map(), replaced: new Map() };
+  const done = new Set<Member>();
+  const oldestFirst = pending.toSorted(
+    (a, b) => a.meta.createdAt - b.meta.createdAt || a.slot - b.slot || (a.id < b.id ? -1 : 1),
+  );
+  for (const task of oldestFirst) {
+    const preset = view.derived(clusterUsage).get(task.nodeId);
+    if (preset !== undefined) assignTo(run, task, task, preset);
+    const member = groups.memberOf(task);
+    if (member === undefined || member.current !== task || done.has(member)) continue;
+    const members = groups.groupOf(member);
+    for (const one of members) done.add(one);
+    placeGroup(run, members, task);
+  }
+}
+
+function placeGroup(run: Run, members: readonly Member[], waiting: Task): void {
+  const { placer } = run;
+  const choice = withGroupFit(run, members, waiting, (fit) => {
+    placer.wakeBy(fit.untilMs);
+    return { candidates: fit.candidates, home: chooseNode(run, fit) };
+  });
+  const { candidates, home } = choice;
+  const pending = candidates.filter(({ member }) => isPending(member));
+  if (typeof home === 'string') {
+    for (const { member } of pending) placer.refuse(member.current as Task, home);
+    return;
+  }
+  const builder = newPlanBuilder(run.time);
+  for (const { member } of candidates) {
+    const { service, tasks, current } = member;
+    if (current === undefined || current.nodeId === '' || current.nodeId === home.node.id) continue;
+    replaceTasks(builder, service, isLive(current) ? tasks.filter(isLive) : [current]);
+  }
+  // The replacements are placed with the rest in the next iteration.
+  if (builder.actions.length > 0) placer.add(builder.actions);
+  else for (const { member, task } of pending) assignTo(run, member.current as Task, task, home);
+}
+
+function isPending({ current }: Member): boolean {
+  return current?.status.state === 'pending';
+}
+
+/** The group's node, or why it has none. */
+function chooseNode(run: Run, fit: GroupFit): NodeInfo | string {
+  const usage = run.view.derived(clusterUsage);
+  const accepts = (info: NodeInfo): boolean => fit.obstacleOn(info) === null;
+  const byHome = Map.groupBy(fit.candidates, ({ home }) => home);
+  const homes = [...byHome]
+    .sort(([, a], [, b]) => b.length - a.length)
+    .flatMap(([home]) => home ?? []);
+  const mayMove =
+    homes.every(({ takesTasks }) => takesTasks) &&
+    fit.candidates.some(({ member }) => isPending(member) && !isJob(member.service.spec));
+  const mustStay = homes.length > 0 && !mayMove;
+  if (mustStay && homes.length > 1) return explainFit(fit, []);
+  const kept = homes.find(accepts);
+  if (kept !== undefined) return kept;
+  if (mustStay) return explainFit(fit, homes);
+  return bestNode(run, fit, accepts) ?? explainFit(fit, usage.nodes);
+}
+
+/** Ranks by the first provider's spread and strategy, and by the preferences of all members. */
+function bestNode({ view, time, replaced }: Run, fit: GroupFit, accepts: (info: NodeInfo) => boolean): NodeInfo | null {
+  const { task, pipeline, member } = fit.candidates[0] as Candidate;
+  const { placement } = task.spec;
+  const preferences = fit.candidates.flatMap((one) => one.pipeline.unmet ?? []);
+  const own = replaced.get(member.service) ?? replacedTasks(view, task.serviceId);
+  replaced.set(member.service, own);
+  const group = {
+    serviceId: task.serviceId,
+    version: versionKey(task),
+    keys: placement.preferences.map(({ spread }) => spread),
+    strategy: strategyOf(view, placement),
+    nowMs: time.nowMs,
+    accepts,
+    unmet:
+      preferences.length === 0
+        ? null
+        : (info: NodeInfo) => preferences.reduce((sum, unmet) => sum + unmet(info), 0),
+    replaced: own,
+  };
+  const usage = view.derived(clusterUsage);
+  // A shortlist knows the preferences of one task only.
+  return (preferences.length > 0 ? rankAll(usage.nodes, group) : rankFor(usage, [task], pipeline, group)).best();
+}
+
+/** Assigns `task` if its providers are on the node and it has room now. `checked` is the task as the filters see it. */
+function assignTo(run: Run, task: Task, checked: Task, info: NodeInfo): void {
+  const { view, groups, placer, assigned } = run;
+  const providers: NonNullable<Task['providers']>[number][] = [];
+  for (const service of providerNames(task.spec)) {
+    const member = groups.providerOf(task, service, info.node.id);
+    const provider = member && usableTask(task, member);
+    const isPlaced = provider?.nodeId === info.node.id && provider.status.state !== 'pending' && provider.status.state !== 'new';
+    if (provider === undefined || !(isPlaced || assigned.get(provider) === info)) {
+      placer.wait(task, `${AWAITS_PROVIDER_MESSAGE}: ${describeProvider(view, service, member, provider)}`);
+      return;
+    }
+    providers.push({ service, taskId: provider.id });
+  }
+  const pipeline = preparePipeline(checked, view.derived(clusterUsage));
+  if (pipeline.accepts(info)) {
+    if (placer.assign(task, info, pipeline, providers.length === 0 ? {} : { providers })) assigned.set(task, info);
+  } else if (isBehindPredecessor(view, task)) placer.wait(task, AWAITS_PLACE_MESSAGE);
+  else placer.refuse(task, pipeline.explain([info]));
+}
+
+function isBehindPredecessor(view: StateView, { desiredState, delayedStart }: Task): boolean {
+  return desiredState === 'ready' && holdsPlace(view.get('task', delayedStart?.afterTask ?? '') ?? null);
+}
+
+function describeProvider(view: StateView, name: string, member: Member | undefined, task: Task | undefined): string {
+  if (view.byName('service', name) === undefined) return `${name} does not exist`;
+  if (member === undefined) return `${name} has no replicas`;
+  return task === undefined ? `${memberName(member)} does not run` : `${memberName(member)} has no node yet`;
+}
+
+/** For explanations: why each node cannot take the group of `task`. Empty if the task belongs to none. */
+export function groupRefusals(view: StateView, task: Task, nowMs: number): ReadonlyMap<NodeInfo, string> {
+  const groups = new Groups(view);
+  // A hypothetical task has no slot; the first one stands for it.
+  const slotted = { ...task, nodeId: '' as const, slot: task.id === '' ? 1 : task.slot };
+  const member = view.derived(sharerIndex).includesTask(slotted) ? groups.memberOf(slotted) : undefined;
+  if (member === undefined) return new Map();
+  return withGroupFit({ view, groups, time: { nowMs } }, groups.groupOf(member), task, (fit) => {
+    const refusals = new Map<NodeInfo, string>();
+    for (const info of view.derived(clusterUsage).nodes) {
+      const obstacle = fit.obstacleOn(info);
+      if (obstacle !== null) refusals.set(info, `${memberName(obstacle.member)}: ${obstacle.describe(1)}`);
+    }
+    return refusals;
+  });
+}

@@ -1,0 +1,75 @@
+/** An incrementally maintained index from each provider to the services that share with it. */
+import type { ServiceId } from '../../model/ids.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { providerNames } from '../../model/placement/sharing.ts';
+import type { Change } from './actions.ts';
+import type { Follower, StateView } from './view.ts';
+
+/** Obtain with `view.derived(sharerIndex)`. */
+export class SharerIndex implements Follower {
+  readonly #view: StateView;
+  readonly #byProvider = new Map<string, Set<ServiceId>>();
+
+  constructor(view: StateView) {
+    this.#view = view;
+    for (const service of view.all('service')) this.#add(service);
+  }
+
+  get isEmpty(): boolean {
+    return this.#byProvider.size === 0;
+  }
+
+  /** The services whose tasks may share with `provider`: by their spec, or by the one before an update. */
+  sharersOf(provider: string): Service[] {
+    return [...(this.#byProvider.get(provider) ?? [])]
+      .sort()
+      .flatMap((id) => this.#view.get('service', id) ?? [])
+      .filter(({ pendingDelete }) => !pendingDelete);
+  }
+
+  /** Whether the service is a provider or a sharer. */
+  includes({ spec }: Service): boolean {
+    return spec.task.shares !== undefined || this.#isProvider(spec.name);
+  }
+
+  /** Whether the task is placed with its group. Tasks that have their node already do not choose one. */
+  includesTask({ spec, nodeId, serviceAnnotations }: Task): boolean {
+    return spec.shares !== undefined || (nodeId === '' && this.#isProvider(serviceAnnotations.name));
+  }
+
+  #isProvider(name: string): boolean {
+    return (
+      this.#byProvider.has(name) &&
+      this.sharersOf(name).some(({ spec }) => providerNames(spec.task).includes(name))
+    );
+  }
+
+  changed(change: Change): void {
+    if (change.table !== 'service') return;
+    if (change.before !== null) this.#remove(change.before);
+    if (change.after !== null) this.#add(change.after);
+  }
+
+  #add(service: Service): void {
+    for (const name of providersOf(service))
+      this.#byProvider.set(name, (this.#byProvider.get(name) ?? new Set()).add(service.id));
+  }
+
+  #remove(service: Service): void {
+    for (const name of providersOf(service)) {
+      const sharers = this.#byProvider.get(name);
+      sharers?.delete(service.id);
+      if (sharers?.size === 0) this.#byProvider.delete(name);
+    }
+  }
+}
+
+function providersOf({ spec, previousSpec }: Service): readonly string[] {
+  if (spec.task.shares === undefined && previousSpec?.task.shares === undefined) return [];
+  return [...providerNames(spec.task), ...providerNames(previousSpec?.task ?? {})];
+}
+
+/** Factory for `view.derived`. */
+export function sharerIndex(view: StateView): SharerIndex {
+  return new SharerIndex(view);
+}

@@ -1,0 +1,37 @@
+/** Services that use the namespaces or volumes of another service's task, and so run on its node (ADR 48). */
+
+export const shareKinds = ['network', 'ipc', 'pid', 'volumes'] as const;
+
+/** Something that a task (the sharer) takes from a task of another service (the provider). */
+export interface Share {
+  readonly kind: (typeof shareKinds)[number];
+  /** The full name of the provider: `shop_vpn`. */
+  readonly service: string;
+  /** Volumes only: mount all of them read-only. Otherwise each keeps the provider's mode. */
+  readonly readOnly?: boolean;
+}
+
+interface Sharer {
+  readonly shares?: readonly Share[];
+}
+
+/** The feature level that managers and workers need for shares. */
+export const SHARING_LEVEL = 3;
+
+/** The most shares of one service. */
+export const SHARES_MAX = 32;
+
+/** The names of the services that the task shares with, each once. */
+export function providerNames({ shares = [] }: Sharer): string[] {
+  return [...new Set(shares.map(({ service }) => service))];
+}
+
+/** The service whose network namespace the task joins. */
+export function networkProvider({ shares }: Sharer): string | undefined {
+  return shares?.find(({ kind }) => kind === 'network')?.service;
+}
+
+/** Whether the provider must be running. Its volumes outlive its command; its namespaces do not. */
+export function needsRunning({ shares = [] }: Sharer, provider: string): boolean {
+  return shares.some(({ kind, service }) => service === provider && kind !== 'volumes');
+}

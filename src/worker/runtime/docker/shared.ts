@@ -1,0 +1,34 @@
+/** What a container offers to the tasks that share with it, and where such a task has its address. */
+import { resolve } from 'node:path/posix';
+import type Dockerode from 'dockerode';
+import type { Mount } from '../../../model/spec.ts';
+import { FILES_VOLUME_PREFIX } from './files.ts';
+import { isMemoryPath } from './secrets.ts';
+
+type Info = Dockerode.ContainerInspectInfo;
+
+/**
+ * The volumes and bind mounts of a container. The engine's own `VolumesFrom` is not used: it would also pass on the
+ * files that swarmd mounts, which are the task's secrets, its configs and its resolv.conf.
+ */
+export function sharedMounts({ Mounts, HostConfig }: Info): Mount[] {
+  return Mounts.flatMap(({ Type, Name, Source, Destination: target, RW, Propagation }): Mount[] => {
+    if (Type === 'volume' && Name !== undefined) {
+      const given = HostConfig.Mounts?.find(({ Target }) => resolve(Target) === target);
+      const subpath = (given?.VolumeOptions as { Subpath?: string } | undefined)?.Subpath ?? '';
+      // The provider decides what the volume starts with.
+      const volume = { noCopy: true, ...(subpath === '' ? {} : { subpath }) };
+      return [{ type: 'volume', source: Name, target, readOnly: !RW, volume }];
+    }
+    if (Type !== 'bind' || isMemoryPath(Source) || Source.includes(FILES_VOLUME_PREFIX)) return [];
+    const propagation = Propagation === '' ? {} : { bindPropagation: Propagation as NonNullable<Mount['bindPropagation']> };
+    return [{ type: 'bind', source: Source, target, readOnly: !RW, ...propagation }];
+  });
+}
+
+/** The container whose network namespace a running container uses. */
+export async function networkOwner(info: Info, inspect: (id: string) => Promise<Info | null>): Promise<Info> {
+  const id = info.State.Running ? /^container:(.+)$/.exec(info.HostConfig.NetworkMode ?? '')?.[1] : undefined;
+  const owner = id === undefined ? null : await inspect(id);
+  return owner === null ? info : await networkOwner(owner, inspect);
+}
