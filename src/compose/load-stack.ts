@@ -40,6 +40,8 @@ import { readService } from './service/service.ts';
 import { rootKeys } from './service/keys.ts';
 import type { Lookup } from './substitute.ts';
 import type { MappingNode, YamlNode } from './yaml/tree.ts';
+import { readClassicPlacement } from './service/classic-placement.ts';
+import { linkSharingServices, type ReadService, withNamesAtOwners } from './service/sharing.ts';
 
 export interface StackSource {
   /** Name shown in errors. */
@@ -276,7 +278,7 @@ function readServices(
   if (node === undefined) {
     throw composeError(root.mark, '`services` is missing or empty; a stack needs at least one service');
   }
-  const specs: ServiceSpec[] = [];
+  const read: ReadService[] = [];
   const binds: StackBind[] = [];
   for (const [name, entry] of mapping(node, 'services').entries) {
     if (name.startsWith('x-')) continue;
@@ -297,9 +299,12 @@ function readServices(
       defaultNetworkName,
     );
     checkSpec(parseServiceSpec(spec), root, ['services', name], spec.task);
-    specs.push(spec);
+    read.push({ key: name, node: { ...service, mark: entry.mark }, spec });
     binds.push(...own.map((bind) => ({ service: spec.name, ...bind })));
   }
-  const named = withExtraNames(specs, mapping(node, 'services'), context);
+  readClassicPlacement(read, context);
+  linkSharingServices(read, context);
+  const specs = read.map(({ spec }) => spec);
+  const named = withNamesAtOwners(withExtraNames(specs, mapping(node, 'services'), context));
   return { services: named.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0)), binds };
 }

@@ -7,6 +7,7 @@
 import { deepEqual } from '../base/deep-equal.ts';
 import { mapContainers } from '../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../model/spec.ts';
+import { withoutShare, withoutSharedNetwork } from './without-shares.ts';
 
 /** The feature level from which the managers store stacks, and the settings below. */
 export const STACKS_LEVEL = 3;
@@ -15,7 +16,7 @@ export interface NewerSetting {
   /** The key below a service in a compose file. */
   readonly key: string;
   /** The spec as it would be without the key; an equal spec if it does not use it. */
-  omit(spec: ServiceSpec): ServiceSpec;
+  omit(spec: ServiceSpec, stack: ReadonlyMap<string, ServiceSpec>): ServiceSpec;
 }
 
 function containerSetting(key: string, field: 'privileged' | 'pullPolicy' | 'clearArgs'): NewerSetting {
@@ -24,6 +25,9 @@ function containerSetting(key: string, field: 'privileged' | 'pullPolicy' | 'cle
 }
 
 const newerSettings: readonly NewerSetting[] = [
+  { key: 'network_mode: service', omit: withoutSharedNetwork },
+  { key: 'ipc: service', omit: (spec) => withoutShare(spec, 'ipc') },
+  { key: 'pid: service', omit: (spec) => withoutShare(spec, 'pid') },
   containerSetting('privileged', 'privileged'),
   containerSetting('pull_policy', 'pullPolicy'),
   containerSetting('command: []', 'clearArgs'),
@@ -35,9 +39,10 @@ export function omitNewerSettings(
   settings: readonly NewerSetting[] = newerSettings,
 ): { readonly services: readonly ServiceSpec[]; readonly warnings: readonly string[] } {
   const warnings: string[] = [];
+  const byName = new Map(services.map((spec) => [spec.name, spec]));
   const reduced = services.map((service) =>
     settings.reduce((spec, setting) => {
-      const without = setting.omit(spec);
+      const without = setting.omit(spec, byName);
       if (!deepEqual(spec, without))
         warnings.push(
           `service ${spec.name}: ${setting.key} is ignored until the cluster is at feature level ${STACKS_LEVEL}; upgrade all managers, then deploy again`,

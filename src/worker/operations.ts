@@ -217,7 +217,11 @@ export class OperationRunner {
       const expanded = expandTask(one, data);
       return { expanded, own: { ...place, ...taskFiles(expanded, data, assignments()) } };
     });
-    const { networking: joined, mounts = [], ...namespaces } = task.providers === undefined ? {} : await this.#borrow(runtime, task, signal);
+    const {
+      networking: joined,
+      mounts = [],
+      ...namespaces
+    } = task.providers === undefined ? {} : await this.#borrow(runtime, task, signal);
     const networking = joined ?? this.#networking.get(task.id) ?? (await this.#prepareNetworks(task, signal));
     for (const { expanded, own } of containers) {
       const setup = { networking, ...own, nodeAddress, hostname };
@@ -229,7 +233,8 @@ export class OperationRunner {
 
   async #borrow(runtime: Runtime, task: Task, signal: AbortSignal): Promise<Borrowed> {
     const states = new Map<string, RuntimeTaskState | null>();
-    for (const { service, taskId } of task.providers ?? []) states.set(service, await runtime.inspect(taskId, signal));
+    for (const { service, taskId } of task.providers ?? [])
+      states.set(service, await runtime.inspect(taskId, signal));
     return borrowed(task, states);
   }
 

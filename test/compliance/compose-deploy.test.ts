@@ -199,7 +199,6 @@ const unloadable: readonly { readonly why: RegExp; readonly files: string }[] = 
   { why: /has no `image`\./, files: '075 079 085 091 165 179' },
   { why: /the network "elk" is not declared/, files: '067 069 071' },
   { why: /include\[0\]: no such file: /, files: '051' },
-  { why: /volumes_from is not supported/, files: '053 155' },
   { why: /configs\.prometheus\.file: no such file: /, files: '171' },
   // The recorded environment holds placeholders.
   { why: /external must be true or false, but is "val-variable"/, files: '049' },

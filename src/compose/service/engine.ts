@@ -50,7 +50,7 @@ export function readEngineSettings(
   });
 }
 
-/** `ipc` or `pid`. Sharing another container's namespace is ignored, because it may be on another node. */
+/** `ipc` or `pid`. The namespace of another service is read by sharing.ts. */
 function readNamespace<const T extends string>(
   service: MappingNode,
   path: string,
@@ -63,7 +63,7 @@ function readNamespace<const T extends string>(
   const value = text(node, `${path}.${key}`);
   const found = modes.find((mode) => mode === value);
   if (found === undefined && value !== '') {
-    const reason = `"${value}" is ignored: tasks share no namespaces with other containers; known: ${modes.join(', ')}`;
+    const reason = `"${value}" is ignored: use ${modes.join(', ')} or, on a service, service:NAME`;
     warn(context.warnings, node.mark, `${path}.${key}`, reason);
   }
   return found;

@@ -27,6 +27,7 @@ export const serviceKeys: KeyTable = {
     'env_file',
     'ports',
     'volumes',
+    'volumes_from',
     'tmpfs',
     'networks',
     'network_mode',
@@ -113,9 +114,6 @@ export const serviceKeys: KeyTable = {
     uts: ONE_HOST,
     volume_driver: 'set the driver on the volume, under top-level `volumes`',
   },
-  refused: {
-    volumes_from: 'name a volume under top-level `volumes` and mount it in both services',
-  },
 };
 
 /** The extension keys for init containers and sidecars, by spec field. */
@@ -140,7 +138,7 @@ export const podContainerKeys: KeyTable = {
   ...serviceKeys,
   known: [
     ...serviceKeys.known.filter(
-      (key) => !['deploy', 'build', 'container_name', 'links', ...OF_TASK].includes(key),
+      (key) => !['deploy', 'build', 'container_name', 'links', 'volumes_from', ...OF_TASK].includes(key),
     ),
     'sidecar',
   ],

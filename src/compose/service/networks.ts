@@ -18,6 +18,7 @@ import {
 } from '../yaml/reader.ts';
 import { serviceNetworkKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+import { isSharedMode } from './sharing.ts';
 
 /** The attachments to `networks`, or else to the stack's default network. */
 export function readServiceNetworks(
@@ -76,10 +77,6 @@ function readAttachment(
 
 /** Why a `network_mode` other than a predefined network has no effect. */
 const modeWarnings: readonly (readonly [RegExp, string])[] = [
-  [
-    /^(service|container):/,
-    'tasks may run on different nodes and share no network; put both services on one',
-  ],
   [/^(bridge|default)?$/, "the service is on the stack's networks instead"],
   [/^/, 'name a network under `networks`'],
 ];
@@ -95,6 +92,7 @@ export function readNetworkMode(
 ): NetworkAttachmentConfig[] | null {
   const mode = optional(service, path, 'network_mode', text);
   if (mode === undefined) return null;
+  if (isSharedMode(mode)) return [];
   const mark = service.entries.get('network_mode')?.mark ?? service.mark;
   const at = `${path}.network_mode`;
   if (predefinedNetwork(mode) === null) {

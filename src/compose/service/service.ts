@@ -53,6 +53,7 @@ import { portsOnNode, readNetworkMode, readServiceNetworks } from './networks.ts
 import { readAutoUpdate } from './auto-update.ts';
 import { readPod } from './pod.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+import { withoutSharedModes } from './sharing.ts';
 
 export { STACK_IMAGE_LABEL };
 
@@ -85,7 +86,7 @@ export function readService(
     ...runtimes,
     container: {
       ...readContainer(service, path, runtime, context, declared),
-      ...readEngineSettings(service, deploy, path, context, declared),
+      ...readEngineSettings(withoutSharedModes(service), deploy, path, context, declared),
     },
     ...readPod(service, path, context, declared),
     resources: readResources(service, deploy, path, context),

@@ -138,8 +138,8 @@ function evaluateNodes(
     .map((info): NodeExplanation => {
       const failures = recentFailures(info, version, nowMs);
       const own = pipeline
-          .failedFilters(info)
-          .map((filter) => ({ filter: filter.name, ...detailOf(filter, task, info) }));
+        .failedFilters(info)
+        .map((filter) => ({ filter: filter.name, ...detailOf(filter, task, info) }));
       return {
         nodeId: info.node.id,
         hostname: info.node.description.hostname,

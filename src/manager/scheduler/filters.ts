@@ -96,7 +96,8 @@ const engineRuntimeFilter: Filter = {
 /** An older worker would ignore `shares` and start the task with namespaces and volumes of its own. */
 const sharingFilter: Filter = {
   name: 'sharing',
-  prepare: ({ spec }) => (spec.shares === undefined ? null : ({ node }) => reportedLevel(node) >= SHARING_LEVEL),
+  prepare: ({ spec }) =>
+    spec.shares === undefined ? null : ({ node }) => reportedLevel(node) >= SHARING_LEVEL,
   explain: (count) => `swarmd is ${phrases.sharing} on ${nodesText(count)}`,
 };
 

@@ -87,7 +87,12 @@ export interface Placer {
 }
 
 /** Places the pending tasks of sharers and providers. */
-export type SharingPlanner = (view: StateView, context: PlanContext, tasks: readonly Task[], placer: Placer) => void;
+export type SharingPlanner = (
+  view: StateView,
+  context: PlanContext,
+  tasks: readonly Task[],
+  placer: Placer,
+) => void;
 
 /** Plans the placement of every task in PENDING. Without `placeSharing`, sharers and providers stay pending. */
 export function planScheduling(
@@ -349,7 +354,13 @@ function rank(
 }
 
 /** Assigns the task. Returns true if that changes the ranking of other nodes. */
-function assign(draft: Draft, task: Task, info: NodeInfo, pipeline: Pipeline, more?: Pick<Task, 'providers'>): boolean {
+function assign(
+  draft: Draft,
+  task: Task,
+  info: NodeInfo,
+  pipeline: Pipeline,
+  more?: Pick<Task, 'providers'>,
+): boolean {
   const claim = claimOf(task, info);
   const place = { nodeId: info.node.id, status: draft.status };
   const patch = claim === null && more === undefined ? place : { ...place, ...claim, ...more };

@@ -144,7 +144,12 @@ function obstacleOn(
   return null;
 }
 
-function missingGlobalProvider(view: StateView, groups: Groups, task: Task, info: NodeInfo): string | undefined {
+function missingGlobalProvider(
+  view: StateView,
+  groups: Groups,
+  task: Task,
+  info: NodeInfo,
+): string | undefined {
   return providerNames(task.spec).find((name) => {
     const service = view.byName('service', name);
     if (service === undefined || !isGlobal(service)) return false;

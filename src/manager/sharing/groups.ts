@@ -88,7 +88,9 @@ export class Groups {
     for (const member of found)
       for (const other of [...this.#providersOf(member), ...this.#sharersOf(member)]) found.add(other);
     const byName = [...found].sort(
-      (a, b) => Number(a.service.spec.name > b.service.spec.name) - Number(a.service.spec.name < b.service.spec.name) || a.slot - b.slot,
+      (a, b) =>
+        Number(a.service.spec.name > b.service.spec.name) -
+          Number(a.service.spec.name < b.service.spec.name) || a.slot - b.slot,
     );
     const visited = new Set<Member>();
     const ordered: Member[] = [];

@@ -36,7 +36,12 @@ interface Run {
 }
 
 /** Places `pending`, which holds only tasks of sharers and providers. */
-export function placeGroups(view: StateView, time: PlanContext, pending: readonly Task[], placer: Placer): void {
+export function placeGroups(
+  view: StateView,
+  time: PlanContext,
+  pending: readonly Task[],
+  placer: Placer,
+): void {
   const groups = new Groups(view);
   const run: Run = { view, groups, time, placer, assigned: new Map(), replaced: new Map() };
   const done = new Set<Member>();
@@ -86,9 +91,7 @@ function chooseNode(run: Run, fit: GroupFit): NodeInfo | string {
   const usage = run.view.derived(clusterUsage);
   const accepts = (info: NodeInfo): boolean => fit.obstacleOn(info) === null;
   const byHome = Map.groupBy(fit.candidates, ({ home }) => home);
-  const homes = [...byHome]
-    .sort(([, a], [, b]) => b.length - a.length)
-    .flatMap(([home]) => home ?? []);
+  const homes = [...byHome].sort(([, a], [, b]) => b.length - a.length).flatMap(([home]) => home ?? []);
   const mayMove =
     homes.every(({ takesTasks }) => takesTasks) &&
     fit.candidates.some(({ member }) => isPending(member) && !isJob(member.service.spec));
@@ -101,7 +104,11 @@ function chooseNode(run: Run, fit: GroupFit): NodeInfo | string {
 }
 
 /** Ranks by the first provider's spread and strategy, and by the preferences of all members. */
-function bestNode({ view, time, replaced }: Run, fit: GroupFit, accepts: (info: NodeInfo) => boolean): NodeInfo | null {
+function bestNode(
+  { view, time, replaced }: Run,
+  fit: GroupFit,
+  accepts: (info: NodeInfo) => boolean,
+): NodeInfo | null {
   const { task, pipeline, member } = fit.candidates[0] as Candidate;
   const { placement } = task.spec;
   const preferences = fit.candidates.flatMap((one) => one.pipeline.unmet ?? []);
@@ -122,7 +129,9 @@ function bestNode({ view, time, replaced }: Run, fit: GroupFit, accepts: (info: 
   };
   const usage = view.derived(clusterUsage);
   // A shortlist knows the preferences of one task only.
-  return (preferences.length > 0 ? rankAll(usage.nodes, group) : rankFor(usage, [task], pipeline, group)).best();
+  return (
+    preferences.length > 0 ? rankAll(usage.nodes, group) : rankFor(usage, [task], pipeline, group)
+  ).best();
 }
 
 /** Assigns `task` if its providers are on the node and it has room now. `checked` is the task as the filters see it. */
@@ -132,7 +141,10 @@ function assignTo(run: Run, task: Task, checked: Task, info: NodeInfo): void {
   for (const service of providerNames(task.spec)) {
     const member = groups.providerOf(task, service, info.node.id);
     const provider = member && usableTask(task, member);
-    const isPlaced = provider?.nodeId === info.node.id && provider.status.state !== 'pending' && provider.status.state !== 'new';
+    const isPlaced =
+      provider?.nodeId === info.node.id &&
+      provider.status.state !== 'pending' &&
+      provider.status.state !== 'new';
     if (provider === undefined || !(isPlaced || assigned.get(provider) === info)) {
       placer.wait(task, `${AWAITS_PROVIDER_MESSAGE}: ${describeProvider(view, service, member, provider)}`);
       return;
@@ -141,7 +153,8 @@ function assignTo(run: Run, task: Task, checked: Task, info: NodeInfo): void {
   }
   const pipeline = preparePipeline(checked, view.derived(clusterUsage));
   if (pipeline.accepts(info)) {
-    if (placer.assign(task, info, pipeline, providers.length === 0 ? {} : { providers })) assigned.set(task, info);
+    if (placer.assign(task, info, pipeline, providers.length === 0 ? {} : { providers }))
+      assigned.set(task, info);
   } else if (isBehindPredecessor(view, task)) placer.wait(task, AWAITS_PLACE_MESSAGE);
   else placer.refuse(task, pipeline.explain([info]));
 }
@@ -150,7 +163,12 @@ function isBehindPredecessor(view: StateView, { desiredState, delayedStart }: Ta
   return desiredState === 'ready' && holdsPlace(view.get('task', delayedStart?.afterTask ?? '') ?? null);
 }
 
-function describeProvider(view: StateView, name: string, member: Member | undefined, task: Task | undefined): string {
+function describeProvider(
+  view: StateView,
+  name: string,
+  member: Member | undefined,
+  task: Task | undefined,
+): string {
   if (view.byName('service', name) === undefined) return `${name} does not exist`;
   if (member === undefined) return `${name} has no replicas`;
   return task === undefined ? `${memberName(member)} does not run` : `${memberName(member)} has no node yet`;

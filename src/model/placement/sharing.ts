@@ -35,3 +35,12 @@ export function networkProvider({ shares }: Sharer): string | undefined {
 export function needsRunning({ shares = [] }: Sharer, provider: string): boolean {
   return shares.some(({ kind, service }) => service === provider && kind !== 'volumes');
 }
+
+/** The service at the end of a chain of shared networks, which has the addresses. The chain must have no cycle. */
+export function networkOwner<T extends { readonly task: Sharer }>(
+  spec: T,
+  byName: ReadonlyMap<string, T>,
+): T {
+  const provider = byName.get(networkProvider(spec.task) ?? '');
+  return provider === undefined ? spec : networkOwner(provider, byName);
+}

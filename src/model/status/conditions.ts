@@ -26,7 +26,10 @@ interface Condition<Type extends string, Reason extends string> {
 
 export type TaskCondition =
   /** The task is on its way to running; nothing is wrong. */
-  | Condition<'Waiting', 'Scheduling' | 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'Preparing'>
+  | Condition<
+      'Waiting',
+      'Scheduling' | 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'Preparing'
+    >
   /** The task cannot advance; it is retried. */
   | Condition<'Blocked', 'AllocationFailed' | 'Retrying' | 'NotReady'>
   | (Condition<'Blocked', 'Unschedulable'> & { readonly filters: readonly FilterReason[] })

@@ -64,7 +64,9 @@ export const AWAITS_VOLUME_MESSAGE = 'waiting for the previous user of its volum
 export const AWAITS_PROVIDER_MESSAGE = 'waiting for the service that it shares with';
 
 /** What a pending task without an error is waiting for. */
-export function pendingReasonOf(message: string): 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'Scheduling' {
+export function pendingReasonOf(
+  message: string,
+): 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'Scheduling' {
   if (message === AWAITS_PLACE_MESSAGE) return 'AwaitingPredecessor';
   if (message.startsWith(AWAITS_PROVIDER_MESSAGE)) return 'AwaitingProvider';
   return message.startsWith(AWAITS_VOLUME_MESSAGE) ? 'AwaitingVolume' : 'Scheduling';

@@ -83,7 +83,9 @@ function settle(local: LocalTask, context: StepContext): Advance | null {
     return local.stuck === null ? null : { kind: 'record', local: { ...local, stuck: null } };
   }
   if (local.observed === null) return { kind: 'forget' };
-  return !context.leaving && lendsVolumes(local.id, context.tasks) ? null : { kind: 'run', operation: 'remove' };
+  return !context.leaving && lendsVolumes(local.id, context.tasks)
+    ? null
+    : { kind: 'run', operation: 'remove' };
 }
 
 function bringDown(local: LocalTask, observed: Observation | null, context: StepContext): Advance | null {
@@ -315,6 +317,10 @@ export function afterFailure(
     const status = { ...local.status, message, error: failure.message, at: nowMs };
     return { local: isReported ? retrying : { ...retrying, status }, mustReport: !isReported };
   }
-  const ended = fail({ ...idle, attempts: 0 }, { nowMs, complete: true, leaving: false, tasks: new Map() }, failure.message);
+  const ended = fail(
+    { ...idle, attempts: 0 },
+    { nowMs, complete: true, leaving: false, tasks: new Map() },
+    failure.message,
+  );
   return { local: ended.kind === 'status' ? ended.local : idle, mustReport: true };
 }

@@ -21,15 +21,7 @@ import {
   podState,
   sidecarsOf,
 } from '../core/pod.ts';
-import type {
-  Needs,
-  PodShape,
-  Runtime,
-  RuntimeTaskState,
-  TaskNetworking,
-  TaskPurpose,
-  TaskSetup,
-} from '../types.ts';
+import type { Needs, PodShape, Runtime, RuntimeTaskState, TaskPurpose, TaskSetup } from '../types.ts';
 import { namespaceOf } from '../core/sharing.ts';
 
 type Containers = Required<Runtime>;

@@ -67,7 +67,7 @@ describe('privileges and namespaces', () => {
 
   it('unsupported options produce warnings', () => {
     const plan = load(
-      'services: {web: {image: x, pid: "service:db", ipc: "container:a", security_opt: ["systempaths=unconfined"], privileged: true}}',
+      'services: {web: {image: x, pid: other, ipc: other, security_opt: ["systempaths=unconfined"], privileged: true}}',
     );
     assert.deepEqual(
       plan.warnings.map(({ key }) => key).sort(),
@@ -230,8 +230,6 @@ describe('network_mode', () => {
 
   it('warns about other modes, and rejects contradictory settings', () => {
     for (const [mode, reason] of [
-      ['service:db', /share no network/],
-      ['container:x', /share no network/],
       ['bridge', /on the stack's networks/],
       ['other', /under `networks`/],
     ] as const) {

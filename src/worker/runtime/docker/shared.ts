@@ -21,7 +21,8 @@ export function sharedMounts({ Mounts, HostConfig }: Info): Mount[] {
       return [{ type: 'volume', source: Name, target, readOnly: !RW, volume }];
     }
     if (Type !== 'bind' || isMemoryPath(Source) || Source.includes(FILES_VOLUME_PREFIX)) return [];
-    const propagation = Propagation === '' ? {} : { bindPropagation: Propagation as NonNullable<Mount['bindPropagation']> };
+    const propagation =
+      Propagation === '' ? {} : { bindPropagation: Propagation as NonNullable<Mount['bindPropagation']> };
     return [{ type: 'bind', source: Source, target, readOnly: !RW, ...propagation }];
   });
 }

@@ -16,7 +16,12 @@ export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo):
   const { State } = info;
   const container = { containerId: info.Id, pid: State.Pid };
   const mounts = sharedMounts(info);
-  const base = { taskId, ports: portMappings(info), ...(mounts.length === 0 ? {} : { mounts }), ...podOf(taskId, info) };
+  const base = {
+    taskId,
+    ports: portMappings(info),
+    ...(mounts.length === 0 ? {} : { mounts }),
+    ...podOf(taskId, info),
+  };
   if (isUp(info)) {
     const status = State.Health?.Status;
     const health =
