@@ -18,12 +18,16 @@ export const UNSCHEDULABLE_MS = 60_000;
 /** The same limit for a task that has started but is not ready. */
 export const NOT_READY_MS = 600_000;
 
+/** How long a dependency must have failed. The managers may not yet have seen the change that repairs it. */
+export const DEPENDENCY_FAILED_MS = 2_000;
+
 /** Tracks one service across the polls of a wait. */
 export class ProgressDeadline {
   readonly #endedBefore: ReadonlySet<string>;
   readonly #failures = new Map<string, Set<string>>();
   #stuckSince: number | null = null;
   #done = -1;
+  #dependency = { state: 'waiting', since: 0 };
 
   /** `tasks` are the service's tasks when the wait begins. */
   constructor(tasks: readonly Task[]) {
@@ -32,6 +36,13 @@ export class ProgressDeadline {
 
   /** Returns why further waiting is pointless, or null. `done` is the number of tasks that have converged. */
   check(service: ServiceView, tasks: readonly Task[], done: number, nowMs: number): Problem | null {
+    const wait = service.dependencyStatus?.wait;
+    const dependencyState = wait?.state ?? 'waiting';
+    if (dependencyState !== this.#dependency.state) this.#dependency = { state: dependencyState, since: nowMs };
+    if (wait !== undefined) {
+      const limitMs = { waiting: Infinity, failing: UNSCHEDULABLE_MS, failed: DEPENDENCY_FAILED_MS }[wait.state];
+      return nowMs - this.#dependency.since < limitMs ? null : { message: wait.problem };
+    }
     const own = tasks.filter((task) => isCurrent(service, task) && task.desiredState !== 'remove');
     const failing = this.#countFailures(service, own);
     const { state } = service.updateStatus ?? {};

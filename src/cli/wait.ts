@@ -29,11 +29,13 @@ export interface WaitOptions {
   readonly isRollback?: boolean;
   /** Wait for the run that was just started. Otherwise a scheduled job has nothing to wait for. */
   readonly isRun?: boolean;
+  /** Called when the service begins to wait for a dependency, or for another one. */
+  readonly onDependency?: (message: string) => void;
 }
 
 export type WaitOutcome =
   /** `isScheduled`: a job that has nothing to do before it is due. */
-  | { readonly kind: 'converged'; readonly isScheduled?: true }
+  | { readonly kind: 'converged'; readonly isScheduled?: true; readonly isComplete?: true }
   /** `failing`: its tasks keep failing or cannot be scheduled. */
   | (Problem & { readonly kind: 'rolled-back' | 'paused' | 'rollback-paused' | 'timeout' | 'failing' })
   | { readonly kind: 'interrupted' };
@@ -93,6 +95,7 @@ export async function waitForService(
   const stability = new StabilityWindow();
   let deadline: ProgressDeadline | null = null;
   let rollbackCause: Problem | null = null;
+  let awaited = '';
   try {
     for (;;) {
       const { view, service, tasks } = await poll(api, ref, options, cli);
@@ -103,6 +106,9 @@ export async function waitForService(
         if (!options.quiet) printLine(cli, `service ${name} ${due}`);
         return { kind: 'converged', isScheduled: true };
       }
+      const dependency = service.dependencyStatus?.wait?.message ?? awaited;
+      if (dependency !== awaited) options.onDependency?.(dependency);
+      awaited = dependency;
       if (service.updateStatus?.state === 'rollback_started') rollbackCause = view.interruption;
       const ended = endOf(view, rollbackCause);
       if (ended !== null) {
@@ -117,7 +123,7 @@ export async function waitForService(
         const left = view.desired === 0 ? 0 : Math.min(monitorMs(service), options.watchMaxMs) - stableMs;
         if (left <= 0) {
           screen.show(view, `verify: service ${name} converged`);
-          return { kind: 'converged' };
+          return service.runsOnce === true ? { kind: 'converged', isComplete: true } : { kind: 'converged' };
         }
         screen.show(view, `verify: waiting ${humanDuration(left + 999)} to see that the tasks are stable`);
       }
@@ -167,7 +173,7 @@ function isJob({ spec: { mode } }: ServiceView): boolean {
 
 /** How long running tasks are monitored before they count as stable. Completed jobs need no monitoring. */
 function monitorMs(service: ServiceView): number {
-  return isJob(service) ? 0 : Math.max(0, service.spec.update.monitorMs);
+  return isJob(service) || service.runsOnce === true ? 0 : Math.max(0, service.spec.update.monitorMs);
 }
 
 /**
@@ -274,6 +280,7 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
 
 function outcomeText(outcome: WaitOutcome): string {
   if (outcome.kind !== 'converged') return outcome.kind === 'rollback-paused' ? 'paused' : outcome.kind;
+  if (outcome.isComplete === true) return 'complete';
   return outcome.isScheduled === true ? 'scheduled' : 'running';
 }
 
@@ -288,7 +295,10 @@ export async function waitForServices(
     refs.map(async (ref) => {
       const options = optionsOf(ref);
       try {
-        const outcome = await waitForService(cli, api, ref, { ...options, quiet: true });
+        const onDependency = (message: string): void => {
+          if (!options.quiet) printLine(cli, `${ref}: ${escapeValue(message)}`);
+        };
+        const outcome = await waitForService(cli, api, ref, { onDependency, ...options, quiet: true });
         if (!options.quiet) printLine(cli, `${ref}: ${outcomeText(outcome)}`);
         const isNameless =
           outcome.kind === 'rolled-back' || outcome.kind === 'paused' || outcome.kind === 'rollback-paused';

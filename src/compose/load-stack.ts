@@ -36,6 +36,7 @@ import {
 } from './yaml/reader.ts';
 import { readBuilds, type ServiceBuild, withBuiltImage } from './service/build.ts';
 import { withExtraNames } from './service/extra-names.ts';
+import { withDependencies } from './service/depends-on.ts';
 import { readService } from './service/service.ts';
 import { rootKeys } from './service/keys.ts';
 import type { Lookup } from './substitute.ts';
@@ -304,7 +305,7 @@ function readServices(
   }
   readClassicPlacement(read, context);
   linkSharingServices(read, context);
-  const specs = read.map(({ spec }) => spec);
+  const specs = withDependencies(read, context);
   const named = withNamesAtOwners(withExtraNames(specs, mapping(node, 'services'), context));
   return { services: named.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0)), binds };
 }

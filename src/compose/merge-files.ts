@@ -2,13 +2,14 @@
  * Merges compose files: later scalars win, mappings merge and lists append. Exceptions within a service:
  *
  * - `command`, `entrypoint` and a health check's `test` are replaced.
- * - `environment`, `labels` and `networks` merge by name, in either syntax.
+ * - `environment`, `labels`, `networks` and `depends_on` merge by name, in either syntax.
  * - Volumes merge by target; secrets and configs by source.
  * - `logging` is replaced if the driver differs.
  *
  * `!reset` drops a key of the earlier file, and `!override` replaces its whole value.
  */
 import { containsError } from './collect-errors.ts';
+import { longDependsOn } from './service/depends-on.ts';
 import { podKeys } from './service/keys.ts';
 import type { MappingEntry, MappingNode, SequenceNode, YamlNode } from './yaml/tree.ts';
 
@@ -54,6 +55,8 @@ function mergeNodes(base: YamlNode, override: YamlNode, path: readonly string[])
   if (override.kind === 'scalar' && override.value === null) return base;
   const key = path.at(-1) ?? '';
   const inService = path[0] === 'services' && path.length >= 3;
+  if (inService && path.length === 3 && key === 'depends_on')
+    return mergeMappings(longDependsOn(base), longDependsOn(override), path);
   if (inService && BY_NAME.has(key)) return mergeMappings(asMapping(base), asMapping(override), path);
   if (key === 'logging' && driverDiffers(base, override)) return override;
   if (base.kind === 'mapping' && override.kind === 'mapping') return mergeMappings(base, override, path);

@@ -47,6 +47,8 @@ export interface AutoscaleView {
 /** A service with its task counts and conditions. */
 export interface ServiceView extends Service {
   readonly taskCounts: { readonly running: number; readonly desired: number; readonly completed: number };
+  /** Another service waits for it to complete, so its tasks run once per change. Absent for jobs. */
+  readonly runsOnce?: true;
   /** Absent in responses of 0.1.0: read it with `serviceConditionsOf`. */
   readonly conditions?: ServiceConditions;
 }

@@ -21,6 +21,7 @@ import type {
   TaskSpec,
 } from './spec.ts';
 import type { Stack, StackRevision } from './stack/objects.ts';
+import type { DependencyStatus } from './status/dependency-status.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
 
 export type { Meta };
@@ -258,6 +259,7 @@ export interface Service {
   /** Jobs that have, or had, a schedule: their tasks belong to the last run, if there was one. */
   readonly scheduleStatus?: ScheduleStatus;
   readonly autoscaleStatus?: AutoscaleStatus;
+  readonly dependencyStatus?: DependencyStatus;
   readonly autoUpdateStatus?: AutoUpdateStatus;
   /** Set by removal: the reaper deletes the service once its tasks are gone. */
   readonly pendingDelete: boolean;

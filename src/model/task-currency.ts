@@ -1,16 +1,30 @@
 /** Whether a task is up to date with its service's spec. */
 import { deepEqual } from '../base/deep-equal.ts';
 import type { Service, Task } from './objects.ts';
-import type { EndpointSpec, TaskSpec } from './spec.ts';
+import type { EndpointSpec, ServiceSpec, TaskSpec } from './spec.ts';
 
 /** Whether an update would keep the task, ignoring placement. Scaling, for example, leaves all tasks up to date. */
-export function isUpToDate(service: Pick<Service, 'spec' | 'specVersion'>, task: Task): boolean {
+export function isUpToDate(
+  service: Pick<Service, 'spec' | 'specVersion' | 'dependencyStatus'>,
+  task: Task,
+): boolean {
   if (service.specVersion === task.specVersion) return true;
-  const { task: desired, endpoint } = service.spec;
+  if (predatesRestart(service, task)) return false;
+  return runSameTasks({ task: task.spec, endpoint: task.endpointSpec ?? service.spec.endpoint }, service.spec);
+}
+
+/** Whether the task is older than its service's last restart after an updated dependency. */
+export function predatesRestart({ dependencyStatus }: Pick<Service, 'dependencyStatus'>, task: Task): boolean {
+  return task.specVersion < (dependencyStatus?.restartVersion ?? 0);
+}
+
+type Template = Pick<ServiceSpec, 'task' | 'endpoint'>;
+
+/** Whether tasks of the two specs are interchangeable, ignoring placement. */
+export function runSameTasks(a: Template, b: Template): boolean {
   return (
-    deepEqual({ ...task.spec, placement: null }, { ...desired, placement: null }) &&
-    (task.endpointSpec === undefined ||
-      taskEndpoint(task.endpointSpec, task.spec) === taskEndpoint(endpoint, desired))
+    deepEqual({ ...a.task, placement: null }, { ...b.task, placement: null }) &&
+    taskEndpoint(a.endpoint, a.task) === taskEndpoint(b.endpoint, b.task)
   );
 }
 

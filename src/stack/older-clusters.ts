@@ -31,6 +31,7 @@ const newerSettings: readonly NewerSetting[] = [
   containerSetting('privileged', 'privileged'),
   containerSetting('pull_policy', 'pullPolicy'),
   containerSetting('command: []', 'clearArgs'),
+  { key: 'depends_on', omit: ({ dependsOn: _omitted, ...spec }) => spec },
 ];
 
 /** The services without the settings that need {@link STACKS_LEVEL}, and a warning for each one that is omitted. */

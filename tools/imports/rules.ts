@@ -25,6 +25,7 @@ const PURE_MANAGER = [
   'manager/state/**',
   'manager/orchestrator/**',
   'manager/update/**',
+  'manager/dependencies/**',
   'manager/scheduler/**',
   'manager/sharing/**',
   'manager/allocator/**',
@@ -86,6 +87,12 @@ export const importRules: readonly ImportRule[] = [
   {
     files: ['manager/sharing/**'],
     mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/scheduler/**'],
+    pure: true,
+  },
+  // Dependencies are judged by the orchestrators' slots and the updater's view of outdated tasks.
+  {
+    files: ['manager/dependencies/**'],
+    mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/update/**'],
     pure: true,
   },
   // The chain of all planners, run by the control loop and on a tentative copy.

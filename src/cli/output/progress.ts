@@ -68,10 +68,25 @@ export function progressView(
   nodes: readonly ClusterNode[],
   nowMs: number,
 ): ProgressView {
+  const { kind } = service.spec.mode;
+  const isJob = kind === 'replicated-job' || kind === 'global-job';
+  const view = isJob ? jobView(service, tasks) : slotsView(service, tasks, nodes, nowMs);
+  const { hold, wait } = service.dependencyStatus ?? {};
+  if ((hold ?? wait) === undefined) return view;
+  const waiting = [wait?.message ?? '', wait?.problem ?? ''].filter((line) => line !== '');
+  const lines = [...view.lines, ...waiting];
+  return { ...view, state: 'progressing', lines, errors: waiting.map((message) => ({ message })) };
+}
+
+function slotsView(
+  service: ServiceView,
+  tasks: readonly Task[],
+  nodes: readonly ClusterNode[],
+  nowMs: number,
+): ProgressView {
   const { mode } = service.spec;
-  if (mode.kind === 'replicated-job' || mode.kind === 'global-job') return jobView(service, tasks);
   const slots =
-    mode.kind === 'replicated' ? replicatedSlots(tasks, mode.replicas) : globalSlots(tasks, nodes);
+    mode.kind === 'replicated' ? replicatedSlots(tasks, mode.replicas) : globalSlots(tasks, nodes, service.runsOnce === true);
   const desired =
     mode.kind === 'replicated' ? mode.replicas : Math.max(slots.length, service.taskCounts.desired);
   const done = slots.filter((slot) => slot.current !== undefined && isDone(service, slot.current)).length;
@@ -120,6 +135,7 @@ function updateOutcome(service: ServiceView): ProgressView['state'] | null {
  */
 function isDone(service: ServiceView, task: Task): boolean {
   const isOver = task.status.state === 'complete' && task.finished === true;
+  if (!isOver && service.runsOnce === true) return false;
   if (!isOver && (task.status.state !== 'running' || task.desiredState !== 'running')) return false;
   return isUpToDate(service, task);
 }
@@ -156,14 +172,14 @@ function replicatedSlots(tasks: readonly Task[], replicas: number): Slot[] {
   return slots.sort((a, b) => a - b).map((slot, i) => slotOf(String(i + 1), bySlot.get(slot) ?? []));
 }
 
-function globalSlots(tasks: readonly Task[], nodes: readonly ClusterNode[]): Slot[] {
+function globalSlots(tasks: readonly Task[], nodes: readonly ClusterNode[], runsOnce: boolean): Slot[] {
   const byNode = new Map<string, Task[]>();
   for (const task of tasks) {
     if (task.nodeId !== '' && task.desiredState !== 'remove')
       byNode.set(task.nodeId, [...(byNode.get(task.nodeId) ?? []), task]);
   }
   return [...byNode]
-    .filter(([, own]) => own.some(shouldRun))
+    .filter(([, own]) => own.some((task) => shouldRun(task) || (runsOnce && task.finished === true)))
     .map(([nodeId, own]) => {
       const hostname = nodes.find((node) => node.id === nodeId)?.description.hostname;
       return slotOf(hostname ?? nodeId.slice(0, 12), own);
@@ -179,7 +195,9 @@ function slotLine(slot: Slot, label: string): string {
       ? `${label}: waiting`
       : `${label}: ${failed.status.state} (${failed.status.error})`;
   }
-  const waiting = waitingFor(task) || taskWarnings(task).join('; ');
+  // The view has one line for what the whole service waits for.
+  const isHeld = findCondition(task, 'Waiting')?.reason === 'AwaitingDependency';
+  const waiting = (isHeld ? '' : waitingFor(task)) || taskWarnings(task).join('; ');
   return `${label}: ${task.status.state.padEnd(9)} ${bar(task.status.state)}${waiting === '' ? '' : ` ${waiting}`}`;
 }
 

@@ -27,7 +27,6 @@ import {
   parsed,
   itemsOf,
   text,
-  textList,
   textMap,
   warn,
   wrongKind,
@@ -99,7 +98,6 @@ export function readService(
       logDriver: optional(service, path, 'logging', (node, at) => readLogging(node, at, context)),
     }),
   };
-  checkDependsOn(service, path);
   const autoscale = readAutoscale(deploy, path, context);
   return {
     ...defaultServiceSpec,
@@ -125,13 +123,6 @@ export function readService(
       autoscale,
     }),
   };
-}
-
-/** Validates only the syntax of `depends_on`: a cluster has no start order, and services retry their dependencies. */
-function checkDependsOn(service: MappingNode, path: string): void {
-  const node = get(service, 'depends_on');
-  if (node === undefined || node.kind === 'mapping') return;
-  textList(node, `${path}.depends_on`);
 }
 
 function readLogging(

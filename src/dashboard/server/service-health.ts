@@ -32,6 +32,10 @@ const LABELS: Readonly<Record<HealthCondition['reason'], string>> = {
   Starting: 'starting',
   Updating: 'updating',
   RollingBack: 'rolling back',
+  Completing: 'running',
+  AwaitingDependency: 'waiting',
+  DependencyFailing: 'dependency failing',
+  DependencyFailed: 'dependency failed',
   RecentFailures: 'running',
   RolledBack: 'rolled back',
   Unschedulable: 'unschedulable',
@@ -58,7 +62,8 @@ export function serviceHealth(service: ScaledView, tasks: readonly Task[], nowMs
   const [limit] =
     autoscaling === undefined ? [] : (autoscaling.conditions ?? scalingConditions(service, autoscaling));
   // A newer manager may send codes that these tables lack.
-  const severity = SEVERITIES[type] ?? 'notice';
+  const waits = reason === 'AwaitingDependency' || reason === 'DependencyFailing';
+  const severity = waits ? 'notice' : (SEVERITIES[type] ?? 'notice');
   const state = LABELS[reason] ?? reason;
   if (type === 'Terminating') return { severity, reason, state, finding: null };
   if (limit !== undefined && (severity === 'fine' || severity === 'notice')) {

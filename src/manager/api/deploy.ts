@@ -8,6 +8,7 @@ import { deployedServiceSchema } from '../../model/validation/rpc-schema.ts';
 import type { Action } from '../state/actions.ts';
 import { commitLatest, rejectionError } from './commit.ts';
 import { credentialActions } from './credentials.ts';
+import { requireNoCycle } from './dependency-cycles.ts';
 import { findService } from './lookup.ts';
 import type { NodeApiContext } from './context.ts';
 import { newService, removal, updatedService } from './services.ts';
@@ -27,6 +28,7 @@ export async function deployServices(
       };
       for (const id of leaving) step(removal(context.view, id));
       for (const service of requested) step(change(context, service));
+      requireNoCycle(context.view, requested.flatMap(({ spec }) => context.view.byName('service', spec.name)?.spec ?? []));
     });
   await commitLatest(context, build, signal);
   return null;

@@ -13,6 +13,7 @@ import { commit } from './commit.ts';
 import type { ApiContext } from './context.ts';
 import { findNetwork, requireFreeName } from './lookup.ts';
 import { required } from './services.ts';
+import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 
 /** The metadata of an object that is not stored yet. */
 export const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
@@ -70,7 +71,7 @@ export async function removeNetwork(
     );
   }
   rejectIfInUse('network', network.spec.name, context.view, (service) =>
-    service.spec.task.networks.some((attachment) => attachment.target === network.id),
+    taskSpecsInUse(service).some(({ networks }) => networks.some(({ target }) => target === network.id)),
   );
   const containers = [...context.view.all('node')].flatMap(({ containers: all = [] }) =>
     all.filter(({ networkId }) => networkId === network.id).map(({ container }) => container),

@@ -19,6 +19,7 @@ import type { ApiContext } from './context.ts';
 import { findConfig, findSecret, requireFreeName } from './lookup.ts';
 import { NEW_META, rejectIfInUse } from './objects.ts';
 import { required } from './services.ts';
+import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 
 /** What differs between secrets and configs. */
 interface Kind<T extends Secret | Config> {
@@ -101,7 +102,7 @@ export const secretMethods = methodsOf<Secret>({
   table: 'secret',
   find: findSecret,
   parse: parseSecretSpec,
-  isUsed: ({ id }, service) => secretIdsOf(service.spec.task).includes(id),
+  isUsed: ({ id }, service) => taskSpecsInUse(service).flatMap(secretIdsOf).includes(id),
   shown: withoutData,
 });
 
@@ -109,6 +110,6 @@ export const configMethods = methodsOf<Config>({
   table: 'config',
   find: findConfig,
   parse: parseConfigSpec,
-  isUsed: ({ id }, service) => configIdsOf(service.spec.task).includes(id),
+  isUsed: ({ id }, service) => taskSpecsInUse(service).flatMap(configIdsOf).includes(id),
   shown: (config) => config,
 });

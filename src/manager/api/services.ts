@@ -6,19 +6,25 @@ import { newId, type ServiceId } from '../../model/ids.ts';
 import { type ClusterNode, STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts';
+import { isUpToDate } from '../../model/task-currency.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
 import { type TaskView, withConditions } from '../../model/status/conditions.ts';
 import { scalingConditions, serviceConditions } from '../../model/status/service-conditions.ts';
 import type { Parsed } from '../../model/validation/schema.ts';
+import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
+import { holdStart } from '../orchestrator/hold.ts';
 import { runningState } from '../orchestrator/restart.ts';
 import { isRunning, scheduled, withRun } from '../orchestrator/schedules.ts';
+import { slotsOf } from '../orchestrator/slots.ts';
 import { startRollback, startUpdate } from '../update/start.ts';
 import type { Action } from '../state/actions.ts';
+import { runsOnce } from '../state/dependency-index.ts';
 import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from './commit.ts';
 import type { ApiContext } from './context.ts';
 import { credentialActions } from './credentials.ts';
+import { requireNoCycle } from './dependency-cycles.ts';
 import { findNode, findService, findTask, requireFreeName } from './lookup.ts';
 import { withVolumeWarnings } from './volume-views.ts';
 
@@ -36,6 +42,7 @@ export async function createService(
 ): Promise<ServiceView> {
   const { view } = context;
   const service = newService(context, params);
+  requireNoCycle(view, [service.spec]);
   const credentials = credentialActions(view, service, params.registryAuth ?? null);
   await commit(context, [{ kind: 'create', table: 'service', object: service }, ...credentials], signal);
   return viewOf(context, view.get('service', service.id) ?? service);
@@ -50,7 +57,7 @@ export function newService(
   const spec = resolveReferences(view, required(parseServiceSpec(params.spec)));
   requireFreeName(view, 'service', spec.name);
   requireFreePorts(view, spec, null);
-  return {
+  return holdStart({
     id: newId<ServiceId>(context.random),
     meta: { version: 0, createdAt: 0, updatedAt: 0 },
     spec,
@@ -60,7 +67,7 @@ export function newService(
       ? {}
       : { scheduleStatus: scheduled(spec.schedule, null, context.nowMs()) }),
     pendingDelete: false,
-  };
+  });
 }
 
 export async function updateService(
@@ -206,7 +213,7 @@ export function listTasks(view: StateView, params: ApiParams<'task.list'>): Task
   // Few tasks are ever displaced, and finding them by their records is cheaper than examining every task's mounts.
   const displaced = new Set(Array.from(view.all('volume'), (record) => record.displaced?.taskId));
   return selectTasks(view, params).map((task) =>
-    displaced.has(task.id) ? taskView(view, task) : withConditions(task),
+    displaced.has(task.id) ? taskView(view, task) : withHeldUpdate(withConditions(task), view.get('service', task.serviceId)),
   );
 }
 
@@ -226,7 +233,7 @@ export function inspectTask(view: StateView, ref: string): TaskView {
 }
 
 function taskView(view: StateView, task: Task): TaskView {
-  return withConditions(withVolumeWarnings(view, task));
+  return withHeldUpdate(withConditions(withVolumeWarnings(view, task)), view.get('service', task.serviceId));
 }
 
 async function replace(
@@ -236,6 +243,7 @@ async function replace(
   signal: AbortSignal,
   others: readonly Action[] = [],
 ): Promise<ServiceView> {
+  requireNoCycle(context.view, [next.spec]);
   const expect = current.meta.version;
   await commit(context, [{ kind: 'update', table: 'service', object: next, expect }, ...others], signal);
   return viewOf(context, context.view.get('service', current.id) ?? next);
@@ -254,7 +262,9 @@ function viewOf(
   nodes = service.endpoint.ports.length === 0 ? [] : nodesWithWarnings(context.view),
 ): ServiceView {
   const tasks = [...context.view.tasksOfService(service.id)];
-  const counted = { ...service, taskCounts: taskCountsOf(context.view, service, tasks) };
+  const isOnce = runningState(service) === 'running' && runsOnce(context.view, service);
+  const taskCounts = taskCountsOf(context.view, service, tasks);
+  const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
   return { ...counted, conditions: serviceConditions(counted, tasks, nodes, context.nowMs()) };
 }
 
@@ -279,6 +289,13 @@ export function taskCountsOf(
     if (alive && task.status.state === 'running') running += 1;
     if (task.desiredState === goal) wanted += 1;
     if (task.status.state === 'complete') completed += 1;
+  }
+  if (goal === 'running' && runsOnce(view, service)) {
+    // The completed tasks of earlier changes are history.
+    completed = slotsOf(view, service).filter(
+      ({ finished }) => finished?.status.state === 'complete' && isUpToDate(service, finished),
+    ).length;
+    wanted += completed;
   }
   return { running, desired: desiredTasks(service, wanted), completed };
 }

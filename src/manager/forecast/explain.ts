@@ -18,6 +18,8 @@ import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { taskStateRank } from '../../model/task-state.ts';
 import { findCondition } from '../../model/status/conditions.ts';
+import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
+import { awaitsDependency } from '../../model/status/texts.ts';
 import { byCreation, isGlobal, isJob, slotsOf } from '../orchestrator/slots.ts';
 import { preparePipeline, type Filter } from '../scheduler/filters.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
@@ -314,6 +316,7 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
   }
   switch (state) {
     case 'new':
+      if (awaitsDependency(task.status)) return { reason: statusText, help: dependencyHelp(service) };
       return { reason: task.status.error === '' ? 'waits for addresses and ports' : statusText, help: [] };
     case 'pending':
       return waiting(task, statusText, nodes);
@@ -323,8 +326,10 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
     case 'ready':
     case 'starting':
       return { reason: delayOf(view, task) ?? `its node is starting it: ${statusText}`, help: [] };
-    case 'running':
-      return placed(task, nodes);
+    case 'running': {
+      const held = findCondition(withHeldUpdate(task, service), 'Waiting');
+      return held === undefined ? placed(task, nodes) : { reason: held.message, help: dependencyHelp(service) };
+    }
     case 'complete':
       return { reason: 'completed successfully', help: [] };
     case 'failed':
@@ -344,6 +349,11 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
     default:
       return assertNever(state);
   }
+}
+
+function dependencyHelp(service: Service | undefined): string[] {
+  const wait = service?.dependencyStatus?.wait;
+  return wait === undefined ? [] : [`see "swarmd service explain ${wait.service}"`];
 }
 
 function delayOf(view: StateView, task: Task): string | null {

@@ -1,5 +1,6 @@
 /** The ordered list of planners, shared by the control loop and forecasts. */
 import { planAllocation, planAttachments } from '../allocator/allocator.ts';
+import { planDependencies } from '../dependencies/planner.ts';
 import { planEnforcement } from '../orchestrator/constraint-enforcer.ts';
 import { planGlobal } from '../orchestrator/global.ts';
 import { planJobs } from '../orchestrator/jobs.ts';
@@ -43,6 +44,7 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'volumes', plan: planVolumeRecords },
   { name: 'reaper', plan: planReaping },
   { name: 'enforcer', plan: planEnforcement },
+  { name: 'dependencies', plan: planDependencies },
   // Before the orchestrators, which would replace a moved task that failed while the original still runs.
   { name: 'rebalance', plan: planRebalancing },
   { name: 'replicated', plan: planReplicated },

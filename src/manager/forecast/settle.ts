@@ -9,6 +9,7 @@ import type { ClusterNode, Task } from '../../model/objects.ts';
 import type { Random } from '../../base/random.ts';
 import { isTerminalState, taskStateRank, type TaskState } from '../../model/task-state.ts';
 import type { Action, Refusal } from '../state/actions.ts';
+import { runsOnce } from '../state/dependency-index.ts';
 import { earlier } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { forecastPlanners } from './planner-chain.ts';
@@ -72,7 +73,9 @@ function simulateReport(task: Task, view: StateView, nowMs: number): Action[] {
   if (taskStateRank[state] < taskStateRank.assigned) return [];
   const node: ClusterNode | undefined = view.get('node', task.nodeId);
   if (node === undefined || node.status.state === 'down') return [];
-  const next = nextState(task);
+  const service = view.get('service', task.serviceId);
+  const completes = task.desiredState === 'running' && service !== undefined && runsOnce(view, service);
+  const next = completes ? 'complete' : nextState(task);
   if (next === state) return [];
   const status = { ...task.status, state: next, at: nowMs, message: '', error: '' };
   return [{ kind: 'report-task', id: task.id, nodeId: task.nodeId, status }];

@@ -12,6 +12,7 @@ import { isFenced } from './fencing.ts';
 import { mayRestart, restartCause, superviseSlot } from './restart.ts';
 import { isUp } from './slots.ts';
 import { newTask } from './task-factory.ts';
+import { releasedTemplate } from '../../model/status/dependency-status.ts';
 
 /** The one of a slot's active tasks that keeps serving on a drained node until its replacement is up. */
 export function drainingTask(view: StateView, service: Service, active: readonly Task[]): Task | undefined {
@@ -37,7 +38,7 @@ export function drainSlot(
   const others = active.filter((task) => task !== leaving);
   const successor = others.at(-1);
   if (successor === undefined) {
-    const restarts = leaving.specVersion === service.specVersion ? leaving.restarts : undefined;
+    const restarts = leaving.specVersion === releasedTemplate(service).specVersion ? leaving.restarts : undefined;
     const request = { slot: leaving.slot, nodeId: '', desiredState: 'running' } as const;
     createTask(
       builder,

@@ -23,13 +23,14 @@ import { removeAllTasks } from './replicated.ts';
 import { superviseSlot } from './restart.ts';
 import { isOccupied, slotsOf, type Slot } from './slots.ts';
 import { newTask } from './task-factory.ts';
+import { releasedTemplate } from '../../model/status/dependency-status.ts';
 
 /** What a global service does on a node: run a task, keep an existing task but add none, or stop its task. */
 export type NodeVerdict = 'run' | 'keep' | 'stop';
 
 /** Returns a function that gives the service's verdict for a node. */
 export function nodeVerdict(service: Service): (node: ClusterNode) => NodeVerdict {
-  const { placement, runtime } = service.spec.task;
+  const { placement, runtime } = releasedTemplate(service).task;
   const fits = placementCheck(placement);
   return (node) => {
     if (isLost(node) || isDrained(node) || !fits(node)) return 'stop';

@@ -10,6 +10,7 @@ import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { runsOnce } from '../state/dependency-index.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { surelyDueAt } from './deadline.ts';
@@ -21,6 +22,7 @@ import {
   wakeBy,
   type PlanBuilder,
 } from './plan-builder.ts';
+import { awaitsDependants } from './removal-order.ts';
 import { byCreation, isCreatedByUpdate, isStopped, slotKey } from './slots.ts';
 
 export function planReaping(view: StateView, context: PlanContext): Plan {
@@ -60,7 +62,7 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   }
   if (service === undefined) return;
   trimHistory(builder, view, service, ended, historyLimit);
-  if (!service.pendingDelete || left > 0) return;
+  if (!service.pendingDelete || left > 0 || awaitsDependants(builder, view, service)) return;
   builder.actions.push({ kind: 'delete', table: 'service', id, expect: service.meta.version });
   if (view.get('credential', id) !== undefined) {
     builder.actions.push({ kind: 'delete', table: 'credential', id, expect: null });
@@ -91,7 +93,10 @@ function isDisposable(view: StateView, task: Task, service: Service | undefined)
   if (!leaves && !isShuttingDown(task)) return false;
   if (leaves && isStopped(task)) return true;
   if (isStopped(task) && !isTerminalState(task.status.state)) return task.update === undefined;
-  return task.nodeId !== '' && view.get('node', task.nodeId) === undefined;
+  if (task.nodeId === '' || view.get('node', task.nodeId) !== undefined) return false;
+  // Without this record, a migration would run again because its node was removed.
+  const isCompleted = task.finished === true && task.status.state === 'complete' && task.slot > 0;
+  return leaves || !isCompleted || !runsOnce(view, service);
 }
 
 /** Whether the task is kept only as history. */

@@ -66,6 +66,7 @@ function hasMoved(view: StateView, service: Service): boolean {
 }
 
 function isUpdating(service: Service): boolean {
+  if (service.dependencyStatus?.hold !== undefined) return true;
   const state = service.updateStatus?.state;
   return state !== undefined && state !== 'completed' && state !== 'rollback_completed';
 }

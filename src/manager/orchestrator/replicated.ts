@@ -15,6 +15,7 @@ import {
   type PlanBuilder,
 } from './plan-builder.ts';
 import { drainingTask, drainSlot } from './drain.ts';
+import { awaitsDependants } from './removal-order.ts';
 import { superviseSlot } from './restart.ts';
 import { keepOrder } from './scale-down.ts';
 import { isOccupied, slotsOf } from './slots.ts';
@@ -35,6 +36,7 @@ export function planReplicated(view: StateView, context: PlanContext): Plan {
 
 /** Marks the service's tasks for removal, up to the limit. That dirties the service, so the rest follow. */
 export function removeAllTasks(builder: PlanBuilder, view: StateView, service: Service): void {
+  if (awaitsDependants(builder, view, service)) return;
   const end = builder.actions.length + TASKS_PER_ITERATION_MAX;
   for (const task of view.tasksOfService(service.id)) {
     if (builder.actions.length === end) return;

@@ -31,6 +31,8 @@ import { fenceMs, isFenced, lostSince } from './fencing.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { isGlobal, isStopped } from './slots.ts';
 import { newTask } from './task-factory.ts';
+import { releasedTemplate } from '../../model/status/dependency-status.ts';
+import { runsOnce } from '../state/dependency-index.ts';
 
 /** Why an active task needs a replacement. */
 export type RestartCause = 'ended' | 'node-drained' | 'node-lost';
@@ -80,9 +82,10 @@ export function mayRestart(task: Task, cause: RestartCause, isJob = false): bool
 
 /** The replacement's restart history. It is kept per spec version, and only if the policy limits restarts. */
 function historyAfter(service: Service, task: Task, cause: RestartCause): RestartHistory | undefined {
-  const { maxAttempts, windowMs } = service.spec.task.restart;
+  const template = releasedTemplate(service);
+  const { maxAttempts, windowMs } = template.task.restart;
   if (maxAttempts === 0) return undefined;
-  const past = task.specVersion === service.specVersion ? task.restarts : undefined;
+  const past = task.specVersion === template.specVersion ? task.restarts : undefined;
   if (cause !== 'ended') return past;
   const at = endedAt(task);
   const kept = windowMs === 0 ? [] : [...(past?.times ?? []), at].filter((time) => time > at - windowMs);
@@ -163,7 +166,7 @@ export function superviseSlot(
   const node = nodeOf(view, task);
   const cause = restartCause(task, node);
   if (cause === null) return true;
-  if (!mayRestart(task, cause, runningState(service) === 'complete')) {
+  if (!mayRestart(task, cause, runningState(service) === 'complete' || runsOnce(view, service))) {
     patchTask(builder, task, { desiredState: 'shutdown', finished: true });
     return active.length > 1;
   }

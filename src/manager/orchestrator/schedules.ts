@@ -11,6 +11,7 @@ import type { JobRun, ScheduleStatus, Service } from '../../model/objects.ts';
 import type { ScheduleConfig } from '../../model/spec.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
+import { holdStart } from './hold.ts';
 import {
   eachService,
   finishPlan,
@@ -129,11 +130,11 @@ export function isRunning({ lastRun }: ScheduleStatus): boolean {
 export function withRun(service: Service, startedAt: number, dueAt?: number): Service {
   const { scheduleStatus: status, ...rest } = service;
   const lastRun: JobRun = { ...(dueAt === undefined ? {} : { dueAt }), startedAt };
-  return {
+  return holdStart({
     ...rest,
     jobIteration: (service.jobIteration ?? 0) + 1,
     ...(status === undefined ? {} : { scheduleStatus: { ...status, lastRun } }),
-  };
+  });
 }
 
 /** The job with the outcome of its last run recorded. */

@@ -1,6 +1,8 @@
-/** Creates tasks. A new task carries its service's current spec, spec version and endpoint spec. */
+/** Creates tasks. A new task carries its service's spec, or the previous one while dependencies hold an update. */
 import { newId, type NodeId, type TaskId } from '../../model/ids.ts';
-import type { RestartHistory, Service, Task, TaskUpdateMark } from '../../model/objects.ts';
+import type { RestartHistory, Service, Task, TaskStatus, TaskUpdateMark } from '../../model/objects.ts';
+import { holdsNewTasks, releasedTemplate } from '../../model/status/dependency-status.ts';
+import { AWAITS_DEPENDENCIES_MESSAGE } from '../../model/status/texts.ts';
 import type { DesiredState } from '../../model/task-state.ts';
 import type { PlanContext } from '../state/planner.ts';
 
@@ -20,20 +22,28 @@ export interface TaskRequest {
 /** A task in state NEW, stamped with the plan's time. */
 export function newTask(service: Service, request: TaskRequest, context: PlanContext): Task {
   const { spec } = service;
+  const template = releasedTemplate(service);
   return {
     id: newId<TaskId>(context.random),
     meta: { version: 0, createdAt: context.nowMs, updatedAt: context.nowMs },
     serviceId: service.id,
     serviceAnnotations: { name: spec.name, labels: spec.labels },
-    spec: spec.task,
-    specVersion: service.specVersion,
-    endpointSpec: spec.endpoint,
-    status: { state: 'new', at: context.nowMs, message: 'created', error: '' },
+    spec: template.task,
+    specVersion: template.specVersion,
+    endpointSpec: template.endpoint,
+    status: initialStatus(service, context.nowMs),
     networks: [],
     endpointPorts: [],
     ...(service.jobIteration === undefined ? {} : { jobIteration: service.jobIteration }),
     ...request,
   };
+}
+
+/** The status of a new task. While the service holds new tasks, it says what they wait for, which also holds them. */
+export function initialStatus(service: Service, at: number): TaskStatus {
+  if (!holdsNewTasks(service)) return { state: 'new', at, message: 'created', error: '' };
+  const { message = AWAITS_DEPENDENCIES_MESSAGE, problem = '' } = service.dependencyStatus?.wait ?? {};
+  return { state: 'new', at, message, error: problem };
 }
 
 /** A copy of `first` for another slot. It shares the nested objects, which saves memory with thousands of tasks. */

@@ -63,7 +63,7 @@ export class ContentDigests {
 const sharedMembers: ReadonlySet<string> = new Set(['spec', 'endpointSpec', 'serviceAnnotations']);
 
 /** Canonical JSON: every object's keys are sorted. */
-function canonicalText(value: unknown): string {
+export function canonicalText(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null';
   if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`;
   return membersText(value, (_, member) => canonicalText(member));

@@ -7,6 +7,7 @@ import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, TableName, Task } from '../../model/objects.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
+import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
 import type { Scope } from './planner.ts';
 import type { Follower, StateView } from './view.ts';
 
@@ -49,6 +50,7 @@ export class DirtySet implements Follower, Scope {
   allocation = true;
   attachments = true;
   readonly #view: StateView;
+  readonly #dependencies: DependencyIndex;
   #everything = true;
   readonly #global = new Set<ServiceId>();
   /** Services whose tasks may move to wherever there is room. */
@@ -60,6 +62,7 @@ export class DirtySet implements Follower, Scope {
 
   constructor(view: StateView) {
     this.#view = view;
+    this.#dependencies = view.derived(dependencyIndex);
     for (const service of view.all('service')) this.#track(service.id, service);
   }
 
@@ -74,6 +77,7 @@ export class DirtySet implements Follower, Scope {
       this.#wakes.clear();
       return undefined;
     }
+    for (const id of Array.from(this.services)) this.#markAffected(this.#view.get('service', id));
     if (this.services.size > SERVICES_PER_ITERATION_MAX) {
       this.#deferred = [...this.services].slice(SERVICES_PER_ITERATION_MAX);
       for (const id of this.#deferred) this.services.delete(id);
@@ -151,6 +155,7 @@ export class DirtySet implements Follower, Scope {
     switch (change.table) {
       case 'service':
         this.services.add(change.id as ServiceId);
+        if (change.after === null) this.#markAffected(change.before ?? undefined);
         this.allocation = true;
         break;
       case 'task':
@@ -167,6 +172,11 @@ export class DirtySet implements Follower, Scope {
         break;
       default:
     }
+  }
+
+  /** Marks the services that wait for this one, to start or to stop. */
+  #markAffected(service: Service | undefined): void {
+    if (service !== undefined) for (const id of this.#dependencies.affectedBy(service)) this.services.add(id);
   }
 
   #taskChanged(before: Task | null, after: Task | null): void {

@@ -7,7 +7,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
-import { taskEndpoint } from '../../model/task-currency.ts';
+import { predatesRestart, taskEndpoint } from '../../model/task-currency.ts';
 import type { StateView } from '../state/view.ts';
 import { placementCheck } from '../orchestrator/node-fit.ts';
 import type { Slot } from '../orchestrator/slots.ts';
@@ -39,6 +39,7 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
   const endpoint = taskEndpoint(service.spec.endpoint, service.spec.task);
   return (task) => {
     if (task.specVersion === service.specVersion) return false;
+    if (predatesRestart(service, task)) return true;
     if (task.endpointSpec !== undefined && taskEndpoint(task.endpointSpec, task.spec) !== endpoint)
       return true;
     const difference = specDifference(task.spec, service.spec.task);

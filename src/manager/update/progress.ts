@@ -42,6 +42,10 @@ function startDeadline({ status, meta }: Task, context: PlanContext): number {
   return surelyDueAt(since, UPDATE_START_DEADLINE_MS, context);
 }
 
+function succeeded(mark: TaskUpdateMark, nowMs: number): TaskUpdateMark {
+  return (mark.runningAt ?? mark.failedAt) === undefined ? { ...mark, runningAt: nowMs } : mark;
+}
+
 /** The task's updated mark. */
 function nextMark(
   task: Task,
@@ -64,6 +68,7 @@ function nextMark(
 /**
  * Computes the update's progress, and plans the changes to task marks.
  * @param ending ids of the tasks that this plan shuts down if the update continues.
+ * @param mayComplete whether a task that exits with code 0 has succeeded.
  */
 export function readProgress(
   builder: PlanBuilder,
@@ -72,6 +77,7 @@ export function readProgress(
   config: UpdateConfig,
   tasks: Iterable<Task>,
   ending: ReadonlySet<string>,
+  mayComplete: boolean,
 ): UpdateProgress {
   const { nowMs } = builder.context;
   const created = [...tasks].filter((task) => isCreatedByUpdate(service, status, task)).sort(byCreation);
@@ -84,7 +90,8 @@ export function readProgress(
   for (const task of created) {
     attempted.add(slotKey(service, task));
     const mark = task.update as TaskUpdateMark;
-    const next = nextMark(task, mark, config, builder.context);
+    const next =
+      mayComplete && task.status.state === 'complete' ? succeeded(mark, nowMs) : nextMark(task, mark, config, builder.context);
     if (next !== mark) patchTask(builder, task, { update: next });
     if (next.failedAt !== undefined) {
       failures++;

@@ -10,12 +10,13 @@ import { withRejectedDigest } from '../../model/follow/auto-update.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { updateFailureText } from '../../model/status/texts.ts';
+import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
 import { isJob } from '../orchestrator/slots.ts';
 
-/** A job runs again after a spec change, unless the old or the new spec has a schedule. */
+/** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies differ. */
 function rerun(service: Service, spec: ServiceSpec, nowMs: number): Service {
-  if (!isJob(spec)) return service;
+  if (!isJob(spec) || deepEqual({ ...service.spec, dependsOn: [] }, { ...spec, dependsOn: [] })) return service;
   if (service.spec.schedule === undefined && spec.schedule === undefined) return runAgain(service, nowMs);
   return { ...service, scheduleStatus: scheduled(spec.schedule, service, nowMs) };
 }
@@ -61,7 +62,7 @@ export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number):
   const isRewritten = deepEqual({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
   const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
   if (!deepEqual(service.spec, spec)) {
-    const changed = withSpec(service, spec, nowMs);
+    const changed = holdChange(service, withSpec(service, spec, nowMs), 'update');
     const isScaled = deepEqual(service.spec, keepScaledReplicas(spec, service.spec));
     const next = isScaled ? withFormerOf(service, changed) : changed;
     const isForced = spec.task.forceUpdate > service.spec.task.forceUpdate;
@@ -84,7 +85,8 @@ export function startRollback(service: Service, nowMs: number): Result<Service> 
   if (service.previousSpec === undefined) {
     return refuse(`service ${service.spec.name} does not have a previous spec to roll back to`);
   }
-  const swapped = withSpec(service, keepScaledReplicas(service.previousSpec, service.spec), nowMs);
+  const spec = keepScaledReplicas(service.previousSpec, service.spec);
+  const swapped = holdChange(service, withSpec(service, spec, nowMs), 'rollback');
   return ok(withRejectedDigest(service, { ...swapped, updateStatus: manualRollback(service, nowMs) }));
 }
 
@@ -103,7 +105,9 @@ export function laterThan(before: number | undefined, nowMs: number): number {
 
 /** The service as rolled back by a failed update, which cannot be undone. Null if there is no previous spec. */
 export function automaticRollback(service: Service, taskId: string, nowMs: number): Service | null {
-  if (service.previousSpec === undefined) return null;
+  // A restart after an updated dependency changed no spec, so the previous one is not what ran before it.
+  const isRestart = service.dependencyStatus?.restartVersion === service.specVersion;
+  if (service.previousSpec === undefined || isRestart) return null;
   const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
   return withRejectedDigest(service, {
     ...rest,

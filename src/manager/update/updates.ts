@@ -7,6 +7,7 @@
  *    kind, only for slots that it could not reach (paused nodes of a global service).
  * 3. A rollback is never rolled back. An automatic one leaves nothing to roll back to.
  * 4. The current spec is the only target: a newer update supersedes this one by replacing the service.
+ * 5. No update begins or continues while dependencies hold the service.
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
@@ -23,6 +24,7 @@ import {
 } from '../orchestrator/plan-builder.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { isActive, isGlobal, isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
+import { runsOnce } from '../state/dependency-index.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck, isDirtySlot } from './dirty.ts';
@@ -84,7 +86,8 @@ function planService(builder: PlanBuilder, view: StateView, service: Service): v
   // A completed update restarts only for slots that it never reached, such as on a node that was paused.
   const isOver = status !== undefined && !isInProgress(status);
   const begins = isOver ? dirty.some((slot) => !wasTried(slot, isDirty)) : dirty.length > 0;
-  if (begins || (status !== undefined && !isOver)) {
+  const isHeld = service.dependencyStatus?.hold !== undefined;
+  if (!isHeld && (begins || (status !== undefined && !isOver))) {
     runUpdate(builder, view, service, begin(builder, status, dirty.length), { slots, dirty, isDirty });
     return;
   }
@@ -136,7 +139,7 @@ function runUpdate(
     clearing.actions.flatMap((one) => (one.kind === 'patch-task' ? [one.id as string] : [])),
   );
   const tasks = view.tasksOfService(service.id);
-  const progress = readProgress(builder, service, status, config, tasks, ending);
+  const progress = readProgress(builder, service, status, config, tasks, ending, runsOnce(view, service));
   const stopped = failureAction(builder, service, status, config, progress);
   if (stopped?.updateStatus?.state === 'rollback_started') {
     // The rollback starts at once, and its plan writes the service.

@@ -23,3 +23,6 @@ export const DEPENDENCIES_LEVEL = 3;
 
 /** The most dependencies of one service. */
 export const DEPENDENCIES_MAX = 2_000;
+
+/** How long a removed service waits for its removed dependants to stop, in addition to their stop grace period. */
+export const REMOVAL_WAIT_MS = 60_000;

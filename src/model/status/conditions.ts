@@ -8,6 +8,8 @@
  */
 import type { Task } from '../objects.ts';
 import {
+  awaitsDependency,
+  dependencyReasonOf,
   type FilterReason,
   filtersIn,
   isNodeChangedError,
@@ -28,10 +30,10 @@ export type TaskCondition =
   /** The task is on its way to running; nothing is wrong. */
   | Condition<
       'Waiting',
-      'Scheduling' | 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'Preparing'
+      'Scheduling' | 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'AwaitingDependency' | 'Preparing'
     >
   /** The task cannot advance; it is retried. */
-  | Condition<'Blocked', 'AllocationFailed' | 'Retrying' | 'NotReady'>
+  | Condition<'Blocked', 'AllocationFailed' | 'Retrying' | 'NotReady' | 'DependencyFailing' | 'DependencyFailed'>
   | (Condition<'Blocked', 'Unschedulable'> & { readonly filters: readonly FilterReason[] })
   | Condition<'Unhealthy', 'HealthCheckNotPassing'>
   | Condition<'Failed', 'NonZeroExit' | 'Error' | 'Rejected'>
@@ -44,7 +46,7 @@ export type TaskReason = TaskCondition['reason'];
 /** The overall health of a service. Its message is a predicate of the service's name: `runs 0 of 2 tasks`. */
 export type HealthCondition = (
   | Condition<'Available', 'Running' | 'Complete' | 'ScaledToZero' | 'Suspended' | 'AwaitingSchedule'>
-  | Condition<'Progressing', 'Starting' | 'Updating' | 'RollingBack'>
+  | Condition<'Progressing', 'Starting' | 'Updating' | 'RollingBack' | 'Completing' | 'AwaitingDependency' | 'DependencyFailing'>
   /** The service runs, but had trouble recently. */
   | Condition<'Recovered', 'RecentFailures' | 'RolledBack'>
   /** `Unavailable`: no task runs reliably. `Degraded`: some do, or the service is a job. */
@@ -68,7 +70,8 @@ export type ProblemReason =
   | 'Unhealthy'
   | 'UpdatePaused'
   | 'RollbackPaused'
-  | 'LastRunFailed';
+  | 'LastRunFailed'
+  | 'DependencyFailed';
 
 /** The last update was paused or rolled back. */
 export interface UpdateCondition
@@ -124,6 +127,11 @@ function stateCondition({ state, message, error, container }: Task['status']): T
         ? { type: 'Waiting', reason: pendingReasonOf(message), message }
         : { type: 'Blocked', reason: 'Unschedulable', message: error, filters: filtersIn(error) };
     case 'new':
+      if (awaitsDependency({ state, message })) {
+        return error === ''
+          ? { type: 'Waiting', reason: 'AwaitingDependency', message }
+          : { type: 'Blocked', reason: dependencyReasonOf(error), message: error };
+      }
       return error === '' ? null : { type: 'Blocked', reason: 'AllocationFailed', message: error };
     case 'assigned':
     case 'accepted':

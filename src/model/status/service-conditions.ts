@@ -14,6 +14,8 @@ import type { ClusterNode, Service, Task } from '../objects.ts';
 import { failedTaskIn, isPortWarning } from './texts.ts';
 import { isUpToDate } from '../task-currency.ts';
 import { isTerminalState } from '../task-state.ts';
+import { dependencyHealth } from './dependency-conditions.ts';
+import { holdsNewTasks } from './dependency-status.ts';
 
 /** Older failures do not affect a service's health. */
 export const FAILURE_WINDOW_MS = 10 * 60_000;
@@ -96,6 +98,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     slow: [],
     unhealthy: [],
   };
+  const keepsSlot = slotKeeperCheck(service, tasks);
   for (const task of tasks) {
     const { state, error, healthy, at } = task.status;
     const isCurrent = task.specVersion === service.specVersion && task.jobIteration === service.jobIteration;
@@ -103,7 +106,8 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     const hasFailed = hasEnded && findCondition(task, 'Failed') !== undefined;
     if (hasFailed) evidence.failed.push(task);
     if (hasFailed && isCurrent && nowMs - at < FAILURE_WINDOW_MS) evidence.recentFailures.push(task);
-    if (isCurrent && task.finished === true) (hasFailed ? evidence.abandoned : evidence.done).push(task);
+    if (task.finished === true && (isCurrent || keepsSlot(task)))
+      (hasFailed ? evidence.abandoned : evidence.done).push(task);
     if (hasEnded || !isDesired(task)) continue;
     if (state === 'pending' && error !== '') evidence.unschedulable.push(task);
     if (nowMs - at <= GRACE_PERIOD_MS) continue;
@@ -115,6 +119,20 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
   return evidence;
 }
 
+/** Returns a predicate for the tasks that a change such as scaling left in their slot, although they are older. */
+function slotKeeperCheck(service: Service, tasks: readonly Task[]): (task: Task) => boolean {
+  let slots: ReadonlyMap<number | string, readonly Task[]> | undefined;
+  return (task) => {
+    if (task.jobIteration !== service.jobIteration || !isUpToDate(service, task)) return false;
+    slots ??= Map.groupBy(tasks, slotOf);
+    return slots.get(slotOf(task))?.every(({ specVersion }) => specVersion <= task.specVersion) === true;
+  };
+}
+
+function slotOf({ slot, nodeId }: Task): number | string {
+  return slot > 0 ? slot : nodeId;
+}
+
 function isDesired({ desiredState }: Task): boolean {
   return desiredState !== 'shutdown' && desiredState !== 'remove';
 }
@@ -122,8 +140,11 @@ function isDesired({ desiredState }: Task): boolean {
 function health(evidence: Evidence): HealthCondition {
   const { pendingDelete, spec } = evidence.service;
   if (pendingDelete) return { type: 'Terminating', reason: 'Removing', message: 'is being removed' };
-  if (spec.mode.kind === 'replicated-job' || spec.mode.kind === 'global-job') return jobHealth(evidence);
-  return problemOf(evidence) ?? healthWithoutProblem(evidence);
+  const isJob = spec.mode.kind === 'replicated-job' || spec.mode.kind === 'global-job';
+  const waiting = dependencyHealth(evidence.service, isJob);
+  if (isJob) return waiting ?? jobHealth(evidence);
+  if (waiting !== null && (holdsNewTasks(evidence.service) || waiting.reason === 'DependencyFailed')) return waiting;
+  return problemOf(evidence) ?? waiting ?? healthWithoutProblem(evidence);
 }
 
 const PAUSES = {
@@ -175,7 +196,6 @@ function problemOf(evidence: Evidence): HealthCondition | null {
 
 /** Counts running tasks, except those that just started in a slot that keeps failing. */
 function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
-  const slotOf = ({ slot, nodeId }: Task): number | string => (slot > 0 ? slot : nodeId);
   const failing = new Set(recentFailures.map(slotOf));
   return tasks.filter(
     (task) =>
@@ -214,6 +234,8 @@ function healthWithoutProblem({ service, failed, recentFailures, done, nowMs }: 
     return { type: 'Progressing', reason: 'RollingBack', message: 'is rolling back' };
   if (running + done.length < desired)
     return { type: 'Progressing', reason: 'Starting', message: 'is starting' };
+  if (service.runsOnce === true && running > 0)
+    return { type: 'Progressing', reason: 'Completing', message: 'is running, and has yet to complete' };
   if (desired === 0) return { type: 'Available', reason: 'ScaledToZero', message: 'is scaled to 0' };
   return running === 0 && done.length > 0 ? COMPLETE : RUNNING;
 }

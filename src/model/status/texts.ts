@@ -135,3 +135,28 @@ export function isPortWarning(
 ): boolean {
   return warning.startsWith(`${publishedPortName(protocol, publishedPort, service)} `);
 }
+
+const AWAITS_DEPENDENCY_PREFIX = 'waiting for dependenc';
+
+/** The status of a held task until the leader has looked at the dependencies. */
+export const AWAITS_DEPENDENCIES_MESSAGE = `${AWAITS_DEPENDENCY_PREFIX}ies`;
+
+/** The status of a task that is held until `service` has reached `goal`, such as `be healthy`. */
+export function awaitsDependencyText(service: string, goal: string): string {
+  return `${AWAITS_DEPENDENCY_PREFIX}y ${service} to ${goal}`;
+}
+
+/** Whether the task is held for its service's dependencies. It gets no address and no node meanwhile. */
+export function awaitsDependency(status: { readonly state: TaskState; readonly message: string }): boolean {
+  return status.state === 'new' && status.message.startsWith(AWAITS_DEPENDENCY_PREFIX);
+}
+
+/** The error of a held task whose dependency is in trouble. */
+export function dependencyProblemText(service: string, state: 'failing' | 'failed', cause: string): string {
+  return `dependency ${service} ${state === 'failed' ? 'failed' : 'is failing'}: ${cause}`;
+}
+
+/** The reason code of a {@link dependencyProblemText}. */
+export function dependencyReasonOf(error: string): 'DependencyFailed' | 'DependencyFailing' {
+  return /^dependency \S+ failed: /.test(error) ? 'DependencyFailed' : 'DependencyFailing';
+}

@@ -11,6 +11,9 @@ import type { NodeId, ServiceId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import type { ClusterSpec, ServiceSpec } from '../../../src/model/spec.ts';
 import { isTerminalState, taskStateRank, type TaskState } from '../../../src/model/task-state.ts';
+import { planDependencies } from '../../../src/manager/dependencies/planner.ts';
+import { holdStart } from '../../../src/manager/orchestrator/hold.ts';
+import { awaitsDependency } from '../../../src/model/status/texts.ts';
 import { planGlobal } from '../../../src/manager/orchestrator/global.ts';
 import { planJobs } from '../../../src/manager/orchestrator/jobs.ts';
 import { planReaping } from '../../../src/manager/orchestrator/reaper.ts';
@@ -36,6 +39,7 @@ function planNaiveAllocation(view: StateView, context: PlanContext): Plan {
   const actions: Action[] = [];
   for (const task of view.all('task')) {
     if (task.status.state !== 'new' || taskStateRank[task.desiredState] >= taskStateRank.shutdown) continue;
+    if (awaitsDependency(task.status)) continue;
     const status = {
       state: 'pending',
       at: context.nowMs,
@@ -52,6 +56,7 @@ function planNaiveAllocation(view: StateView, context: PlanContext): Plan {
 export const orchestratorPlanners: readonly Planner[] = [
   planVolumeRecords,
   planReaping,
+  planDependencies,
   planReplicated,
   planGlobal,
   planJobs,
@@ -118,7 +123,7 @@ export class FakeCluster {
   create(spec: Partial<ServiceSpec> = {}, id = 'svc'): void {
     const { schedule } = spec;
     const status = schedule === undefined ? {} : { scheduleStatus: scheduled(schedule, null, this.nowMs) };
-    this.apply([{ kind: 'create', table: 'service', object: makeService(id, { spec, ...status }) }]);
+    this.apply([{ kind: 'create', table: 'service', object: holdStart(makeService(id, { spec, ...status })) }]);
   }
 
   service(id = 'svc'): Service {

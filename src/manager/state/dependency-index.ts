@@ -1,0 +1,89 @@
+/** An incrementally maintained reverse index of the dependencies between services, and of the tasks that they hold. */
+import type { ServiceId } from '../../model/ids.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import { awaitsDependency } from '../../model/status/texts.ts';
+import type { Change } from './actions.ts';
+import type { Follower, StateView } from './view.ts';
+
+const NONE: ReadonlySet<never> = new Set();
+
+/** Sets of ids by key. */
+class Groups<T> {
+  readonly #groups = new Map<string, Set<T>>();
+
+  get(key: string): ReadonlySet<T> {
+    return this.#groups.get(key) ?? NONE;
+  }
+
+  set(key: string, id: T, isMember: boolean): void {
+    const group = this.#groups.get(key);
+    if (isMember) this.#groups.set(key, (group ?? new Set<T>()).add(id));
+    else if (group?.delete(id) === true && group.size === 0) this.#groups.delete(key);
+  }
+}
+
+/** Obtain with `view.derived(dependencyIndex)`. The keys are service names unless stated otherwise. */
+export class DependencyIndex implements Follower {
+  /** The services that wait for this one, or restart after its updates. */
+  readonly watchers = new Groups<ServiceId>();
+  /** The services that need this one to complete. */
+  readonly needCompletion = new Groups<ServiceId>();
+  /** The dependants that are being removed. */
+  readonly removedDependants = new Groups<ServiceId>();
+  /** The services that had this name and are being removed. */
+  readonly removed = new Groups<ServiceId>();
+  /** The held tasks, by service id. */
+  readonly heldTasks = new Groups<string>();
+
+  constructor(view: StateView) {
+    for (const service of view.all('service')) this.#indexService(service, true);
+    for (const task of view.all('task')) this.#indexTask(task, true);
+  }
+
+  changed({ table, before, after }: Change): void {
+    if (table === 'service') {
+      if (before !== null) this.#indexService(before, false);
+      if (after !== null) this.#indexService(after, true);
+    } else if (table === 'task') {
+      if (before !== null) this.#indexTask(before, false);
+      if (after !== null) this.#indexTask(after, true);
+    }
+  }
+
+  /** The other services whose plan may change when this one or its tasks do. */
+  *affectedBy({ spec, pendingDelete }: Service): Generator<ServiceId> {
+    yield* this.watchers.get(spec.name);
+    if (!pendingDelete) yield* this.removed.get(spec.name);
+    else for (const { service } of spec.dependsOn ?? []) yield* this.removed.get(service);
+  }
+
+  #indexService({ id, spec, pendingDelete, dependencyStatus }: Service, isMember: boolean): void {
+    const { dependsOn = [] } = spec;
+    if (pendingDelete) {
+      this.removed.set(spec.name, id, isMember);
+      for (const { service } of dependsOn) this.removedDependants.set(service, id, isMember);
+      return;
+    }
+    const { hold, wait } = dependencyStatus ?? {};
+    if (wait !== undefined) this.watchers.set(wait.service, id, isMember);
+    for (const { service, condition, restart } of dependsOn) {
+      if (restart || (hold ?? wait) !== undefined) this.watchers.set(service, id, isMember);
+      if (condition === 'completed') this.needCompletion.set(service, id, isMember);
+    }
+  }
+
+  #indexTask({ id, serviceId, status, desiredState }: Task, isMember: boolean): void {
+    if (awaitsDependency(status) && desiredState !== 'shutdown' && desiredState !== 'remove')
+      this.heldTasks.set(serviceId, id, isMember);
+  }
+}
+
+/** Factory for `view.derived`. */
+export function dependencyIndex(view: StateView): DependencyIndex {
+  return new DependencyIndex(view);
+}
+
+/** Whether another service waits for this one to complete. Its tasks that exit with code 0 are then not restarted. */
+export function runsOnce(view: StateView, { spec }: Service): boolean {
+  return view.derived(dependencyIndex).needCompletion.get(spec.name).size > 0;
+}

@@ -1,0 +1,75 @@
+/** What the managers store about a service that has dependencies, and the spec that its tasks get meanwhile. */
+import type { EndpointSpec, ServiceSpec, TaskSpec } from '../spec.ts';
+
+/** The parts of one version of a service's spec that its tasks carry. */
+export interface TaskTemplate {
+  readonly specVersion: number;
+  readonly task: TaskSpec;
+  readonly endpoint: EndpointSpec;
+}
+
+/** A first start, an update or a job's run that may not begin until the dependencies are ready. */
+export interface DependencyHold {
+  /** What replacements and new replicas run during the hold. Absent: new tasks wait. */
+  readonly released?: TaskTemplate;
+  /** The dependencies that were already rolled back when the wait began, as `ID/SPEC-VERSION`. They do not hold it. */
+  readonly earlierRollbacks?: readonly string[];
+}
+
+/** The dependency that a service waits for. */
+export interface DependencyWait {
+  /**
+   * `waiting`: nothing is wrong. `failing`: the dependency has trouble, and is retried. `failed`: it does not get ready
+   * unless someone acts.
+   */
+  readonly state: 'waiting' | 'failing' | 'failed';
+  /** The name of the dependency. It may be an indirect one. */
+  readonly service: string;
+  /** `waiting for dependency shop_db to be healthy`. */
+  readonly message: string;
+  /** What is wrong, and with which service; '' in state `waiting`. */
+  readonly problem: string;
+}
+
+export interface DependencyStatus {
+  readonly hold?: DependencyHold;
+  /** Why the hold lasts or, without a hold, why a restart after an updated dependency has not begun. */
+  readonly wait?: DependencyWait;
+  /** The dependencies with `restart`, each with a digest of what it ran when this service's tasks were released. */
+  readonly seen?: readonly { readonly service: string; readonly digest: string }[];
+  /** The spec version of the last restart after an updated dependency. Older tasks are outdated. */
+  readonly restartVersion?: number;
+}
+
+interface Versioned {
+  readonly spec: ServiceSpec;
+  readonly specVersion: number;
+  readonly dependencyStatus?: DependencyStatus;
+}
+
+/** What a task that is created now runs: the service's spec, or the previous one while its update is held. */
+export function releasedTemplate({ spec, specVersion, dependencyStatus }: Versioned): TaskTemplate {
+  return dependencyStatus?.hold?.released ?? { specVersion, task: spec.task, endpoint: spec.endpoint };
+}
+
+/** The task specs whose networks, secrets and configs the service needs. */
+export function taskSpecsInUse({ spec, dependencyStatus }: Versioned): readonly TaskSpec[] {
+  const released = dependencyStatus?.hold?.released;
+  return released === undefined ? [spec.task] : [spec.task, released.task];
+}
+
+/** Whether the service's new tasks wait instead of starting. */
+export function holdsNewTasks({ dependencyStatus }: Versioned): boolean {
+  return dependencyStatus?.hold !== undefined && dependencyStatus.hold.released === undefined;
+}
+
+/** The service with `status`, of which undefined members are omitted, as is an empty status. */
+export function withDependencyStatus<T extends Versioned>(
+  service: T,
+  status: { readonly [K in keyof DependencyStatus]?: DependencyStatus[K] | undefined },
+): T {
+  const { dependencyStatus: before, ...rest } = service;
+  const members = Object.entries({ ...before, ...status }).filter(([, value]) => value !== undefined);
+  if (members.length > 0) return { ...service, dependencyStatus: Object.fromEntries(members) };
+  return before === undefined ? service : (rest as T);
+}
