@@ -38,9 +38,12 @@ export class ProgressDeadline {
   check(service: ServiceView, tasks: readonly Task[], done: number, nowMs: number): Problem | null {
     const wait = service.dependencyStatus?.wait;
     const dependencyState = wait?.state ?? 'waiting';
-    if (dependencyState !== this.#dependency.state) this.#dependency = { state: dependencyState, since: nowMs };
+    if (dependencyState !== this.#dependency.state)
+      this.#dependency = { state: dependencyState, since: nowMs };
     if (wait !== undefined) {
-      const limitMs = { waiting: Infinity, failing: UNSCHEDULABLE_MS, failed: DEPENDENCY_FAILED_MS }[wait.state];
+      const limitMs = { waiting: Infinity, failing: UNSCHEDULABLE_MS, failed: DEPENDENCY_FAILED_MS }[
+        wait.state
+      ];
       return nowMs - this.#dependency.since < limitMs ? null : { message: wait.problem };
     }
     const own = tasks.filter((task) => isCurrent(service, task) && task.desiredState !== 'remove');

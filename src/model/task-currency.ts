@@ -10,11 +10,17 @@ export function isUpToDate(
 ): boolean {
   if (service.specVersion === task.specVersion) return true;
   if (predatesRestart(service, task)) return false;
-  return runSameTasks({ task: task.spec, endpoint: task.endpointSpec ?? service.spec.endpoint }, service.spec);
+  return runSameTasks(
+    { task: task.spec, endpoint: task.endpointSpec ?? service.spec.endpoint },
+    service.spec,
+  );
 }
 
 /** Whether the task is older than its service's last restart after an updated dependency. */
-export function predatesRestart({ dependencyStatus }: Pick<Service, 'dependencyStatus'>, task: Task): boolean {
+export function predatesRestart(
+  { dependencyStatus }: Pick<Service, 'dependencyStatus'>,
+  task: Task,
+): boolean {
   return task.specVersion < (dependencyStatus?.restartVersion ?? 0);
 }
 

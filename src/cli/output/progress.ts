@@ -86,7 +86,9 @@ function slotsView(
 ): ProgressView {
   const { mode } = service.spec;
   const slots =
-    mode.kind === 'replicated' ? replicatedSlots(tasks, mode.replicas) : globalSlots(tasks, nodes, service.runsOnce === true);
+    mode.kind === 'replicated'
+      ? replicatedSlots(tasks, mode.replicas)
+      : globalSlots(tasks, nodes, service.runsOnce === true);
   const desired =
     mode.kind === 'replicated' ? mode.replicas : Math.max(slots.length, service.taskCounts.desired);
   const done = slots.filter((slot) => slot.current !== undefined && isDone(service, slot.current)).length;

@@ -77,7 +77,8 @@ export function replicasText(service: ServiceView): string {
   const counts = `${running}/${desired}`;
   if (mode.kind === 'replicated-job') return `${counts} (${completed}/${mode.totalCompletions} completed)`;
   if (mode.kind === 'global-job') return `${counts} (${completed}/${desired} completed)`;
-  if (service.runsOnce === true) return `${running}/${desired - completed} (${completed}/${desired} completed)`;
+  if (service.runsOnce === true)
+    return `${running}/${desired - completed} (${completed}/${desired} completed)`;
   const most = task.placement.maxReplicasPerNode;
   return mode.kind === 'replicated' && most > 0 ? `${counts} (max ${most} per node)` : counts;
 }

@@ -5,8 +5,20 @@ import { cycleText, findCycle } from '../../model/stack/dependency-cycle.ts';
 import { containsError } from '../collect-errors.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
 import type { LoadContext } from '../load-context.ts';
-import { bool, checkKeys, choice, get, itemsOf, mapping, optional, text, warn, wrongKind } from '../yaml/reader.ts';
+import {
+  bool,
+  checkKeys,
+  choice,
+  get,
+  itemsOf,
+  mapping,
+  optional,
+  text,
+  warn,
+  wrongKind,
+} from '../yaml/reader.ts';
 import type { MappingEntry, MappingNode, Mark, YamlNode } from '../yaml/tree.ts';
+import type { ReadService } from './sharing.ts';
 
 const CONDITIONS = {
   service_started: 'started',
@@ -18,12 +30,6 @@ const readCondition = choice(Object.keys(CONDITIONS) as (keyof typeof CONDITIONS
 
 const DEFAULTS = { condition: 'started', required: true, restart: false } as const;
 
-/** A service as it is written, and its spec. */
-export interface ReadService {
-  readonly node: MappingNode;
-  readonly spec: ServiceSpec;
-}
-
 /** A dependency with its place in the files. Its `service` is a key under `services`. */
 interface Written extends ServiceDependency {
   readonly mark: Mark;
@@ -33,9 +39,9 @@ interface Written extends ServiceDependency {
 /**
  * The specs with their dependencies, sorted by name. Those that a spec already has are implied by other keys, and
  * `depends_on` overrides them. Throws COMPOSE for an unknown service and for a cycle.
- * @param services by their key under `services`.
  */
-export function withDependencies(services: ReadonlyMap<string, ReadService>, context: LoadContext): ServiceSpec[] {
+export function withDependencies(read: readonly ReadService[], context: LoadContext): ServiceSpec[] {
+  const services = new Map(read.map((service) => [service.key, service]));
   const keys = new Map(Array.from(services, ([key, { spec }]) => [spec.name, key]));
   const graph = new Map<string, ReadonlyMap<string, Written>>();
   for (const [key, { node, spec }] of services) {
@@ -55,12 +61,15 @@ export function withDependencies(services: ReadonlyMap<string, ReadService>, con
   rejectCycle(graph);
   warnOfConditions(graph, services, context);
   return Array.from(services, ([key, { spec }]) => {
-    const dependsOn = Array.from(graph.get(key)?.values() ?? [], ({ service, condition, required, restart }) => ({
-      service: services.get(service)?.spec.name ?? service,
-      condition,
-      required,
-      restart,
-    })).sort((a, b) => (a.service < b.service ? -1 : 1));
+    const dependsOn = Array.from(
+      graph.get(key)?.values() ?? [],
+      ({ service, condition, required, restart }) => ({
+        service: services.get(service)?.spec.name ?? service,
+        condition,
+        required,
+        restart,
+      }),
+    ).sort((a, b) => (a.service < b.service ? -1 : 1));
     return dependsOn.length === 0 ? spec : { ...spec, dependsOn };
   });
 }
@@ -82,7 +91,12 @@ function readDependsOn(service: MappingNode, servicePath: string, context: LoadC
   if (node === undefined) return [];
   if (node.kind === 'scalar') throw wrongKind(node, path, 'a list or a mapping of services');
   if (node.kind === 'sequence')
-    return itemsOf(node, path).map(([item, at]) => ({ ...DEFAULTS, service: text(item, at), mark: item.mark, path }));
+    return itemsOf(node, path).map(([item, at]) => ({
+      ...DEFAULTS,
+      service: text(item, at),
+      mark: item.mark,
+      path,
+    }));
   return Array.from(node.entries, ([name, { value, mark }]) => {
     const at = `${path}.${name}`;
     const settings = mapping(value, at);
@@ -121,14 +135,23 @@ function rejectCycle(graph: Graph): void {
 }
 
 /** Warns of conditions that the other service's own settings contradict. */
-function warnOfConditions(graph: Graph, services: ReadonlyMap<string, ReadService>, context: LoadContext): void {
+function warnOfConditions(
+  graph: Graph,
+  services: ReadonlyMap<string, ReadService>,
+  context: LoadContext,
+): void {
   const awaited = new Set<string>();
   for (const dependencies of graph.values()) {
     for (const { service, condition, mark, path } of dependencies.values()) {
       if (condition === 'completed') awaited.add(service);
       const spec = services.get(service)?.spec;
       if (condition === 'healthy' && spec !== undefined && isUnchecked(spec))
-        warn(context.warnings, mark, path, `"${service}" has no health check, so it counts as healthy once it runs`);
+        warn(
+          context.warnings,
+          mark,
+          path,
+          `"${service}" has no health check, so it counts as healthy once it runs`,
+        );
     }
   }
   for (const [key, { node }] of services) {
@@ -153,7 +176,10 @@ export function longDependsOn(node: YamlNode): YamlNode {
     if (item.kind !== 'scalar') return node;
     if (containsError(item)) continue;
     const { mark } = item;
-    const setting = (value: string | boolean): MappingEntry => ({ mark, value: { ...item, value, text: String(value) } });
+    const setting = (value: string | boolean): MappingEntry => ({
+      mark,
+      value: { ...item, value, text: String(value) },
+    });
     const settings = new Map([
       ['condition', setting('service_started')],
       ['required', setting(true)],

@@ -15,5 +15,8 @@ export function requireNoCycle(view: StateView, specs: readonly ServiceSpec[]): 
     return dependsOn.map(({ service }) => service);
   });
   if (cycle === null) return;
-  throw new SwarmdError('INVALID_ARGUMENT', `dependency cycle: ${cycleText(cycle)}; remove one of these dependencies`);
+  throw new SwarmdError(
+    'INVALID_ARGUMENT',
+    `dependency cycle: ${cycleText(cycle)}; remove one of these dependencies`,
+  );
 }

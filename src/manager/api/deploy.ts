@@ -28,7 +28,10 @@ export async function deployServices(
       };
       for (const id of leaving) step(removal(context.view, id));
       for (const service of requested) step(change(context, service));
-      requireNoCycle(context.view, requested.flatMap(({ spec }) => context.view.byName('service', spec.name)?.spec ?? []));
+      requireNoCycle(
+        context.view,
+        requested.flatMap(({ spec }) => context.view.byName('service', spec.name)?.spec ?? []),
+      );
     });
   await commitLatest(context, build, signal);
   return null;

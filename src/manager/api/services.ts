@@ -213,7 +213,9 @@ export function listTasks(view: StateView, params: ApiParams<'task.list'>): Task
   // Few tasks are ever displaced, and finding them by their records is cheaper than examining every task's mounts.
   const displaced = new Set(Array.from(view.all('volume'), (record) => record.displaced?.taskId));
   return selectTasks(view, params).map((task) =>
-    displaced.has(task.id) ? taskView(view, task) : withHeldUpdate(withConditions(task), view.get('service', task.serviceId)),
+    displaced.has(task.id)
+      ? taskView(view, task)
+      : withHeldUpdate(withConditions(task), view.get('service', task.serviceId)),
   );
 }
 

@@ -41,7 +41,9 @@ export function rollbacksOf(survey: Survey, { spec }: Service): string[] {
 }
 
 function rollbackOf(service: Service | undefined): string | null {
-  return service?.updateStatus?.state === 'rollback_completed' ? `${service.id}/${service.specVersion}` : null;
+  return service?.updateStatus?.state === 'rollback_completed'
+    ? `${service.id}/${service.specVersion}`
+    : null;
 }
 
 /** What the service must wait for, the worst first; undefined if it may go on. */
@@ -90,7 +92,9 @@ function waitFor(survey: Survey, dependency: ServiceDependency): DependencyWait 
   if (readiness.state === 'waiting' && Number.isFinite(readiness.wakeAt))
     wakeBy(survey.builder, readiness.wakeAt as number);
   const willRestart =
-    readiness.state === 'ready' && (wait?.state ?? 'waiting') === 'waiting' && owesRestart(survey.view, service);
+    readiness.state === 'ready' &&
+    (wait?.state ?? 'waiting') === 'waiting' &&
+    owesRestart(survey.view, service);
   return waitOf(dependency, willRestart ? { state: 'waiting', goal: 'restart' } : readiness);
 }
 

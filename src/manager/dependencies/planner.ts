@@ -66,7 +66,10 @@ function nextState(survey: Survey, service: Service): Service {
   if (hold === undefined && isUpdateOpen(service)) return withDependencyStatus(service, { wait: undefined });
   const wait = blockerOf(survey, service);
   if (wait !== undefined) {
-    const known = hold && { ...hold, earlierRollbacks: hold.earlierRollbacks ?? rollbacksOf(survey, service) };
+    const known = hold && {
+      ...hold,
+      earlierRollbacks: hold.earlierRollbacks ?? rollbacksOf(survey, service),
+    };
     return withDependencyStatus(service, { hold: known, wait });
   }
   const fields = { service: service.spec.name };

@@ -36,21 +36,13 @@ export function readinessOf(
   if (scheduleStatus !== undefined && scheduleStatus.lastRun === undefined)
     return condition === 'completed' ? { state: 'waiting', goal: 'complete its first run' } : READY;
   const own = readinessOfTasks(view, service, condition, nowMs);
-  if (updateStatus === undefined || isJob(service.spec)) return own;
+  if (updateStatus === undefined || updateStatus.completedAt !== undefined || isJob(service.spec)) return own;
   // Tasks that have completed cannot fail any more, so there is nothing left to monitor.
-  if (condition === 'completed' && own.state === 'ready' && updateStatus.state !== 'rollback_started')
-    return own;
-  switch (updateStatus.state) {
-    case 'paused':
-    case 'rollback_paused':
-      return { state: 'failed', cause: 'cause' in own ? own.cause : updateStatus.message };
-    case 'updating':
-    case 'rollback_started':
-      return own.state === 'ready' ? UPDATING : own;
-    case 'completed':
-    case 'rollback_completed':
-      return own;
-  }
+  const mayBeOver = own.state === 'ready' && updateStatus.state !== 'rollback_started';
+  if (mayBeOver && readinessOfTasks(view, service, 'completed', nowMs).state === 'ready') return own;
+  if (updateStatus.state === 'paused' || updateStatus.state === 'rollback_paused')
+    return { state: 'failed', cause: 'cause' in own ? own.cause : updateStatus.message };
+  return own.state === 'ready' ? UPDATING : own;
 }
 
 function readinessOfTasks(

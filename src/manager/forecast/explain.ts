@@ -328,7 +328,9 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
       return { reason: delayOf(view, task) ?? `its node is starting it: ${statusText}`, help: [] };
     case 'running': {
       const held = findCondition(withHeldUpdate(task, service), 'Waiting');
-      return held === undefined ? placed(task, nodes) : { reason: held.message, help: dependencyHelp(service) };
+      return held === undefined
+        ? placed(task, nodes)
+        : { reason: held.message, help: dependencyHelp(service) };
     }
     case 'complete':
       return { reason: 'completed successfully', help: [] };

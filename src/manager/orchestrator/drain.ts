@@ -38,7 +38,8 @@ export function drainSlot(
   const others = active.filter((task) => task !== leaving);
   const successor = others.at(-1);
   if (successor === undefined) {
-    const restarts = leaving.specVersion === releasedTemplate(service).specVersion ? leaving.restarts : undefined;
+    const restarts =
+      leaving.specVersion === releasedTemplate(service).specVersion ? leaving.restarts : undefined;
     const request = { slot: leaving.slot, nodeId: '', desiredState: 'running' } as const;
     createTask(
       builder,

@@ -2,7 +2,7 @@
  * Orders the removal of services that are removed together: dependants stop first.
  * Invariant: the wait is bounded, and a task on a lost node does not count.
  */
-import type { Service, Task } from '../../model/objects.ts';
+import type { Service } from '../../model/objects.ts';
 import { REMOVAL_WAIT_MS } from '../../model/stack/dependencies.ts';
 import { dependencyIndex } from '../state/dependency-index.ts';
 import type { StateView } from '../state/view.ts';
@@ -17,7 +17,7 @@ export function awaitsDependants(builder: PlanBuilder, view: StateView, { spec, 
   if (view.byName('service', spec.name) !== undefined) return false;
   for (const id of view.derived(dependencyIndex).removedDependants.get(spec.name)) {
     const dependant = view.get('service', id);
-    if (dependant === undefined || hasStopped(view, dependant)) continue;
+    if (dependant === undefined || isStranded(view, dependant)) continue;
     const waitMs = REMOVAL_WAIT_MS + dependant.spec.task.container.stopGraceMs;
     if (isDue(meta.updatedAt, waitMs, builder.context.nowMs)) continue;
     wakeBy(builder, meta.updatedAt + waitMs);
@@ -26,16 +26,16 @@ export function awaitsDependants(builder: PlanBuilder, view: StateView, { spec, 
   return false;
 }
 
-/** A removed service without tasks exists only while it waits for dependants of its own. */
-function hasStopped(view: StateView, { id }: Service): boolean {
+/**
+ * Whether only a lost node keeps the removed service from being deleted. One without tasks still exists because it waits
+ * for dependants of its own.
+ */
+function isStranded(view: StateView, { id }: Service): boolean {
   let hasTasks = false;
   for (const task of view.tasksOfService(id)) {
-    if (!isGone(view, task)) return false;
+    if (task.desiredState !== 'remove' || isStopped(task) || !isLost(view.get('node', task.nodeId)))
+      return false;
     hasTasks = true;
   }
   return hasTasks;
-}
-
-function isGone(view: StateView, task: Task): boolean {
-  return task.desiredState === 'remove' && (isStopped(task) || isLost(view.get('node', task.nodeId)));
 }

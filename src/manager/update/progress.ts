@@ -91,7 +91,9 @@ export function readProgress(
     attempted.add(slotKey(service, task));
     const mark = task.update as TaskUpdateMark;
     const next =
-      mayComplete && task.status.state === 'complete' ? succeeded(mark, nowMs) : nextMark(task, mark, config, builder.context);
+      mayComplete && task.status.state === 'complete'
+        ? succeeded(mark, nowMs)
+        : nextMark(task, mark, config, builder.context);
     if (next !== mark) patchTask(builder, task, { update: next });
     if (next.failedAt !== undefined) {
       failures++;

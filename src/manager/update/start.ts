@@ -16,7 +16,8 @@ import { isJob } from '../orchestrator/slots.ts';
 
 /** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies differ. */
 function rerun(service: Service, spec: ServiceSpec, nowMs: number): Service {
-  if (!isJob(spec) || deepEqual({ ...service.spec, dependsOn: [] }, { ...spec, dependsOn: [] })) return service;
+  if (!isJob(spec) || deepEqual({ ...service.spec, dependsOn: [] }, { ...spec, dependsOn: [] }))
+    return service;
   if (service.spec.schedule === undefined && spec.schedule === undefined) return runAgain(service, nowMs);
   return { ...service, scheduleStatus: scheduled(spec.schedule, service, nowMs) };
 }

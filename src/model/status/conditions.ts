@@ -30,10 +30,18 @@ export type TaskCondition =
   /** The task is on its way to running; nothing is wrong. */
   | Condition<
       'Waiting',
-      'Scheduling' | 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'AwaitingDependency' | 'Preparing'
+      | 'Scheduling'
+      | 'AwaitingPredecessor'
+      | 'AwaitingVolume'
+      | 'AwaitingProvider'
+      | 'AwaitingDependency'
+      | 'Preparing'
     >
   /** The task cannot advance; it is retried. */
-  | Condition<'Blocked', 'AllocationFailed' | 'Retrying' | 'NotReady' | 'DependencyFailing' | 'DependencyFailed'>
+  | Condition<
+      'Blocked',
+      'AllocationFailed' | 'Retrying' | 'NotReady' | 'DependencyFailing' | 'DependencyFailed'
+    >
   | (Condition<'Blocked', 'Unschedulable'> & { readonly filters: readonly FilterReason[] })
   | Condition<'Unhealthy', 'HealthCheckNotPassing'>
   | Condition<'Failed', 'NonZeroExit' | 'Error' | 'Rejected'>
@@ -46,7 +54,10 @@ export type TaskReason = TaskCondition['reason'];
 /** The overall health of a service. Its message is a predicate of the service's name: `runs 0 of 2 tasks`. */
 export type HealthCondition = (
   | Condition<'Available', 'Running' | 'Complete' | 'ScaledToZero' | 'Suspended' | 'AwaitingSchedule'>
-  | Condition<'Progressing', 'Starting' | 'Updating' | 'RollingBack' | 'Completing' | 'AwaitingDependency' | 'DependencyFailing'>
+  | Condition<
+      'Progressing',
+      'Starting' | 'Updating' | 'RollingBack' | 'Completing' | 'AwaitingDependency' | 'DependencyFailing'
+    >
   /** The service runs, but had trouble recently. */
   | Condition<'Recovered', 'RecentFailures' | 'RolledBack'>
   /** `Unavailable`: no task runs reliably. `Degraded`: some do, or the service is a job. */

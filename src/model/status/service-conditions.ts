@@ -143,7 +143,8 @@ function health(evidence: Evidence): HealthCondition {
   const isJob = spec.mode.kind === 'replicated-job' || spec.mode.kind === 'global-job';
   const waiting = dependencyHealth(evidence.service, isJob);
   if (isJob) return waiting ?? jobHealth(evidence);
-  if (waiting !== null && (holdsNewTasks(evidence.service) || waiting.reason === 'DependencyFailed')) return waiting;
+  if (waiting !== null && (holdsNewTasks(evidence.service) || waiting.reason === 'DependencyFailed'))
+    return waiting;
   return problemOf(evidence) ?? waiting ?? healthWithoutProblem(evidence);
 }
 

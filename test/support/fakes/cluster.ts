@@ -123,7 +123,9 @@ export class FakeCluster {
   create(spec: Partial<ServiceSpec> = {}, id = 'svc'): void {
     const { schedule } = spec;
     const status = schedule === undefined ? {} : { scheduleStatus: scheduled(schedule, null, this.nowMs) };
-    this.apply([{ kind: 'create', table: 'service', object: holdStart(makeService(id, { spec, ...status })) }]);
+    this.apply([
+      { kind: 'create', table: 'service', object: holdStart(makeService(id, { spec, ...status })) },
+    ]);
   }
 
   service(id = 'svc'): Service {
