@@ -14,6 +14,12 @@ export function nearestName(given: string, known: Iterable<string>): string | nu
   return best;
 }
 
+/** ` Did you mean "x"?` with a leading space, or '' if no name is similar. */
+export function didYouMean(given: string, known: Iterable<string>): string {
+  const near = nearestName(given, known);
+  return near === null ? '' : ` Did you mean "${near}"?`;
+}
+
 /** Edit distance that counts insertions, deletions, substitutions and adjacent transpositions. */
 function editDistance(a: string, b: string): number {
   let beforePrevious: number[] = [];

@@ -1,7 +1,7 @@
 /** Errors about compose files. Each names the file and line. */
 import { escapeValue } from '../base/control-characters.ts';
 import { SwarmdError } from '../base/errors.ts';
-import { nearestName } from '../base/nearest-name.ts';
+import { didYouMean } from '../base/nearest-name.ts';
 
 interface MarkLike {
   readonly file: string;
@@ -39,8 +39,4 @@ export function missingVariables({ details }: SwarmdError): readonly string[] {
   return (details['missingVariables'] ?? []) as readonly string[];
 }
 
-/** ` Did you mean "x"?` with a leading space, or '' if no name is similar. */
-export function didYouMean(given: string, known: Iterable<string>): string {
-  const near = nearestName(given, known);
-  return near === null ? '' : ` Did you mean "${near}"?`;
-}
+export { didYouMean };

@@ -18,7 +18,8 @@ import {
   LOGS_METHOD,
   SNAPSHOT_METHOD,
   statusOfCode,
-  tooLargeMessage,
+  requestBytesMax,
+  STACK_METHODS,
 } from './wire.ts';
 
 /** The daemon's implementation of the API. */
@@ -51,10 +52,21 @@ export function addApiRoutes(app: FastifyInstance, { endpoint, log, signalOf }: 
     const taken = await endpoint.call(SNAPSHOT_METHOD, request.body ?? {}, signalOf(reply));
     return reply.type('application/json').send(Readable.from(snapshotText(taken as SnapshotInPieces)));
   });
-  app.post<{ Params: { method: string } }>(`${API_PREFIX}/:method`, async (request, reply) => {
-    const result = await endpoint.call(request.params.method, request.body ?? {}, signalOf(reply));
+  const serve = async (
+    method: string,
+    request: FastifyRequest,
+    reply: FastifyReply,
+  ): Promise<FastifyReply> => {
+    const result = await endpoint.call(method, request.body ?? {}, signalOf(reply));
     return reply.type('application/json').send(JSON.stringify(result ?? null));
-  });
+  };
+  for (const method of STACK_METHODS)
+    app.post(`${API_PREFIX}/${method}`, { bodyLimit: requestBytesMax(method) }, (request, reply) =>
+      serve(method, request, reply),
+    );
+  app.post<{ Params: { method: string } }>(`${API_PREFIX}/:method`, (request, reply) =>
+    serve(request.params.method, request, reply),
+  );
   app.all(`${API_PREFIX}/*`, (request) => {
     throw new SwarmdError('NOT_FOUND', `there is no ${request.method} ${request.url} in this API`);
   });
@@ -129,7 +141,7 @@ function errorBody(error: SwarmdError): ErrorBody {
 function fromFastify(error: unknown): SwarmdError {
   if (error instanceof SwarmdError) return error;
   const status = (error as { statusCode?: number } | null)?.statusCode ?? 500;
-  if (status === 413) return new SwarmdError('RESOURCE_EXHAUSTED', tooLargeMessage);
+  if (status === 413) return toSwarmdError(error, 'RESOURCE_EXHAUSTED');
   return toSwarmdError(error, status >= 400 && status < 500 ? 'INVALID_ARGUMENT' : 'INTERNAL');
 }
 

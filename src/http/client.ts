@@ -15,7 +15,7 @@ import type {
 import { ClientChannel } from './channel-client.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL, errorFrom, SocketChannel } from './socket-channel.ts';
 import { parseTarget, type Target } from './target.ts';
-import { API_PREFIX, LOGS_METHOD, REQUEST_BYTES_MAX, tooLargeMessage } from './wire.ts';
+import { API_PREFIX, LOGS_METHOD, requestBytesMax, tooLargeMessage } from './wire.ts';
 
 export { parseTarget };
 
@@ -212,8 +212,8 @@ function post(
 ): Promise<IncomingMessage> {
   const body = JSON.stringify(params);
   // Checking here saves the upload, which a 0.1.0 daemon would abort by closing the connection.
-  if (Buffer.byteLength(body) > REQUEST_BYTES_MAX)
-    return Promise.reject(new SwarmdError('RESOURCE_EXHAUSTED', tooLargeMessage));
+  if (Buffer.byteLength(body) > requestBytesMax(method))
+    return Promise.reject(new SwarmdError('RESOURCE_EXHAUSTED', tooLargeMessage(requestBytesMax(method))));
   return new Promise((resolve, reject) => {
     const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) };
     const options = {

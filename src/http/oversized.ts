@@ -20,7 +20,7 @@ export function rejectLargeBodies(app: FastifyInstance): void {
   const rejected = new WeakSet<object>();
   app.addHook('onError', (request, _reply, error, done) => {
     if (error.code === 'FST_ERR_CTP_BODY_TOO_LARGE') {
-      error.message = tooLargeMessage;
+      error.message = tooLargeMessage(request.routeOptions.bodyLimit);
       rejected.add(request);
     }
     done();

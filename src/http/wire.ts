@@ -1,5 +1,6 @@
 /** The HTTP encoding of swarmd's own API, shared by server and client. */
 import type { ErrorCode } from '../base/errors.ts';
+import { STACK_REQUEST_BYTES_MAX } from '../model/stack/limits.ts';
 
 /** Every method is `POST /swarmd/v1/<method>` with its parameters as a JSON object. */
 export const API_PREFIX = '/swarmd/v1';
@@ -11,8 +12,17 @@ export const SNAPSHOT_METHOD = 'cluster.snapshot';
 /** The largest request body: the biggest config in base64, with headroom. */
 export const REQUEST_BYTES_MAX = 8 * 1024 * 1024;
 
+/** The methods that carry a whole stack, and so have a higher limit. */
+export const STACK_METHODS: readonly string[] = ['stack.plan', 'stack.apply'];
+
+export function requestBytesMax(method: string): number {
+  return STACK_METHODS.includes(method) ? STACK_REQUEST_BYTES_MAX : REQUEST_BYTES_MAX;
+}
+
 /** The error for a larger request, on both server and client. */
-export const tooLargeMessage = `the request is larger than ${REQUEST_BYTES_MAX} bytes (${REQUEST_BYTES_MAX / 2 ** 20} MiB), the limit of the API; send less at once`;
+export function tooLargeMessage(limit: number): string {
+  return `the request is larger than ${limit} bytes (${limit / 2 ** 20} MiB), the limit of the API; send less at once`;
+}
 
 export interface ErrorBody {
   readonly code: ErrorCode;

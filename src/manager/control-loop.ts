@@ -50,6 +50,8 @@ export class ControlLoop {
   #steadySinceMs = Number.NEGATIVE_INFINITY;
   #wake: (() => void) | null = null;
   #running: Promise<void> | null = null;
+  #iteration: Promise<unknown> | null = null;
+  #held: Promise<unknown> | null = null;
 
   constructor(dependencies: ControlLoopDependencies) {
     this.#dependencies = dependencies;
@@ -66,6 +68,17 @@ export class ControlLoop {
     this.#wake?.();
   }
 
+  /** Runs `work` between two iterations. Calls must not overlap. */
+  async hold<T>(work: () => Promise<T>): Promise<T> {
+    const result = Promise.allSettled([this.#iteration]).then(work);
+    this.#held = Promise.allSettled([result]);
+    try {
+      return await result;
+    } finally {
+      this.#held = null;
+    }
+  }
+
   async stop(): Promise<void> {
     this.#abort.abort(new Error('the control loop is stopping'));
     this.wake();
@@ -79,11 +92,13 @@ export class ControlLoop {
       if (signal.aborted) break;
       // Yield, so that everything that arrives in this event loop iteration is planned together.
       await new Promise((resolve) => setImmediate(resolve));
+      while (this.#held !== null) await this.#held;
       this.#dirty = false;
       this.#wakeTimer?.cancel();
       this.#wakeTimer = null;
       try {
-        await this.#iterate(signal);
+        this.#iteration = this.#iterate(signal);
+        await this.#iteration;
       } catch (error) {
         if (signal.aborted) break;
         this.#logDefect('planning failed', error, {});

@@ -10,6 +10,7 @@ import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { RaftMember, RaftStatus } from '../raft/types.ts';
+import type { StackContext } from './api/context.ts';
 import { finishDemotion, keepAsManager } from './api/roles.ts';
 import { retireForceRemoved } from './membership/force-removed.ts';
 import { Autoscaler } from './autoscaler.ts';
@@ -22,6 +23,7 @@ import { LevelRaiser } from './membership/feature-level-raiser.ts';
 import type { Proposer } from './state/actions.ts';
 import { clusterLevel, reportedLevel } from './state/feature-levels.ts';
 import type { RpcConnection } from '../rpc/types.ts';
+import { StackSupervisor } from './stacks/supervisor.ts';
 import { StateChecks } from './state-checks.ts';
 import type { StoreStateMachine } from './state-machine.ts';
 
@@ -38,6 +40,7 @@ export interface LeadershipDependencies {
   readonly stateMachine: StoreStateMachine;
   readonly proposer: Proposer;
   readonly raft: RaftCluster;
+  readonly withLocks: StackContext['withLocks'];
   /** The node of this manager. */
   readonly ownNode: NodeId;
   /** Whether a member's removal is in progress. */
@@ -61,10 +64,13 @@ const MEMBERSHIP_ATTEMPT_MS = 10_000;
 export class Leadership {
   readonly dispatcher: DispatcherServer;
   readonly autoscaler: Autoscaler;
+  /** What the leader needs to plan and apply stacks by itself. */
+  readonly stacks: StackContext;
   /** The Raft term. */
   readonly term: number;
   readonly #dependencies: LeadershipDependencies;
   readonly #loop: ControlLoop;
+  readonly #supervisor: StackSupervisor;
   readonly #checks: StateChecks;
   readonly #raiser: LevelRaiser;
   readonly #abort = new AbortController();
@@ -86,12 +92,17 @@ export class Leadership {
     this.#loop = new ControlLoop({ ...dependencies, store, planners });
     const connectionOf = (id: NodeId): RpcConnection | null => this.dispatcher.connectionOf(id);
     this.autoscaler = new Autoscaler({ ...dependencies, view: store, connectionOf });
+    const { proposer, random, clock, withLocks } = dependencies;
+    const withoutPlanning: StackContext['withoutPlanning'] = (run) => this.#loop.hold(run);
+    this.stacks = { view: store, proposer, random, nowMs: () => clock.nowMs(), withLocks, withoutPlanning };
+    this.#supervisor = new StackSupervisor(this.stacks, dependencies);
     this.#raiser = new LevelRaiser(dependencies);
     this.#unsubscribe = stateMachine.subscribe((changes) => {
       // A leader never installs a snapshot; if this manager does, its term has ended.
       if (changes !== null) {
         this.dispatcher.changed(changes);
         this.autoscaler.changed(changes);
+        this.#supervisor.changed(changes);
       }
       this.#loop.wake();
       if (changes?.some((change) => change.table === 'node') === true) {
@@ -131,6 +142,7 @@ export class Leadership {
     await this.#checks.stop();
     await this.#raiser.stop();
     await this.autoscaler.stop();
+    await this.#supervisor.stop();
     await this.#loop.stop();
     this.#dependencies.stateMachine.store.forgetDerived();
     await this.dispatcher.stop();

@@ -26,17 +26,20 @@ import {
   handleAnnouncement,
 } from './membership/address-announcer.ts';
 import { PendingRemovals } from './membership/pending-removals.ts';
-import { isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
+import { isLarge, isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
 import type { NodeApiContext } from './api/context.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import { BlockedNodes, translateLeaderError, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
+import { callLarge } from './large-calls.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
 import { ManagerMetrics } from './metrics.ts';
 import { KeyedLock } from './keyed-lock.ts';
 import { Leadership } from './leadership.ts';
 import { levelChecked, logProposer } from './proposer.ts';
 import type { Action, Proposer } from './state/actions.ts';
+import { clusterLevel } from './state/feature-levels.ts';
+import { STACKS_LEVEL } from '../stack/older-clusters.ts';
 import { RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
 import { SessionRelay } from './session-relay.ts';
 import { StoreStateMachine, takeCheckpoint } from './state-machine.ts';
@@ -261,8 +264,13 @@ export class Manager {
     // An idempotency key makes it safe to retry a change after a leader failure.
     const keyed = withKey(method, params, () => newId(this.#dependencies.random));
     const local = (): Promise<unknown> => this.#callLocal(method, keyed, signal);
+    // Below that level the leader may be too old for large calls.
+    const inPieces = isLarge(method) && clusterLevel(this.stateMachine.store) >= STACKS_LEVEL;
     const remote = (connection: RpcConnection): Promise<unknown> =>
-      connection.call('api.call', { method, params: keyed }, { signal }).catch((error: unknown) => {
+      (inPieces
+        ? callLarge(connection, method, keyed, signal)
+        : connection.call('api.call', { method, params: keyed }, { signal })
+      ).catch((error: unknown) => {
         throw translateLeaderError(error, method, keyed);
       });
     return await this.#calls.atLeader(signal, { local, remote: isRead(method) ? local : remote });
@@ -368,6 +376,7 @@ export class Manager {
       raft: this.#raft,
       ownNode: this.#options.self.nodeId as NodeId,
       isLeaving: (raftId) => this.#leaving.has(raftId),
+      withLocks: (claims, run) => this.#writes.run(claims, run),
       lastClockOffsetMs: this.#leaderClockMs,
     });
     this.#calls.notify();
@@ -405,6 +414,7 @@ export class Manager {
       transferLeadership: (signal) => this.#raft.transferLeadership(null, signal),
       leaving: this.#leaving,
       withLocks: (claims, run) => this.#writes.run(claims, run),
+      withoutPlanning: (run) => this.#leadership?.stacks.withoutPlanning(run) ?? run(),
       connectionOf: (nodeId) => this.#leadership?.dispatcher.connectionOf(nodeId) ?? null,
       autoscaling: () => this.#leadership?.autoscaler.views() ?? new Map(),
     };

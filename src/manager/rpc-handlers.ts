@@ -18,6 +18,7 @@ import { hostOf, requirePeer } from './dispatcher/responses.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import type { BlockedNodes } from './membership/errors.ts';
 import { admitNode, parseJoinRequest, renewCertificate } from './membership/join.ts';
+import { LARGE_CALL_METHOD, serveLarge } from './large-calls.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './membership/node-claims.ts';
 import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachments.ts';
@@ -153,6 +154,11 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       [RELAY_TO_NODE]: (envelope, stream, context) => {
         requireManager(context);
         return manager.relay.streamNode(envelope, stream, context);
+      },
+      [LARGE_CALL_METHOD]: (params, stream, context) => {
+        requireManager(context);
+        const { method } = params as { method: string };
+        return serveLarge(stream, (inner) => manager.callLocal(method, inner, context.signal));
       },
       'api.logs': (params, stream, context) => {
         requireManager(context);

@@ -20,7 +20,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from './spec.ts';
-import type { Stack, StackRevision } from './stack/objects.ts';
+import type { RevisionPart, Stack, StagedChunk, StoredRevision } from './stack/objects.ts';
 import type { DependencyStatus } from './status/dependency-status.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
 
@@ -432,7 +432,9 @@ export interface Tables {
   readonly credential: Credential;
   readonly volume: VolumeLocation;
   readonly stack: Stack;
-  readonly revision: StackRevision;
+  readonly revision: StoredRevision;
+  readonly part: RevisionPart;
+  readonly chunk: StagedChunk;
 }
 
 export type TableName = keyof Tables;
@@ -448,6 +450,8 @@ export const tableNames = [
   'volume',
   'stack',
   'revision',
+  'part',
+  'chunk',
 ] as const satisfies TableName[];
 
 /** Label that groups the objects of a stack. */

@@ -48,12 +48,24 @@ export const importRules: readonly ImportRule[] = [
   { files: ['raft/core/**'], mayImport: ['base/**'], pure: true },
   {
     files: ['manager/**'],
-    mayImport: [...LEAVES, ...PURE_MANAGER, 'manager/dispatcher/**', 'manager/api/**', 'rpc/**', 'pki/**'],
+    mayImport: [
+      ...LEAVES,
+      ...PURE_MANAGER,
+      'manager/dispatcher/**',
+      'manager/api/**',
+      'manager/stacks/**',
+      'stack/**',
+      'rpc/**',
+      'pki/**',
+    ],
     // Only the types of proposal outcomes and membership; manager.ts alone drives Raft.
     mayImportTypes: ['raft/types.ts'],
     mayNotImport: ['manager/manager.ts'],
   },
-  { files: ['manager/manager.ts'], mayImport: [...LEAVES, 'manager/**', 'raft/**', 'rpc/**', 'pki/**'] },
+  {
+    files: ['manager/manager.ts'],
+    mayImport: [...LEAVES, 'manager/**', 'stack/**', 'raft/**', 'rpc/**', 'pki/**'],
+  },
   {
     files: [
       'manager/orchestrator/**',
@@ -97,6 +109,11 @@ export const importRules: readonly ImportRule[] = [
   },
   // The chain of all planners, run by the control loop and on a tentative copy.
   { files: ['manager/forecast/**'], mayImport: [...LEAVES, ...PURE_MANAGER], pure: true },
+  {
+    files: ['manager/stacks/{atomic,changes,checks,revisions,snapshot}.ts'],
+    mayImport: [...LEAVES, ...PURE_MANAGER, 'stack/**'],
+    pure: true,
+  },
   { files: ['manager/state/**'], mayImport: LEAVES, pure: true },
   { files: NODE_PARTS, mayImport: [...LEAVES, 'rpc/**', 'system/**'], mayImportTypes: NODE_PARTS },
   {

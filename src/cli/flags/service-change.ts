@@ -11,7 +11,7 @@ import type {
 import { imageReferenceProblem } from '../../model/image-reference.ts';
 import { mergeHostIps } from '../../compose/service/ports.ts';
 import { compact } from '../../compose/yaml/reader.ts';
-import type { IdsByName } from '../../compose/resolve.ts';
+import type { IdsByName } from '../../stack/resolve.ts';
 import { changeCapabilities } from '../../compose/service/capabilities.ts';
 import { changedArtifacts } from './artifact.ts';
 import { autoUpdateOf } from './auto-update.ts';

@@ -23,7 +23,7 @@ import { imageReferenceProblem } from '../../model/image-reference.ts';
 import { runtimeOf } from '../../compose/service/engine.ts';
 import { mergeHostIps } from '../../compose/service/ports.ts';
 import { compact } from '../../compose/yaml/reader.ts';
-import type { IdsByName } from '../../compose/resolve.ts';
+import type { IdsByName } from '../../stack/resolve.ts';
 import { effectiveCapabilities } from '../../compose/service/capabilities.ts';
 import { didYouMean } from '../../compose/compose-error.ts';
 import { notFound, SwarmdError } from '../../base/errors.ts';

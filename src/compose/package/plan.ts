@@ -9,8 +9,9 @@ import { Buffer } from 'node:buffer';
 import { SwarmdError } from '../../base/errors.ts';
 import { type Random, randomBase36 } from '../../base/random.ts';
 import { refuse } from '../../base/result.ts';
-import type { ExistingObjects } from '../diff.ts';
-import { fileIdsOf, versionsOf, withFileName } from '../file-versions.ts';
+import type { ExistingObjects } from '../../stack/diff.ts';
+import { fileIdsOf, FileVersions, withFileReferences } from '../../stack/file-versions.ts';
+import { toDefinition } from '../definition.ts';
 import { loadStack, type StackPlan } from '../load-stack.ts';
 import { checkValues, missing, type OptionValues, type Package, rejectValues } from './package.ts';
 import { substitute } from '../substitute.ts';
@@ -68,7 +69,7 @@ export function planPackage(
     const declared = secretOf(from, plan, name);
     // Name the secret after its option, so that a package version which declares it under another key still finds it.
     const secret = plan.versioned.secrets.has(declared) ? `${stack}.${name}` : declared;
-    plan = withFileName(plan, 'secret', declared, secret);
+    plan = withSecretName(plan, declared, secret);
     const kept = values.has(name) ? undefined : versionInUse(plan, secret, existing);
     const value =
       values.get(name) ?? (option.generate === true ? randomBase36(random, GENERATED_LENGTH) : undefined);
@@ -105,11 +106,21 @@ function secretOf(
 /** The version of a secret that the stack's services use, or else its newest. */
 function versionInUse(plan: StackPlan, name: string, { services, secrets }: Existing): string | undefined {
   const used = fileIdsOf(services.map(({ spec }) => spec.task));
-  const versions = versionsOf(plan, 'secret', name, secrets);
+  const versions = new FileVersions(toDefinition(plan), 'secret', secrets).of(name);
   return (versions.find(({ id }) => used.has(id)) ?? versions[0])?.spec.name;
 }
 
 function keeping(plan: StackPlan, name: string, version: string): StackPlan {
   const secrets = plan.secrets.filter((spec) => spec.name !== name);
-  return withFileName({ ...plan, secrets }, 'secret', name, version);
+  return withSecretName({ ...plan, secrets }, name, version);
+}
+
+function withSecretName(plan: StackPlan, from: string, to: string): StackPlan {
+  const nameOf = (name: string): string => (name === from ? to : name);
+  return {
+    ...plan,
+    versioned: { ...plan.versioned, secrets: new Set(plan.versioned.secrets.values().map(nameOf)) },
+    secrets: plan.secrets.map((spec) => ({ ...spec, name: nameOf(spec.name) })),
+    services: withFileReferences(plan.services, (kind, name) => (kind === 'secret' ? nameOf(name) : name)),
+  };
 }

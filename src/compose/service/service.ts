@@ -54,8 +54,6 @@ import { readPod } from './pod.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { withoutSharedModes } from './sharing.ts';
 
-export { STACK_IMAGE_LABEL };
-
 export function readService(
   name: string,
   service: MappingNode,

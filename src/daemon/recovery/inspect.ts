@@ -157,6 +157,8 @@ function describeAction(action: Action): string {
       return `report-task ${action.id} ${action.status.state}`;
     case 'check':
       return `check part ${action.slice} of the state`;
+    case 'switch':
+      return `switch ${action.chunks.length} staged chunks`;
     case 'raise-level':
       return `raise the feature level to ${action.level}`;
   }
@@ -173,6 +175,9 @@ function nameOf<T extends TableName>(table: T, object: Tables[T]): string {
     case 'cluster':
     case 'credential':
     case 'volume':
+    case 'stack':
+    case 'revision':
+    case 'chunk':
       return object.id;
     default:
       return (object as Tables['service' | 'network' | 'secret' | 'config']).spec.name;

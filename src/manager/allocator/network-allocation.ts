@@ -3,12 +3,13 @@
  * Invariants: subnets never overlap, and an allocation never changes. A network that cannot be allocated is retried in
  * every plan, and the reason is passed on to the tasks that wait for it.
  */
-import { defaultClusterSpec } from '../../model/defaults.ts';
+import { defaultClusterSpec, isEncrypted } from '../../model/defaults.ts';
 import type { Network } from '../../model/objects.ts';
+import type { NetworkSpec } from '../../model/spec.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { type IpPrefix, parseIpPrefix } from '../../model/network/ip-address.ts';
-import { subnetOverlapText } from '../../model/status/texts.ts';
+import { isSubnetOverlap, subnetOverlapText } from '../../model/status/texts.ts';
 import { chooseSubnet6 } from './ipv6.ts';
 import {
   blocksOverlap,
@@ -124,10 +125,34 @@ function chooseBlock6(
   return subnet6.ok ? ok({ subnet6: subnet6.value }) : subnet6;
 }
 
-/** Why the network could not be allocated now, or null if it could. */
-export function networkRefusal(view: StateView, network: Network): string | null {
-  const plan = planNetworks(view, [network]);
-  return plan.reasons.get(network.id) ?? null;
+/** The errors of those networks that could not be created now. */
+export function creationRefusals(view: StateView, networks: readonly Network[]): Map<Network, string> {
+  const refusals = new Map<Network, string>();
+  if (networks.length === 0) return refusals;
+  const { reasons } = planNetworks(view, networks);
+  for (const network of networks) {
+    const reason = reasons.get(network.id) ?? encryptionRefusal(view, network.spec);
+    if (reason !== null)
+      refusals.set(
+        network,
+        `${poolOverlap(reason)}network ${network.spec.name} cannot be created: ${reason}`,
+      );
+  }
+  return refusals;
+}
+
+/** Docker's words for a subnet that is taken. */
+function poolOverlap(refusal: string): string {
+  return isSubnetOverlap(refusal) ? 'Pool overlaps with other one on this address space: ' : '';
+}
+
+/** Why the network cannot be encrypted between all nodes; null if it can. */
+function encryptionRefusal(view: StateView, spec: NetworkSpec): string | null {
+  if (!isEncrypted(spec)) return null;
+  const without = [...view.all('node')].filter(({ description }) => description.wireguardKey === undefined);
+  if (without.length === 0) return null;
+  const names = without.map(({ description }) => description.hostname).sort();
+  return `these nodes cannot encrypt it, because they have neither kernel WireGuard nor wireguard-go: ${names.join(', ')}`;
 }
 
 function chooseBlock(view: StateView, network: Network, draft: Draft): Result<Ipv4Block> {

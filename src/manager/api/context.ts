@@ -22,10 +22,18 @@ export interface ApiContext {
   readonly call?: IdempotencyKey;
 }
 
-/** The dependencies of methods that need more than the replicated state. */
-export interface NodeApiContext extends ApiContext {
+/** The dependencies of changes that span many objects. */
+export interface StackContext extends ApiContext {
   /** The state, with support for tentative changes. */
   readonly view: DraftStore;
+  /** Runs a change while holding the locks in `claims`, so that what it validates still holds when it is applied. */
+  withLocks<T>(claims: Claims, run: () => Promise<T>): Promise<T>;
+  /** Runs a change while the control loop proposes nothing. */
+  withoutPlanning<T>(run: () => Promise<T>): Promise<T>;
+}
+
+/** The dependencies of methods that need more than the replicated state. */
+export interface NodeApiContext extends StackContext {
   raftStatus(): RaftStatus;
   /** Removes a manager from the Raft cluster; resolves once that is committed. */
   removeMember(raftId: number, signal: AbortSignal): Promise<void>;
@@ -33,8 +41,6 @@ export interface NodeApiContext extends ApiContext {
   transferLeadership(signal: AbortSignal): Promise<void>;
   /** Members that are being removed and must not be added again meanwhile. */
   readonly leaving: PendingRemovals;
-  /** Runs a change while holding the locks in `claims`, so that what it validates still holds when it is applied. */
-  withLocks<T>(claims: Claims, run: () => Promise<T>): Promise<T>;
   /** The connection of a node's worker to this leader; null if there is none. */
   connectionOf(nodeId: NodeId): RpcConnection | null;
   /** This leader's last measurement of each autoscaled service. */

@@ -21,7 +21,7 @@ function eventOf(change: Change, nowMs: number): ClusterEvent | null {
   const { table, id } = change;
   if (table === 'volume') return volumeEvent(change.before, change.after);
   if (table === 'task' || table === 'cluster' || table === 'credential') return null;
-  if (table === 'stack' || table === 'revision') return null;
+  if (table === 'stack' || table === 'revision' || table === 'part' || table === 'chunk') return null;
   const object = change.after ?? change.before;
   if (object === null) return null;
   const name = 'description' in object ? object.description.hostname : object.spec.name;

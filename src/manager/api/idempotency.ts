@@ -40,14 +40,14 @@ export function idempotencyKey(once: unknown): IdempotencyKey | null {
 
 /**
  * Runs a call, unless a call with the same key was already applied.
- * @param resultFor builds the result of a repeated call from the id of the changed object.
+ * @param resultFor builds the result of a repeated call from the outcome of the first.
  */
 export async function atMostOnce(
   view: StateView,
   { key }: IdempotencyKey,
   kind: string,
   run: () => Promise<unknown>,
-  resultFor: (id: string) => unknown,
+  resultFor: (outcome: Outcome) => unknown,
 ): Promise<unknown> {
   const earlier = view.outcome(key);
   if (earlier !== undefined) return replay(earlier, kind, resultFor);
@@ -61,12 +61,12 @@ export async function atMostOnce(
   }
 }
 
-function replay(outcome: Outcome, kind: string, resultFor: (id: string) => unknown): unknown {
+function replay(outcome: Outcome, kind: string, resultFor: (outcome: Outcome) => unknown): unknown {
   if (outcome.table !== kind) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
       `the key of this call was used for a change of a ${outcome.table}; every change needs a key of its own`,
     );
   }
-  return resultFor(outcome.objectId);
+  return resultFor(outcome);
 }

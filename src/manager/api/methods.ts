@@ -4,6 +4,7 @@ import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { Claims } from '../keyed-lock.ts';
+import type { Outcome } from '../state/actions.ts';
 import { atMostOnce, type IdempotencyKey, idempotencyKey } from './idempotency.ts';
 import { connectContainer, disconnectContainer } from './containers.ts';
 import { deployServices } from './deploy.ts';
@@ -37,6 +38,8 @@ import {
   runService,
   updateService,
 } from './services.ts';
+import { applyStack, planStack, removeStack } from '../stacks/methods.ts';
+import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
 import { taskStats } from './stats.ts';
 
 /** Methods that the daemon serves itself instead of the leader. */
@@ -80,6 +83,13 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'service.run': runService,
   'service.remove': removeService,
   'service.deploy': deployServices,
+  'stack.plan': planStack,
+  'stack.apply': applyStack,
+  'stack.list': ({ view }) => listStacks(view),
+  'stack.inspect': ({ view }, { stack }) => inspectStack(view, stack),
+  'stack.history': ({ view }, { stack }) => stackHistory(view, stack),
+  'stack.revision': ({ view }, { stack, revision }) => inspectRevision(view, stack, revision),
+  'stack.remove': removeStack,
   'task.list': (context, params) => listTasks(context.view, params),
   'task.inspect': (context, { ref }) => inspectTask(context.view, ref),
   'task.explain': explainTaskOf,
@@ -118,7 +128,12 @@ export function isLeaderMethod(name: string): name is LeaderMethod {
  * limit of a forwarded response.
  */
 export function isRead(name: LeaderMethod): boolean {
-  return /\.(?:list|inspect)$/.test(name);
+  return /\.(?:list|inspect)$|^stack\.(?:plan|history|revision)$/.test(name);
+}
+
+/** Whether the parameters or the result of a forwarded call can exceed the size of an RPC message. */
+export function isLarge(name: LeaderMethod): boolean {
+  return name === 'stack.apply' || name === 'stack.remove';
 }
 
 /** Adds an idempotency key from `newKey` to the parameters of a mutating call that has none. */
@@ -163,7 +178,10 @@ function keyedRun(
   const run = async (): Promise<unknown> => await method({ ...context, call }, params, signal);
   // If the object has been removed since, the repeated call fails with NOT_FOUND.
   const returnsNull = verb === 'remove' || verb === 'deploy';
-  const resultFor = (id: string): unknown => (returnsNull ? null : inspect(context, { ref: id }, signal));
+  const resultFor = (outcome: Outcome): unknown => {
+    if (kind === 'stack') return repeatedResult(context.view, outcome);
+    return returnsNull ? null : inspect(context, { ref: outcome.objectId }, signal);
+  };
   return () => atMostOnce(context.view, call, kind, run, resultFor);
 }
 
@@ -176,7 +194,8 @@ function claimsOf(name: LeaderMethod, { spec, node }: Readonly<Record<string, un
   // These all write the same node object, and would exhaust each other's retries.
   if (name === 'network.connect' || name === 'network.disconnect') return [`containers of ${String(node)}`];
   const [kind, verb] = name.split('.') as [string, string];
-  if (kind === 'node' || !['create', 'update', 'rollback', 'remove', 'deploy'].includes(verb)) return null;
+  if (kind === 'node' || !['create', 'update', 'rollback', 'remove', 'deploy', 'apply'].includes(verb))
+    return null;
   if (name === 'service.create' || name === 'service.update') return publishedPorts(spec);
   return name === 'service.remove' ? [] : 'all';
 }

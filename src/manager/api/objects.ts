@@ -4,10 +4,7 @@ import type { ApiParams } from '../../model/api.ts';
 import { type NetworkId, newId } from '../../model/ids.ts';
 import { STACK_LABEL, type Network, type Service } from '../../model/objects.ts';
 import { parseNetworkSpec } from '../../model/validation/objects.ts';
-import { networkRefusal } from '../allocator/network-allocation.ts';
-import { isEncrypted } from '../../model/defaults.ts';
-import type { NetworkSpec } from '../../model/spec.ts';
-import { isSubnetOverlap } from '../../model/status/texts.ts';
+import { creationRefusals } from '../allocator/network-allocation.ts';
 import type { StateView } from '../state/view.ts';
 import { commit } from './commit.ts';
 import type { ApiContext } from './context.ts';
@@ -33,29 +30,10 @@ export async function createNetwork(
   const spec = required(parseNetworkSpec(params.spec));
   requireFreeName(context.view, 'network', spec.name);
   const object: Network = { id: newId<NetworkId>(context.random), meta: NEW_META, spec, subnet: '', vni: 0 };
-  const refusal = networkRefusal(context.view, object) ?? encryptionRefusal(context.view, spec);
-  if (refusal !== null) {
-    throw new SwarmdError(
-      'FAILED_PRECONDITION',
-      `${poolOverlap(refusal)}network ${spec.name} cannot be created: ${refusal}`,
-    );
-  }
+  const refusal = creationRefusals(context.view, [object]).get(object);
+  if (refusal !== undefined) throw new SwarmdError('FAILED_PRECONDITION', refusal);
   await commit(context, [{ kind: 'create', table: 'network', object }], signal);
   return context.view.get('network', object.id) ?? object;
-}
-
-/** Docker's words for a subnet that is taken. */
-function poolOverlap(refusal: string): string {
-  return isSubnetOverlap(refusal) ? 'Pool overlaps with other one on this address space: ' : '';
-}
-
-/** Why the network cannot be encrypted between all nodes; null if it can. */
-function encryptionRefusal(view: StateView, spec: NetworkSpec): string | null {
-  if (!isEncrypted(spec)) return null;
-  const without = [...view.all('node')].filter(({ description }) => description.wireguardKey === undefined);
-  if (without.length === 0) return null;
-  const names = without.map(({ description }) => description.hostname).sort();
-  return `these nodes cannot encrypt it, because they have neither kernel WireGuard nor wireguard-go: ${names.join(', ')}`;
 }
 
 export async function removeNetwork(

@@ -10,7 +10,9 @@ import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
 import { PAYLOADS_BYTES_MAX } from '../../model/defaults.ts';
 import { newId } from '../../model/ids.ts';
 import type { Config, Secret, Service } from '../../model/objects.ts';
+import { noRoomText } from '../../model/status/texts.ts';
 import { parseConfigSpec, parseSecretSpec } from '../../model/validation/objects.ts';
+import { retainPayload } from '../stacks/revisions.ts';
 import type { Action } from '../state/actions.ts';
 import { payloadsLength } from '../state/payload-length.ts';
 import type { StateView } from '../state/view.ts';
@@ -76,7 +78,7 @@ function methodsOf<T extends Secret | Config>({ table, find, parse, isUsed, show
       const object = find(context.view, ref);
       rejectIfInUse(table, object.spec.name, context.view, (service) => isUsed(object, service));
       const action = { kind: 'delete', table, id: object.id, expect: object.meta.version } as Action;
-      await commit(context, [action], signal);
+      await commit(context, [action, ...retainPayload(context.view, object)], signal);
       return null;
     },
   };
@@ -86,11 +88,9 @@ function methodsOf<T extends Secret | Config>({ table, find, parse, isUsed, show
 function requireRoom(view: StateView, data: string): void {
   const bytes = ((payloadsLength(view) + data.length) / 4) * 3;
   if (bytes <= PAYLOADS_BYTES_MAX) return;
-  throw new SwarmdError(
-    'RESOURCE_EXHAUSTED',
-    `all configs and secrets would take ${Math.round(bytes)} bytes, over the limit of ${PAYLOADS_BYTES_MAX}; remove those that no service uses, or keep large files in images or volumes`,
-    { details: { bytes, limit: PAYLOADS_BYTES_MAX } },
-  );
+  throw new SwarmdError('RESOURCE_EXHAUSTED', noRoomText(bytes, PAYLOADS_BYTES_MAX), {
+    details: { bytes, limit: PAYLOADS_BYTES_MAX },
+  });
 }
 
 /** Strips the payload. Reads never return a secret's, and those of configs can be too large for a list. */

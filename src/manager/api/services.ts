@@ -11,6 +11,7 @@ import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
 import { type TaskView, withConditions } from '../../model/status/conditions.ts';
 import { scalingConditions, serviceConditions } from '../../model/status/service-conditions.ts';
+import { ingressByNameText, portInUseText } from '../../model/status/texts.ts';
 import type { Parsed } from '../../model/validation/schema.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { holdStart } from '../orchestrator/hold.ts';
@@ -57,15 +58,18 @@ export function newService(
   const spec = resolveReferences(view, required(parseServiceSpec(params.spec)));
   requireFreeName(view, 'service', spec.name);
   requireFreePorts(view, spec, null);
+  return serviceOf(newId<ServiceId>(context.random), spec, context.nowMs());
+}
+
+/** A new service with a valid spec. */
+export function serviceOf(id: ServiceId, spec: ServiceSpec, nowMs: number): Service {
   return holdStart({
-    id: newId<ServiceId>(context.random),
+    id,
     meta: { version: 0, createdAt: 0, updatedAt: 0 },
     spec,
     specVersion: 1,
     endpoint: { ports: [], virtualIps: [] },
-    ...(spec.schedule === undefined
-      ? {}
-      : { scheduleStatus: scheduled(spec.schedule, null, context.nowMs()) }),
+    ...(spec.schedule === undefined ? {} : { scheduleStatus: scheduled(spec.schedule, null, nowMs) }),
     pendingDelete: false,
   });
 }
@@ -325,10 +329,7 @@ function resolveReferences(view: StateView, spec: ServiceSpec): ServiceSpec {
       );
     }
     if (network.spec.ingress) {
-      throw new SwarmdError(
-        'INVALID_ARGUMENT',
-        `service ${spec.name} cannot use the ingress network ${network.spec.name} by name; publish a port instead`,
-      );
+      throw new SwarmdError('INVALID_ARGUMENT', ingressByNameText(spec.name, network.spec.name));
     }
     return { ...attachment, target: network.id };
   });
@@ -373,11 +374,7 @@ function requireFreePorts(view: StateView, spec: ServiceSpec, own: ServiceId | n
     for (const port of [...other.endpoint.ports, ...other.spec.endpoint.ports]) {
       const found = wanted.get(key(port));
       if (found === undefined || (found.publishMode === 'host' && port.publishMode === 'host')) continue;
-      const how = port.publishMode === 'host' ? 'a host-published port' : 'an ingress port';
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
-        `port '${port.publishedPort}' is already in use by service '${other.spec.name}' (${other.id}) as ${how}; publish a port other than ${key(port)}`,
-      );
+      throw new SwarmdError('FAILED_PRECONDITION', portInUseText(port, other.spec.name, other.id));
     }
   }
 }

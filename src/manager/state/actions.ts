@@ -63,6 +63,8 @@ export type Action =
    * that computed a different one has diverged.
    */
   | { readonly kind: 'check'; readonly slice: number; readonly before: StateCheck | null }
+  /** Applies the actions of these staged chunks, in order and as part of this batch, and deletes the chunks. */
+  | { readonly kind: 'switch'; readonly chunks: readonly string[] }
   /** Raises the cluster's feature level, unless a manager does not support it. Managers of 0.1.0 skip the entry. */
   | { readonly kind: 'raise-level'; readonly level: number };
 

@@ -81,6 +81,7 @@ const actionKinds: ReadonlySet<unknown> = new Set<Action['kind']>([
   'report-task',
   'check',
   'raise-level',
+  'switch',
 ]);
 
 function isBatch(value: unknown): value is Batch {

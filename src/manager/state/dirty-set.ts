@@ -129,6 +129,7 @@ export class DirtySet implements Follower, Scope {
           break;
         case 'check':
         case 'raise-level':
+        case 'switch':
           break;
         default:
           this.#mark('task', action.id, null);

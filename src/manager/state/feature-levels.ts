@@ -40,8 +40,10 @@ export const featureTable: FeatureTable = {
     volume: 1,
     stack: 3,
     revision: 3,
+    part: 3,
+    chunk: 3,
   },
-  actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1 },
+  actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1, switch: 3 },
   features,
 };
 
@@ -122,17 +124,26 @@ export function proposalRefusal(view: View, actions: readonly Action[], table: F
   if (current >= table.supported) return null;
   for (const action of actions) {
     const need = needsOf(action, table).find(({ level }) => level > current);
-    if (need === undefined) continue;
-    const behind = managersBelow(view, need.level);
-    const advice =
-      behind.length === 0
-        ? 'all managers support it and the level is being raised; try again'
-        : `upgrade or remove these managers first: ${behind.join(', ')}`;
-    return refusal(
-      `${need.name} needs feature level ${need.level}, and the cluster is at level ${current}; ${advice}`,
-    );
+    if (need !== undefined) return refusal(needText(view, need, current));
   }
   return null;
+}
+
+/** Why the cluster cannot do what needs a level; null if it can. */
+export function levelRefusal(view: View, need: Need): string | null {
+  const current = clusterLevel(view);
+  return need.level > current ? needText(view, need, current) : null;
+}
+
+type Need = Pick<Feature, 'name' | 'level'>;
+
+function needText(view: View, { name, level }: Need, current: number): string {
+  const behind = managersBelow(view, level);
+  const advice =
+    behind.length === 0
+      ? 'all managers support it and the level is being raised; try again'
+      : `upgrade or remove these managers first: ${behind.join(', ')}`;
+  return `${name} needs feature level ${level}, and the cluster is at level ${current}; ${advice}`;
 }
 
 function createdCluster(actions: readonly Action[]): Cluster | undefined {
@@ -141,14 +152,16 @@ function createdCluster(actions: readonly Action[]): Cluster | undefined {
   return undefined;
 }
 
-function needsOf(action: Action, table: FeatureTable): Pick<Feature, 'name' | 'level'>[] {
+function needsOf(action: Action, table: FeatureTable): Need[] {
   if (action.kind === 'raise-level') return [];
+  const staged = action.kind === 'create' && action.table === 'chunk' ? action.object.actions : [];
   return [
     ...('table' in action
       ? [{ name: `object kind "${action.table}"`, level: table.tables[action.table] }]
       : []),
     { name: `action "${action.kind}"`, level: table.actions[action.kind] },
     ...table.features.filter((feature) => feature.isUsedBy(action)),
+    ...staged.flatMap((one) => needsOf(one as Action, table)),
   ];
 }
 

@@ -68,6 +68,7 @@ function subjectOf(action: Action): Pick<Outcome, 'table' | 'objectId'> {
       return { table: action.table, objectId: action.id };
     case 'check':
     case 'raise-level':
+    case 'switch':
       return { table: 'cluster', objectId: '' };
     case 'patch-task':
     case 'report-task':

@@ -236,12 +236,27 @@ export class Store implements StateView {
     const stamp = stamps(index, at);
     for (const action of actions) {
       if (action.kind === 'check') this.#check(action, index);
-      else {
+      else if (action.kind === 'switch') {
+        const refusal = this.#switch(action.chunks, at, index);
+        if (refusal !== null) return refusal;
+      } else {
         const refusal =
           this.#levelRefusal(action) ??
           (action.kind === 'create' ? this.#create(action, stamp(at)) : this.#change(action, stamp));
         if (refusal !== null) return refusal;
       }
+    }
+    return null;
+  }
+
+  #switch(chunks: readonly string[], at: number, index: number): Refusal | null {
+    for (const id of chunks) {
+      const row = this.#tables.of('chunk').get(id);
+      if (row === undefined) return { kind: 'missing', table: 'chunk', id };
+      const actions = row.object.actions as readonly Action[];
+      this.#tables.replace(row, null);
+      const refusal = this.#run({ at, actions }, index);
+      if (refusal !== null) return refusal;
     }
     return null;
   }
@@ -268,7 +283,7 @@ export class Store implements StateView {
     return taken;
   }
 
-  #change(action: Exclude<Action, { kind: 'create' | 'check' }>, stamp: Stamp): Refusal | null {
+  #change(action: Exclude<Action, { kind: 'create' | 'check' | 'switch' }>, stamp: Stamp): Refusal | null {
     const tables = this.#tables;
     switch (action.kind) {
       case 'update': {

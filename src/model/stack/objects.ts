@@ -1,6 +1,7 @@
 /** The replicated objects of stacks. Services, networks, secrets and configs belong to a stack by their label. */
 import type { Meta } from '../meta.ts';
-import type { StackDefinition } from './definition.ts';
+import type { ConfigSpec, NetworkSpec, ServiceSpec } from '../spec.ts';
+import type { StackDefinition, StackPackage } from './definition.ts';
 
 export interface Stack {
   /** The stack's name. */
@@ -14,6 +15,8 @@ export interface Stack {
 
 export interface AtomicDeployment {
   readonly revision: number;
+  /** The revision that a failure returns to; 0 if no service ran before. */
+  readonly previous: number;
   readonly state: 'watching' | 'succeeded' | 'rolled-back' | 'rollback-failed';
   /** When services that are not up count as failed, by the leader's wall clock. */
   readonly deadline: number;
@@ -21,7 +24,7 @@ export interface AtomicDeployment {
   readonly message: string;
 }
 
-/** Why a revision was made. `adopted` records the objects that the stack had before its first revision. */
+/** Why a revision was made. `adopted` records what ran before a deployment if no revision had it. */
 export type RevisionCause = 'deploy' | 'rollback' | 'adopted';
 
 /** One deployment of a stack. Revisions never change; the oldest are removed. */
@@ -37,4 +40,33 @@ export interface StackRevision {
   readonly note: string;
   /** Everything that the stack had after this deployment. No API method returns the payloads of its secrets. */
   readonly definition: StackDefinition;
+}
+
+/** A revision as the managers store it. Its lists hold ids: of parts, or of secrets and configs that still exist. */
+export interface StoredRevision
+  extends Omit<StackRevision, 'definition'>,
+    Required<Pick<StackDefinition, 'external' | 'versioned' | 'origins'>> {
+  readonly services: readonly string[];
+  readonly networks: readonly string[];
+  readonly secrets: readonly string[];
+  readonly configs: readonly string[];
+  readonly package?: string;
+  /** The registry credentials of the services that this deployment removed, by service name and registry. */
+  readonly credentials?: Readonly<Record<string, Readonly<Record<string, string>>>>;
+}
+
+/** A spec that revisions of one stack share. That of a removed secret or config has the id of that object. */
+export interface RevisionPart {
+  readonly id: string;
+  readonly meta: Meta;
+  readonly spec: ServiceSpec | NetworkSpec | ConfigSpec | StackPackage;
+}
+
+/** Some actions of a change that is too large for one log entry. They take effect with its `switch` action. */
+export interface StagedChunk {
+  readonly id: string;
+  readonly meta: Meta;
+  readonly actions: readonly unknown[];
+  /** Their encoded size. */
+  readonly bytes: number;
 }

@@ -160,3 +160,21 @@ export function dependencyProblemText(service: string, state: 'failing' | 'faile
 export function dependencyReasonOf(error: string): 'DependencyFailed' | 'DependencyFailing' {
   return /^dependency \S+ failed: /.test(error) ? 'DependencyFailed' : 'DependencyFailing';
 }
+
+/** The error for a published port that another service has. The wording is Docker's. */
+export function portInUseText(
+  { publishedPort, protocol, publishMode }: PortConfig,
+  service: string,
+  id: string,
+): string {
+  const how = publishMode === 'host' ? 'a host-published port' : 'an ingress port';
+  return `port '${publishedPort}' is already in use by service '${service}' (${id}) as ${how}; publish a port other than ${publishedPort}/${protocol}`;
+}
+
+export function ingressByNameText(service: string, network: string): string {
+  return `service ${service} cannot use the ingress network ${network} by name; publish a port instead`;
+}
+
+export function noRoomText(bytes: number, limit: number): string {
+  return `all configs and secrets would take ${Math.round(bytes)} bytes, over the limit of ${limit}; remove those that no service uses, or keep large files in images or volumes`;
+}

@@ -16,6 +16,7 @@ import {
 } from './objects.ts';
 import { isObject } from './schema.ts';
 import { serviceSpecSchema } from './service-schema.ts';
+import { stackDefinitionSchema } from './stack.ts';
 
 /** Spec schemas by their name in the OpenAPI document. */
 export const specSchemas = {
@@ -25,6 +26,7 @@ export const specSchemas = {
   NodeSpec: nodeSpecSchema,
   SecretSpec: secretSpecSchema,
   ServiceSpec: serviceSpecSchema,
+  StackDefinition: stackDefinitionSchema,
 };
 
 type SpecName = keyof typeof specSchemas;
@@ -74,6 +76,16 @@ const node = string('A node.');
 const container = string("Container name or ID on the node's engine.");
 const labels = anyObject.meta({ description: 'Replaces all labels.', type: 'object' });
 const data = stringOrNull('The current payload in base64; a different payload is rejected.');
+
+const stackName = string('The name of the stack.');
+const stackTarget = {
+  stack: stackName,
+  definition: spec('StackDefinition').nullable().default(null),
+  revision: z.number().nullable().default(null).describe('A revision to return to, instead of a definition.'),
+  prune: flag(
+    'Remove the services that the definition does not have, and unused versions of secrets and configs.',
+  ),
+};
 
 const override = (about: string): z.ZodType<string | null> =>
   stringOrNull(`${about}; null keeps the daemon's setting.`);
@@ -206,6 +218,46 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   'service.forecast': {
     summary: 'Predicts the effect of creating or updating a service, without changing anything.',
     parameters: { service, spec: spec('ServiceSpec') },
+  },
+  'stack.plan': {
+    summary:
+      'Returns what applying a stack would change and the digest of that plan, without changing anything.',
+    parameters: stackTarget,
+  },
+  'stack.apply': {
+    summary: 'Changes all objects of a stack or none, and records a revision.',
+    parameters: {
+      ...stackTarget,
+      digest: stringOrNull(
+        'The digest of a plan; the call fails with CONFLICT if the plan is no longer the same.',
+      ),
+      atomicTimeoutMs: z
+        .number()
+        .describe('Roll the stack back if a service fails, or is not up after this time.')
+        .optional(),
+      note: string('One line for the history.').optional(),
+      registryAuth: anyObject
+        .meta({ description: 'X-Registry-Auth values by service name.', type: 'object' })
+        .optional(),
+      once,
+    },
+  },
+  'stack.list': { summary: 'Lists stacks.', parameters: {} },
+  'stack.inspect': {
+    summary: 'Returns a stack with its objects, and the services that differ from its revision.',
+    parameters: { stack: stackName },
+  },
+  'stack.history': {
+    summary: 'Lists the revisions of a stack, oldest first.',
+    parameters: { stack: stackName },
+  },
+  'stack.revision': {
+    summary: 'Returns a revision with its definition, without the payloads of secrets.',
+    parameters: { stack: stackName, revision: z.number().describe('The number of the revision.') },
+  },
+  'stack.remove': {
+    summary: 'Removes the objects and revisions of a stack, except for objects that others use.',
+    parameters: { stack: stackName, once },
   },
   'task.list': {
     summary: 'Lists tasks.',

@@ -348,6 +348,7 @@ describe('leadership: Raft membership', () => {
     const start = () =>
       new Leadership(3, {
         lastClockOffsetMs: null,
+        withLocks: (_claims, run) => run(),
         stateMachine,
         proposer: log,
         ownNode: 'm1' as NodeId,

@@ -232,6 +232,8 @@ describe('state digest', () => {
           volume: [],
           stack: [],
           revision: [],
+          part: [],
+          chunk: [],
         },
       });
     };

@@ -1,19 +1,22 @@
 /** Deploys a stack: creates its secrets, configs and networks, creates and updates its services, and prunes. */
-import { escapeValue } from '../../../base/control-characters.ts';
 import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
 import type { DeployedService } from '../../../model/api.ts';
 import type { Service, UpdateStatus } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import {
-  changedKeys,
   planPrerequisites,
   planServices,
   type Prerequisites,
   type ServiceChange,
   servicesToPrune,
-} from '../../../compose/diff.ts';
+  undeployable,
+} from '../../../stack/diff.ts';
+import { serviceFields } from '../../../stack/fields.ts';
+import type { StackDefinition } from '../../../model/stack/definition.ts';
+import { toDefinition } from '../../../compose/definition.ts';
+import { keyOf } from '../../../compose/field-names.ts';
 import type { StackPlan } from '../../../compose/load-stack.ts';
-import type { IdsByName } from '../../../compose/resolve.ts';
+import type { IdsByName } from '../../../stack/resolve.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { chooseVersions, type StackObject, type VersionedPlan } from './file-versions.ts';
 import { CONFLICT_RETRIES_MAX } from '../../connection/conflict-retry.ts';
@@ -114,7 +117,8 @@ function previewLine(change: ServiceChange): string {
   const { name } = change.spec;
   if (change.kind === 'unchanged') return `Service ${name} is up to date`;
   if (change.kind === 'create') return `Would create service ${name}`;
-  return `Would update service ${name}: ${changedKeys(change.existing.spec, change.spec).join(', ')}`;
+  const keys = serviceFields(change.existing.spec, change.spec).map(({ path }) => keyOf(path.join('.')));
+  return `Would update service ${name}: ${[...new Set(keys)].toSorted().join(', ')}`;
 }
 
 /** Adds a placeholder id for each object that has yet to be created. */
@@ -148,7 +152,12 @@ async function compare(
     listConfigs(api, null, cli.interrupt),
   ]);
   const existing = { services, networks, secrets, configs };
-  const { plan, superseded, problems } = await chooseVersions(api, requested, existing, cli.interrupt);
+  const { plan, superseded, problems } = await chooseVersions(
+    api,
+    toDefinition(requested),
+    existing,
+    cli.interrupt,
+  );
   const needed = planPrerequisites(plan, existing);
   throwIfProblems(plan, [...needed.problems, ...problems]);
   for (const note of needed.notes) printError(cli, `warning: ${note}`);
@@ -221,7 +230,7 @@ async function removeUnused(
 async function deployServices(
   cli: CliEnv,
   api: ApiConnection,
-  plan: StackPlan,
+  plan: StackDefinition,
   services: readonly Service[],
   options: DeployOptions,
   report: Report,
@@ -280,9 +289,6 @@ function inBatches(steps: readonly Step[]): Step[][] {
   return batches;
 }
 
-function throwIfProblems(plan: StackPlan, problems: readonly string[]): void {
-  if (problems.length === 0) return;
-  const lines = problems.map(escapeValue);
-  const list = lines.length === 1 ? ` ${lines[0]}` : `\n  ${lines.join('\n  ')}`;
-  throw new SwarmdError('FAILED_PRECONDITION', `stack ${plan.name} cannot be deployed:${list}`);
+function throwIfProblems(plan: StackDefinition, problems: readonly string[]): void {
+  if (problems.length > 0) throw undeployable(plan.name, problems);
 }

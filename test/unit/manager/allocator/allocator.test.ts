@@ -5,7 +5,7 @@ import {
   planAllocation,
   planAttachments,
 } from '../../../../src/manager/allocator/allocator.ts';
-import { networkRefusal } from '../../../../src/manager/allocator/network-allocation.ts';
+import { creationRefusals } from '../../../../src/manager/allocator/network-allocation.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../../src/model/ids.ts';
 import type { ClusterNode, Network, Service, Task } from '../../../../src/model/objects.ts';
@@ -80,7 +80,7 @@ test('networks: no subnet contains the address of a node', () => {
   assert.equal(networkOf(store, 'app').subnet, '10.0.3.0/24');
   assert.equal(networkOf(store, 'lan').subnet, '');
   assert.equal(networkOf(store, 'on-the-lan').subnet, '10.0.0.0/24');
-  const refusal = networkRefusal(store, networkOf(store, 'lan')) ?? '';
+  const [refusal = ''] = creationRefusals(store, [networkOf(store, 'lan')]).values();
   assert.match(refusal, /10\.0\.2\.0\/24 would hide 10\.0\.2\.7, the address of node/);
 });
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { planAllocation } from '../../../../src/manager/allocator/allocator.ts';
-import { networkRefusal } from '../../../../src/manager/allocator/network-allocation.ts';
+import { creationRefusals } from '../../../../src/manager/allocator/network-allocation.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
 import type { NetworkId } from '../../../../src/model/ids.ts';
 import type { ClusterNode, NetworkAttachment, Service, Task } from '../../../../src/model/objects.ts';
@@ -266,7 +266,7 @@ test('a network that could not be allocated is refused with the reason', () => {
     ],
   });
   const refusal = (spec: Parameters<typeof makeNetwork>[1]): string =>
-    networkRefusal(store, makeNetwork('next', spec)) ?? '';
+    [...creationRefusals(store, [makeNetwork('next', spec)]).values()].join();
   assert.equal(refusal({}), '');
   assert.match(refusal({ subnet: '10.0.0.0/16' }), /overlaps 10\.0\.0\.0\/24 of network app/);
   assert.match(refusal({ ipv6: true, subnet6: 'fd00::/16' }), /overlaps that of network app/);

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { planPrerequisites, planServices, sameValue, servicesToPrune } from '../../../src/compose/diff.ts';
-import { resolveSpec, type IdsByName } from '../../../src/compose/resolve.ts';
+import { planPrerequisites, planServices, servicesToPrune } from '../../../src/stack/diff.ts';
+import { resolveSpec, type IdsByName } from '../../../src/stack/resolve.ts';
 import { idsOf } from '../../../src/cli/connection/lookup.ts';
 import { FakeApi } from '../../support/fakes/api.ts';
-import { load } from '../../support/fixtures/stack-files.ts';
+import { load as loadPlan } from '../../support/fixtures/stack-files.ts';
+import { toDefinition } from '../../../src/compose/definition.ts';
+import type { StackDefinition } from '../../../src/model/stack/definition.ts';
+
+const load = (...input: Parameters<typeof loadPlan>): StackDefinition => toDefinition(loadPlan(...input));
 
 const TEXT =
   'services: {web: {image: nginx}, db: {image: redis, configs: [c]}}\nconfigs: {c: {content: one}}';
@@ -110,17 +114,5 @@ describe('planning a deploy', () => {
       configs: new Map(),
     });
     assert.equal(result.ok, false);
-  });
-});
-
-describe('sameValue', () => {
-  it('ignores the order of keys and members that are undefined', () => {
-    assert.ok(sameValue({ a: 1, b: [{ c: 2, d: undefined }] }, { b: [{ c: 2 }], a: 1 }));
-  });
-  it('distinguishes list order, and lists from mappings', () => {
-    assert.ok(!sameValue([1, 2], [2, 1]));
-    assert.ok(!sameValue([], {}));
-    assert.ok(!sameValue({ a: 1 }, { b: 1 }));
-    assert.ok(!sameValue({ a: null }, { a: 0 }));
   });
 });

@@ -1,0 +1,124 @@
+/**
+ * Decides whether an atomic deployment has succeeded or failed, from the state alone, so that any leader can.
+ * Invariants: only the services that the deployment changed count. One that waits, for a node or for a dependency,
+ * fails only at the deadline.
+ */
+import { isNodeUp, type Service, type Task } from '../../model/objects.ts';
+import type { AtomicDeployment } from '../../model/stack/objects.ts';
+import { isDue } from '../orchestrator/deadline.ts';
+import { nodeVerdict } from '../orchestrator/global.ts';
+import { byCreation, isActive, isJob, isUp, slotKey } from '../orchestrator/slots.ts';
+import type { StateView } from '../state/view.ts';
+import { dirtyCheck } from '../update/dirty.ts';
+
+/** Tasks of one slot that end by themselves before the service counts as crash-looping. */
+export const CRASHES_MAX = 3;
+
+export type Verdict =
+  | { readonly kind: 'succeeded' }
+  | { readonly kind: 'failed'; readonly message: string }
+  /** Without a change of the state, the verdict is the same until `wakeAt`. */
+  | { readonly kind: 'waiting'; readonly wakeAt: number };
+
+export function atomicVerdict(
+  view: StateView,
+  stack: string,
+  atomic: AtomicDeployment,
+  nowMs: number,
+): Verdict {
+  const unchanged = new Set(view.get('revision', `${stack}/${atomic.previous}`)?.services);
+  const changed = (view.get('revision', `${stack}/${atomic.revision}`)?.services ?? [])
+    .filter((id) => !unchanged.has(id))
+    .flatMap((id) => view.byName('service', view.get('part', id)?.spec.name ?? '') ?? []);
+  let wakeAt = Infinity;
+  const late: Service[] = [];
+  for (const service of changed) {
+    const tasks = currentTasks(view, service);
+    const failure = failureOf(service, tasks);
+    if (failure !== null) return { kind: 'failed', message: `service ${service.spec.name}: ${failure}` };
+    if (!isReady(view, service, tasks)) late.push(service);
+    else wakeAt = Math.min(wakeAt, monitoredUntil(service, tasks, nowMs));
+  }
+  if (late.length > 0 && nowMs >= atomic.deadline) return { kind: 'failed', message: lateText(view, late) };
+  if (late.length > 0) wakeAt = Math.min(wakeAt, atomic.deadline);
+  return wakeAt === Infinity ? { kind: 'succeeded' } : { kind: 'waiting', wakeAt };
+}
+
+/** The tasks that have the service's spec, oldest first. */
+function currentTasks(view: StateView, service: Service): Task[] {
+  const isDirty = dirtyCheck(view, service);
+  const isCurrent = (task: Task): boolean =>
+    isJob(service.spec) ? (task.jobIteration ?? 0) === (service.jobIteration ?? 0) : !isDirty(task);
+  return [...view.tasksOfService(service.id)]
+    .filter((task) => task.desiredState !== 'remove' && isCurrent(task))
+    .sort(byCreation);
+}
+
+function hasFailed({ status }: Task): boolean {
+  return status.state === 'failed' || status.state === 'rejected';
+}
+
+function reasonOf(task: Task | undefined): string {
+  const text = task?.status.error || task?.status.message || '';
+  return text === '' ? '' : `: ${text}`;
+}
+
+function failureOf(service: Service, all: readonly Task[]): string | null {
+  // A scheduled job has nothing to start until its next run.
+  if (service.spec.schedule !== undefined) return null;
+  const { state, message } = service.updateStatus ?? {};
+  if (state === 'paused') return `${message}${reasonOf(all.findLast(hasFailed))}`;
+  if (state?.startsWith('rollback') === true) return 'its update was rolled back';
+  const ends = new Map<string, number>();
+  for (const task of all.filter(({ specVersion }) => specVersion === service.specVersion)) {
+    if (hasFailed(task) && task.finished === true)
+      return `a task failed and is not restarted${reasonOf(task)}`;
+    const isRestarted =
+      task.status.state === 'complete' && !isJob(service.spec) && !isActive(task) && task.finished !== true;
+    if (!hasFailed(task) && !isRestarted) continue;
+    const count = (ends.get(slotKey(service, task)) ?? 0) + 1;
+    if (count === CRASHES_MAX) return `its tasks keep exiting${reasonOf(task)}`;
+    ends.set(slotKey(service, task), count);
+  }
+  return null;
+}
+
+/** Whether every slot has a task that is up, or that has completed for good. */
+function isReady(view: StateView, service: Service, tasks: readonly Task[]): boolean {
+  const { mode, schedule } = service.spec;
+  if (schedule !== undefined) return true;
+  const isDone = (task: Task): boolean =>
+    task.status.state === 'complete'
+      ? isJob(service.spec) || task.finished === true
+      : !isJob(service.spec) && isActive(task) && isUp(task);
+  const done = new Set(tasks.filter(isDone).map((task) => slotKey(service, task)));
+  if (mode.kind === 'replicated') return done.size >= mode.replicas;
+  if (mode.kind === 'replicated-job') return done.size >= mode.totalCompletions;
+  const verdictOf = nodeVerdict(service);
+  return [...view.all('node')].every(
+    (node) => !isNodeUp(node) || verdictOf(node) !== 'run' || done.has(node.id),
+  );
+}
+
+/** When the service's new tasks will have been up for its monitor time; Infinity if they have. */
+function monitoredUntil({ spec, specVersion }: Service, tasks: readonly Task[], nowMs: number): number {
+  const { monitorMs } = spec.update;
+  const ends = tasks
+    .filter((task) => task.specVersion === specVersion && isUp(task))
+    .map((task) => task.update?.runningAt ?? task.meta.updatedAt)
+    .filter((since) => !isDue(since, monitorMs, nowMs))
+    .map((since) => since + monitorMs);
+  return ends.reduce((earliest, end) => Math.min(earliest, end), Infinity);
+}
+
+/** Names a late service that does not itself wait for another late one. */
+function lateText(view: StateView, late: readonly Service[]): string {
+  const names = new Set(late.map(({ spec }) => spec.name));
+  const waits = ({ spec }: Service): boolean =>
+    spec.dependsOn?.some(({ service }) => names.has(service)) === true;
+  const service = late.find((one) => !waits(one)) ?? (late[0] as Service);
+  const tasks = currentTasks(view, service);
+  const task = tasks.findLast(({ status }) => status.error !== '') ?? tasks.findLast((one) => !isUp(one));
+  const others = late.length > 1 ? ` (and ${late.length - 1} more)` : '';
+  return `service ${service.spec.name}${others}: not up in time${reasonOf(task)}`;
+}

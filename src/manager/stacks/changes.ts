@@ -1,0 +1,134 @@
+/** Describes a deployment to its caller: what changes, which tasks restart, and the digest of the plan. */
+import { createHmac } from 'node:crypto';
+import { assertDefined } from '../../base/assert.ts';
+import type { Service, Task } from '../../model/objects.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import type { ObjectChange, StackTarget } from '../../model/stack/api.ts';
+import { payloadFields, serviceFields } from '../../stack/fields.ts';
+import { fileIdsOf, fileKinds, type StackFile } from '../../stack/file-versions.ts';
+import type { DeploymentPlan } from '../../stack/plan.ts';
+import { unresolveSpec } from '../../stack/resolve.ts';
+import { isJob } from '../orchestrator/slots.ts';
+import type { StateView } from '../state/view.ts';
+import { dirtyCheck } from '../update/dirty.ts';
+import { deployedSettings, namedSpec } from './snapshot.ts';
+
+/**
+ * The changes of a plan, compared with the state before it.
+ * @param written the services as the plan stores them, by name.
+ */
+export function describeChanges(
+  view: StateView,
+  plan: DeploymentPlan,
+  written: ReadonlyMap<string, Service>,
+  pruned: readonly StackFile[],
+): ObjectChange[] {
+  const named = new Map(plan.definition.services.map((spec) => [spec.name, spec]));
+  const services = plan.services.map((change): ObjectChange => {
+    const { name } = change.spec;
+    if (change.kind === 'create') return { kind: 'service', name, action: 'create', fields: [] };
+    const { id, spec } = change.existing;
+    if (change.kind === 'unchanged') return { kind: 'service', name, action: 'keep', id, fields: [] };
+    const next = assertDefined(written.get(name), 'an updated service is written');
+    const fields = serviceFields(namedSpec(view, spec), withNamesOf(named.get(name), change.spec));
+    return {
+      kind: 'service',
+      name,
+      action: 'update',
+      id,
+      fields,
+      restarts: restartsOf(view, change.existing, next),
+    };
+  });
+  return [
+    ...prerequisiteChanges(plan),
+    ...plan.removed.map((service) => serviceRemoval(view, service)),
+    ...services,
+    ...pruned.map(
+      ({ kind, object: { id, spec } }) =>
+        ({ kind, name: spec.name, action: 'remove', id, fields: [] }) as const,
+    ),
+  ];
+}
+
+/** The resolved spec with the references of its definition, since the new objects do not exist yet. */
+function withNamesOf(named: ServiceSpec | undefined, resolved: ServiceSpec): ServiceSpec {
+  const { task } = unresolveSpec(assertDefined(named, 'a planned service is defined'), () => undefined);
+  return { ...resolved, task: { ...task, forceUpdate: resolved.task.forceUpdate } };
+}
+
+function prerequisiteChanges(plan: DeploymentPlan): ObjectChange[] {
+  const inUse = fileIdsOf(
+    plan.services.flatMap((one) => (one.kind === 'update' ? [one.existing.spec.task] : [])),
+  );
+  const created = new Set([...plan.networks, ...plan.secrets, ...plan.configs].map(({ id }) => id));
+  const change = (kind: 'network' | 'secret' | 'config', name: string): ObjectChange => {
+    const id = assertDefined(plan.ids[`${kind}s`].get(name), 'a planned object has an id');
+    return { kind, name, ...(created.has(id) ? { action: 'create' } : { action: 'keep', id }), fields: [] };
+  };
+  const files = fileKinds.flatMap((kind) =>
+    plan.definition[`${kind}s`].map((spec) => {
+      const own = change(kind, spec.name);
+      const others = plan.otherVersions.get(`${kind}/${spec.name}`) ?? [];
+      const used = others.find(({ object }) => inUse.has(object.id));
+      const former = used ?? (own.action === 'create' ? others[0] : undefined);
+      return former === undefined ? own : { ...own, fields: payloadFields(kind, former.object.spec, spec) };
+    }),
+  );
+  return [...files, ...plan.definition.networks.map(({ name }) => change('network', name))];
+}
+
+export function serviceRemoval(view: StateView, service: Service): ObjectChange {
+  const { id, spec } = service;
+  const restarts = runningTasks(view, service, () => true);
+  return { kind: 'service', name: spec.name, action: 'remove', id, fields: [], restarts };
+}
+
+function restartsOf(view: StateView, before: Service, after: Service): string[] {
+  if (!isJob(after.spec)) return runningTasks(view, before, dirtyCheck(view, after));
+  return runningTasks(view, before, () => after.jobIteration !== before.jobIteration);
+}
+
+function runningTasks(view: StateView, { id, spec }: Service, isAffected: (task: Task) => boolean): string[] {
+  const names = [...view.tasksOfService(id)]
+    .filter(
+      ({ status, desiredState }) =>
+        status.state === 'running' && !['shutdown', 'remove'].includes(desiredState),
+    )
+    .filter(isAffected)
+    .map(({ slot, nodeId }) => `${spec.name}.${spec.mode.kind.startsWith('global') ? nodeId : slot}`);
+  return [...new Set(names)].sort();
+}
+
+/**
+ * Identifies the target and the specs that it was compared with, so neither tasks nor the progress of an update nor
+ * autoscaling change it. The target has secrets, so the hash is keyed.
+ */
+export function planDigest(view: StateView, target: StackTarget, plan: DeploymentPlan): string {
+  const [cluster] = view.all('cluster');
+  const { stack, definition, revision, prune } = target;
+  const stateOf = ({ id, spec }: Service): unknown => [id, deployedSettings(spec)];
+  const referenced = new Set<string>();
+  for (const { spec } of plan.services)
+    for (const id of [...fileIdsOf([spec.task]), ...spec.task.networks.map((one) => one.target)])
+      referenced.add(id);
+  for (const { id } of [...plan.networks, ...plan.secrets, ...plan.configs]) referenced.delete(id);
+  const facts = [
+    ['stack plan', stack, revision, prune, view.get('stack', stack)?.revision ?? 0],
+    // Origins name the files as they were given, which does not change the plan.
+    definition === null
+      ? null
+      : {
+          ...definition,
+          origins: undefined,
+          formerValues: definition.formerValues?.map((one) => ({ ...one, origin: '' })),
+        },
+    plan.services.map((change) => (change.kind === 'update' ? stateOf(change.existing) : change.kind)),
+    plan.removed.map(({ id }) => id).sort(),
+    [plan.networks, plan.secrets, plan.configs].map((created) => created.map(({ spec }) => spec.name)),
+    [...referenced],
+    plan.superseded.map(({ object }) => object.id),
+  ];
+  const key = assertDefined(cluster, 'a manager has a cluster').rootKeyPem;
+  return createHmac('sha256', key).update(JSON.stringify(facts)).digest('hex');
+}

@@ -1,0 +1,135 @@
+/** The API methods that plan, apply and remove stacks. Callers of those that write hold the lock on everything. */
+import { SwarmdError } from '../../base/errors.ts';
+import type { ApiParams } from '../../model/api.ts';
+import type { StackChanges, StackTarget } from '../../model/stack/api.ts';
+import { STACKS_LEVEL } from '../../stack/older-clusters.ts';
+import { parseStackDefinition } from '../../model/validation/stack.ts';
+import type { StackContext } from '../api/context.ts';
+import { required } from '../api/services.ts';
+import type { Action } from '../state/actions.ts';
+import { levelRefusal } from '../state/feature-levels.ts';
+import type { StateView } from '../state/view.ts';
+import { type DeploymentRequest, prepareDeployment } from './deployment.ts';
+import { planRemoval } from './removal.ts';
+import { collectChunks, commitWhole } from './staging.ts';
+import { findStack } from './views.ts';
+
+/** Attempts of a change whose services other writers keep changing. */
+const ATTEMPTS_MAX = 10;
+
+function requireLevel(view: StateView): void {
+  const refusal = levelRefusal(view, { name: 'a stack with revisions', level: STACKS_LEVEL });
+  if (refusal !== null)
+    throw new SwarmdError('FAILED_PRECONDITION', refusal, { details: { featureLevel: STACKS_LEVEL } });
+}
+
+function invalid(message: string): SwarmdError {
+  return new SwarmdError('INVALID_ARGUMENT', message);
+}
+
+function parseTarget<T extends StackTarget>(view: StateView, target: T): T {
+  requireLevel(view);
+  if ((target.definition === null) === (target.revision === null))
+    throw invalid('give either the parameter definition or the parameter revision');
+  if (target.definition === null) return target;
+  const parsed = parseStackDefinition(target.definition);
+  const definition = required(parsed.ok ? parsed : { ...parsed, reason: `invalid stack: ${parsed.reason}` });
+  if (definition.name !== target.stack)
+    throw invalid(`the definition is of stack ${definition.name}, not of ${target.stack}`);
+  return { ...target, definition };
+}
+
+export function planStack(context: StackContext, target: StackTarget): StackChanges {
+  return prepareDeployment(context, parseTarget(context.view, target)).plan;
+}
+
+export async function applyStack(
+  context: StackContext,
+  params: ApiParams<'stack.apply'>,
+  signal: AbortSignal,
+): Promise<StackChanges> {
+  const { atomicTimeoutMs = 1, registryAuth = {} } = params;
+  if (!Number.isSafeInteger(atomicTimeoutMs) || atomicTimeoutMs < 1)
+    throw invalid('parameter atomicTimeoutMs of stack.apply must be a whole number of 1 or more');
+  if (!Object.values(registryAuth).every((auth) => typeof auth === 'string'))
+    throw invalid('parameter registryAuth of stack.apply must map service names to strings');
+  return await deploy(context, parseTarget(context.view, params), params.digest, signal);
+}
+
+/** Applies a validated request, unless `digest` is that of another plan. */
+export async function deploy(
+  context: StackContext,
+  request: DeploymentRequest,
+  digest: string | null,
+  signal: AbortSignal,
+): Promise<StackChanges> {
+  const prepare = (): Prepared => {
+    const deployment = prepareDeployment(context, request);
+    if (digest !== null && digest !== deployment.plan.digest) {
+      throw new SwarmdError(
+        'CONFLICT',
+        `stack ${request.stack} or its definition has changed since the plan was made; nothing was changed, plan it again`,
+        { details: { reason: 'stale-plan' } },
+      );
+    }
+    return { actions: deployment.actions(), result: deployment.applied };
+  };
+  return await commitPrepared(context, prepare, signal);
+}
+
+export async function removeStack(
+  context: StackContext,
+  { stack }: ApiParams<'stack.remove'>,
+  signal: AbortSignal,
+): Promise<StackChanges> {
+  requireLevel(context.view);
+  findStack(context.view, stack);
+  const prepare = (): Prepared => {
+    const { actions, changes } = planRemoval(context.view, stack);
+    return { actions, result: () => changes };
+  };
+  return await commitPrepared(context, prepare, signal);
+}
+
+interface Prepared {
+  readonly actions: readonly Action[];
+  result(): StackChanges;
+}
+
+/**
+ * Commits what `prepare` derives from the current state. The control loop writes services too, and during a large
+ * rolling update it would win every race, so it is held from the second attempt on.
+ */
+async function commitPrepared(
+  context: StackContext,
+  prepare: () => Prepared,
+  signal: AbortSignal,
+): Promise<StackChanges> {
+  const attempt = async (isLast: boolean): Promise<StackChanges | null> => {
+    await collectChunks(context, signal);
+    const { actions, result } = prepare();
+    try {
+      await commitWhole(context, actions, signal);
+      return result();
+    } catch (error) {
+      if (isLast || !(error instanceof SwarmdError) || error.code !== 'CONFLICT') throw error;
+      return null;
+    }
+  };
+  const retry = async (): Promise<StackChanges> => {
+    for (let count = 2; ; count++) {
+      const result = await attempt(count === ATTEMPTS_MAX);
+      if (result !== null) return result;
+    }
+  };
+  return (await attempt(false)) ?? (await context.withoutPlanning(retry));
+}
+
+/** Plans and applies on behalf of the leader itself, taking the lock that an API call would. */
+export async function applyOnLeader(
+  context: StackContext,
+  params: Omit<ApiParams<'stack.apply'>, 'once'>,
+  signal: AbortSignal,
+): Promise<StackChanges> {
+  return await context.withLocks('all', () => applyStack(context, params, signal));
+}

@@ -1,0 +1,68 @@
+/**
+ * Commits any number of actions atomically: stage, then switch (ADR 45).
+ * Invariants: a chunk has no effect before its switch. The caller holds the write lock, so whoever holds it next knows
+ * that all chunks are abandoned.
+ */
+import { SwarmdError } from '../../base/errors.ts';
+import { newId } from '../../model/ids.ts';
+import { commit } from '../api/commit.ts';
+import type { ApiContext } from '../api/context.ts';
+import type { Action } from '../state/actions.ts';
+import { encodeBatch } from '../state/codec.ts';
+import { UNSTORED } from './revisions.ts';
+
+/** The size at which a chunk is full. A single action may exceed it, up to the size of an entry. */
+const CHUNK_BYTES = 1_000_000;
+
+interface Chunk {
+  readonly actions: readonly Action[];
+  readonly bytes: number;
+}
+
+/** Splits the actions, in order, until each piece fits. */
+function inChunks(actions: readonly Action[]): Chunk[] {
+  const bytes = encodeBatch({ at: 0, actions }).length;
+  if (bytes <= CHUNK_BYTES || actions.length === 1) return [{ actions, bytes }];
+  // The margin saves a second split where the actions differ a little in size.
+  const size = Math.ceil(actions.length / Math.ceil((1.25 * bytes) / CHUNK_BYTES));
+  const chunks: Chunk[] = [];
+  for (let from = 0; from < actions.length; from += size)
+    chunks.push(...inChunks(actions.slice(from, from + size)));
+  return chunks;
+}
+
+/** Applies all actions or none. The first one is the subject of the call's idempotency key. */
+export async function commitWhole(
+  context: ApiContext,
+  actions: readonly Action[],
+  signal: AbortSignal,
+): Promise<void> {
+  const [first, ...rest] = actions;
+  if (first === undefined) return;
+  const chunks = inChunks(rest);
+  if (chunks.length === 1) {
+    await commit(context, actions, signal);
+    return;
+  }
+  // Only the switch carries the key.
+  const { call: _key, ...unkeyed } = context;
+  const ids: string[] = [];
+  for (const chunk of chunks) {
+    if (signal.aborted)
+      throw new SwarmdError('CANCELLED', 'the call was cancelled before the change was made');
+    const object = { id: newId(context.random), meta: UNSTORED, ...chunk };
+    await commit(unkeyed, [{ kind: 'create', table: 'chunk', object }], signal);
+    ids.push(object.id);
+  }
+  await commit(context, [first, { kind: 'switch', chunks: ids }], signal);
+}
+
+/** Deletes the chunks of changes that were never switched. */
+export async function collectChunks(context: ApiContext, signal: AbortSignal): Promise<void> {
+  const { call: _key, ...unkeyed } = context;
+  const actions = Array.from(
+    context.view.all('chunk'),
+    ({ id }) => ({ kind: 'delete', table: 'chunk', id, expect: null }) as const,
+  );
+  if (actions.length > 0) await commit(unkeyed, actions, signal);
+}
