@@ -4,13 +4,15 @@ import { sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ServiceView } from '../model/api.ts';
 import type { Task, UpdateStatus } from '../model/objects.ts';
+import { waitingFor } from '../model/status/conditions.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
 import { humanDuration, printError, printLine, printRaw, styled } from './output/format.ts';
 import { ProgressDeadline } from './progress-deadline.ts';
 import { type Problem, progressView, type ProgressView } from './output/progress.ts';
+import { StackProgress } from './output/stack-progress.ts';
 import { dueText } from './output/schedule.ts';
 
-const POLL_MS = 200;
+export const POLL_MS = 200;
 
 /** How long a global service without tasks is given to get some. */
 const GLOBAL_SETTLE_MS = 3_000;
@@ -29,6 +31,8 @@ export interface WaitOptions {
   readonly isRollback?: boolean;
   /** Wait for the run that was just started. Otherwise a scheduled job has nothing to wait for. */
   readonly isRun?: boolean;
+  /** Sees each poll. */
+  readonly onPoll?: (result: PollResult) => void;
   /** Called when the service begins to wait for a dependency, or for another one. */
   readonly onDependency?: (message: string) => void;
 }
@@ -98,7 +102,9 @@ export async function waitForService(
   let awaited = '';
   try {
     for (;;) {
-      const { view, service, tasks } = await poll(api, ref, options, cli);
+      const result = await poll(api, ref, options, cli);
+      options.onPoll?.(result);
+      const { view, service, tasks } = result;
       const now = cli.clock.monotonicMs();
       const { name, mode } = service.spec;
       const due = options.isRun === true ? null : dueText(service);
@@ -278,10 +284,25 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
   return exitCode;
 }
 
-function outcomeText(outcome: WaitOutcome): string {
+function outcomeText(outcome: WaitOutcome, runsOnce: boolean): string {
   if (outcome.kind !== 'converged') return outcome.kind === 'rollback-paused' ? 'paused' : outcome.kind;
   if (outcome.isComplete === true) return 'complete';
-  return outcome.isScheduled === true ? 'scheduled' : 'running';
+  if (outcome.isScheduled === true) return 'scheduled';
+  return runsOnce ? 'completed' : 'running';
+}
+
+/** One line on a service that is not done yet. */
+function pendingText({ view, service, tasks }: PollResult): string {
+  const wait = service.dependencyStatus?.wait;
+  if (wait !== undefined) return wait.message;
+  const reason = tasks.map(waitingFor).find((text) => text !== '') ?? view.errors.at(-1)?.message;
+  const detail = view.state === 'converged' ? 'verifying' : reason;
+  return `${view.done} out of ${view.desired} tasks${detail === undefined ? '' : `; ${detail}`}`;
+}
+
+export interface ServiceOutcome {
+  readonly ref: string;
+  readonly outcome: WaitOutcome;
 }
 
 /** Waits for several services concurrently, each with its own options, and prints each outcome. */
@@ -290,16 +311,29 @@ export async function waitForServices(
   api: ApiConnection,
   refs: readonly string[],
   optionsOf: (ref: string) => WaitOptions,
-): Promise<readonly { readonly ref: string; readonly outcome: WaitOutcome }[]> {
+): Promise<readonly ServiceOutcome[]> {
+  const progress = new StackProgress(cli);
   return Promise.all(
     refs.map(async (ref) => {
       const options = optionsOf(ref);
+      let runsOnce = false;
+      const onPoll = (result: PollResult): void => {
+        const { service } = result;
+        runsOnce = service.runsOnce === true;
+        if (!options.quiet)
+          progress.update(ref, pendingText(result), service.dependencyStatus?.wait !== undefined);
+      };
       try {
         const onDependency = (message: string): void => {
           if (!options.quiet) printLine(cli, `${ref}: ${escapeValue(message)}`);
         };
-        const outcome = await waitForService(cli, api, ref, { onDependency, ...options, quiet: true });
-        if (!options.quiet) printLine(cli, `${ref}: ${outcomeText(outcome)}`);
+        const outcome = await waitForService(cli, api, ref, {
+          onDependency,
+          ...options,
+          quiet: true,
+          onPoll,
+        });
+        if (!options.quiet) progress.finish(ref, outcomeText(outcome, runsOnce));
         const isNameless =
           outcome.kind === 'rolled-back' || outcome.kind === 'paused' || outcome.kind === 'rollback-paused';
         const named = isNameless ? { ...outcome, message: `service ${ref}: ${outcome.message}` } : outcome;

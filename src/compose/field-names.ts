@@ -132,6 +132,11 @@ function namesOf(path: string): TypedNames | undefined {
   return undefined;
 }
 
+/** The compose key of exactly this field, if it has one of its own. */
+export function composeKeyAt(path: string): string | undefined {
+  return Object.hasOwn(NAMES, path) ? NAMES[path]?.key : undefined;
+}
+
 /** The key of a compose file's service that sets a field of its spec. */
 export function keyOf(path: string): string {
   return namesOf(path)?.key ?? path.replace(/^task\.(?:container\.)?/, '');

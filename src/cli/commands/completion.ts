@@ -8,6 +8,7 @@ import type { ApiConnection, CliEnv } from '../context.ts';
 import { endpointOf } from '../connection/host.ts';
 import { listConfigs } from '../connection/lookup.ts';
 import { naturalCompare, printLine } from '../output/format.ts';
+import { storesStacks } from './stack/managers.ts';
 
 const shells = ['bash', 'zsh', 'fish'] as const;
 
@@ -130,6 +131,8 @@ async function listNames(api: ApiConnection, kind: ClusterKind, signal: AbortSig
     case 'node':
       return (await api.call('node.list', {}, { signal })).map((node) => node.description.hostname);
     case 'stack':
+      if (await storesStacks(api, signal))
+        return (await api.call('stack.list', {}, { signal })).map(({ id }) => id);
       return (await api.call('service.list', all, { signal })).flatMap(
         ({ spec }) => spec.labels[STACK_LABEL] ?? [],
       );

@@ -16,7 +16,8 @@ import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { engineHostFrom } from '../flags/daemon.ts';
 import { waitForExit } from '../daemon/run.ts';
-import { deployStack } from './stack/apply.ts';
+import { plainDeployOptions } from './stack/deploy-options.ts';
+import { applyStack } from './stack/deployment.ts';
 import { retryOnConflict } from '../connection/conflict-retry.ts';
 import { printError, printLine } from '../output/format.ts';
 import { loadSources, readSources } from './stack/compose-files.ts';
@@ -124,17 +125,7 @@ async function deploySample(
     const ports = await withFreePorts(cli, spec.endpoint.ports, before, foreign);
     services.push({ ...spec, endpoint: { ...spec.endpoint, ports } });
   }
-  await deployStack(
-    cli,
-    api,
-    { ...plan, services },
-    {
-      prune: true,
-      quiet: false,
-      withRegistryAuth: false,
-      withImages: (specs) => Promise.resolve(specs),
-    },
-  );
+  await applyStack(cli, api, { ...plan, services }, { ...plainDeployOptions, prune: true });
 }
 
 /** Moves the published ports of an existing service that other programs have taken. */

@@ -11,7 +11,7 @@ import type { ApiConnection } from '../context.ts';
 /** Delay before the retry; long enough for a leader election. */
 export const RETRY_WAIT_MS = 1_000;
 
-const CHANGES: ReadonlySet<string> = new Set(['create', 'update', 'rollback', 'remove']);
+const CHANGES: ReadonlySet<string> = new Set(['create', 'update', 'rollback', 'remove', 'apply']);
 
 /** Wraps `api` to add an idempotency key to every write and to retry once after OUTCOME_UNKNOWN or NO_LEADER. */
 export function retryChanges(

@@ -3,6 +3,7 @@ import { escapeValue } from '../../base/control-characters.ts';
 import type { NodeView } from '../../model/api.ts';
 import type { Network } from '../../model/objects.ts';
 import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, UpdateConfig } from '../../model/spec.ts';
+import type { StackView } from '../../model/stack/api.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import { formatDuration } from '../../model/quantities.ts';
 import { autoUpdateFacts } from './auto-update.ts';
@@ -144,6 +145,31 @@ export function serviceLines(
     ],
     ['Created:', new Date(service.meta.createdAt).toISOString()],
   ]);
+}
+
+export function prettyStack({
+  id,
+  meta,
+  revision,
+  package: from,
+  atomic,
+  objects,
+  drifted,
+}: StackView): string {
+  return render(
+    nonEmpty([
+      ['Name:', id],
+      ['Revision:', revision === 0 ? 'none yet' : revision],
+      ['Updated:', revision === 0 ? '' : timeText(meta.updatedAt)],
+      ['Package:', from && `${from.name} ${from.version}`],
+      ['Atomic:', atomic && withDetails(`revision ${atomic.revision} ${atomic.state}`, [atomic.message])],
+      ['Services:', objects.services.join(', ')],
+      ['Drifted:', drifted.join(', ')],
+      ['Networks:', objects.networks.join(', ')],
+      ['Secrets:', objects.secrets.join(', ')],
+      ['Configs:', objects.configs.join(', ')],
+    ]),
+  );
 }
 
 /** `Log: json-file, local; Volume: local` */

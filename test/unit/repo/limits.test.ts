@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { it } from 'node:test';
-import { REVISIONS_MAX, STACK_NAME_MAX } from '../../../src/cli/commands/package/revisions.ts';
+import { REVISIONS_MAX } from '../../../src/model/stack/limits.ts';
+import { STACK_NAME_MAX } from '../../../src/cli/commands/package/release.ts';
 import { PACKAGE_BYTES_MAX } from '../../../src/compose/package/package.ts';
 import { YAML_NODES_MAX, YAML_TEXT_MAX } from '../../../src/compose/yaml/tree.ts';
 import { RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';

@@ -1,7 +1,6 @@
 /** Handlers of the `package` commands. */
 import { SwarmdError } from '../../../base/errors.ts';
 import { systemRandom } from '../../../base/random.ts';
-import { deepEqual } from '../../../base/deep-equal.ts';
 import { didYouMean } from '../../../compose/compose-error.ts';
 import { parseEnvFile } from '../../../compose/env-file.ts';
 import { notesOf, planPackage } from '../../../compose/package/plan.ts';
@@ -14,7 +13,6 @@ import {
 } from '../../../compose/package/package.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { deployStack, isRejection } from '../stack/apply.ts';
 import { withApi } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
 import {
@@ -26,20 +24,17 @@ import {
   printLine,
   printList,
 } from '../../output/format.ts';
-import {
-  listRevisions,
-  publicValues,
-  readRevision,
-  type Release,
-  type Revision,
-  REVISIONS_MAX,
-  STACK_NAME_MAX,
-  writeRevision,
-} from './revisions.ts';
+import { asConfigRevision, removeOldestConfigs } from './config-revisions.ts';
+import { type Installation, type Release, type Revision, STACK_NAME_MAX, storedRelease } from './release.ts';
+import { listInstallations, readRevision } from './revisions.ts';
 import { fetchPackage } from './source.ts';
 import { readGiven } from '../stack/compose-files.ts';
-import { type DeployFlags, prepareDeployment } from '../stack/deploy.ts';
-import { removeStack } from '../stack/stack.ts';
+import { deployOptionsOf } from '../stack/deploy-options.ts';
+import { applyStack, reportWarnings } from '../stack/deployment.ts';
+import { requireRevision } from '../stack/history.ts';
+import { storesStacks } from '../stack/managers.ts';
+import { removeStack } from '../stack/remove.ts';
+import { type Deployed, waitForStack } from '../stack/wait.ts';
 
 /** Resolves to the exit code. */
 type Action = (cli: CliEnv, command: SwarmdCommand, args: readonly (string | undefined)[]) => Promise<number>;
@@ -78,22 +73,26 @@ export const install: Action = async (cli, command, [source = '', name]) => {
     );
   return await withApi(command, cli, async (api) => {
     const signal = cli.interrupt;
-    if ((await listRevisions(api, stack, signal)).length > 0)
+    if ((await listInstallations(api, signal)).has(stack))
       throw new SwarmdError(
         'ALREADY_EXISTS',
         `${stack} is already installed; choose another name, or upgrade it: swarmd package upgrade ${stack}`,
       );
+    const stacks = (await storesStacks(api, signal)) ? await api.call('stack.list', {}, { signal }) : [];
     const objects = await Promise.all([
       api.call('service.list', { stack }, { signal }),
       api.call('secret.list', { stack }, { signal }),
       listConfigs(api, stack, signal),
     ]);
-    if (objects.some(({ length }) => length > 0))
+    if (
+      objects.some(({ length }) => length > 0) ||
+      stacks.some(({ id, revision }) => id === stack && revision > 0)
+    )
       throw new SwarmdError(
         'ALREADY_EXISTS',
         `a stack ${stack} already exists; pass another name after the package`,
       );
-    return await deploy(cli, command, api, { stack, revisions: [] }, { from, values });
+    return await deploy(cli, command, api, { stack, revisions: [], stackRevision: 0 }, { from, values });
   });
 };
 
@@ -151,8 +150,8 @@ function rowOf({ clock }: CliEnv, { stack, number, name, version, at }: Revision
 
 export const list: Action = (cli, command) =>
   withApi(command, cli, async (api) => {
-    const latest = new Map((await listRevisions(api, null, cli.interrupt)).map((one) => [one.stack, one]));
-    const rows = [...latest.values()]
+    const rows = [...(await listInstallations(api, cli.interrupt)).values()]
+      .flatMap(({ revisions }) => revisions.slice(-1))
       .sort((a, b) => naturalCompare(a.stack, b.stack))
       .map((one) => rowOf(cli, one));
     printList(cli, rows, [['NAME', 'Name'], ...COLUMNS], command.opts());
@@ -163,7 +162,7 @@ export const history: Action = (cli, command, [stack = '']) =>
   withApi(command, cli, async (api) => {
     const rows = (await installed(cli, api, stack)).revisions.map(async (revision) => {
       const release = await readRevision(api, revision, cli.interrupt);
-      return { ...rowOf(cli, revision), Options: labelsText(publicValues(release)) };
+      return { ...rowOf(cli, revision), Options: labelsText(storedRelease(release).values) };
     });
     printList(cli, await Promise.all(rows), [...COLUMNS, ['OPTIONS', 'Options']], command.opts());
     return 0;
@@ -175,27 +174,17 @@ export const uninstall: Action = (cli, command, [stack = '']) =>
     return (await removeStack(cli, api, stack, true)) ? 0 : 1;
   });
 
-interface Installation {
-  readonly stack: string;
-  /** Oldest first. */
-  readonly revisions: readonly Revision[];
-  /** Content of the latest revision. */
-  readonly current?: Release;
-}
-
 async function installed(
   { interrupt }: CliEnv,
   api: ApiConnection,
   stack: string,
 ): Promise<Required<Installation>> {
-  const all = await listRevisions(api, null, interrupt);
-  const revisions = all.filter((one) => one.stack === stack);
-  const last = revisions.at(-1);
-  if (last !== undefined) return { stack, revisions, current: await readRevision(api, last, interrupt) };
-  const hint = didYouMean(
-    stack,
-    all.map((one) => one.stack),
-  );
+  const all = await listInstallations(api, interrupt);
+  const found = all.get(stack);
+  const last = found?.revisions.at(-1);
+  if (found !== undefined && last !== undefined)
+    return { ...found, current: await readRevision(api, last, interrupt) };
+  const hint = didYouMean(stack, all.keys());
   throw new SwarmdError(
     'NOT_FOUND',
     `no package is installed as "${stack}".${hint || ' See swarmd package ls.'}`,
@@ -249,40 +238,22 @@ async function deploy(
     secrets: await api.call('secret.list', { stack }, call),
   };
   const plan = planPackage(from, stack, values, existing, systemRandom());
-  const code = await prepareDeployment(cli, command, plan, (...job) =>
-    asRevision(api, installation, release, call.signal, () => deployStack(...job)),
-  )(api);
-  const { quiet, dryRun } = command.opts<DeployFlags>();
-  if (code === 0 && quiet !== true && dryRun !== true)
+  const options = deployOptionsOf(cli, command);
+  reportWarnings(cli, plan, options.strict);
+  const check = requireRevision(installation.stackRevision, 'package history');
+  const apply = (): Promise<Deployed | null> =>
+    applyStack(cli, api, plan, { ...options, check, package: storedRelease(release) });
+  const isInStack = options.dryRun || (await storesStacks(api, call.signal));
+  const deployed = await (isInStack
+    ? apply()
+    : asConfigRevision(api, installation, release, call.signal, apply));
+  if (deployed !== null && deployed.revision !== null)
+    await removeOldestConfigs(api, installation.revisions, deployed.revision, call.signal);
+  const code = await waitForStack(cli, api, deployed, options);
+  if (code === 0 && !options.quiet && !options.dryRun)
     printLine(
       cli,
       `${from.name} ${from.version} is deployed as stack ${stack}\n${notesOf(from, values)}`.trimEnd(),
     );
   return code;
-}
-
-/**
- * Records `release` as the next revision, unless it equals the current one, and runs `work`. The revision is removed
- * again if the deployment is rejected.
- */
-async function asRevision<T>(
-  api: ApiConnection,
-  { stack, revisions, current }: Installation,
-  release: Release,
-  signal: AbortSignal,
-  work: () => Promise<T>,
-): Promise<T> {
-  if (
-    current?.from.text === release.from.text &&
-    deepEqual(publicValues(current), Object.fromEntries(release.values))
-  )
-    return await work();
-  const remove = (ref: string): Promise<null> => api.call('config.remove', { ref }, { signal });
-  const id = await writeRevision(api, stack, (revisions.at(-1)?.number ?? 0) + 1, release, signal);
-  const done = await work().catch(async (error: unknown) => {
-    if (isRejection(error)) await remove(id);
-    throw error;
-  });
-  for (const old of revisions.slice(0, 1 - REVISIONS_MAX)) await remove(old.id);
-  return done;
 }

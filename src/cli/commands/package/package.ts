@@ -2,7 +2,7 @@
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withConnectionFlags } from '../../connection/host.ts';
 import type * as actions from './actions.ts';
-import { withDeployFlags } from '../stack/deploy.ts';
+import { withDeployFlags } from '../stack/deploy-options.ts';
 
 const SOURCE = 'file or https address of a package, "-" for standard input';
 const STACK = 'name of the installed stack';

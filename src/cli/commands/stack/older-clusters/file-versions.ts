@@ -1,16 +1,16 @@
 /** Selects the versions of secrets and configs that a stack is deployed with; see stack/file-versions.ts. */
-import { SwarmdError } from '../../../base/errors.ts';
-import type { SecretSpec } from '../../../model/spec.ts';
-import type { StackDefinition } from '../../../model/stack/definition.ts';
-import type { ExistingObjects } from '../../../stack/diff.ts';
+import { SwarmdError } from '../../../../base/errors.ts';
+import type { SecretSpec } from '../../../../model/spec.ts';
+import type { StackDefinition } from '../../../../model/stack/definition.ts';
+import type { ExistingObjects } from '../../../../stack/diff.ts';
 import {
   chooseVersions as choose,
   type FileKind,
   type FileObject,
   unusedFiles,
-} from '../../../stack/file-versions.ts';
-import type { ApiConnection } from '../../context.ts';
-import { retryOnConflict } from '../../connection/conflict-retry.ts';
+} from '../../../../stack/file-versions.ts';
+import type { ApiConnection } from '../../../context.ts';
+import { retryOnConflict } from '../../../connection/conflict-retry.ts';
 
 /** A secret, config or network of the cluster. */
 export interface StackObject {

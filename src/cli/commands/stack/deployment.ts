@@ -1,0 +1,183 @@
+/**
+ * Deploys a stack through the managers: resolves its images, plans, applies that plan and waits.
+ *
+ * Invariant: once a plan was shown, or named by its digest, no other plan is applied.
+ */
+import { escapeValue } from '../../../base/control-characters.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import { toDefinition } from '../../../compose/definition.ts';
+import type { StackPlan } from '../../../compose/load-stack.ts';
+import type { Service } from '../../../model/objects.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
+import { CONFLICT_RETRIES_MAX } from '../../connection/conflict-retry.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { warnOfRootProcesses } from '../../flags/process.ts';
+import { printError, printLine } from '../../output/format.ts';
+import { appliedLines, dryRunLines, printDiff } from '../../output/stack-changes.ts';
+import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
+import { registryAuthFor } from '../../registry-auth.ts';
+import { warningText } from './compose-files.ts';
+import type { DeployOptions } from './deploy-options.ts';
+import { requireStacks, storesStacks } from './managers.ts';
+import { type Deployed, waitForStack } from './wait.ts';
+
+/** Prints the warnings about the files; with `strict`, throws if there are any. */
+export function reportWarnings(cli: CliEnv, plan: StackPlan, strict: boolean): void {
+  const lines = plan.warnings.map(warningText);
+  if (strict && lines.length > 0) {
+    throw new SwarmdError('COMPOSE', `refused by --strict:\n  ${lines.map(escapeValue).join('\n  ')}`);
+  }
+  for (const line of lines) printError(cli, `warning: ${line}`);
+}
+
+/** Deploys the loaded files and waits as the options say. Resolves to the exit code. */
+export async function deployStack(
+  cli: CliEnv,
+  api: ApiConnection,
+  plan: StackPlan,
+  options: DeployOptions,
+): Promise<number> {
+  return await waitForStack(cli, api, await applyStack(cli, api, plan, options), options);
+}
+
+/** {@link deployStack} without the wait. Resolves to null in a dry run. */
+export async function applyStack(
+  cli: CliEnv,
+  api: ApiConnection,
+  plan: StackPlan,
+  options: DeployOptions,
+): Promise<Deployed | null> {
+  const signal = cli.interrupt;
+  if (options.atomic || options.digest !== undefined)
+    await requireStacks(api, options.atomic ? '--atomic' : '--plan', signal);
+  else if (!(await storesStacks(api, signal)))
+    return await (await import('./older-clusters/deploy.ts')).deployCallByCall(cli, api, plan, options);
+  const existing = await api.call('service.list', { stack: plan.name }, { signal });
+  const target = await targetOf(cli, api, plan, existing, options);
+  return await applyTarget(cli, api, target, { services: plan.services, existing }, options);
+}
+
+/** What the managers need to plan the files, with the images resolved. `existing` are the stack's services. */
+export async function targetOf(
+  cli: CliEnv,
+  api: ApiConnection,
+  plan: StackPlan,
+  existing: readonly Service[],
+  { prune, withImages, package: from }: DeployOptions,
+): Promise<StackTarget> {
+  await warnOfRootProcesses(cli, api, plan.services);
+  warnOfLocalVolumes(cli, 'compose', plan.services, existing);
+  const services = await withImages(plan.services, existing);
+  const definition = {
+    ...toDefinition({ ...plan, services }),
+    ...(from === undefined ? {} : { package: from }),
+  };
+  return { stack: plan.name, definition, revision: null, prune };
+}
+
+/** Takes the stack to `target`, whose services are `services`, from `existing`. Resolves to null in a dry run. */
+export async function applyTarget(
+  cli: CliEnv,
+  api: ApiConnection,
+  target: StackTarget,
+  {
+    services,
+    existing,
+  }: { readonly services: readonly ServiceSpec[]; readonly existing: readonly Service[] },
+  options: DeployOptions,
+): Promise<Deployed | null> {
+  const print = (lines: readonly string[]): void => {
+    for (const line of lines) printLine(cli, escapeValue(line));
+  };
+  const showsDiff = options.showDiff === true && !options.quiet;
+  if (options.dryRun) {
+    const plan = await planTarget(cli, api, target, options);
+    warnOfPlan(cli, plan);
+    if (options.showDiff === true) printDiff(cli, plan);
+    print(options.showDiff === true ? ['nothing was changed'] : dryRunLines(plan.changes));
+    return null;
+  }
+  const { plan, revision, changes } = await planAndApply(cli, api, target, services, options);
+  if (!options.quiet && !showsDiff) print(appliedLines(changes));
+  const changed = changes.filter(({ kind, action }) => kind === 'service' && action !== 'keep');
+  return {
+    stack: target.stack,
+    services: services.map(({ name }) => name),
+    changed: new Set(changed.map(({ name }) => name)),
+    before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
+    revision: revision === plan.revision ? null : revision,
+  };
+}
+
+export function warnOfPlan(cli: CliEnv, { warnings }: StackChanges): void {
+  for (const warning of warnings) printError(cli, `warning: ${warning}`);
+}
+
+async function planTarget(
+  cli: CliEnv,
+  api: ApiConnection,
+  target: StackTarget,
+  { digest, check }: DeployOptions,
+): Promise<StackChanges> {
+  const plan = await api.call('stack.plan', target, { signal: cli.interrupt });
+  if (digest !== undefined && digest !== plan.digest) throw planChanged(target.stack);
+  check?.(plan);
+  return plan;
+}
+
+function planChanged(stack: string, cause?: unknown): SwarmdError {
+  return new SwarmdError(
+    'CONFLICT',
+    `the plan for stack ${stack} is no longer the one that was shown, so nothing was changed; the stack, the files, the flags or an image differ. Review it again with "swarmd stack diff"`,
+    { cause },
+  );
+}
+
+/** Applies a plan by its digest. One that nobody has seen is made again if the stack changes in between. */
+async function planAndApply(
+  cli: CliEnv,
+  api: ApiConnection,
+  target: StackTarget,
+  services: readonly ServiceSpec[],
+  options: DeployOptions,
+): Promise<StackChanges & { readonly plan: StackChanges }> {
+  const showsDiff = options.showDiff === true && !options.quiet;
+  const request = {
+    ...target,
+    ...(options.atomic ? { atomicTimeoutMs: options.timeoutMs } : {}),
+    ...(options.note === undefined ? {} : { note: options.note }),
+    ...(options.withRegistryAuth ? { registryAuth: registryAuthOf(cli, services) } : {}),
+  };
+  for (let retries = 0; ; retries++) {
+    const plan = await planTarget(cli, api, target, options);
+    if (retries === 0) warnOfPlan(cli, plan);
+    if (showsDiff) printDiff(cli, plan);
+    try {
+      const params = { ...request, digest: plan.digest };
+      return { ...(await api.call('stack.apply', params, { signal: cli.interrupt })), plan };
+    } catch (error) {
+      if (!(error instanceof SwarmdError)) throw error;
+      if (error.code !== 'CONFLICT') throw withOutcomeHint(error, target.stack);
+      if (showsDiff || options.digest !== undefined) throw planChanged(target.stack, error);
+      if (retries === CONFLICT_RETRIES_MAX) throw error;
+    }
+  }
+}
+
+/** Says where to look if the call may have been applied although it failed. */
+function withOutcomeHint(error: SwarmdError, stack: string): SwarmdError {
+  const { code, message, details } = error;
+  if (!['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'TIMEOUT', 'CANCELLED'].includes(code)) return error;
+  const hint = `The stack was deployed whole or not at all. To see which: swarmd stack history ${stack}`;
+  return new SwarmdError(code, `${message}\n${hint}`, { details, cause: error });
+}
+
+function registryAuthOf(cli: CliEnv, services: readonly ServiceSpec[]): Record<string, string> {
+  return Object.fromEntries(
+    services.flatMap(({ name, task }) => {
+      const { registryAuth } = registryAuthFor(cli, task.container.image);
+      return registryAuth === undefined ? [] : [[name, registryAuth]];
+    }),
+  );
+}

@@ -1,0 +1,114 @@
+/** `stack history` and `stack rollback`. */
+import { SwarmdError } from '../../../base/errors.ts';
+import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import type { CliEnv } from '../../context.ts';
+import { humanDuration, printError, printLine, printList } from '../../output/format.ts';
+import { deployOptionsOf, PLAN_FLAG, withApplyFlags } from './deploy-options.ts';
+import { applyTarget } from './deployment.ts';
+import { requireStacks } from './managers.ts';
+import { waitForStack } from './wait.ts';
+
+const COLUMNS = [
+  ['REVISION', 'Revision'],
+  ['DEPLOYED', 'Deployed'],
+  ['CAUSE', 'Cause'],
+  ['SERVICES', 'Services'],
+  ['NOTE', 'Note'],
+] as const;
+
+export function registerStackHistory(parent: SwarmdCommand, run: Run): void {
+  const history = parent
+    .sub('history', 'list the revisions of a stack')
+    .argument('<stack>', 'name')
+    .value('--format <format>', 'table, json or a template')
+    .flag('-q, --quiet', 'print only the numbers');
+  withConnectionFlags(history).run(run, ([stack = ''], self) => listHistory(run.cli, self, stack));
+  const back = parent
+    .sub('rollback', 'deploy an earlier revision of a stack again')
+    .argument('<stack>', 'name')
+    .value('--to <revision>', 'revision number (default: the previous one)')
+    .value(...PLAN_FLAG);
+  withApplyFlags(back).run(run, ([stack = ''], self) => rollback(run.cli, self, stack));
+}
+
+function listHistory(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<number> {
+  const signal = cli.interrupt;
+  return withApi(command, cli, async (api) => {
+    await requireStacks(api, 'stack history', signal);
+    const revisions = await api.call('stack.history', { stack }, { signal });
+    const rows = revisions.map(({ number, at, cause, services, note, package: from }) => ({
+      Revision: String(number),
+      Deployed: `${humanDuration(cli.clock.nowMs() - at)} ago`,
+      CreatedAt: new Date(at).toISOString(),
+      Cause: cause,
+      Services: String(services),
+      Note: note === '' && from !== undefined ? `package ${from.name} ${from.version}` : note,
+    }));
+    printList(cli, rows, COLUMNS, command.opts(), 'Revision');
+    if (rows.length === 0) printError(cli, noRevisions(stack));
+    return 0;
+  });
+}
+
+function noRevisions(stack: string): string {
+  return `stack ${stack} has no revisions yet; its next deployment records what runs now as the first`;
+}
+
+/** The value of `--to`. Throws UsageError. */
+export function parseRevision(command: SwarmdCommand, text: string): number {
+  if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
+  throw new UsageError(
+    `invalid value "${text}" for --to: must be the number of a revision`,
+    fullName(command),
+  );
+}
+
+export function revisionTarget(stack: string, revision: number): StackTarget {
+  return { stack, definition: null, revision, prune: true };
+}
+
+/** A check of a plan that refuses it unless the stack is still at `revision`. */
+export function requireRevision(revision: number, history: string): (plan: StackChanges) => void {
+  return (plan) => {
+    if (plan.revision !== revision)
+      throw new SwarmdError(
+        'CONFLICT',
+        `${plan.stack} was modified concurrently; see swarmd ${history} ${plan.stack}`,
+      );
+  };
+}
+
+function rollback(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<number> {
+  const { to } = command.opts<{ to?: string }>();
+  const requested = to === undefined ? undefined : parseRevision(command, to);
+  const options = deployOptionsOf(cli, command);
+  const signal = cli.interrupt;
+  return withApi(command, cli, async (api) => {
+    await requireStacks(api, 'stack rollback', signal);
+    const numbers = (await api.call('stack.history', { stack }, { signal })).map(({ number }) => number);
+    const current = numbers.at(-1);
+    if (current === undefined) throw new SwarmdError('NOT_FOUND', noRevisions(stack));
+    const revision = requested ?? numbers.at(-2);
+    if (revision === undefined || !numbers.includes(revision))
+      throw new SwarmdError(
+        'NOT_FOUND',
+        `stack ${stack} has no revision ${revision ?? 'to go back to'}; it has ${numbers.join(', ')}`,
+      );
+    const [{ definition }, existing] = await Promise.all([
+      api.call('stack.revision', { stack, revision }, { signal }),
+      api.call('service.list', { stack }, { signal }),
+    ]);
+    // After another deployment, "the previous one" would mean another revision.
+    const check = requested === undefined ? { check: requireRevision(current, 'stack history') } : {};
+    const services = { services: definition.services, existing };
+    const deployed = await applyTarget(cli, api, revisionTarget(stack, revision), services, {
+      ...options,
+      ...check,
+    });
+    if (deployed !== null && deployed.revision !== null && !options.quiet)
+      printLine(cli, `Revision ${deployed.revision} of stack ${stack} restores revision ${revision}`);
+    return await waitForStack(cli, api, deployed, options);
+  });
+}

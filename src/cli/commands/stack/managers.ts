@@ -1,0 +1,25 @@
+/** Whether the managers store stacks. Until all of them are upgraded, stack commands fall back to older-clusters/. */
+import { SwarmdError } from '../../../base/errors.ts';
+import { BASE_FEATURE_LEVEL } from '../../../base/feature-level.ts';
+import { STACKS_LEVEL } from '../../../stack/older-clusters.ts';
+import type { ApiConnection } from '../../context.ts';
+
+/** Reads the cluster object: the level in `info` may lag on a manager that has just started. */
+export async function storesStacks(api: ApiConnection, signal: AbortSignal): Promise<boolean> {
+  const { featureLevel = BASE_FEATURE_LEVEL } = await api.call('cluster.inspect', {}, { signal });
+  return featureLevel >= STACKS_LEVEL;
+}
+
+/** Throws FAILED_PRECONDITION, naming the managers to upgrade, unless the cluster stores stacks. */
+export async function requireStacks(api: ApiConnection, what: string, signal: AbortSignal): Promise<void> {
+  if (await storesStacks(api, signal)) return;
+  const behind = (await api.call('node.list', {}, { signal }))
+    .filter(({ managerStatus }) => managerStatus !== undefined)
+    .filter(({ description }) => (description.featureLevel ?? BASE_FEATURE_LEVEL) < STACKS_LEVEL)
+    .map(({ description }) => description.hostname);
+  const advice =
+    behind.length === 0
+      ? 'all managers support it and the level is being raised; try again'
+      : `upgrade swarmd on these managers first: ${behind.join(', ')}`;
+  throw new SwarmdError('FAILED_PRECONDITION', `${what} needs feature level ${STACKS_LEVEL}; ${advice}`);
+}

@@ -1,0 +1,135 @@
+/** Waits for the services of a deployed stack and, for `--atomic`, for the managers' verdict. */
+import { sleep } from '../../../base/clock.ts';
+import type { UpdateStatus } from '../../../model/objects.ts';
+import type { AtomicDeployment } from '../../../model/stack/objects.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError, printLine } from '../../output/format.ts';
+import { POLL_MS, reportOutcome, type ServiceOutcome, waitForServices } from '../../wait.ts';
+import type { DeployOptions } from './deploy-options.ts';
+
+/** How long an unchanged service is monitored, so that a crash loop is noticed. */
+const STEADY_MS = 5_000;
+
+export interface Deployed {
+  readonly stack: string;
+  /** Names of the services to wait for. */
+  readonly services: readonly string[];
+  /** Names of the services created, changed or removed. */
+  readonly changed: ReadonlySet<string>;
+  /** Each service's update status before this deployment, by name. */
+  readonly before: ReadonlyMap<string, UpdateStatus | undefined>;
+  /** The revision that the deployment made; null if it made none. */
+  readonly revision: number | null;
+}
+
+/** Waits unless the options say not to, or nothing was deployed. Resolves to the exit code. */
+export async function waitForStack(
+  cli: CliEnv,
+  api: ApiConnection,
+  deployed: Deployed | null,
+  options: DeployOptions,
+): Promise<number> {
+  if (deployed === null || options.detach) return 0;
+  const revision = options.atomic ? await watchedRevision(cli, api, deployed) : null;
+  if (revision !== null) return await waitForAtomic(cli, api, { ...deployed, revision }, options);
+  return report(cli, deployed.stack, await watch(cli, api, deployed, options), options.strict);
+}
+
+/** The revision that the managers watch. A command that changed nothing joins the watch of an interrupted one. */
+async function watchedRevision(cli: CliEnv, api: ApiConnection, deployed: Deployed): Promise<number | null> {
+  if (deployed.changed.size > 0) return deployed.revision;
+  const { atomic } = await api.call('stack.inspect', { stack: deployed.stack }, { signal: cli.interrupt });
+  return atomic?.state === 'watching' ? atomic.revision : null;
+}
+
+function watch(
+  cli: CliEnv,
+  api: ApiConnection,
+  { services, changed, before }: Deployed,
+  { quiet, strict, timeoutMs }: DeployOptions,
+): Promise<readonly ServiceOutcome[]> {
+  return waitForServices(cli, api, services, (name) => {
+    const watchMaxMs = changed.has(name) ? Infinity : STEADY_MS;
+    return { quiet, strict, watchMaxMs, timeoutMs, before: before.get(name) };
+  });
+}
+
+function report(cli: CliEnv, stack: string, results: readonly ServiceOutcome[], strict: boolean): number {
+  const ended = results.filter(({ outcome }) => outcome.kind !== 'interrupted');
+  if (ended.length < results.length) reportInterruption(cli, stack);
+  return Math.max(0, ...ended.map(({ ref, outcome }) => reportOutcome(cli, outcome, strict, ref)));
+}
+
+function reportInterruption(cli: CliEnv, stack: string): void {
+  printError(cli, `The deployment continues in the background. To follow it: swarmd stack ps ${stack}`);
+}
+
+/** Shows the services' progress, but only the managers decide whether the deployment failed. */
+async function waitForAtomic(
+  cli: CliEnv,
+  api: ApiConnection,
+  deployed: Deployed,
+  options: DeployOptions,
+): Promise<number> {
+  const { stack } = deployed;
+  const decided = new AbortController();
+  const interrupt = AbortSignal.any([cli.interrupt, decided.signal]);
+  // An error that matters also fails the poll for the verdict.
+  const progress = watch({ ...cli, interrupt }, api, deployed, options).catch(() => []);
+  let verdict: AtomicDeployment | null;
+  try {
+    verdict = await verdictOf(cli, api, deployed);
+    if (verdict?.state === 'succeeded') await progress;
+  } catch (error) {
+    if (!cli.interrupt.aborted) throw error;
+    reportInterruption(cli, stack);
+    return 0;
+  } finally {
+    decided.abort();
+    await progress;
+  }
+  if (verdict?.state === 'succeeded') return 0;
+  if (verdict === null) {
+    printError(
+      cli,
+      `Error: another deployment replaced this one before it was up; see swarmd stack history ${stack}`,
+    );
+    return 1;
+  }
+  printError(cli, `Error: ${verdict.message}`);
+  if (verdict.state === 'rollback-failed')
+    printError(cli, `Stack ${stack} could not be rolled back. To check: swarmd stack ps ${stack}`);
+  else await waitForRollback(cli, api, deployed, options);
+  return 1;
+}
+
+/** Polls until the managers have decided. Null: a later deployment ended their watch. */
+async function verdictOf(
+  { clock, interrupt: signal }: CliEnv,
+  api: ApiConnection,
+  { stack, revision }: Deployed,
+): Promise<AtomicDeployment | null> {
+  for (;;) {
+    const { atomic } = await api.call('stack.inspect', { stack }, { signal });
+    if (atomic?.revision !== revision) return null;
+    if (atomic.state !== 'watching') return atomic;
+    await sleep(clock, POLL_MS, signal);
+  }
+}
+
+/** Waits for the restored services, so that the command ends with the stack as it was. */
+async function waitForRollback(
+  cli: CliEnv,
+  api: ApiConnection,
+  deployed: Deployed,
+  options: DeployOptions,
+): Promise<void> {
+  const { stack } = deployed;
+  if (!options.quiet) printLine(cli, `Rolling back stack ${stack}`);
+  const services = await api.call('service.list', { stack }, { signal: cli.interrupt });
+  const restored = services.filter(({ pendingDelete }) => !pendingDelete);
+  const before = new Map(restored.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
+  const results = await watch(cli, api, { ...deployed, services: [...before.keys()], before }, options);
+  report(cli, stack, results, false);
+  printError(cli, `Stack ${stack} was rolled back. To check: swarmd stack history ${stack}`);
+}

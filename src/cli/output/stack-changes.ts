@@ -1,0 +1,150 @@
+/** Formats what a deployment changes: as the lines of `stack deploy`, and as a diff in the terms of a compose file. */
+import { escapeValue } from '../../base/control-characters.ts';
+import { composeKeyAt, keyOf } from '../../compose/field-names.ts';
+import { hostAndPort } from '../../model/network/port-addresses.ts';
+import { formatDuration } from '../../model/quantities.ts';
+import type { Mount, NetworkAttachmentConfig, PortConfig } from '../../model/spec.ts';
+import type { FieldChange, ObjectChange, StackChanges } from '../../model/stack/api.ts';
+import type { CliEnv } from '../context.ts';
+import { formatBytes, naturalCompare, printRaw, styled } from './format.ts';
+
+/** Tasks named for one service; the rest are counted. */
+const RESTARTS_SHOWN_MAX = 8;
+
+/** The order of a deployment's lines: what services need, removed services, the others, what is left over. */
+function inDeployOrder(changes: readonly ObjectChange[]): ObjectChange[] {
+  const rank = ({ kind, action }: ObjectChange): number => {
+    if (kind === 'service') return action === 'remove' ? 3 : 4;
+    return ['secret', 'config', 'network'].indexOf(kind) + (action === 'remove' ? 5 : 0);
+  };
+  return changes
+    .filter(({ kind, action }) => kind === 'service' || action !== 'keep')
+    .toSorted((a, b) => rank(a) - rank(b));
+}
+
+/** The lines that report a deployment. Scripts read them. */
+export function appliedLines(changes: readonly ObjectChange[]): string[] {
+  return inDeployOrder(changes).map(({ kind, name, action, id }) => {
+    if (action === 'keep') return `Service ${name} is up to date`;
+    if (action === 'update') return `Updating ${kind} ${name} (id: ${id})`;
+    return `${action === 'create' ? 'Creating' : 'Removing'} ${kind} ${name}`;
+  });
+}
+
+/** The lines of `--dry-run`. They name the changed keys but no values, which may be secret. */
+export function dryRunLines(changes: readonly ObjectChange[]): string[] {
+  const lines = inDeployOrder(changes).map(({ kind, name, action, fields }) => {
+    if (action === 'keep') return `Service ${name} is up to date`;
+    if (action !== 'update') return `Would ${action} ${kind} ${name}`;
+    const keys = new Set(fields.map(({ path }) => keyOf(path.join('.'))));
+    return `Would update ${kind} ${name}: ${[...keys].toSorted().join(', ')}`;
+  });
+  return [...lines, 'nothing was changed'];
+}
+
+export function hasChanges({ changes }: StackChanges): boolean {
+  return changes.some(({ action }) => action !== 'keep');
+}
+
+/** Spec fields whose members are named by the user, and so are shown as written. */
+const USER_KEYED = new Set(['env', 'labels', 'sysctls', 'options', 'driverOptions', 'generic', 'headers']);
+
+/** The path of a service's field as a compose file would write it: `deploy.update_config.failure_action`. */
+export function composePath(path: readonly string[]): string {
+  const [, list = '', name = '', part, ...inner] = path;
+  if ((list === 'sidecars' || list === 'initContainers') && part !== undefined) {
+    const own = part === 'container' ? ['task', part, ...inner] : [part, ...inner];
+    return `${keyOf(`task.${list}`)}.${name}.${composePath(own)}`;
+  }
+  const userKeyed = path.findIndex((part) => USER_KEYED.has(part));
+  const fixed = userKeyed === -1 ? path : path.slice(0, userKeyed + 1);
+  let known = fixed.length;
+  while (known > 0 && composeKeyAt(fixed.slice(0, known).join('.')) === undefined) known--;
+  const rest = fixed.slice(known).filter((part) => part !== 'task' && part !== 'container');
+  const key = composeKeyAt(fixed.slice(0, known).join('.')) ?? [];
+  return [key, rest.map(snakeCase), path.slice(fixed.length)].flat().join('.');
+}
+
+function snakeCase(field: string): string {
+  return field.replace(/(Ms|Bytes)$/, '').replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+}
+
+/** The short compose syntax of the items of these lists. */
+const ITEM_TEXTS: Readonly<Record<string, (item: never) => string>> = {
+  ports: ({ publishedPort, targetPort, protocol, publishMode, hostIps }: PortConfig) => {
+    const published = hostIps?.map((ip) => hostAndPort(ip, publishedPort)).join(',') ?? publishedPort;
+    const mode = publishMode === 'host' ? ' (host)' : '';
+    return `${published === 0 ? '' : `${published}:`}${targetPort}/${protocol}${mode}`;
+  },
+  mounts: ({ type, source = type, target, readOnly }: Mount) => `${source}:${target}${readOnly ? ':ro' : ''}`,
+  networks: ({ target }: NetworkAttachmentConfig) => target,
+  secrets: ({ name }: { readonly name: string }) => name,
+  configs: ({ name }: { readonly name: string }) => name,
+};
+
+function valueText(path: readonly string[], value: unknown, isShort: boolean): string {
+  const field = path.at(-1) ?? '';
+  if (value === undefined) return '(not set)';
+  if (typeof value === 'string') return /^[^\s"(]\S*$/.test(value) ? value : JSON.stringify(value);
+  if (typeof value === 'number' && !USER_KEYED.has(path.at(-2) ?? '')) {
+    if (field.endsWith('Ms')) return formatDuration(value);
+    if (isShort && field.endsWith('Bytes') && value > 0) return formatBytes(value);
+    if (field === 'nanoCpus') return String(value / 1e9);
+  }
+  const itemText = Object.hasOwn(ITEM_TEXTS, field) ? ITEM_TEXTS[field] : undefined;
+  if (isShort && itemText !== undefined && Array.isArray(value))
+    return `[${value.map((item) => itemText(item as never)).join(', ')}]`;
+  return JSON.stringify(value);
+}
+
+function fieldText({ path, old, new: next, masked }: FieldChange): string {
+  if (masked === true) return '(hidden)';
+  const texts = (isShort: boolean): string[] => [old, next].map((value) => valueText(path, value, isShort));
+  const short = texts(true);
+  // The short form omits details, which may be all that changed.
+  return (short[0] === short[1] ? texts(false) : short).join(' -> ');
+}
+
+function keyText(kind: ObjectChange['kind'], { path }: FieldChange): string {
+  return kind === 'service' ? composePath(path) : path.join('.');
+}
+
+function restartsText({ action, restarts = [] }: ObjectChange): string {
+  if (restarts.length === 0) return action === 'update' ? 'no task restarts' : '';
+  const names = restarts.toSorted(naturalCompare).slice(0, RESTARTS_SHOWN_MAX);
+  const more = restarts.length > names.length ? ` and ${restarts.length - names.length} more` : '';
+  return `${action === 'remove' ? 'stops' : 'restarts'} ${names.join(', ')}${more}`;
+}
+
+const MARKS = { create: ['+', 'green'], update: ['~', 'yellow'], remove: ['-', 'red'] } as const;
+
+/** Prints each changed object with its old and new values and the tasks that restart, and then the totals. */
+export function printDiff(cli: CliEnv, plan: StackChanges): void {
+  const lines: string[] = [];
+  const counts = { create: 0, update: 0, remove: 0 };
+  for (const change of inDeployOrder(plan.changes)) {
+    const { kind, name, action, fields } = change;
+    if (action === 'keep') continue;
+    counts[action]++;
+    const [mark, style] = MARKS[action];
+    const details = fields.map((field) => `${keyText(kind, field)}: ${fieldText(field)}`).toSorted();
+    if (kind === 'service') details.push(restartsText(change));
+    lines.push(styled(cli, style, escapeValue(`${mark} ${kind} ${name}`)));
+    for (const line of details) if (line !== '') lines.push(`    ${escapeValue(line)}`);
+  }
+  lines.push(
+    hasChanges(plan)
+      ? `${counts.create} to create, ${counts.update} to update, ${counts.remove} to remove`
+      : `Stack ${escapeValue(plan.stack)} is up to date`,
+  );
+  printRaw(cli, `${lines.join('\n')}\n`);
+}
+
+/** The plan for `--format json`: each field also has its compose key. */
+export function withComposeKeys(plan: StackChanges): unknown {
+  const changes = plan.changes.map((change) => ({
+    ...change,
+    fields: change.fields.map((field) => ({ key: keyText(change.kind, field), ...field })),
+  }));
+  return { ...plan, changes };
+}
