@@ -55,22 +55,39 @@ export function placeGroups(
     if (member === undefined || member.current !== task || done.has(member)) continue;
     const members = groups.groupOf(member);
     for (const one of members) done.add(one);
-    placeGroup(run, members, task);
+    placeGroup(run, members);
   }
 }
 
-function placeGroup(run: Run, members: readonly Member[], waiting: Task): void {
+/** If no node suits all members, those that have run before are repaired without the rest, and each job is tried alone. */
+function placeGroup(run: Run, members: readonly Member[]): void {
+  const reason = placeTogether(run, members);
+  if (reason === null) return;
+  const core = members.filter(isEstablished);
+  const jobs = members.filter((member) => isJob(member.service.spec) && isPending(member));
+  const parts = core.some(isPending) ? [core] : jobs.map((job) => [...core, job]);
+  const placed = new Set(
+    parts.filter((part) => part.length < members.length && placeTogether(run, part) === null).flat(),
+  );
+  for (const member of members)
+    if (isPending(member) && !placed.has(member)) run.placer.refuse(member.current as Task, reason);
+}
+
+function isEstablished({ service, tasks, current }: Member): boolean {
+  if (isJob(service.spec)) return current !== undefined && current.nodeId !== '';
+  return tasks.some(({ nodeId, delayedStart }) => nodeId !== '' || delayedStart !== undefined);
+}
+
+/** Takes the members, of which one or more are pending, towards one node. Returns why there is none, or null. */
+function placeTogether(run: Run, members: readonly Member[]): string | null {
   const { placer } = run;
-  const choice = withGroupFit(run, members, waiting, (fit) => {
+  const waiting = members.find(isPending)?.current as Task;
+  const { candidates, home } = withGroupFit(run, members, waiting, (fit) => {
     placer.wakeBy(fit.untilMs);
     return { candidates: fit.candidates, home: chooseNode(run, fit) };
   });
-  const { candidates, home } = choice;
+  if (typeof home === 'string') return home;
   const pending = candidates.filter(({ member }) => isPending(member));
-  if (typeof home === 'string') {
-    for (const { member } of pending) placer.refuse(member.current as Task, home);
-    return;
-  }
   const builder = newPlanBuilder(run.time);
   for (const { member } of candidates) {
     const { service, tasks, current } = member;
@@ -80,6 +97,7 @@ function placeGroup(run: Run, members: readonly Member[], waiting: Task): void {
   // The replacements are placed with the rest in the next iteration.
   if (builder.actions.length > 0) placer.add(builder.actions);
   else for (const { member, task } of pending) assignTo(run, member.current as Task, task, home);
+  return null;
 }
 
 function isPending({ current }: Member): boolean {

@@ -33,15 +33,18 @@ export class SharerIndex implements Follower {
   }
 
   /** Whether the task is placed with its group. Tasks that have their node already do not choose one. */
-  includesTask({ spec, nodeId, serviceAnnotations }: Task): boolean {
-    return spec.shares !== undefined || (nodeId === '' && this.#isProvider(serviceAnnotations.name));
+  includesTask({ spec, nodeId, serviceId }: Task): boolean {
+    if (spec.shares !== undefined) return true;
+    const service = nodeId === '' ? this.#view.get('service', serviceId) : undefined;
+    return service !== undefined && this.includes(service);
   }
 
   #isProvider(name: string): boolean {
-    return (
-      this.#byProvider.has(name) &&
-      this.sharersOf(name).some(({ spec }) => providerNames(spec.task).includes(name))
-    );
+    for (const id of this.#byProvider.get(name) ?? []) {
+      const sharer = this.#view.get('service', id);
+      if (sharer?.pendingDelete === false && providerNames(sharer.spec.task).includes(name)) return true;
+    }
+    return false;
   }
 
   changed(change: Change): void {
