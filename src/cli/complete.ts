@@ -29,7 +29,7 @@ const flagWords: Readonly<Record<string, readonly string[]>> = {
   'endpoint-mode': ['vip', 'dnsrr'],
   isolation: ['default', 'process', 'hyperv'],
   mode: ['replicated', 'global', 'replicated-job', 'global-job'],
-  'auto-update': ['on', 'off', 'interval=5m'],
+  'auto-update': ['on', 'off', 'interval=15m'],
   autoscale: ['off', 'min=1,max=10,cpu=70%'],
   rebalance: ['on', 'off'],
   schedule: ['off', '@hourly', '@daily', '@weekly', '@monthly', '@yearly'],

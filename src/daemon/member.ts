@@ -33,6 +33,8 @@ import type { TaskApi } from '../worker/runtime/api-socket.ts';
 import { callManagers, NO_HANDLERS, notAManager } from './manager-client.ts';
 import type { ConsensusSettings } from './consensus/messages.ts';
 import { ConsensusThread } from './consensus/thread.ts';
+import { withImageLookup } from './follow/engine-lookup.ts';
+import { GitRepositories } from './follow/repositories.ts';
 import { withIdentityCalls } from './identity/duplicates.ts';
 import {
   type Credentials,
@@ -190,7 +192,7 @@ export class Member {
           this.#connect(
             address,
             withIdentityCalls(
-              withDoctorCalls(extra, () => this.#parts()),
+              withDoctorCalls(withImageLookup(extra, this.#options.engineHost), () => this.#parts()),
               this.nodeId,
               this.#dependencies.onFatal,
             ),
@@ -244,6 +246,7 @@ export class Member {
         log: this.#log,
         onFatal: (error) => this.#dependencies.onFatal(error),
         openRaft: (raftOptions, events) => this.#openConsensus(raftOptions, events),
+        repositories: await GitRepositories.open({ directory: join(this.#options.dataDir, 'git') }),
         onBlocked: (nodeIds) => this.#consensus?.block(nodeIds),
       },
     );

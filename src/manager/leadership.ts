@@ -17,6 +17,8 @@ import { Autoscaler } from './autoscaler.ts';
 import { ControlLoop } from './control-loop.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import { DispatcherServer } from './dispatcher/server.ts';
+import { Following } from './follow/following.ts';
+import type { Repositories } from './follow/repositories.ts';
 import { planners } from './forecast/planner-chain.ts';
 import { finishRotation } from './api/root-rotation.ts';
 import { LevelRaiser } from './membership/feature-level-raiser.ts';
@@ -53,6 +55,7 @@ export interface LeadershipDependencies {
   readonly heartbeatsPerSecond?: number;
   /** @see DispatcherDependencies */
   readonly isListening?: ListenProbe;
+  readonly repositories?: Repositories;
 }
 
 /** Delay before retrying a manager that could not be added. */
@@ -71,6 +74,7 @@ export class Leadership {
   readonly #dependencies: LeadershipDependencies;
   readonly #loop: ControlLoop;
   readonly #supervisor: StackSupervisor;
+  readonly #following: Following;
   readonly #checks: StateChecks;
   readonly #raiser: LevelRaiser;
   readonly #abort = new AbortController();
@@ -96,6 +100,8 @@ export class Leadership {
     const withoutPlanning: StackContext['withoutPlanning'] = (run) => this.#loop.hold(run);
     this.stacks = { view: store, proposer, random, nowMs: () => clock.nowMs(), withLocks, withoutPlanning };
     this.#supervisor = new StackSupervisor(this.stacks, dependencies);
+    const { repositories } = dependencies;
+    this.#following = new Following({ ...this.stacks, connectionOf, repositories }, dependencies);
     this.#raiser = new LevelRaiser(dependencies);
     this.#unsubscribe = stateMachine.subscribe((changes) => {
       // A leader never installs a snapshot; if this manager does, its term has ended.
@@ -103,6 +109,7 @@ export class Leadership {
         this.dispatcher.changed(changes);
         this.autoscaler.changed(changes);
         this.#supervisor.changed(changes);
+        this.#following.changed(changes);
       }
       this.#loop.wake();
       if (changes?.some((change) => change.table === 'node') === true) {
@@ -143,6 +150,7 @@ export class Leadership {
     await this.#raiser.stop();
     await this.autoscaler.stop();
     await this.#supervisor.stop();
+    await this.#following.stop();
     await this.#loop.stop();
     this.#dependencies.stateMachine.store.forgetDerived();
     await this.dispatcher.stop();

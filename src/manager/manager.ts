@@ -30,6 +30,7 @@ import { isLarge, isLeaderMethod, isRead, runMethod, withKey } from './api/metho
 import type { NodeApiContext } from './api/context.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
+import type { Repositories } from './follow/repositories.ts';
 import { BlockedNodes, translateLeaderError, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
 import { callLarge } from './large-calls.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
@@ -78,6 +79,8 @@ export interface ManagerDependencies {
   readonly heartbeatsPerSecond?: number;
   /** Default: a TCP probe. The simulator supplies its own. */
   readonly isListening?: ListenProbe;
+  /** Reads the git repositories that stacks follow. */
+  readonly repositories?: Repositories;
 }
 
 /** Time for a new cluster's only voter to elect itself and commit the first entry. */
@@ -416,6 +419,7 @@ export class Manager {
       withLocks: (claims, run) => this.#writes.run(claims, run),
       withoutPlanning: (run) => this.#leadership?.stacks.withoutPlanning(run) ?? run(),
       connectionOf: (nodeId) => this.#leadership?.dispatcher.connectionOf(nodeId) ?? null,
+      repositories: this.#dependencies.repositories,
       autoscaling: () => this.#leadership?.autoscaler.views() ?? new Map(),
     };
   }

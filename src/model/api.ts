@@ -9,6 +9,7 @@ import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './o
 import type { ScalingCondition, ServiceConditions, TaskView } from './status/conditions.ts';
 import type { ClusterExamination, NodeExamination } from './doctor.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './forecast.ts';
+import type { SourceMethods } from './follow/api.ts';
 import type { StackMethods } from './stack/api.ts';
 import type { ChannelPurpose, LogBatch, LogSelection, TaskChannel, TaskStats } from './task-io.ts';
 import type {
@@ -213,7 +214,7 @@ export interface EnterParams {
   readonly availability: string | null;
 }
 
-export interface ApiMethods extends StackMethods {
+export interface ApiMethods extends StackMethods, SourceMethods {
   /** Served by the daemon itself, manager or worker. */
   info: { params: Record<never, never>; result: InfoView };
   /**

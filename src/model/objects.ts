@@ -4,6 +4,7 @@
  * Invariants: `meta.version` is the log index of the entry that last changed the object; ids and times are
  * stamped once, by the leader; objects are replaced, never mutated.
  */
+import type { FollowedSource } from './follow/source.ts';
 import type { ClusterId, ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId, VolumeId } from './ids.ts';
 import type { Meta } from './meta.ts';
 import type {
@@ -435,6 +436,7 @@ export interface Tables {
   readonly revision: StoredRevision;
   readonly part: RevisionPart;
   readonly chunk: StagedChunk;
+  readonly source: FollowedSource;
 }
 
 export type TableName = keyof Tables;
@@ -452,6 +454,7 @@ export const tableNames = [
   'revision',
   'part',
   'chunk',
+  'source',
 ] as const satisfies TableName[];
 
 /** Label that groups the objects of a stack. */

@@ -28,6 +28,7 @@ const newerSettings: readonly NewerSetting[] = [
   { key: 'network_mode: service', omit: withoutSharedNetwork },
   { key: 'ipc: service', omit: (spec) => withoutShare(spec, 'ipc') },
   { key: 'pid: service', omit: (spec) => withoutShare(spec, 'pid') },
+  { key: 'deploy.x-auto-update', omit: ({ autoUpdate: _omitted, ...spec }) => spec },
   containerSetting('privileged', 'privileged'),
   containerSetting('pull_policy', 'pullPolicy'),
   containerSetting('command: []', 'clearArgs'),

@@ -3,6 +3,7 @@ import { ok, type Result, refuse } from '../base/result.ts';
 import type { Service } from '../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec } from '../model/spec.ts';
 import type { StackDefinition } from '../model/stack/definition.ts';
+import { keepAutoUpdates } from './auto-updates.ts';
 import {
   type ExistingObjects,
   planPrerequisites,
@@ -82,15 +83,16 @@ export function planDeployment(
     ids,
   );
   if (services.problems.length > 0) return refuse(services.problems);
+  const kept = isRevision ? { changes: services.changes, warnings: [] } : keepAutoUpdates(services.changes);
   return ok({
     definition,
     ...created,
     ids,
-    services: services.changes,
+    services: kept.changes,
     removed,
     otherVersions: others,
     superseded: prune ? unusedFiles([...others.values()].flat(), existing.services, []) : [],
-    warnings: needed.notes,
+    warnings: [...needed.notes, ...kept.warnings],
   });
 }
 

@@ -21,6 +21,7 @@ import { awaitsUnrouting } from '../model/session/messages.ts';
 import type { TaskSockets } from './tasks/listening-sockets.ts';
 import type { Runtime, RuntimeTaskState, TaskNetworking, TaskNetworkProvider } from './types.ts';
 import { type Borrowed, borrowed, withMounts } from './core/sharing.ts';
+import { Semaphore } from '../base/semaphore.ts';
 
 export interface OperationDependencies {
   readonly runtimes: readonly Runtime[];
@@ -270,43 +271,4 @@ export class OperationRunner {
 function required(task: Task | null): Task {
   if (task === null) throw new SwarmdError('INTERNAL', 'an operation needs the task it is for');
   return task;
-}
-
-/** A FIFO counting semaphore. */
-class Semaphore {
-  readonly #capacity: number;
-  readonly #waiting: (() => void)[] = [];
-  #active = 0;
-
-  constructor(capacity: number) {
-    this.#capacity = capacity;
-  }
-
-  async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    while (this.#active >= this.#capacity) {
-      signal.throwIfAborted();
-      await new Promise<void>((resolve) => {
-        const go = (): void => {
-          signal.removeEventListener('abort', go);
-          const index = this.#waiting.indexOf(go);
-          if (index >= 0) this.#waiting.splice(index, 1);
-          resolve();
-        };
-        this.#waiting.push(go);
-        signal.addEventListener('abort', go, { once: true });
-      });
-    }
-    if (signal.aborted) {
-      // Pass the permit on to the next waiter.
-      this.#waiting[0]?.();
-      signal.throwIfAborted();
-    }
-    this.#active += 1;
-    try {
-      return await work();
-    } finally {
-      this.#active -= 1;
-      this.#waiting[0]?.();
-    }
-  }
 }

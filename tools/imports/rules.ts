@@ -38,7 +38,7 @@ const NODE_PARTS = ['worker/**', 'network/**', 'dns/**', 'ingress/**'];
 export const importRules: readonly ImportRule[] = [
   { files: ['base/**'], mayImport: [], pure: true },
   // The clock, random and log adapters, and the asynchronous queues and channels.
-  { files: ['base/{backoff,clock,random,log,bounded-queue,channel,fan-in}.ts'], mayImport: [] },
+  { files: ['base/{backoff,clock,random,log,bounded-queue,channel,fan-in,semaphore}.ts'], mayImport: [] },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['registry/**'], mayImport: LEAVES },
@@ -54,6 +54,8 @@ export const importRules: readonly ImportRule[] = [
       'manager/dispatcher/**',
       'manager/api/**',
       'manager/stacks/**',
+      'manager/follow/**',
+      'registry/**',
       'stack/**',
       'rpc/**',
       'pki/**',
@@ -114,6 +116,7 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, ...PURE_MANAGER, 'stack/**'],
     pure: true,
   },
+  { files: ['manager/follow/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/state/**'], mayImport: LEAVES, pure: true },
   { files: NODE_PARTS, mayImport: [...LEAVES, 'rpc/**', 'system/**'], mayImportTypes: NODE_PARTS },
   {

@@ -114,7 +114,7 @@ function addScalingFlags(command: SwarmdCommand): void {
     )
     .value(
       '--auto-update <options>',
-      "update the service when its image's tag moves: on, off, or interval=5m",
+      "update the service when its image's tag moves: on, off, or interval=15m",
     )
     .value('--autoscale <options>', 'scale by resource usage: off, or min=2,max=10,cpu=70%,memory=300M');
 }

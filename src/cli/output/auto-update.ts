@@ -1,6 +1,7 @@
 /** Formats the state of a service's automatic image updates. */
 import { shortDigest } from '../../model/follow/auto-update.ts';
 import type { Service } from '../../model/objects.ts';
+import { formatDuration } from '../../model/quantities.ts';
 import { humanDuration } from './format.ts';
 
 /** The state as labelled lines; none if the service has no automatic updates. */
@@ -9,7 +10,7 @@ export function autoUpdateFacts(
   nowMs: number,
 ): readonly (readonly [string, string])[] {
   if (spec.autoUpdate === undefined) return [];
-  const facts: [string, string][] = [['Auto-update:', `every ${spec.autoUpdate.intervalMs / 1000}s`]];
+  const facts: [string, string][] = [['Auto-update:', `every ${formatDuration(spec.autoUpdate.intervalMs)}`]];
   if (status?.last !== undefined)
     facts.push([
       'Auto-updated:',

@@ -12,6 +12,7 @@ import { formatBytes } from './format.ts';
 import { containerLines, type Line, pairsText, withDetails } from './pretty-container.ts';
 import { workOf } from './rows.ts';
 import { scheduleFacts } from './schedule.ts';
+import { sourceFacts } from './source.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */
@@ -155,6 +156,7 @@ export function prettyStack({
   atomic,
   objects,
   drifted,
+  source,
 }: StackView): string {
   return render(
     nonEmpty([
@@ -163,6 +165,7 @@ export function prettyStack({
       ['Updated:', revision === 0 ? '' : timeText(meta.updatedAt)],
       ['Package:', from && `${from.name} ${from.version}`],
       ['Atomic:', atomic && withDetails(`revision ${atomic.revision} ${atomic.state}`, [atomic.message])],
+      ...sourceFacts(source),
       ['Services:', objects.services.join(', ')],
       ['Drifted:', drifted.join(', ')],
       ['Networks:', objects.networks.join(', ')],

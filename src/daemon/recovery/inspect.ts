@@ -178,6 +178,7 @@ function nameOf<T extends TableName>(table: T, object: Tables[T]): string {
     case 'stack':
     case 'revision':
     case 'chunk':
+    case 'source':
       return object.id;
     default:
       return (object as Tables['service' | 'network' | 'secret' | 'config']).spec.name;

@@ -4,6 +4,7 @@ import type { AutoscaleView } from '../../model/api.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { RaftStatus } from '../../raft/types.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
+import type { Repositories } from '../follow/repositories.ts';
 import type { DraftStore } from '../forecast/forecast.ts';
 import type { Claims } from '../keyed-lock.ts';
 import type { PendingRemovals } from '../membership/pending-removals.ts';
@@ -32,8 +33,16 @@ export interface StackContext extends ApiContext {
   withoutPlanning<T>(run: () => Promise<T>): Promise<T>;
 }
 
+/** The dependencies of following repositories and image tags. */
+export interface FollowContext extends StackContext {
+  /** The connection of a node's worker to this leader; null if there is none. */
+  connectionOf(nodeId: NodeId): RpcConnection | null;
+  /** Absent in the simulator. */
+  readonly repositories?: Repositories | undefined;
+}
+
 /** The dependencies of methods that need more than the replicated state. */
-export interface NodeApiContext extends StackContext {
+export interface NodeApiContext extends FollowContext {
   raftStatus(): RaftStatus;
   /** Removes a manager from the Raft cluster; resolves once that is committed. */
   removeMember(raftId: number, signal: AbortSignal): Promise<void>;
@@ -41,8 +50,6 @@ export interface NodeApiContext extends StackContext {
   transferLeadership(signal: AbortSignal): Promise<void>;
   /** Members that are being removed and must not be added again meanwhile. */
   readonly leaving: PendingRemovals;
-  /** The connection of a node's worker to this leader; null if there is none. */
-  connectionOf(nodeId: NodeId): RpcConnection | null;
   /** This leader's last measurement of each autoscaled service. */
   autoscaling(): ReadonlyMap<ServiceId, AutoscaleView>;
 }

@@ -28,7 +28,7 @@ export function credentialActions(view: StateView, service: Service, registryAut
 }
 
 /** Whether the credentials are empty: clients that have none send an empty object. Throws if they are malformed. */
-function isEmptyAuth(text: string): boolean {
+export function isEmptyAuth(text: string): boolean {
   const malformed = new SwarmdError(
     'INVALID_ARGUMENT',
     'invalid registryAuth: must be a base64-encoded JSON object with username and password, or identitytoken',

@@ -20,7 +20,7 @@ export function eventsOf(changes: readonly Change[], nowMs: number): ClusterEven
 function eventOf(change: Change, nowMs: number): ClusterEvent | null {
   const { table, id } = change;
   if (table === 'volume') return volumeEvent(change.before, change.after);
-  if (table === 'task' || table === 'cluster' || table === 'credential') return null;
+  if (table === 'task' || table === 'cluster' || table === 'credential' || table === 'source') return null;
   if (table === 'stack' || table === 'revision' || table === 'part' || table === 'chunk') return null;
   const object = change.after ?? change.before;
   if (object === null) return null;

@@ -38,6 +38,7 @@ import {
   runService,
   updateService,
 } from './services.ts';
+import { followSource, syncSourceNow, unfollowSource } from '../follow/sources.ts';
 import { applyStack, planStack, removeStack } from '../stacks/methods.ts';
 import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
 import { taskStats } from './stats.ts';
@@ -90,6 +91,9 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'stack.history': ({ view }, { stack }) => stackHistory(view, stack),
   'stack.revision': ({ view }, { stack, revision }) => inspectRevision(view, stack, revision),
   'stack.remove': removeStack,
+  'source.follow': followSource,
+  'source.sync': syncSourceNow,
+  'source.remove': unfollowSource,
   'task.list': (context, params) => listTasks(context.view, params),
   'task.inspect': (context, { ref }) => inspectTask(context.view, ref),
   'task.explain': explainTaskOf,
@@ -133,7 +137,7 @@ export function isRead(name: LeaderMethod): boolean {
 
 /** Whether the parameters or the result of a forwarded call can exceed the size of an RPC message. */
 export function isLarge(name: LeaderMethod): boolean {
-  return name === 'stack.apply' || name === 'stack.remove';
+  return name === 'stack.apply' || name === 'stack.remove' || name.startsWith('source.');
 }
 
 /** Adds an idempotency key from `newKey` to the parameters of a mutating call that has none. */

@@ -8,6 +8,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
+import { withRejectedDigest } from '../../model/follow/auto-update.ts';
 import { newId, type NetworkId, type ServiceId } from '../../model/ids.ts';
 import type { Network, Service } from '../../model/objects.ts';
 import type { StackChanges, StackTarget } from '../../model/stack/api.ts';
@@ -56,6 +57,8 @@ export interface DeploymentRequest extends StackTarget {
   readonly note?: string;
   readonly atomicTimeoutMs?: number;
   readonly registryAuth?: Readonly<Record<string, string>>;
+  /** Set if it deploys a commit of the repository that the stack follows. */
+  readonly isFromSource?: true;
   /** Set if this is the rollback of an atomic deployment: why it failed. */
   readonly failure?: string;
 }
@@ -97,14 +100,14 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   // A removed service ends every chain that leads to it.
   const removed = plan.removed.map(({ spec }) => ({ ...spec, dependsOn: [] }));
   requireNoCycle(view, [...removed, ...plan.definition.services]);
-  const written = writtenServices(context, plan);
+  const written = writtenServices(context, plan, request.definition === null);
   const pruned = plan.superseded.length === 0 ? [] : unusedFiles(plan.superseded, [], [...view.all('task')]);
   const described: StackChanges = {
     stack,
     revision: view.get('stack', stack)?.revision ?? 0,
     digest: planDigest(view, request, plan),
     changes: describeChanges(view, plan, written, pruned),
-    warnings: plan.warnings,
+    warnings: [...plan.warnings, ...followWarnings(view, request)],
   };
   return {
     plan: described,
@@ -127,6 +130,14 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   };
 }
 
+function followWarnings(view: StateView, { stack, isFromSource }: DeploymentRequest): string[] {
+  const source = view.get('source', stack);
+  if (source === undefined || isFromSource === true) return [];
+  return [
+    `stack ${stack} follows ${source.spec.url}, and the next commit that changes it replaces this; to stop that: swarmd stack unfollow ${stack}`,
+  ];
+}
+
 /** The stack's revision, or NOT_FOUND. */
 export function findRevision(view: StateView, stack: string, number: number | null): StoredRevision {
   const revision = revisionOf(view, stack, number ?? 0);
@@ -141,14 +152,21 @@ function restored(view: StateView, stack: string, number: number | null): StackD
 }
 
 /** The services that the plan creates or updates, by name. */
-function writtenServices(context: DeploymentContext, plan: DeploymentPlan): Map<string, Service> {
+function writtenServices(
+  context: DeploymentContext,
+  plan: DeploymentPlan,
+  isRollback: boolean,
+): Map<string, Service> {
   const nowMs = context.nowMs();
   const written = new Map<string, Service>();
   for (const change of plan.services) {
     const { spec } = change;
     if (change.kind === 'create')
       written.set(spec.name, serviceOf(newId<ServiceId>(context.random), spec, nowMs));
-    else if (change.kind === 'update') written.set(spec.name, startUpdate(change.existing, spec, nowMs));
+    else if (change.kind === 'update') {
+      const updated = startUpdate(change.existing, spec, nowMs);
+      written.set(spec.name, isRollback ? withRejectedDigest(change.existing, updated) : updated);
+    }
   }
   return written;
 }

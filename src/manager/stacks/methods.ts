@@ -17,7 +17,7 @@ import { findStack } from './views.ts';
 /** Attempts of a change whose services other writers keep changing. */
 const ATTEMPTS_MAX = 10;
 
-function requireLevel(view: StateView): void {
+export function requireLevel(view: StateView): void {
   const refusal = levelRefusal(view, { name: 'a stack with revisions', level: STACKS_LEVEL });
   if (refusal !== null)
     throw new SwarmdError('FAILED_PRECONDITION', refusal, { details: { featureLevel: STACKS_LEVEL } });
@@ -27,7 +27,7 @@ function invalid(message: string): SwarmdError {
   return new SwarmdError('INVALID_ARGUMENT', message);
 }
 
-function parseTarget<T extends StackTarget>(view: StateView, target: T): T {
+export function parseTarget<T extends StackTarget>(view: StateView, target: T): T {
   requireLevel(view);
   if ((target.definition === null) === (target.revision === null))
     throw invalid('give either the parameter definition or the parameter revision');
@@ -91,21 +91,21 @@ export async function removeStack(
   return await commitPrepared(context, prepare, signal);
 }
 
-interface Prepared {
+interface Prepared<T = StackChanges> {
   readonly actions: readonly Action[];
-  result(): StackChanges;
+  result(): T;
 }
 
 /**
  * Commits what `prepare` derives from the current state. The control loop writes services too, and during a large
  * rolling update it would win every race, so it is held from the second attempt on.
  */
-async function commitPrepared(
+export async function commitPrepared<T extends object>(
   context: StackContext,
-  prepare: () => Prepared,
+  prepare: () => Prepared<T>,
   signal: AbortSignal,
-): Promise<StackChanges> {
-  const attempt = async (isLast: boolean): Promise<StackChanges | null> => {
+): Promise<T> {
+  const attempt = async (isLast: boolean): Promise<T | null> => {
     await collectChunks(context, signal);
     const { actions, result } = prepare();
     try {
@@ -116,20 +116,11 @@ async function commitPrepared(
       return null;
     }
   };
-  const retry = async (): Promise<StackChanges> => {
+  const retry = async (): Promise<T> => {
     for (let count = 2; ; count++) {
       const result = await attempt(count === ATTEMPTS_MAX);
       if (result !== null) return result;
     }
   };
   return (await attempt(false)) ?? (await context.withoutPlanning(retry));
-}
-
-/** Plans and applies on behalf of the leader itself, taking the lock that an API call would. */
-export async function applyOnLeader(
-  context: StackContext,
-  params: Omit<ApiParams<'stack.apply'>, 'once'>,
-  signal: AbortSignal,
-): Promise<StackChanges> {
-  return await context.withLocks('all', () => applyStack(context, params, signal));
 }

@@ -10,10 +10,11 @@ import { serviceRemoval } from './changes.ts';
 import { deleteRevisions, retainPayload, revisionsOf } from './revisions.ts';
 import { objectsOf } from './snapshot.ts';
 
-/** The actions that delete the stack's record and its revisions. */
+/** The actions that delete the stack's record, its source and its revisions. */
 export function forgetStack(view: StateView, stack: string): Action[] {
   return [
     { kind: 'delete', table: 'stack', id: stack, expect: null },
+    { kind: 'delete', table: 'source', id: stack, expect: null },
     ...deleteRevisions(view, revisionsOf(view, stack)),
   ];
 }

@@ -1,9 +1,11 @@
 /** The API methods that read stacks. Invariant: none returns the payload of a secret. */
 import { SwarmdError } from '../../base/errors.ts';
 import { didYouMean } from '../../base/nearest-name.ts';
+import { withoutAutoUpdates } from '../../model/follow/auto-update.ts';
 import type { ObjectChange, RevisionSummary, StackChanges, StackView } from '../../model/stack/api.ts';
 import type { StackRevision, StoredRevision } from '../../model/stack/objects.ts';
 import { serviceFields } from '../../stack/fields.ts';
+import { sourceOf } from '../follow/source-view.ts';
 import type { Outcome } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { findRevision } from './deployment.ts';
@@ -61,11 +63,16 @@ function viewOf(view: StateView, name: string, objects: StackObjects): StackView
     configs: objects.configs.filter((config) => packageRevisionNumber(config) === 0),
   };
   const names = objectKinds.map((kind) => [`${kind}s`, own[`${kind}s`].map(({ spec }) => spec.name).sort()]);
-  const running = objects.services.map(({ spec }) => namedSpec(view, spec));
+  const running = objects.services.map(({ spec }) => withoutAutoUpdates(namedSpec(view, spec)));
+  const drifted =
+    current === undefined
+      ? []
+      : differingServices(servicesOf(view, current).map(withoutAutoUpdates), running);
   return {
     ...stack,
     objects: Object.fromEntries(names) as StackView['objects'],
-    drifted: current === undefined ? [] : differingServices(servicesOf(view, current), running),
+    drifted,
+    ...sourceOf(view, name, drifted),
     ...packageSummary(view, current),
   };
 }

@@ -42,6 +42,7 @@ export const featureTable: FeatureTable = {
     revision: 3,
     part: 3,
     chunk: 3,
+    source: 3,
   },
   actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1, switch: 3 },
   features,

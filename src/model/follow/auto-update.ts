@@ -7,8 +7,9 @@ import type { Service } from '../objects.ts';
 import { mapContainers } from '../pod.ts';
 import type { Placement, ServiceSpec } from '../spec.ts';
 
-/** The default and the range of the intervals at which the leader polls a registry or a repository. */
-export const AUTO_UPDATE_INTERVAL_MS = 300_000;
+/** The default interval. Some registries count each lookup against a limit of pulls. */
+export const AUTO_UPDATE_INTERVAL_MS = 900_000;
+/** The range of the intervals at which the leader polls a registry or a repository. */
 export const POLL_INTERVAL_MS_MIN = 1_000;
 export const POLL_INTERVAL_MS_MAX = 7 * 24 * 3_600_000;
 
@@ -64,7 +65,10 @@ export function keepAutoUpdatedImage(spec: ServiceSpec, current: Service): Servi
   if (spec.autoUpdate === undefined || tagOf(image) !== tagOf(running.image)) return spec;
   const kept = withPinnedImage(spec, running);
   const isRejected = current.autoUpdateStatus?.rejected.includes(digestOf(image)) === true;
-  return digestOf(image) === '' || (isRejected && deepEqual(kept.task, current.spec.task)) ? kept : spec;
+  if (digestOf(image) !== '') return isRejected && deepEqual(kept.task, current.spec.task) ? kept : spec;
+  // Without a digest, any platforms are the user's own.
+  const { platforms } = spec.task.placement;
+  return platforms.length === 0 ? kept : withPinnedImage(spec, { ...running, platforms });
 }
 
 /** `after`, the result of rolling back `before`, with a record of the digest that it left. */

@@ -1,4 +1,5 @@
 /** The API methods of stacks. */
+import type { SourceView } from '../follow/source.ts';
 import type { StackDefinition, StackObjectKind, StackPackage } from './definition.ts';
 import type { RevisionCause, Stack, StackRevision } from './objects.ts';
 
@@ -61,6 +62,8 @@ export interface StackView extends Stack {
   readonly objects: Readonly<Record<`${StackObjectKind}s`, readonly string[]>>;
   /** The services that differ from the current revision, for example after `service update`. */
   readonly drifted: readonly string[];
+  /** The git repository that it follows. */
+  readonly source?: SourceView;
   readonly package?: Pick<StackPackage, 'name' | 'version'>;
 }
 

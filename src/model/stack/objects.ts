@@ -25,7 +25,7 @@ export interface AtomicDeployment {
 }
 
 /** Why a revision was made. `adopted` records what ran before a deployment if no revision had it. */
-export type RevisionCause = 'deploy' | 'rollback' | 'adopted';
+export type RevisionCause = 'deploy' | 'rollback' | 'adopted' | 'auto-update';
 
 /** One deployment of a stack. Revisions never change; the oldest are removed. */
 export interface StackRevision {

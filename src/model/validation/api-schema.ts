@@ -16,6 +16,7 @@ import {
 } from './objects.ts';
 import { isObject } from './schema.ts';
 import { serviceSpecSchema } from './service-schema.ts';
+import { sourceSpecSchema } from './source.ts';
 import { stackDefinitionSchema } from './stack.ts';
 
 /** Spec schemas by their name in the OpenAPI document. */
@@ -26,6 +27,7 @@ export const specSchemas = {
   NodeSpec: nodeSpecSchema,
   SecretSpec: secretSpecSchema,
   ServiceSpec: serviceSpecSchema,
+  SourceSpec: sourceSpecSchema,
   StackDefinition: stackDefinitionSchema,
 };
 
@@ -257,6 +259,28 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   },
   'stack.remove': {
     summary: 'Removes the objects and revisions of a stack, except for objects that others use.',
+    parameters: { stack: stackName, once },
+  },
+  'source.follow': {
+    summary: 'Deploys the latest commit of a git repository as a stack, and from then on each new one.',
+    parameters: {
+      stack: stackName,
+      spec: spec('SourceSpec'),
+      registryAuth: anyObject
+        .meta({ description: 'X-Registry-Auth values by registry.', type: 'object' })
+        .optional(),
+      dryRun: flag('Only plan the deployment.'),
+    },
+  },
+  'source.sync': {
+    summary: "Polls a stack's repository now, and fails if its latest commit cannot be deployed.",
+    parameters: {
+      stack: stackName,
+      force: flag('Deploy it even if it was applied before, or history was rewritten.'),
+    },
+  },
+  'source.remove': {
+    summary: "Stops following a stack's repository.",
     parameters: { stack: stackName, once },
   },
   'task.list': {

@@ -234,6 +234,7 @@ describe('state digest', () => {
           revision: [],
           part: [],
           chunk: [],
+          source: [],
         },
       });
     };

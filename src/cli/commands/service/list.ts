@@ -4,6 +4,7 @@ import type { ServiceView } from '../../../model/api.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { autoUpdateFacts } from '../../output/auto-update.ts';
 import { autoscaleFacts, type ScaledView, withAutoscaling } from '../../output/autoscale.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
@@ -146,16 +147,15 @@ export function registerServicePs(parent: SwarmdCommand, run: Run): void {
   });
 }
 
-/** Notes on a service's autoscaling, or on its last and next scheduled run. */
+/** Notes on a service's autoscaling, automatic updates, and its last and next scheduled run. */
 function notesOf(service: ScaledView, nowMs: number): string[] {
   const { name } = service.spec;
-  const scaling = autoscaleFacts(service, nowMs).map(
+  const notes = [...autoscaleFacts(service, nowMs), ...autoUpdateFacts(service, nowMs)].map(
     ([label, text]) => `${name}: ${label.toLowerCase()} ${text}`,
   );
-  if (scaling.length > 0) return scaling;
   const [last, next] = [lastRunText(service, nowMs), nextRunText(service, nowMs)];
-  if (last === '' && next === '') return [];
-  return [`${name}: last run ${last || 'none yet'}, next run ${next || 'none'}`];
+  if (last === '' && next === '') return notes;
+  return [...notes, `${name}: last run ${last || 'none yet'}, next run ${next || 'none'}`];
 }
 
 /** Fetches a service. A NOT_FOUND error suggests the nearest name. */

@@ -5,10 +5,11 @@ import type { CliEnv } from '../../context.ts';
 import { ENV_FILE, PROFILE, readStack, type StackFiles } from './compose-files.ts';
 import { deployOptionsOf, PLAN_FLAG, withDeployFlags } from './deploy-options.ts';
 import { deployStack, reportWarnings } from './deployment.ts';
+import { follow, isFollow, withFollowFlags } from './follow.ts';
 
 export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('deploy', 'create or update a stack from compose files').alias('up');
-  withStackFiles(command).value(...PLAN_FLAG);
+  withFollowFlags(withStackFiles(command).value(...PLAN_FLAG));
   withDeployFlags(command).run(run, (args, self) => deploy(run.cli, self, args[0] ?? null));
 }
 
@@ -34,6 +35,7 @@ export function requireFiles(command: SwarmdCommand, name: string | null): Stack
 }
 
 async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null): Promise<number> {
+  if (isFollow(command)) return await follow(cli, command, name);
   const plan = await readStack(cli, name, requireFiles(command, name));
   const options = deployOptionsOf(cli, command);
   reportWarnings(cli, plan, options.strict);

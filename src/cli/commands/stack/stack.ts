@@ -1,5 +1,7 @@
 /** The `stack` command, with `stack ls`, `stack ps` and `stack services`. */
 import { STACK_LABEL } from '../../../model/objects.ts';
+import type { StackView } from '../../../model/stack/api.ts';
+import { sourceNotes } from '../../output/source.ts';
 import { withAutoscaling } from '../../output/autoscale.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection } from '../../context.ts';
@@ -9,8 +11,10 @@ import { printServices, printTasks, withListFlags, withTaskFlags } from '../serv
 import { registerStackConfig } from './config.ts';
 import { registerStackDeploy } from './deploy.ts';
 import { registerStackDiff } from './diff.ts';
+import { registerStackFollow } from './follow.ts';
 import { registerStackHistory } from './history.ts';
 import { registerStackInspect } from './inspect.ts';
+import { registerLoadCommit } from './load-commit.ts';
 import { stackServices } from './lookup.ts';
 import { storesStacks } from './managers.ts';
 import { registerStackRemove } from './remove.ts';
@@ -18,7 +22,7 @@ import { registerStackRemove } from './remove.ts';
 export function registerStack(program: SwarmdCommand, run: Run): void {
   const stack = program.sub(
     'stack',
-    'manage stacks: deploy, diff, config, ls, ps, services, inspect, history, rollback, rm',
+    'manage stacks: deploy, diff, config, ls, ps, services, inspect, history, rollback, sync, unfollow, rm',
   );
   registerStackDeploy(stack, run);
   registerStackDiff(stack, run);
@@ -28,7 +32,9 @@ export function registerStack(program: SwarmdCommand, run: Run): void {
   registerServices(stack, run);
   registerStackInspect(stack, run);
   registerStackHistory(stack, run);
+  registerStackFollow(stack, run);
   registerStackRemove(stack, run);
+  registerLoadCommit(program, run);
 }
 
 function registerList(parent: SwarmdCommand, run: Run): void {
@@ -40,7 +46,12 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     const { cli } = run;
     return withApi(self, cli, async (api) => {
       const { format = 'table' } = self.opts<{ format?: string }>();
-      const counts = (await serviceCounts(api, cli.interrupt)).sort(([a], [b]) => naturalCompare(a, b));
+      const stacks = (await storesStacks(api, cli.interrupt))
+        ? await api.call('stack.list', {}, { signal: cli.interrupt })
+        : null;
+      const counts = (await serviceCounts(api, stacks, cli.interrupt)).sort(([a], [b]) =>
+        naturalCompare(a, b),
+      );
       const rows = counts.flatMap(([name, count]) =>
         count === 0 ? [] : { Name: name, Services: String(count) },
       );
@@ -55,18 +66,20 @@ function registerList(parent: SwarmdCommand, run: Run): void {
             cli,
             `Stack ${name} has a history but no services. To remove it: swarmd stack rm ${name}`,
           );
+      if (format === 'table') for (const note of (stacks ?? []).flatMap(sourceNotes)) printError(cli, note);
       return 0;
     });
   });
 }
 
-/** The number of services of each stack that has any, or has revisions. */
+/** The number of services of each stack that has any, or has revisions. `stacks` is null if the cluster stores none. */
 async function serviceCounts(
   api: ApiConnection,
+  stacks: readonly StackView[] | null,
   signal: AbortSignal,
 ): Promise<(readonly [string, number])[]> {
-  if (await storesStacks(api, signal))
-    return (await api.call('stack.list', {}, { signal }))
+  if (stacks !== null)
+    return stacks
       .filter(({ revision, objects }) => revision > 0 || objects.services.length > 0)
       .map(({ id, objects }) => [id, objects.services.length]);
   const services = await api.call('service.list', { stack: null }, { signal });

@@ -1,0 +1,35 @@
+/** Formats the state of a stack that follows a git repository. */
+import { problemText, refText, shortCommit } from '../../model/follow/source.ts';
+import { formatDuration } from '../../model/quantities.ts';
+import type { StackView } from '../../model/stack/api.ts';
+
+/** The state as labelled lines; none if the stack follows nothing. */
+export function sourceFacts(source: StackView['source']): readonly (readonly [string, string])[] {
+  if (source === undefined) return [];
+  const { spec, applied, problem, drift, state } = source;
+  const each = (label: string, lines: readonly string[]): (readonly [string, string])[] =>
+    lines.map((line) => [label, line.trim()]);
+  return [
+    ['Follows:', `${spec.url}, ${refText(spec)}, every ${formatDuration(spec.intervalMs)}`],
+    ['Commit:', `${shortCommit(applied.id)} ${applied.subject}`],
+    ['Sync state:', state],
+    ...each('Problem:', problem === undefined ? [] : problemText(problem).split('\n')),
+    ...each('Drift:', drift),
+    ...each('Warning:', applied.warnings),
+  ];
+}
+
+/** What is wrong, one line each, to print after a table. */
+export function sourceNotes({ id, source }: Pick<StackView, 'id' | 'source'>): string[] {
+  if (source === undefined) return [];
+  const { problem, drift, applied } = source;
+  const more = drift.length > 1 ? ` (and ${drift.length - 1} more)` : '';
+  return [
+    ...(problem === undefined
+      ? []
+      : [`Stack ${id} cannot follow its repository: ${problemText(problem).replace(/\s*\n\s*/g, ' ')}`]),
+    ...(drift.length === 0
+      ? []
+      : [`Stack ${id} differs from commit ${shortCommit(applied.id)}: ${drift[0]}${more}`]),
+  ];
+}

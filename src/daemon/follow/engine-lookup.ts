@@ -1,0 +1,50 @@
+/** Serves the leader's image lookups through this node's engine, which has the mirrors and certificates of its pulls. */
+import { SwarmdError } from '../../base/errors.ts';
+import { askEngine } from '../../http/client.ts';
+import { type ImageQuery, RESOLVE_IMAGE_METHOD } from '../../manager/follow/image-lookup.ts';
+import type { DistributionInfo } from '../../model/image-origin.ts';
+import { imageReferenceProblem } from '../../model/image-reference.ts';
+import {
+  platformsOf,
+  type QueryEngine,
+  type ResolvedImage,
+  resolveWith,
+} from '../../registry/resolve-image.ts';
+import type { RpcHandlers } from '../../rpc/types.ts';
+
+/** Adds the method to the handlers of a node's connection to the leader. */
+export function withImageLookup(handlers: RpcHandlers, engineHost: string | null): RpcHandlers {
+  const lookUp: RpcHandlers['calls'][string] = (params, { signal }) =>
+    resolve(engineHost, params as ImageQuery, signal);
+  return { ...handlers, calls: { ...handlers.calls, [RESOLVE_IMAGE_METHOD]: lookUp } };
+}
+
+async function resolve(
+  engineHost: string | null,
+  { image, registryAuth, keepsLocal }: ImageQuery,
+  signal: AbortSignal,
+): Promise<ResolvedImage> {
+  if (engineHost === null) throw new SwarmdError('UNAVAILABLE', 'the node has no container engine');
+  const problem = imageReferenceProblem(image);
+  if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', problem);
+  let failure = 'the registry returned no digest';
+  const query: QueryEngine = async (path) => {
+    const isRemote = path.startsWith('/distribution/');
+    const headers = isRemote && registryAuth !== null ? { 'X-Registry-Auth': registryAuth } : {};
+    const response = await askEngine(engineHost, path, headers, signal);
+    if (isRemote) failure = (response.body as { readonly message?: string } | null)?.message ?? failure;
+    return response;
+  };
+  const found = keepsLocal ? await resolveWith(query, image, () => {}) : await inRegistry(query, image);
+  if (found === null) throw new SwarmdError('UNAVAILABLE', failure);
+  return found;
+}
+
+async function inRegistry(query: QueryEngine, image: string): Promise<ResolvedImage | null> {
+  const { status, body } = await query(`/distribution/${image}/json`);
+  const info = (body ?? {}) as DistributionInfo;
+  const digest = info.Descriptor?.digest;
+  return status !== 200 || digest === undefined
+    ? null
+    : { image: `${image}@${digest}`, platforms: platformsOf(info) };
+}

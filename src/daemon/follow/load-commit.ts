@@ -1,0 +1,122 @@
+/**
+ * Loads the compose files of a commit. It runs in a child process of the leader, as the hidden command `load-commit`.
+ * Invariant: the result depends only on the commit and the source's spec, never on a file or a variable of the host.
+ */
+import { dirname, join } from 'node:path/posix';
+import { SwarmdError } from '../../base/errors.ts';
+import { ok, refuse, type Result } from '../../base/result.ts';
+import { toDefinition } from '../../compose/definition.ts';
+import type { ReadFile } from '../../compose/load-context.ts';
+import { type LoadStackInput, loadStack, type StackPlan } from '../../compose/load-stack.ts';
+import { parseVariables } from '../../compose/variables-file.ts';
+import type { LoadedFiles } from '../../manager/follow/repositories.ts';
+import type { SourceSpec } from '../../model/follow/source.ts';
+import { containersOf } from '../../model/pod.ts';
+import { isVirtualPath, ROOT } from './commit-files.ts';
+
+export interface LoadRequest {
+  readonly stack: string;
+  readonly commit: string;
+  readonly spec: Pick<SourceSpec, 'composeFiles' | 'envFiles' | 'profiles' | 'strict'>;
+}
+
+const DEFAULT_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yaml', 'docker-compose.yml'];
+/** Errors and warnings are stored in the cluster's state. */
+const LINES_MAX = 20;
+const LINE_LENGTH_MAX = 500;
+
+/** The stack that the files describe, or their errors, one to a line. */
+export function loadCommit(request: LoadRequest, readFile: ReadFile): Result<LoadedFiles> {
+  try {
+    const plan = loadStack(inputOf(request, readFile));
+    const warnings = plan.warnings.map(
+      ({ file, line, key, message }) => `${file}:${line}: ${key}: ${message}`,
+    );
+    const problems = [
+      ...localDependencies(plan),
+      ...(request.spec.strict ? warnings.map((text) => `${text} (refused by --strict)`) : []),
+    ];
+    if (problems.length > 0) return refuse(shortened(problems).join('\n'));
+    const definition = toDefinition(plan);
+    const origins = Object.entries(definition.origins ?? {}).map(
+      ([key, origin]) => [key, withoutRoot(origin)] as const,
+    );
+    return ok({
+      definition: { ...definition, origins: Object.fromEntries(origins) },
+      warnings: shortened(warnings),
+    });
+  } catch (error) {
+    if (error instanceof SwarmdError) return refuse(shortened(error.message.split('\n')).join('\n'));
+    throw error;
+  }
+}
+
+function inputOf({ stack, spec }: LoadRequest, readFile: ReadFile): LoadStackInput {
+  const read = (file: string): Uint8Array => {
+    const content = readFile(join(ROOT, file));
+    if (content.ok) return content.value;
+    throw new SwarmdError('COMPOSE', content.reason);
+  };
+  const files = spec.composeFiles.length > 0 ? spec.composeFiles : [defaultFile(readFile)];
+  const variables = new Map<string, string>();
+  for (const file of spec.envFiles) {
+    const parsed = parseVariables(read(file), (name) => variables.get(name));
+    if (!parsed.ok) throw new SwarmdError('COMPOSE', `${file}: ${parsed.reason}`);
+    for (const [name, value] of parsed.value) variables.set(name, value);
+  }
+  return {
+    sources: files.map((file) => ({ file, text: Buffer.from(read(file)).toString('utf8') })),
+    stack,
+    profiles: spec.profiles,
+    environment: (name) => variables.get(name),
+    readFile,
+    directory: dirname(join(ROOT, files[0] ?? '')),
+    home: undefined,
+  };
+}
+
+function defaultFile(readFile: ReadFile): string {
+  const reads = DEFAULT_FILES.map((file) => ({ file, content: readFile(join(ROOT, file)) }));
+  const found = reads.find(({ content }) => content.ok || !content.reason.startsWith('no such file'));
+  if (found !== undefined) return found.file;
+  throw new SwarmdError(
+    'COMPOSE',
+    `the repository's root has none of ${DEFAULT_FILES.join(', ')}; name the compose file with -c`,
+  );
+}
+
+/** What would need the repository's files on a node. */
+function localDependencies({ relativeBinds, builds, services }: StackPlan): string[] {
+  const noFiles = "the nodes do not have the repository's files";
+  const hasRelativePath = ({ task }: StackPlan['services'][number]): boolean =>
+    containersOf(task).some(({ dir = '', artifacts = [] }) =>
+      [dir, ...artifacts.map(({ source }) => source)].some(isVirtualPath),
+    );
+  return [
+    ...relativeBinds.map(
+      ({ origin }) =>
+        `${origin}: a followed stack cannot bind a relative path, because ${noFiles}; use a config, a volume or an absolute path`,
+    ),
+    ...builds
+      .filter(({ hasImage }) => !hasImage)
+      .map(
+        ({ file, line, key }) =>
+          `${file}:${line}: services.${key}.build: a followed stack builds nothing; push the image to a registry and name it in \`image\``,
+      ),
+    ...services
+      .filter(hasRelativePath)
+      .map(
+        ({ name }) =>
+          `service ${name}: working_dir and x-artifacts cannot be relative paths, because ${noFiles}`,
+      ),
+  ];
+}
+
+function withoutRoot(text: string): string {
+  return text.replaceAll(`${ROOT}/`, '');
+}
+
+function shortened(lines: readonly string[]): string[] {
+  const shown = lines.slice(0, LINES_MAX).map((line) => withoutRoot(line).slice(0, LINE_LENGTH_MAX));
+  return lines.length > LINES_MAX ? [...shown, `and ${lines.length - LINES_MAX} more`] : shown;
+}

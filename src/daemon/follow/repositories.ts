@@ -1,0 +1,129 @@
+/**
+ * Reads followed repositories for the leader.
+ *
+ * Each call works in a directory of its own and removes it, so a manager keeps no copy of a repository, its secrets or
+ * its key. The compose loader runs in a child process: a hostile file can exhaust that, but not the leader.
+ */
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { SwarmdError } from '../../base/errors.ts';
+import { ok, refuse, type Result } from '../../base/result.ts';
+import type { LoadedCommit, LoadedFiles, Remote, Repositories } from '../../manager/follow/repositories.ts';
+import { refText, shortCommit, type SourceProblem } from '../../model/follow/source.ts';
+import { selfCommand } from '../../system/program.ts';
+import { Git, type GitLimits, localGitEnvironment } from './git.ts';
+import { runLimited } from './limited-process.ts';
+import type { LoadRequest } from './load-commit.ts';
+
+export interface RepositoryLimits extends GitLimits {
+  readonly loadMs: number;
+  readonly loadHeapBytes: number;
+  /** Of the loaded stack, as JSON. */
+  readonly definitionBytes: number;
+}
+
+export const repositoryLimits: RepositoryLimits = {
+  queryMs: 30_000,
+  fetchMs: 120_000,
+  fetchBytes: 256 * 2 ** 20,
+  loadMs: 60_000,
+  loadHeapBytes: 512 * 2 ** 20,
+  definitionBytes: 16 * 2 ** 20,
+};
+
+export interface RepositoriesOptions {
+  /** Holds the temporary directories, and nothing else. */
+  readonly directory: string;
+  readonly limits?: RepositoryLimits;
+  /** The command that starts swarmd. Default: this program. */
+  readonly program?: readonly string[];
+}
+
+export class GitRepositories implements Repositories {
+  readonly #options: Required<RepositoriesOptions>;
+
+  private constructor(options: RepositoriesOptions) {
+    this.#options = { limits: repositoryLimits, program: selfCommand(), ...options };
+  }
+
+  /** Removes what a killed daemon left behind. */
+  static async open(options: RepositoriesOptions): Promise<GitRepositories> {
+    await rm(options.directory, { recursive: true, force: true, maxRetries: 3 });
+    return new GitRepositories(options);
+  }
+
+  head(remote: Remote, signal: AbortSignal): Promise<Result<string, SourceProblem>> {
+    return this.#withGit(remote, signal, async (git) => ok(await git.head()));
+  }
+
+  load(
+    remote: Remote,
+    stack: string,
+    ancestor: string | null,
+    signal: AbortSignal,
+  ): Promise<Result<LoadedCommit, SourceProblem>> {
+    const { spec } = remote;
+    return this.#withGit(remote, signal, async (git, directory) => {
+      const { commit, descends } = await git.fetch(ancestor);
+      if (!descends) {
+        const message = `the ${refText(spec)} no longer contains the deployed commit ${shortCommit(ancestor ?? '')}, as after a force-push; to accept its new history: swarmd stack sync --force ${stack}`;
+        return refuse({ reason: 'HistoryRewritten', message, commit: commit.id } as const);
+      }
+      const files = await this.#loadFiles({ stack, commit: commit.id, spec }, directory, signal);
+      return files.ok ? ok({ ...files.value, commit }) : files;
+    });
+  }
+
+  async #loadFiles(
+    request: LoadRequest,
+    directory: string,
+    signal: AbortSignal,
+  ): Promise<Result<LoadedFiles, SourceProblem>> {
+    const { program, limits } = this.#options;
+    const heapMiB = limits.loadHeapBytes / 2 ** 20;
+    const env = {
+      ...localGitEnvironment(directory),
+      LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] ?? '',
+      NODE_OPTIONS: `--max-old-space-size=${heapMiB}`,
+      NODE_DISABLE_COMPILE_CACHE: '1',
+    };
+    const { code, exceeded, stdout, stderr } = await runLimited(
+      { argv: [...program, 'load-commit'], cwd: directory, env, input: JSON.stringify(request) },
+      { timeoutMs: limits.loadMs, outputBytes: limits.definitionBytes, fileBytes: limits.fetchBytes },
+      signal,
+    );
+    const { commit } = request;
+    const tooLarge = (message: string): Result<never, SourceProblem> =>
+      refuse({ reason: 'TooLarge', message, commit });
+    if (exceeded === 'output')
+      return tooLarge(`the stack is larger than ${limits.definitionBytes / 2 ** 20} MiB`);
+    if (exceeded === 'time') return tooLarge(`the files were not loaded within ${limits.loadMs / 1000}s`);
+    if (/out of memory|invalid size|invalid array length/i.test(stderr))
+      return tooLarge(`loading the files takes more than ${heapMiB} MiB of memory`);
+    if (code !== 0)
+      throw new SwarmdError(
+        'UNAVAILABLE',
+        `the compose loader failed: ${stderr.trim().slice(0, 300) || 'it was killed'}`,
+      );
+    const result = JSON.parse(stdout) as Result<LoadedFiles>;
+    return result.ok ? result : refuse({ reason: 'InvalidFiles', message: result.reason, commit });
+  }
+
+  async #withGit<T>(
+    remote: Remote,
+    signal: AbortSignal,
+    use: (git: Git, directory: string) => Promise<Result<T, SourceProblem>>,
+  ): Promise<Result<T, SourceProblem>> {
+    await mkdir(this.#options.directory, { recursive: true, mode: 0o700 });
+    const directory = await mkdtemp(join(this.#options.directory, 'git-'));
+    try {
+      return await use(new Git(remote, directory, this.#options.limits, signal), directory);
+    } catch (error) {
+      if (signal.aborted || !(error instanceof SwarmdError)) throw error;
+      const reason = error.code === 'RESOURCE_EXHAUSTED' ? 'TooLarge' : 'FetchFailed';
+      return refuse({ reason, message: error.message, commit: '' });
+    } finally {
+      await rm(directory, { recursive: true, force: true, maxRetries: 3 });
+    }
+  }
+}

@@ -1,0 +1,126 @@
+/** Looks up one tag, and updates the services that follow it. */
+import type { Result } from '../../base/result.ts';
+import {
+  digestOf,
+  type PinnedImage,
+  pinnedImageOf,
+  shortDigest,
+  tagOf,
+  withPinnedImage,
+} from '../../model/follow/auto-update.ts';
+import { newId, type ServiceId } from '../../model/ids.ts';
+import { type Service, STACK_LABEL } from '../../model/objects.ts';
+import type { FollowContext } from '../api/context.ts';
+import { stackAction } from '../stacks/deployment.ts';
+import { commitPrepared } from '../stacks/methods.ts';
+import { addRevisions, definitionOf, revisionOf } from '../stacks/revisions.ts';
+import type { Action } from '../state/actions.ts';
+import { startUpdate } from '../update/start.ts';
+import { decideAutoUpdate, storedAuth } from './core/auto-update.ts';
+import { lookUpImage } from './image-lookup.ts';
+
+/** @param services they have the same tag and the same credentials. */
+export async function updateImage(
+  context: FollowContext,
+  services: readonly [Service, ...Service[]],
+  signal: AbortSignal,
+): Promise<Result<PinnedImage>> {
+  const image = tagOf(services[0].spec.task.container.image);
+  const query = { image, registryAuth: storedAuth(context.view, services[0].id, image), keepsLocal: false };
+  const lookup = await lookUpImage(
+    context,
+    query,
+    services.map(({ id }) => id),
+    signal,
+  );
+  const found = lookup.ok ? { ...lookup, value: { platforms: [], ...lookup.value } } : lookup;
+  const images = new Map(services.map(({ id, spec }) => [id, spec.task.container.image]));
+  const prepare = (): { actions: Action[]; result: () => object } => ({
+    actions: actionsOf(context, images, found),
+    result: () => found,
+  });
+  // Most polls find nothing, and must not hold up other writers.
+  if (prepare().actions.length > 0)
+    await context.withLocks('all', () => commitPrepared(context, prepare, signal));
+  return found;
+}
+
+/** @param images what each service ran before the lookup. An image that was set since may be newer than its result. */
+function actionsOf(
+  context: FollowContext,
+  images: ReadonlyMap<ServiceId, string>,
+  found: Result<PinnedImage>,
+): Action[] {
+  const { view } = context;
+  const actions: Action[] = [];
+  const updated: Service[] = [];
+  for (const [id, image] of images) {
+    const service = view.get('service', id);
+    if (
+      service?.spec.autoUpdate === undefined ||
+      service.pendingDelete ||
+      service.spec.task.container.image !== image
+    )
+      continue;
+    const step = decideAutoUpdate(view, service, found);
+    const status = service.autoUpdateStatus ?? { rejected: [], problem: '' };
+    let object: Service;
+    if (step.kind === 'update') {
+      const last = { at: context.nowMs(), digest: digestOf(step.spec.task.container.image) };
+      object = {
+        ...startUpdate(service, step.spec, last.at),
+        autoUpdateStatus: { ...status, last, problem: '' },
+      };
+      updated.push(object);
+    } else if (step.problem === status.problem) continue;
+    else object = { ...service, autoUpdateStatus: { ...status, problem: step.problem } };
+    actions.push({ kind: 'update', table: 'service', object, expect: service.meta.version });
+  }
+  const byStack = Map.groupBy(updated, ({ spec }) => spec.labels[STACK_LABEL] ?? '');
+  return [
+    ...actions,
+    ...[...byStack].flatMap(([stack, services]) => revisionActions(context, stack, services)),
+  ];
+}
+
+/** Records the updates as a revision that differs from the current one in nothing else, so that other drift stays visible. */
+function revisionActions(
+  { view, random }: FollowContext,
+  name: string,
+  updated: readonly Service[],
+): Action[] {
+  const stack = view.get('stack', name);
+  const current = revisionOf(view, name, stack?.revision ?? 0);
+  if (stack === undefined || current === undefined || updated[0] === undefined) return [];
+  const pinned = pinnedImageOf(updated[0].spec);
+  const images = new Map(updated.map(({ spec }) => [spec.name, pinnedImageOf(spec)]));
+  const definition = definitionOf(view, current);
+  const following = new Set(
+    definition.services.filter(
+      (spec) =>
+        images.has(spec.name) &&
+        spec.autoUpdate !== undefined &&
+        tagOf(spec.task.container.image) === tagOf(pinned.image),
+    ),
+  );
+  if (following.size === 0) return [];
+  const services = definition.services.map((spec) =>
+    following.has(spec) ? withPinnedImage(spec, images.get(spec.name) ?? pinned) : spec,
+  );
+  const snapshot = {
+    ...definition,
+    services,
+    secrets: current.secrets,
+    configs: current.configs,
+    origins: current.origins,
+  };
+  const { name: _name, ...content } = snapshot;
+  const number = current.number + 1;
+  const note = `${tagOf(pinned.image)} moved to ${shortDigest(digestOf(pinned.image))}`;
+  return [
+    stackAction(stack, { ...stack, revision: number }),
+    ...addRevisions(view, name, [{ number, cause: 'auto-update', note, snapshot: content }], [], () =>
+      newId(random),
+    ),
+  ];
+}

@@ -1,0 +1,44 @@
+/** Resolves an image for the leader, through the engine of a node: a manager need not have one. */
+import { errorMessage } from '../../base/errors.ts';
+import { ok, refuse, type Result } from '../../base/result.ts';
+import { tagOf } from '../../model/follow/auto-update.ts';
+import type { ServiceId } from '../../model/ids.ts';
+import { imageReferenceProblem } from '../../model/image-reference.ts';
+import { RESOLVE_TIMEOUT_MS, type ResolvedImage } from '../../registry/resolve-image.ts';
+import type { FollowContext } from '../api/context.ts';
+import { lookupNodes } from './core/auto-update.ts';
+
+export const RESOLVE_IMAGE_METHOD = 'image.resolve';
+
+export interface ImageQuery {
+  readonly image: string;
+  readonly registryAuth: string | null;
+  /** As in a deployment, an image that was built on the node stays unpinned. */
+  readonly keepsLocal: boolean;
+}
+
+const MESSAGE_LENGTH_MAX = 400;
+
+/** @param services those that use the image; their nodes already hold its credentials. */
+export async function lookUpImage(
+  { view, connectionOf }: FollowContext,
+  query: ImageQuery,
+  services: readonly ServiceId[],
+  signal: AbortSignal,
+): Promise<Result<ResolvedImage>> {
+  const nodeId = lookupNodes(view, services, query.registryAuth !== null).find(
+    (id) => connectionOf(id) !== null,
+  );
+  const connection = nodeId === undefined ? null : connectionOf(nodeId);
+  if (connection === null) return refuse('no node with a container engine is available to ask the registry');
+  try {
+    const options = { signal, timeoutMs: RESOLVE_TIMEOUT_MS };
+    const found = (await connection.call(RESOLVE_IMAGE_METHOD, query, options)) as ResolvedImage;
+    // A worker may choose the digest, but never another repository.
+    const isSame = tagOf(found.image) === tagOf(query.image) && imageReferenceProblem(found.image) === null;
+    return isSame ? ok(found) : refuse(`node ${nodeId} returned another image`);
+  } catch (error) {
+    signal.throwIfAborted();
+    return refuse(errorMessage(error).replace(/\s+/g, ' ').trim().slice(0, MESSAGE_LENGTH_MAX));
+  }
+}

@@ -1,0 +1,91 @@
+/** The git repository that a stack follows, and what the leader has done with its commits. */
+import type { ResolveMode } from '../image-origin.ts';
+import type { Meta } from '../meta.ts';
+
+export const SOURCE_INTERVAL_MS = 60_000;
+
+export interface SourceSpec {
+  /** Never contains a password. */
+  readonly url: string;
+  /** At most one of the two is not empty. Neither: the repository's default branch. */
+  readonly branch: string;
+  readonly tag: string;
+  /** Paths from the repository's root. No compose file: `compose.yaml`, or another of Compose's default names. */
+  readonly composeFiles: readonly string[];
+  readonly envFiles: readonly string[];
+  readonly profiles: readonly string[];
+  readonly intervalMs: number;
+  /** The name of the secret with the credentials; empty for none. */
+  readonly credentials: string;
+  readonly prune: boolean;
+  /** A commit whose files cause a warning is invalid. */
+  readonly strict: boolean;
+  readonly resolveImage: ResolveMode;
+  /** Rolls a commit back if a service fails, or is not up after this time. */
+  readonly atomicTimeoutMs?: number;
+}
+
+export interface Commit {
+  readonly id: string;
+  readonly subject: string;
+}
+
+/** The last commit that the cluster accepted. */
+export interface AppliedCommit extends Commit {
+  /** By the leader's wall clock, milliseconds. */
+  readonly at: number;
+  /** The stack's revision after the last commit that was deployed. */
+  readonly revision: number;
+  readonly warnings: readonly string[];
+}
+
+/** Why the stack is not at the repository's latest commit. */
+export interface SourceProblem {
+  /** `FetchFailed` and `Refused` are retried with backoff; the others when there is another commit. */
+  readonly reason: 'FetchFailed' | 'Refused' | 'InvalidFiles' | 'TooLarge' | 'HistoryRewritten';
+  /** May have several lines. */
+  readonly message: string;
+  /** Empty if the latest commit is unknown. */
+  readonly commit: string;
+}
+
+/** It changes only when a poll finds something new, so polling writes nothing to the log. */
+export interface FollowedSource {
+  /** The stack's name. */
+  readonly id: string;
+  readonly meta: Meta;
+  readonly spec: SourceSpec;
+  readonly applied: AppliedCommit;
+  readonly problem?: SourceProblem;
+  /** `X-Registry-Auth` values by registry. No API method returns them. */
+  readonly registryAuth: Readonly<Record<string, string>>;
+  /** Digests of the definition in the applied commit, and of the revision that it became. They cover secrets. */
+  readonly digests: { readonly files: string; readonly revision: string };
+}
+
+export interface SourceView extends Pick<FollowedSource, 'spec' | 'applied' | 'problem'> {
+  /** `failed`: see `problem`. `rolled-back` and `drifted`: the stack was changed after the applied commit. */
+  readonly state: 'synced' | 'drifted' | 'rolled-back' | 'failed';
+  /** How the stack differs from the applied commit. */
+  readonly drift: readonly string[];
+}
+
+export function shortCommit(id: string): string {
+  return id.slice(0, 12);
+}
+
+/** The full name of the followed reference. */
+export function refOf({ branch, tag }: Pick<SourceSpec, 'branch' | 'tag'>): string {
+  if (tag !== '') return `refs/tags/${tag}`;
+  return branch === '' ? 'HEAD' : `refs/heads/${branch}`;
+}
+
+/** The followed reference in words: `branch main`. */
+export function refText({ branch, tag }: Pick<SourceSpec, 'branch' | 'tag'>): string {
+  if (tag !== '') return `tag ${tag}`;
+  return branch === '' ? 'default branch' : `branch ${branch}`;
+}
+
+export function problemText({ commit, message }: SourceProblem): string {
+  return commit === '' ? message : `commit ${shortCommit(commit)} is not deployed: ${message}`;
+}
