@@ -3,7 +3,7 @@ import { escapeValue } from '../base/control-characters.ts';
 import { sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ServiceView } from '../model/api.ts';
-import type { Task, UpdateStatus } from '../model/objects.ts';
+import type { ClusterNode, Task, UpdateStatus } from '../model/objects.ts';
 import { waitingFor } from '../model/status/conditions.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
 import { humanDuration, printError, printLine, printRaw, styled } from './output/format.ts';
@@ -31,6 +31,8 @@ export interface WaitOptions {
   readonly isRollback?: boolean;
   /** Wait for the run that was just started. Otherwise a scheduled job has nothing to wait for. */
   readonly isRun?: boolean;
+  /** Reads the service in place of three calls for it alone. Throws NOT_FOUND. */
+  readonly read?: (ref: string) => Promise<ServiceState>;
   /** Sees each poll. */
   readonly onPoll?: (result: PollResult) => void;
   /** Called when the service begins to wait for a dependency, or for another one. */
@@ -57,6 +59,21 @@ export function exitCodeOf(outcome: WaitOutcome, strict: boolean): number {
   }
 }
 
+export interface ServiceState {
+  readonly service: ServiceView;
+  readonly tasks: readonly Task[];
+  readonly nodes: readonly ClusterNode[];
+}
+
+async function readService(api: ApiConnection, ref: string, signal: AbortSignal): Promise<ServiceState> {
+  const service = await api.call('service.inspect', { ref }, { signal });
+  const [tasks, nodes] = await Promise.all([
+    api.call('task.list', { service: service.id, node: null, stack: null }, { signal }),
+    api.call('node.list', {}, { signal }),
+  ]);
+  return { service, tasks, nodes };
+}
+
 interface PollResult {
   readonly view: ProgressView;
   readonly service: ServiceView;
@@ -69,11 +86,8 @@ async function poll(
   options: WaitOptions,
   { clock, interrupt: signal }: CliEnv,
 ): Promise<PollResult> {
-  const service = withoutKnownUpdate(await api.call('service.inspect', { ref }, { signal }), options);
-  const [tasks, nodes] = await Promise.all([
-    api.call('task.list', { service: service.id, node: null, stack: null }, { signal }),
-    api.call('node.list', {}, { signal }),
-  ]);
+  const { service: read, tasks, nodes } = await (options.read?.(ref) ?? readService(api, ref, signal));
+  const service = withoutKnownUpdate(read, options);
   return { service, tasks, view: progressView(service, tasks, nodes, clock.nowMs()) };
 }
 

@@ -16,6 +16,8 @@ after(() => cluster.remove());
 const manager = cluster.daemon('m1');
 
 const QUICK = { update_config: { monitor: '100ms' }, restart_policy: { delay: '50ms' } };
+/** A failure counts however late a busy machine reports it. */
+const WATCHED = { deploy: { update_config: { monitor: '10m' } } };
 const runs = (script: string, more: object = {}): object => ({
   runtime: 'process',
   command: ['sh', '-c', script],
@@ -122,7 +124,7 @@ test('the wait names what a service waits for, and a migration that completed', 
     web: sleeps(1, { depends_on: { migrate: { condition: 'service_completed_successfully' } } }),
   };
   const client = manager.follow(deploy('app', services, '--detach=false'), 'waiting');
-  await waitFor('the reason', () => /app_web: waiting for app_migrate/.test(client.output()));
+  await waitFor('the reason', () => /app_web: waiting for dependency app_migrate/.test(client.output()));
   writeFileSync(done, '');
   assert.equal((await client.ended).code, 0, client.output());
   assert.match(client.output(), /app_migrate: completed\n/);
@@ -131,7 +133,7 @@ test('the wait names what a service waits for, and a migration that completed', 
 
 test('--atomic rolls every service back when one fails, and names it', async () => {
   await manager.run(...deploy('shop', { web: sleeps(1), db: sleeps(1) }, '--atomic'));
-  const failing = { web: sleeps(2), db: runs('exit 3'), extra: sleeps(2) };
+  const failing = { web: sleeps(2), db: runs('exit 3', WATCHED), extra: sleeps(2) };
   const { code, stdout, stderr } = await manager.cli(deploy('shop', failing, '--atomic'), {
     timeoutMs: 60_000,
   });
@@ -147,9 +149,7 @@ test('--atomic rolls every service back when one fails, and names it', async () 
 
 test('the rollback of --atomic does not need the client', async () => {
   const fails = join(cluster.place.directory, 'fails');
-  const db = runs(`until test -e ${fails}; do sleep 0.05; done; exit 3`, {
-    deploy: { update_config: { monitor: '10m' } },
-  });
+  const db = runs(`until test -e ${fails}; do sleep 0.05; done; exit 3`, WATCHED);
   const client = manager.follow(deploy('shop', { web: sleeps(3), db }, '--atomic'), 'killed');
   await waitFor('the deployment', () => client.output().includes('Updating service shop_web'));
   await manager.waitForTasks('shop_db', ([task]) => task?.spec.container.env.length === 0);

@@ -31,9 +31,9 @@ export class StackProgress {
   /** Replaces the redrawn lines with `lasting`, followed by the current ones. */
   #draw(lasting: readonly string[]): void {
     const width = Math.max(20, this.#cli.terminal.columns) - 1;
-    const lines = [...this.#pending]
-      .slice(0, SLOT_LINES_MAX)
-      .map(([name, text]) => escapeValue(`${name}: ${text}`).slice(0, width));
+    const lines = Array.from(this.#pending.entries().take(SLOT_LINES_MAX), ([name, text]) =>
+      escapeValue(`${name}: ${text}`).slice(0, width),
+    );
     if (this.#pending.size > lines.length) lines.push(`and ${this.#pending.size - lines.length} more`);
     const up = this.#drawn === 0 ? '' : `\u001B[${this.#drawn}A`;
     this.#drawn = lines.length;

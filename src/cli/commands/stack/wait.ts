@@ -1,10 +1,17 @@
 /** Waits for the services of a deployed stack and, for `--atomic`, for the managers' verdict. */
 import { sleep } from '../../../base/clock.ts';
+import { SwarmdError } from '../../../base/errors.ts';
 import type { UpdateStatus } from '../../../model/objects.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine } from '../../output/format.ts';
-import { POLL_MS, reportOutcome, type ServiceOutcome, waitForServices } from '../../wait.ts';
+import {
+  POLL_MS,
+  reportOutcome,
+  type ServiceOutcome,
+  type ServiceState,
+  waitForServices,
+} from '../../wait.ts';
 import type { DeployOptions } from './deploy-options.ts';
 
 /** How long an unchanged service is monitored, so that a crash loop is noticed. */
@@ -45,13 +52,46 @@ async function watchedRevision(cli: CliEnv, api: ApiConnection, deployed: Deploy
 function watch(
   cli: CliEnv,
   api: ApiConnection,
-  { services, changed, before }: Deployed,
+  { stack, services, changed, before }: Deployed,
   { quiet, strict, timeoutMs }: DeployOptions,
 ): Promise<readonly ServiceOutcome[]> {
+  const read = stackReader(api, stack, cli.interrupt);
   return waitForServices(cli, api, services, (name) => {
     const watchMaxMs = changed.has(name) ? Infinity : STEADY_MS;
-    return { quiet, strict, watchMaxMs, timeoutMs, before: before.get(name) };
+    return { quiet, strict, watchMaxMs, timeoutMs, before: before.get(name), read };
   });
+}
+
+/** Reads the whole stack once for all services that poll at the same time, so that large stacks cost no more calls. */
+function stackReader(
+  api: ApiConnection,
+  stack: string,
+  signal: AbortSignal,
+): (name: string) => Promise<ServiceState> {
+  const readAll = async (): Promise<Map<string, ServiceState>> => {
+    const services = await api.call('service.list', { stack }, { signal });
+    const [tasks, nodes] = await Promise.all([
+      api.call('task.list', { service: null, node: null, stack }, { signal }),
+      api.call('node.list', {}, { signal }),
+    ]);
+    const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
+    const present = services.filter(({ pendingDelete }) => !pendingDelete);
+    return new Map(
+      present.map((service) => [
+        service.spec.name,
+        { service, tasks: byService.get(service.id) ?? [], nodes },
+      ]),
+    );
+  };
+  let inFlight: ReturnType<typeof readAll> | null = null;
+  return async (name) => {
+    inFlight ??= readAll().finally(() => {
+      inFlight = null;
+    });
+    const state = (await inFlight).get(name);
+    if (state === undefined) throw new SwarmdError('NOT_FOUND', `service ${name} is not in stack ${stack}`);
+    return state;
+  };
 }
 
 function report(cli: CliEnv, stack: string, results: readonly ServiceOutcome[], strict: boolean): number {
@@ -74,21 +114,21 @@ async function waitForAtomic(
   const { stack } = deployed;
   const decided = new AbortController();
   const interrupt = AbortSignal.any([cli.interrupt, decided.signal]);
-  // An error that matters also fails the poll for the verdict.
-  const progress = watch({ ...cli, interrupt }, api, deployed, options).catch(() => []);
+  const progress = watch({ ...cli, interrupt }, api, deployed, options);
+  const progressEnded = Promise.allSettled([progress]);
   let verdict: AtomicDeployment | null;
   try {
     verdict = await verdictOf(cli, api, deployed);
-    if (verdict?.state === 'succeeded') await progress;
+    // A service may still fail after its monitor time, when the managers no longer watch it.
+    if (verdict?.state === 'succeeded') return report(cli, stack, await progress, options.strict);
   } catch (error) {
     if (!cli.interrupt.aborted) throw error;
     reportInterruption(cli, stack);
     return 0;
   } finally {
     decided.abort();
-    await progress;
+    await progressEnded;
   }
-  if (verdict?.state === 'succeeded') return 0;
   if (verdict === null) {
     printError(
       cli,
