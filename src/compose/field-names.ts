@@ -85,6 +85,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   'task.container.stopSignal': both('stop-signal', 'stop_signal'),
   'task.container.stopGraceMs': both('stop-grace-period', 'stop_grace_period'),
   'task.container.oomScoreAdj': both('oom-score-adj', 'oom_score_adj'),
+  'task.container.privileges': { key: 'security_opt' },
   'task.container.shmSizeBytes': { key: 'shm_size' },
   'task.container.sysctls': both('sysctl', 'sysctls'),
   'task.container.ulimits': both('ulimit', 'ulimits'),

@@ -32,8 +32,8 @@ export interface StackBind {
   readonly origin: string;
   /** Whether the file gives the path relative to itself or to the home directory. */
   readonly isRelative: boolean;
-  /** Whether Compose creates the directory if it is missing: in the short syntax, or with `create_host_path`. */
-  readonly isCreated: boolean;
+  /** Who may create a missing directory: the client in the short syntax, and the node with `create_host_path`. */
+  readonly createdBy: 'client' | 'node' | null;
 }
 
 export interface LoadContext {

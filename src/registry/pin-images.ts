@@ -45,22 +45,27 @@ async function pinService(
   const running = (image: string): ResolvedImage =>
     image.includes('@') ? { image, platforms: before?.task.placement.platforms ?? [] } : { image };
   const { image } = spec.task.container;
-  const isSame = before?.labels[STACK_IMAGE_LABEL] === image;
+  const written = before?.labels[STACK_IMAGE_LABEL];
+  // An exported file names the digest that runs. The service then stays as it is, with the tag in its label.
+  const isExported = image.includes('@') && before?.task.container.image === image;
+  const labels =
+    isExported && written !== undefined ? { ...spec.labels, [STACK_IMAGE_LABEL]: written } : spec.labels;
+  const isSame = before !== undefined && (written === image || isExported);
   const images = new Map([
     ['', await pinImage(spec.task.container, isSame ? running(before.task.container.image) : null)],
   ]);
   for (const { name, container } of podContainers(spec.task)) {
     const was = before && podContainers(before.task).find((one) => one.name === name)?.container.image;
-    const isKept = was !== undefined && was.split('@')[0] === container.image;
+    const isKept = was !== undefined && [was, was.split('@')[0]].includes(container.image);
     images.set(name, await pinImage(container, isKept ? running(was) : null));
   }
   const task = mapContainers(spec.task, (one, name) => ({
     ...one,
     image: images.get(name)?.image ?? one.image,
   }));
-  if (task.placement.platforms.length > 0) return { ...spec, task };
+  if (task.placement.platforms.length > 0) return { ...spec, labels, task };
   const platforms = commonPlatforms([...images.values()].map((one) => one.platforms ?? []));
-  return { ...spec, task: { ...task, placement: { ...task.placement, platforms } } };
+  return { ...spec, labels, task: { ...task, placement: { ...task.placement, platforms } } };
 }
 
 /** The platforms that all images of a pod run on; an empty list allows any. Without a common one, the first image decides. */

@@ -65,7 +65,7 @@ function describeBind(
     origin: `${item.mark.file}:${item.mark.line}: ${path}`,
     isRelative:
       written?.kind === 'scalar' && (written.wasRelative === true || !written.text.startsWith(source)),
-    isCreated: item.kind !== 'mapping' || bind?.createMountpoint === true,
+    createdBy: item.kind !== 'mapping' ? 'client' : bind?.createMountpoint === true ? 'node' : null,
   };
 }
 

@@ -11,6 +11,7 @@ import { printServices, printTasks, withListFlags, withTaskFlags } from '../serv
 import { registerStackConfig } from './config.ts';
 import { registerStackDeploy } from './deploy.ts';
 import { registerStackDiff } from './diff.ts';
+import { registerStackExport } from './export.ts';
 import { registerStackFollow } from './follow.ts';
 import { registerStackHistory } from './history.ts';
 import { registerStackInspect } from './inspect.ts';
@@ -27,6 +28,7 @@ export function registerStack(program: SwarmdCommand, run: Run): void {
   registerStackDeploy(stack, run);
   registerStackDiff(stack, run);
   registerStackConfig(stack, run);
+  registerStackExport(stack, run);
   registerList(stack, run);
   registerPs(stack, run);
   registerServices(stack, run);

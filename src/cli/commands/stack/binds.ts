@@ -1,0 +1,81 @@
+/**
+ * Prepares the sources of a stack's bind mounts. Compose creates a missing directory, whereas a task is rejected.
+ *
+ * The directory is created here and not by the nodes: that changes no spec, so no service restarts, and a node that
+ * lacks the data does not start the task on an empty directory.
+ */
+import { mkdirSync, statSync } from 'node:fs';
+import { errorMessage } from '../../../base/errors.ts';
+import type { StackBind } from '../../../compose/load-context.ts';
+import type { StackPlan } from '../../../compose/load-stack.ts';
+import { isTemplate } from '../../../model/task-template.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError } from '../../output/format.ts';
+
+export interface BindOptions {
+  /** Whether the daemon may be on another machine. */
+  readonly isRemote: boolean;
+  readonly isDryRun: boolean;
+}
+
+/** Creates the missing relative directories on this machine, and warns about sources that a task may not find. */
+export async function prepareBinds(
+  cli: CliEnv,
+  api: ApiConnection,
+  { binds, services }: Pick<StackPlan, 'binds' | 'services'>,
+  { isRemote, isDryRun }: BindOptions,
+): Promise<void> {
+  const checked = binds.filter(({ source }) => !isTemplate(source));
+  if (checked.length === 0) return;
+  const warn = ({ origin }: StackBind, text: string): void => printError(cli, `warning: ${origin}: ${text}`);
+  if (isRemote) {
+    for (const bind of checked.filter(({ isRelative }) => isRelative))
+      warn(bind, `${bind.source} is a path of this machine, and must exist on the node that runs the task`);
+    return;
+  }
+  const nodes = (await api.call('node.list', {}, { signal: cli.interrupt })).length;
+  const onOneNode = new Set(
+    services
+      .filter(({ task }) => task.placement.constraints.some((one) => ONE_NODE.test(one)))
+      .map(({ name }) => name),
+  );
+  for (const bind of checked) {
+    const { source, isRelative, createdBy } = bind;
+    if (isRelative && nodes > 1 && !onOneNode.has(bind.service))
+      warn(
+        bind,
+        `${source} is a path of this machine, but the cluster has ${nodes} nodes; keep the service here with a constraint on node.hostname, or use a volume or config`,
+      );
+    if (!isMissing(source)) continue;
+    if (isRelative && createdBy !== null) {
+      const problem = isDryRun ? null : createDirectory(cli, source);
+      if (problem !== null) warn(bind, problem);
+    } else if ((isRelative || nodes === 1) && bind.createdBy !== 'node')
+      warn(
+        bind,
+        `${source} does not exist, so the task will be rejected; create it, or set \`bind.create_host_path\``,
+      );
+  }
+}
+
+const ONE_NODE = /^\s*node\.(?:id|hostname)\s*==/;
+
+/** Returns why it failed, or null. */
+function createDirectory(cli: CliEnv, path: string): string | null {
+  try {
+    mkdirSync(path, { recursive: true });
+  } catch (error) {
+    return `cannot create ${path}: ${errorMessage(error)}`;
+  }
+  printError(cli, `Created directory ${path}`);
+  return null;
+}
+
+/** False for a path that this user may not look at, which the engine may still find. */
+function isMissing(path: string): boolean {
+  try {
+    return statSync(path, { throwIfNoEntry: false }) === undefined;
+  } catch {
+    return false;
+  }
+}

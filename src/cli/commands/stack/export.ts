@@ -1,0 +1,53 @@
+/** `stack export`. */
+import { SwarmdError } from '../../../base/errors.ts';
+import { exportStack } from '../../../compose/export/export-stack.ts';
+import { type ExportedStack, runningStack } from '../../../compose/export/running-stack.ts';
+import type { Run, SwarmdCommand } from '../../command.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { listConfigs } from '../../connection/lookup.ts';
+import type { ApiConnection } from '../../context.ts';
+import { FlagReader } from '../../flags/values.ts';
+import { printError, printRaw } from '../../output/format.ts';
+
+export function registerStackExport(parent: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const command = parent
+    .sub('export', 'print a compose file of what runs')
+    .argument('<stack>', 'name of the stack')
+    .value('--revision <number>', 'export this revision instead');
+  withConnectionFlags(command).run(run, ([stack = ''], self) => {
+    const revision = new FlagReader(self.opts()).count('revision');
+    return withApi(self, cli, async (api) => {
+      const signal = cli.interrupt;
+      const { text, warnings } = exportStack(
+        revision === undefined
+          ? await fetchRunningStack(api, stack, signal)
+          : (await api.call('stack.revision', { stack, revision }, { signal })).definition,
+      );
+      for (const warning of warnings) printError(cli, `warning: ${warning}`);
+      printRaw(cli, text);
+      return 0;
+    });
+  });
+}
+
+/** Uses only methods that every version has, and finds the stack's objects by their label. */
+async function fetchRunningStack(
+  api: ApiConnection,
+  stack: string,
+  signal: AbortSignal,
+): Promise<ExportedStack> {
+  const [services, networks, allConfigs, ownConfigs] = await Promise.all([
+    api.call('service.list', { stack }, { signal }),
+    api.call('network.list', { stack: null }, { signal }),
+    listConfigs(api, null, signal),
+    api.call('config.list', { stack }, { signal }),
+  ]);
+  const configs = new Map([...allConfigs, ...ownConfigs].map((config) => [config.id, config]));
+  const found = runningStack(stack, { services, networks, configs: [...configs.values()] });
+  if (found.services.length > 0) return found;
+  throw new SwarmdError(
+    'NOT_FOUND',
+    `nothing found in stack: ${stack}; list the stacks with: swarmd stack ls`,
+  );
+}

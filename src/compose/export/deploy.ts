@@ -1,0 +1,143 @@
+/** Writes the `deploy` section of a service. */
+import {
+  defaultAutoscaleConfig,
+  defaultRebalanceConfig,
+  defaultRestartPolicy,
+  defaultScheduleConfig,
+  defaultUpdateConfig,
+} from '../../model/defaults.ts';
+import { AUTO_UPDATE_INTERVAL_MS } from '../../model/follow/auto-update.ts';
+import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../model/objects.ts';
+import type {
+  AutoscaleConfig,
+  Placement,
+  RebalanceConfig,
+  RestartPolicy,
+  ScheduleConfig,
+  ServiceSpec,
+  TaskSpec,
+  UpdateConfig,
+  UseTarget,
+} from '../../model/spec.ts';
+import { deviceRequests } from './container.ts';
+import { bytes, changed, cpus, duration, type Keys, section, some, unless, without } from './values.ts';
+
+/** @param isProvider other services use its volumes, which changes the default of its restart condition. */
+export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undefined {
+  const { task, mode, endpoint, autoscale, autoUpdate } = spec;
+  const replicas = mode.kind === 'replicated' ? unless(mode.replicas, autoscale?.min ?? 1) : undefined;
+  return section({
+    mode: unless(mode.kind, 'replicated'),
+    replicas: mode.kind === 'replicated-job' ? unless(mode.totalCompletions, 1) : replicas,
+    labels: without(spec.labels, STACK_LABEL, STACK_IMAGE_LABEL),
+    endpoint_mode: unless(endpoint.mode, 'vip'),
+    resources: resourceKeys(task),
+    restart_policy: restartKeys(task.restart, isProvider),
+    update_config: updateKeys(spec.update),
+    rollback_config: updateKeys(spec.rollback),
+    placement: placementKeys(task.placement),
+    'x-session-affinity': endpoint.sessionAffinity,
+    'x-when-cut-off': task.whenCutOff,
+    'x-rebalance': spec.rebalance && rebalanceKeys(spec.rebalance),
+    'x-schedule': spec.schedule && scheduleKeys(spec.schedule),
+    'x-autoscale': autoscale && autoscaleKeys(autoscale),
+    'x-auto-update':
+      autoUpdate &&
+      (section({ interval: duration(unless(autoUpdate.intervalMs, AUTO_UPDATE_INTERVAL_MS)) }) ?? true),
+  });
+}
+
+function resourceKeys({
+  resources: { limits = {}, reservations = {} },
+  container,
+}: TaskSpec): Keys | undefined {
+  return section({
+    limits: section({
+      cpus: cpus(limits.nanoCpus),
+      memory: bytes(limits.memoryBytes)?.toString(),
+      pids: limits.pids,
+    }),
+    reservations: section({
+      cpus: cpus(reservations.nanoCpus),
+      memory: bytes(reservations.memoryBytes)?.toString(),
+      generic_resources:
+        reservations.generic &&
+        Object.entries(reservations.generic).map(([kind, value]) => ({
+          discrete_resource_spec: { kind, value },
+        })),
+      devices: deviceRequests(container),
+    }),
+  });
+}
+
+function restartKeys(policy: RestartPolicy, isProvider: boolean): Keys | undefined {
+  const { condition, delayMs, maxAttempts, windowMs } = changed(policy, defaultRestartPolicy);
+  return section({
+    condition: isProvider ? policy.condition : condition,
+    delay: duration(delayMs),
+    max_attempts: maxAttempts,
+    window: duration(windowMs),
+  });
+}
+
+function updateKeys(config: UpdateConfig): Keys | undefined {
+  const { parallelism, delayMs, failureAction, monitorMs, maxFailureRatio, order } = changed(
+    config,
+    defaultUpdateConfig,
+  );
+  return section({
+    parallelism,
+    delay: duration(delayMs),
+    failure_action: failureAction,
+    monitor: duration(monitorMs),
+    max_failure_ratio: maxFailureRatio,
+    order,
+  });
+}
+
+function placementKeys(placement: Placement): Keys | undefined {
+  return section({
+    constraints: some(placement.constraints),
+    preferences: some(placement.preferences),
+    max_replicas_per_node: unless(placement.maxReplicasPerNode, 0),
+    'x-preferred-constraints': placement.preferredConstraints,
+    'x-strategy': placement.strategy,
+    'x-volume-affinity': placement.volumeAffinity,
+    // A full name means the same whether or not the service is in the file.
+    'x-affinities': placement.affinities?.map((term) => changed(term, { kind: 'affinity', required: true })),
+  });
+}
+
+function rebalanceKeys(config: RebalanceConfig): Keys {
+  const { maxMoves, margin, cooldownMs } = changed(config, defaultRebalanceConfig);
+  return section({ max_moves: maxMoves, margin, cooldown: duration(cooldownMs) }) ?? {};
+}
+
+function scheduleKeys(config: ScheduleConfig): Keys | undefined {
+  const { cron, timeZone, whenRunning, startDeadlineMs, suspended } = changed(config, defaultScheduleConfig);
+  return section({
+    cron,
+    time_zone: timeZone,
+    when_running: whenRunning,
+    start_deadline: duration(startDeadlineMs),
+    suspended,
+  });
+}
+
+function autoscaleKeys(config: AutoscaleConfig): Keys | undefined {
+  const { min, max, cpu, memory, growMax, shrinkMax, shrinkAfterMs } = changed(
+    config,
+    defaultAutoscaleConfig,
+  );
+  const target = (use: UseTarget | undefined, format: (amount: number | undefined) => unknown): unknown =>
+    use?.percent === undefined ? format(use?.amount) : `${use.percent}%`;
+  return section({
+    min,
+    max,
+    cpu: target(cpu, cpus),
+    memory: target(memory, bytes),
+    grow_max: growMax,
+    shrink_max: shrinkMax,
+    shrink_after: duration(shrinkAfterMs),
+  });
+}
