@@ -108,13 +108,6 @@ function readingsOf(name: string): Reading[] {
   return readings;
 }
 
-/** A service that is called `php7.4` or `tasks.web` hides the tasks that this name would otherwise mean in its stack. */
-function targetsOfReadings(name: string, find: (reading: Reading) => NameTarget[]): NameTarget[] {
-  const [whole = [], ...others] = readingsOf(name).map(find);
-  if (others.length === 0) return whole;
-  return [...whole, ...others.flat().filter(({ stack }) => !whole.some((one) => one.stack === stack))];
-}
-
 function isMeant(endpoint: EndpointRecord, tasks: string): boolean {
   return tasks === '' || tasks === 'tasks' || tasks === taskSuffix(endpoint);
 }
@@ -174,7 +167,7 @@ function least(names: readonly string[]): string | undefined {
 /** The name table of one node. */
 export class NameTable implements Names {
   readonly host: NameScope = {
-    targets: (name) => targetsOfReadings(name, (reading) => this.#hostTargets(reading)),
+    targets: (name) => this.#targetsOfReadings(name, (reading) => this.#hostTargets(reading)),
     nameOf: (address) => this.#hostNameAt(address),
   };
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
@@ -245,9 +238,17 @@ export class NameTable implements Names {
     );
   }
 
+  /** A service that is called `php7.4` or `tasks.web` hides the tasks that this name would otherwise mean in its stack. */
+  #targetsOfReadings(name: string, find: (reading: Reading) => NameTarget[]): NameTarget[] {
+    const [whole = [], ...others] = readingsOf(name).map(find);
+    if (others.length === 0) return whole;
+    const hiding = this.#servicesByName.get(name).size > 0 ? whole : [];
+    return [...whole, ...others.flat().filter(({ stack }) => !hiding.some((one) => one.stack === stack))];
+  }
+
   /** Names of services come first: a task whose host name is its service's name must not bypass the virtual IP. */
   #networkTargets(network: AssignedNetwork, name: string): NameTarget[] {
-    const services = targetsOfReadings(name, (reading) => this.#targets(network.id, reading));
+    const services = this.#targetsOfReadings(name, (reading) => this.#targets(network.id, reading));
     if (services.length > 0 || name.startsWith('@')) return services;
     const tasks = this.#tasksNamed(name).flatMap((endpoint) => {
       const addresses = addressesIn(endpoint, network.id);

@@ -96,7 +96,7 @@ test('every error names the field and what to do', () => {
     [{ name: 'web' }, /task: is missing/],
     [{ ...withTask({}), replica: 3 }, /replica: unknown field; the fields are name, labels, task, mode/],
     [withTask({ contianer: {} }), /task\.contianer: unknown field/],
-    [{ ...withTask({}), name: 'a.b' }, /name: 'a\.b' cannot be a DNS name/],
+    [{ ...withTask({}), name: 'a..b' }, /name: 'a\.\.b' cannot be a DNS name/],
     [{ ...withTask({}), name: 'x'.repeat(64) }, /64 characters; use 63 or fewer/],
     [
       { ...withTask({}), schedule: { cron: '@daily' } },

@@ -56,6 +56,7 @@ function fullSpec(): TaskSpec {
       capabilityDrop: ['CHOWN'],
       sysctls: {},
       ulimits: [{ name: 'nofile', soft: 1, hard: 2 }],
+      privileged: true,
       privileges: {
         noNewPrivileges: true,
         seccomp: { mode: 'custom', profile: '{}' },

@@ -46,7 +46,7 @@ async function engineWith(t: TestContext, image: object | null) {
     onConnected: () => {},
   });
   const images = new DockerImages(engine, clock);
-  const ensure = (name = 'r.example/app:1') => images.ensure(name, new AbortController().signal);
+  const ensure = (name = 'r.example/app:1', policy?: string) => images.ensure(name, new AbortController().signal, undefined, undefined, policy);
   return { registry, clock, ensure };
 }
 
@@ -117,4 +117,34 @@ test("an image's name does not decide what its error means", () => {
   assert.equal(pullError('r.example/forbidden:1', refused).code, 'UNAVAILABLE');
   assert.equal(pullError('toomanyrequests:1', 'manifest for toomanyrequests:1 not found').code, 'NOT_FOUND');
   assert.equal(pullError('a', 'no basic auth credentials').code, 'PERMISSION_DENIED');
+});
+
+test('the policies missing and never use the copy that the node has, and never pulls nothing', async (t) => {
+  const present = await engineWith(t, PULLED);
+  for (const policy of ['missing', 'never']) await present.ensure(undefined, policy);
+  assert.deepEqual(present.registry.requests, []);
+  const absent = await engineWith(t, null);
+  await assert.rejects(absent.ensure(undefined, 'never'), { code: 'NOT_FOUND', message: /pull policy is never/ });
+  assert.deepEqual(await absent.ensure(undefined, 'missing'), { isNew: true });
+  assert.deepEqual(absent.registry.requests, ['pull']);
+});
+
+test('the policy always replaces a local build, and fails with the registry', async (t) => {
+  const { registry, ensure } = await engineWith(t, { Id: ID, RepoDigests: [] });
+  await ensure(undefined, 'always');
+  assert.deepEqual(registry.requests, ['pull']);
+  registry.pull = [404, { message: 'manifest unknown' }];
+  await assert.rejects(ensure(undefined, 'always'), { code: 'NOT_FOUND' });
+});
+
+test('a periodic policy pulls once per period, and a failed pull does not start one', async (t) => {
+  const { registry, clock, ensure } = await engineWith(t, PULLED);
+  const pullsAfter = async (ms: number): Promise<number> => {
+    clock.advance(ms);
+    await ensure(undefined, 'every_1h30m');
+    return registry.requests.length;
+  };
+  assert.deepEqual([await pullsAfter(0), await pullsAfter(5_399_999), await pullsAfter(1)], [1, 1, 2]);
+  registry.pull = [404, { message: 'manifest unknown' }];
+  assert.deepEqual([await pullsAfter(5_400_000), await pullsAfter(0)], [3, 4]);
 });

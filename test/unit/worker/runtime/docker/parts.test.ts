@@ -216,6 +216,7 @@ test('events and facts of the engine', () => {
     },
     runtimes: ['docker'],
     engineVersion: '20.10',
+    engineRuntimes: [],
     engineLabels: { a: 'b=c', d: '' },
     plugins: [{ type: 'Volume', name: 'local' }],
   });
