@@ -32,8 +32,10 @@ export interface StackBind {
   readonly origin: string;
   /** Whether the file gives the path relative to itself or to the home directory. */
   readonly isRelative: boolean;
-  /** Who may create a missing directory: the client in the short syntax, and the node with `create_host_path`. */
-  readonly createdBy: 'client' | 'node' | null;
+  /** Whether Compose creates the directory if it is missing: in the short syntax, or with `create_host_path`. */
+  readonly isCreated: boolean;
+  /** Whether the task's node creates it, which it does only with `create_host_path`. */
+  readonly isCreatedByNode: boolean;
 }
 
 export interface LoadContext {

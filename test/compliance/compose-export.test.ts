@@ -7,14 +7,18 @@ import { assertRoundTrip } from '../support/export-round-trip.ts';
 import { loadPublicFile } from '../support/fixtures/stack-files.ts';
 import { dataPath, readVectors } from '../support/shared-data.ts';
 
-const cases = readVectors<{ id: string; file: string; env: Record<string, string> }>('stack-deploy');
+const directory = dataPath('compose');
+const cases =
+  directory === null
+    ? null
+    : readVectors<{ id: string; file: string; env: Record<string, string> }>('stack-deploy');
 
 test('public stacks survive an export', { skip: cases === null }, () => {
   let exported = 0;
   for (const { file, env } of cases ?? []) {
     let plan: StackPlan;
     try {
-      plan = loadPublicFile(dataPath(file) ?? '', env);
+      plan = loadPublicFile(`${directory}/${file}`, env);
     } catch (error) {
       // compose-deploy.test.ts lists these, with their reasons.
       if (error instanceof SwarmdError && error.code === 'COMPOSE') continue;

@@ -10,7 +10,11 @@ export function assertRoundTrip(plan: StackPlan): string {
   const { text, warnings } = exportStack(toDefinition(plan));
   assert.deepEqual(warnings, [], text);
   const again = load(text, { stack: null });
-  const used = new Set(plan.services.flatMap(({ task }) => containersOf(task)).flatMap(({ configs }) => configs.map(({ name }) => name)));
+  const used = new Set(
+    plan.services
+      .flatMap(({ task }) => containersOf(task))
+      .flatMap(({ configs }) => configs.map(({ name }) => name)),
+  );
   const byName = (specs: readonly { name: string }[]) => new Map(specs.map((spec) => [spec.name, spec]));
   assert.deepEqual(again.services, plan.services);
   assert.deepEqual(byName(again.networks), byName(plan.networks));

@@ -65,7 +65,8 @@ function describeBind(
     origin: `${item.mark.file}:${item.mark.line}: ${path}`,
     isRelative:
       written?.kind === 'scalar' && (written.wasRelative === true || !written.text.startsWith(source)),
-    createdBy: item.kind !== 'mapping' ? 'client' : bind?.createMountpoint === true ? 'node' : null,
+    isCreated: item.kind !== 'mapping' || bind?.createMountpoint === true,
+    isCreatedByNode: bind?.createMountpoint === true,
   };
 }
 

@@ -21,9 +21,16 @@ const planOf = (keys: object, top: object = {}) =>
   load(JSON.stringify({ services: { web: { image: 'app:1', ...keys } }, ...top }));
 const specOf = (keys: object): ServiceSpec => planOf(keys).services[0] as ServiceSpec;
 const containerOf = (keys: object) => specOf(keys).task.container;
-const warningsOf = (keys: object, top?: object) => planOf(keys, top).warnings.map(({ key, message }) => `${key}: ${message}`);
+const warningsOf = (keys: object, top?: object) =>
+  planOf(keys, top).warnings.map(({ key, message }) => `${key}: ${message}`);
 
-const NEWER = [{ privileged: true }, { pull_policy: 'never' }, { command: [] }, { runtime: 'runc' }, { environment: { A: '{{ year }}' } }];
+const NEWER = [
+  { privileged: true },
+  { pull_policy: 'never' },
+  { command: [] },
+  { runtime: 'runc' },
+  { environment: { A: '{{ year }}' } },
+];
 
 /** Why the scheduler rejects such a node; empty if it does not. */
 function rejections({ task: spec }: ServiceSpec, description: Partial<NodeDescription>): string[] {
@@ -31,7 +38,10 @@ function rejections({ task: spec }: ServiceSpec, description: Partial<NodeDescri
   const info = { node: { ...node, description: { ...node.description, ...description } } } as NodeInfo;
   const task = aTask('t', 'web', 'pending', { spec });
   return filters
-    .filter((filter) => ['settings', 'engine-runtime'].includes(filter.name) && filter.prepare(task)?.(info) === false)
+    .filter(
+      (filter) =>
+        ['settings', 'engine-runtime'].includes(filter.name) && filter.prepare(task)?.(info) === false,
+    )
     .map((filter) => filter.explain(1, task));
 }
 
@@ -51,12 +61,19 @@ describe('older versions', () => {
   });
 
   test('defaults, templates and a cleared entrypoint need nothing', () => {
-    const spec = specOf({ privileged: false, runtime: 'docker', entrypoint: [], environment: { A: '{{.Task.ID}}' } });
+    const spec = specOf({
+      privileged: false,
+      runtime: 'docker',
+      entrypoint: [],
+      environment: { A: '{{.Task.ID}}' },
+    });
     assert.deepEqual([levelOf(spec), rejections(spec, { featureLevel: 1 })], [1, []]);
   });
 
   test('the keys that 0.1.0 ignored are omitted for an older cluster, each with a warning', () => {
-    const { services, warnings } = omitNewerSettings([specOf({ privileged: true, pull_policy: 'daily', command: [] })]);
+    const { services, warnings } = omitNewerSettings([
+      specOf({ privileged: true, pull_policy: 'daily', command: [] }),
+    ]);
     assert.deepEqual(services, [specOf({})]);
     assert.equal(warnings.length, 3);
   });
@@ -64,14 +81,20 @@ describe('older versions', () => {
   test("an update through Docker's API keeps them", () => {
     const { task } = specOf(Object.assign({ entrypoint: [] }, ...NEWER));
     const sent = taskSpecToDocker(task);
-    const updated = taskSpecFromDocker({ ...sent, ContainerSpec: { ...sent.ContainerSpec, User: 'u' } }, undefined, task);
+    const updated = taskSpecFromDocker(
+      { ...sent, ContainerSpec: { ...sent.ContainerSpec, User: 'u' } },
+      undefined,
+      task,
+    );
     assert.deepEqual(updated, { ...task, container: { ...task.container, user: 'u' } });
   });
 });
 
 test('only nodes whose engine has the runtime are chosen', () => {
   const node = { featureLevel: 3, engineRuntimes: ['runc'] };
-  assert.deepEqual(rejections(specOf({ runtime: 'nvidia' }), node), ['engine has no runtime nvidia on 1 node']);
+  assert.deepEqual(rejections(specOf({ runtime: 'nvidia' }), node), [
+    'engine has no runtime nvidia on 1 node',
+  ]);
   assert.deepEqual(rejections(specOf({ runtime: 'io.containerd.kata.v2' }), node), []);
   assert.throws(() => specOf({ runtime: 'proces' }), /services\.web\.runtime: .*did you mean process/);
 });
@@ -91,8 +114,14 @@ test('the pull policy decides whether the image is pinned', async () => {
 });
 
 test("an empty entrypoint and an empty command list clear the image's", () => {
-  assert.deepEqual([[], '', null].map((entrypoint) => containerOf({ entrypoint }).command), [[], [], undefined]);
-  assert.deepEqual([[], '', null].map((command) => containerOf({ command }).clearArgs), [true, undefined, undefined]);
+  assert.deepEqual(
+    [[], '', null].map((entrypoint) => containerOf({ entrypoint }).command),
+    [[], [], undefined],
+  );
+  assert.deepEqual(
+    [[], '', null].map((command) => containerOf({ command }).clearArgs),
+    [true, undefined, undefined],
+  );
 });
 
 describe('braces in a variable', () => {
@@ -115,7 +144,13 @@ describe('braces in a variable', () => {
 
   test('templates are expanded, and mistyped ones are refused', () => {
     assert.deepEqual(['n{{.Task.Slot}}', '{{"{{"}} x }}'].map(valueOf), ['n2', '{{ x }}']);
-    for (const text of ['{{.Task.Slott}}', '{{.task.slot}}', '{{.Tsak.Slot}}', '{{.Task.Slot', '{{ year }}{{.Node.ID}}'])
+    for (const text of [
+      '{{.Task.Slott}}',
+      '{{.task.slot}}',
+      '{{.Tsak.Slot}}',
+      '{{.Task.Slot',
+      '{{ year }}{{.Node.ID}}',
+    ])
       assert.throws(() => valueOf(text), /services\.web\.environment/, text);
   });
 });
@@ -123,8 +158,12 @@ describe('braces in a variable', () => {
 describe('names', () => {
   const namesOf = (services: Record<string, object>) => {
     const withImages = Object.entries(services).map(([key, keys]) => [key, { image: 'x', ...keys }]);
-    const plan = load(JSON.stringify({ services: Object.fromEntries(withImages), networks: { a: {}, 'b.c': {} } }));
-    const aliases = plan.services.flatMap(({ task }) => task.networks.map((one) => `${one.target}: ${one.aliases.join(' ')}`));
+    const plan = load(
+      JSON.stringify({ services: Object.fromEntries(withImages), networks: { a: {}, 'b.c': {} } }),
+    );
+    const aliases = plan.services.flatMap(({ task }) =>
+      task.networks.map((one) => `${one.target}: ${one.aliases.join(' ')}`),
+    );
     return { aliases, warnings: plan.warnings.map(({ message }) => message) };
   };
 
@@ -148,14 +187,20 @@ describe('names', () => {
       d: { container_name: 'a' },
       e: { networks: ['a'] },
     });
-    assert.deepEqual(aliases.map((line) => line.split(': ')[1]), ['a', 'b', 'c', 'd', 'e']);
-    assert.deepEqual(warnings.map((text) => text.split(';')[0]), [
-      '"db" will not lead to c: on the same network it is also a name of d',
-      '"db" will not lead to d: on the same network it is also a name of c',
-      '"far" will not lead to e: the service shares no network with e',
-      `"c_" will not lead to c: 'c_' cannot be a DNS name`,
-      '"a" will not lead to d: on the same network it is also a name of a',
-    ]);
+    assert.deepEqual(
+      aliases.map((line) => line.split(': ')[1]),
+      ['a', 'b', 'c', 'd', 'e'],
+    );
+    assert.deepEqual(
+      warnings.map((text) => text.split(';')[0]),
+      [
+        '"db" will not lead to c: on the same network it is also a name of d',
+        '"db" will not lead to d: on the same network it is also a name of c',
+        '"far" will not lead to e: the service shares no network with e',
+        `"c_" will not lead to c: 'c_' cannot be a DNS name`,
+        '"a" will not lead to d: on the same network it is also a name of a',
+      ],
+    );
   });
 
   test('a name with dots resolves, and comes before the task that it could mean', () => {
@@ -166,11 +211,18 @@ describe('names', () => {
       routing({
         networks: [net],
         services: names.map((name) => service(name)),
-        endpoints: names.flatMap((name, at) => [1, 2].map((slot) => endpoint(name, slot, { on: [[net, `10.0.${at}.${slot}`]] }))),
+        endpoints: names.flatMap((name, at) =>
+          [1, 2].map((slot) => endpoint(name, slot, { on: [[net, `10.0.${at}.${slot}`]] })),
+        ),
       }),
       false,
     );
-    const addressesOf = (name: string) => table.scope(net.id)?.targets(name).flatMap(({ addresses }) => addresses).join(' ');
+    const addressesOf = (name: string) =>
+      table
+        .scope(net.id)
+        ?.targets(name)
+        .flatMap(({ addresses }) => addresses)
+        .join(' ');
     const expected = {
       'search.indexer': '10.0.2.1 10.0.2.2',
       'tasks.search.indexer': '10.0.2.1 10.0.2.2',
@@ -179,29 +231,49 @@ describe('names', () => {
       'web.1.2': '10.0.1.2',
       'web.2': '10.0.0.2',
     };
-    assert.deepEqual(Object.fromEntries(Object.keys(expected).map((name) => [name, addressesOf(name)])), expected);
+    assert.deepEqual(
+      Object.fromEntries(Object.keys(expected).map((name) => [name, addressesOf(name)])),
+      expected,
+    );
   });
 });
 
 test('the small forms of Compose are accepted', () => {
   assert.deepEqual(containerOf({ healthcheck: { test: [] } }).healthCheck, { test: [] });
-  const published = (port: unknown) => specOf({ ports: [port] }).endpoint.ports.map((one) => one.publishedPort);
-  assert.deepEqual([published('0:80'), published({ target: 80, published: '8000-8002' })], [[0], [8000, 8001, 8002]]);
+  const published = (port: unknown) =>
+    specOf({ ports: [port] }).endpoint.ports.map((one) => one.publishedPort);
+  assert.deepEqual(
+    [published('0:80'), published({ target: 80, published: '8000-8002' })],
+    [[0], [8000, 8001, 8002]],
+  );
   const volumes = ['./a:/d', './b:/d/'];
-  assert.deepEqual(containerOf({ volumes }).mounts.map(({ source }) => source), ['/cwd/b']);
-  assert.deepEqual(warningsOf({ volumes }), ['services.web.volumes[0]: ignored: services.web.volumes[1] has the same target']);
+  assert.deepEqual(
+    containerOf({ volumes }).mounts.map(({ source }) => source),
+    ['/cwd/b'],
+  );
+  assert.deepEqual(warningsOf({ volumes }), [
+    'services.web.volumes[0]: ignored: services.web.volumes[1] has the same target',
+  ]);
 });
 
 test('a mount option without effect is a warning', () => {
   const labelled = { type: 'volume', source: 'data', target: '/d', bind: { selinux: 'z' } };
-  const keys = { volumes: [labelled, '/a:/a:Z,cached', 'data:/e:rshared'], tmpfs: '/t:ro,noexec,uid=1,size=2k' };
-  assert.deepEqual(warningsOf(keys, { volumes: { data: {} } }).map((text) => text.split(';')[0]), [
-    'services.web.volumes[0].bind.selinux: ignored: the mount is a volume',
-    'services.web.volumes[1]: the volume option "Z" is ignored',
-    'services.web.volumes[2]: the volume option "rshared" is ignored',
-    'services.web.tmpfs: the tmpfs option "uid=1" is ignored',
+  const keys = {
+    volumes: [labelled, '/a:/a:Z,cached', 'data:/e:rshared'],
+    tmpfs: '/t:ro,noexec,uid=1,size=2k',
+  };
+  assert.deepEqual(
+    warningsOf(keys, { volumes: { data: {} } }).map((text) => text.split(';')[0]),
+    [
+      'services.web.volumes[0].bind.selinux: ignored: the mount is a volume',
+      'services.web.volumes[1]: the volume option "Z" is ignored',
+      'services.web.volumes[2]: the volume option "rshared" is ignored',
+      'services.web.tmpfs: the tmpfs option "uid=1" is ignored',
+    ],
+  );
+  assert.deepEqual(containerOf({ tmpfs: keys.tmpfs }).mounts, [
+    { type: 'tmpfs', target: '/t', readOnly: true, tmpfs: { sizeBytes: 2048 } },
   ]);
-  assert.deepEqual(containerOf({ tmpfs: keys.tmpfs }).mounts, [{ type: 'tmpfs', target: '/t', readOnly: true, tmpfs: { sizeBytes: 2048 } }]);
 });
 
 test('the plan lists the relative binds, those of included files too', () => {
@@ -210,10 +282,10 @@ test('the plan lists the relative binds, those of included files too', () => {
     'include: [sub/db.yml]\nservices: {web: {image: x, volumes: ["~/a:/a", "/cwd/b:/b", {type: bind, source: c, target: /c}]}}',
     { files },
   );
-  assert.deepEqual(relativeBinds.map((one) => `${one.service} ${one.source} ${one.createdBy}`).sort(), [
-    'stack_db /cwd/sub/pg client',
-    'stack_web /cwd/c null',
-    'stack_web /home/user/a client',
+  assert.deepEqual(relativeBinds.map((one) => `${one.service} ${one.source} ${one.isCreated}`).sort(), [
+    'stack_db /cwd/sub/pg true',
+    'stack_web /cwd/c false',
+    'stack_web /home/user/a true',
   ]);
 });
 

@@ -32,7 +32,12 @@ test('that file sets every field of a service spec, so a new field needs an expo
   const [declared, set] = [new Set<string>(), new Set<string>()];
   // The same type is written by the same code wherever it is, so a field counts by its parent and its name.
   const nameOf = (parent: string, key: string): string =>
-    `${parent.replace(/startup|liveness/, 'readiness').replace('sidecars', 'initContainers').replace('configs', 'secrets').replace(/^(limits|reservations)$/, 'amount').replace(/^(cpu|memory)$/, 'target')}.${key}`;
+    `${parent
+      .replace(/startup|liveness/, 'readiness')
+      .replace('sidecars', 'initContainers')
+      .replace('configs', 'secrets')
+      .replace(/^(limits|reservations)$/, 'amount')
+      .replace(/^(cpu|memory)$/, 'target')}.${key}`;
   const walkSchema = (schema: z.core.JSONSchema.JSONSchema, parent: string): void => {
     for (const [key, member] of Object.entries(schema.properties ?? {})) {
       declared.add(nameOf(parent, key));
@@ -57,38 +62,99 @@ test('that file sets every field of a service spec, so a new field needs an expo
 });
 
 test('property: generated specs come back as they are', () => {
-  const words = ['$', '$$', '${A}', '012', '1.10', '1e3', '0x1F', 'yes', 'null', '~', '12:30', '2001-01-01', '<<', '#', ': ', ' ', '\n', '\r', '\t', '"', "'", '\\', '{{ a }}', '\u001b', '\u0085', '\ufeff', '😀'];
-  const text = fc.array(fc.oneof(fc.constantFrom(...words), fc.string({ maxLength: 3 })), { maxLength: 3 }).map((parts) => parts.join(''));
+  const words = [
+    '$',
+    '$$',
+    '${A}',
+    '012',
+    '1.10',
+    '1e3',
+    '0x1F',
+    'yes',
+    'null',
+    '~',
+    '12:30',
+    '2001-01-01',
+    '<<',
+    '#',
+    ': ',
+    ' ',
+    '\n',
+    '\r',
+    '\t',
+    '"',
+    "'",
+    '\\',
+    '{{ a }}',
+    '\u001b',
+    '\u0085',
+    '\ufeff',
+    '😀',
+  ];
+  const text = fc
+    .array(fc.oneof(fc.constantFrom(...words), fc.string({ maxLength: 3 })), { maxLength: 3 })
+    .map((parts) => parts.join(''));
   const texts = fc.array(text, { minLength: 1, maxLength: 3 });
   const key = text.filter((one) => one !== '' && !one.includes('='));
   const map = fc.dictionary(key, text, { maxKeys: 3, noNullPrototype: true });
-  const ms = fc.oneof(fc.nat(), fc.nat(8_000_000).map((count) => count / 4));
-  const size = fc.tuple(fc.integer({ min: 1, max: 5_000 }), fc.constantFrom(1, 1024, 2 ** 20, 2 ** 30)).map(([a, b]) => a * b);
+  const ms = fc.oneof(
+    fc.nat(),
+    fc.nat(8_000_000).map((count) => count / 4),
+  );
+  const size = fc
+    .tuple(fc.integer({ min: 1, max: 5_000 }), fc.constantFrom(1, 1024, 2 ** 20, 2 ** 30))
+    .map(([a, b]) => a * b);
   const container = fc.record(
     {
       command: fc.array(text, { maxLength: 2 }),
       args: texts,
-      env: map.map((values) => Object.entries(values).map((pair) => pair.join('=')).sort()),
+      env: map.map((values) =>
+        Object.entries(values)
+          .map((pair) => pair.join('='))
+          .sort(),
+      ),
       labels: map.map((labels) => ({ ...labels, ...web.task.container.labels })),
       user: text,
       sysctls: map,
       stopGraceMs: ms,
       shmSizeBytes: size,
       tty: fc.boolean(),
-      healthCheck: fc.record({ test: texts.map((rest) => ['CMD', ...rest]), intervalMs: ms }, { requiredKeys: ['test'], noNullPrototype: true }),
-      mounts: fc.tuple(text, text, fc.boolean()).map(([from, to, readOnly]) => [{ type: 'bind' as const, source: `/${from}`, target: `/${to}`, readOnly }]),
+      healthCheck: fc.record(
+        { test: texts.map((rest) => ['CMD', ...rest]), intervalMs: ms },
+        { requiredKeys: ['test'], noNullPrototype: true },
+      ),
+      mounts: fc
+        .tuple(text, text, fc.boolean())
+        .map(([from, to, readOnly]) => [
+          { type: 'bind' as const, source: `/${from}`, target: `/${to}`, readOnly },
+        ]),
     },
     { requiredKeys: [] },
   );
-  const limits = fc.record({ nanoCpus: fc.integer({ min: 1e6, max: 2e9 }), memoryBytes: size.map((one) => one + 2 ** 22) }, { noNullPrototype: true });
+  const limits = fc.record(
+    { nanoCpus: fc.integer({ min: 1e6, max: 2e9 }), memoryBytes: size.map((one) => one + 2 ** 22) },
+    { noNullPrototype: true },
+  );
   fc.assert(
-    fc.property(fc.constantFrom(...full.services), container, limits, text, (base, changes, limit, content) => {
-      const { task, ...rest } = withContainer(base, changes);
-      const spec = { ...rest, task: { ...task, resources: { ...task.resources, limits: limit } } };
-      fc.pre(parseServiceSpec(spec).ok);
-      const configs = full.configs.map((one) => (one.templating ? one : { ...one, data: Buffer.from(content).toString('base64') }));
-      assertRoundTrip({ ...full, configs, services: full.services.map((one) => (one === base ? spec : one)) });
-    }),
+    fc.property(
+      fc.constantFrom(...full.services),
+      container,
+      limits,
+      key,
+      (base, changes, limit, content) => {
+        const { task, ...rest } = withContainer(base, changes);
+        const spec = { ...rest, task: { ...task, resources: { ...task.resources, limits: limit } } };
+        fc.pre(parseServiceSpec(spec).ok);
+        const configs = full.configs.map((one) =>
+          one.templating ? one : { ...one, data: Buffer.from(content).toString('base64') },
+        );
+        assertRoundTrip({
+          ...full,
+          configs,
+          services: full.services.map((one) => (one === base ? spec : one)),
+        });
+      },
+    ),
     { numRuns: 150 },
   );
 });
@@ -99,7 +165,10 @@ test('defaults are omitted', () => {
 
 test('what a compose file cannot express is a warning', () => {
   const profile = withContainer(web, { privileges: { seccomp: { mode: 'custom', profile: '{}' } } });
-  assert.match(exported(profile).warnings.join(), /^service stack_web: a compose file cannot express its security_opt exactly/);
+  assert.match(
+    exported(profile).warnings.join(),
+    /^service stack_web: a compose file cannot express its security_opt exactly/,
+  );
   const job = { ...web, mode: { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 5 } } as const;
   assert.match(exported(job).warnings.join(), /maxConcurrent/);
   assert.match(exported(web, { ...web, name: 'stray' }).warnings.join(), /^service stray is omitted/);
@@ -115,6 +184,8 @@ test('a pinned image is exported with its digest, and deploying that changes not
   assert.deepEqual(warnings, []);
   for (const found of [{ platforms }, {}]) {
     const query = (image: string) => Promise.resolve({ image, ...found });
-    assert.deepEqual(await pinServices('always', load(text).services, [aService('web', { spec })], query), [spec]);
+    assert.deepEqual(await pinServices('always', load(text).services, [aService('web', { spec })], query), [
+      spec,
+    ]);
   }
 });

@@ -40,17 +40,17 @@ export async function prepareBinds(
       .map(({ name }) => name),
   );
   for (const bind of checked) {
-    const { source, isRelative, createdBy } = bind;
+    const { source, isRelative, isCreated } = bind;
     if (isRelative && nodes > 1 && !onOneNode.has(bind.service))
       warn(
         bind,
         `${source} is a path of this machine, but the cluster has ${nodes} nodes; keep the service here with a constraint on node.hostname, or use a volume or config`,
       );
     if (!isMissing(source)) continue;
-    if (isRelative && createdBy !== null) {
+    if (isRelative && isCreated) {
       const problem = isDryRun ? null : createDirectory(cli, source);
       if (problem !== null) warn(bind, problem);
-    } else if ((isRelative || nodes === 1) && bind.createdBy !== 'node')
+    } else if ((isRelative || nodes === 1) && !bind.isCreatedByNode)
       warn(
         bind,
         `${source} does not exist, so the task will be rejected; create it, or set \`bind.create_host_path\``,

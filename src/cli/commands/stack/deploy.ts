@@ -1,7 +1,8 @@
 /** `stack deploy`. */
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
-import { withApi } from '../../connection/host.ts';
+import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
+import { prepareBinds } from './binds.ts';
 import { ENV_FILE, PROFILE, readStack, type StackFiles } from './compose-files.ts';
 import { deployOptionsOf, PLAN_FLAG, withDeployFlags } from './deploy-options.ts';
 import { deployStack, reportWarnings } from './deployment.ts';
@@ -39,5 +40,11 @@ async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null):
   const plan = await readStack(cli, name, requireFiles(command, name));
   const options = deployOptionsOf(cli, command);
   reportWarnings(cli, plan, options.strict);
-  return await withApi(command, cli, (api) => deployStack(cli, api, plan, options));
+  return await withApi(command, cli, async (api) => {
+    await prepareBinds(cli, api, plan, {
+      isRemote: isRemote(endpointOf(command, cli)),
+      isDryRun: options.dryRun,
+    });
+    return await deployStack(cli, api, plan, options);
+  });
 }

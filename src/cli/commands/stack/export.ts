@@ -1,13 +1,13 @@
 /** `stack export`. */
-import { SwarmdError } from '../../../base/errors.ts';
 import { exportStack } from '../../../compose/export/export-stack.ts';
 import { type ExportedStack, runningStack } from '../../../compose/export/running-stack.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
-import type { ApiConnection } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { printError, printRaw } from '../../output/format.ts';
+import { noStack } from './lookup.ts';
 
 export function registerStackExport(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
@@ -21,7 +21,7 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
       const signal = cli.interrupt;
       const { text, warnings } = exportStack(
         revision === undefined
-          ? await fetchRunningStack(api, stack, signal)
+          ? await fetchRunningStack(cli, api, stack)
           : (await api.call('stack.revision', { stack, revision }, { signal })).definition,
       );
       for (const warning of warnings) printError(cli, `warning: ${warning}`);
@@ -32,11 +32,8 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
 }
 
 /** Uses only methods that every version has, and finds the stack's objects by their label. */
-async function fetchRunningStack(
-  api: ApiConnection,
-  stack: string,
-  signal: AbortSignal,
-): Promise<ExportedStack> {
+async function fetchRunningStack(cli: CliEnv, api: ApiConnection, stack: string): Promise<ExportedStack> {
+  const signal = cli.interrupt;
   const [services, networks, allConfigs, ownConfigs] = await Promise.all([
     api.call('service.list', { stack }, { signal }),
     api.call('network.list', { stack: null }, { signal }),
@@ -46,8 +43,5 @@ async function fetchRunningStack(
   const configs = new Map([...allConfigs, ...ownConfigs].map((config) => [config.id, config]));
   const found = runningStack(stack, { services, networks, configs: [...configs.values()] });
   if (found.services.length > 0) return found;
-  throw new SwarmdError(
-    'NOT_FOUND',
-    `nothing found in stack: ${stack}; list the stacks with: swarmd stack ls`,
-  );
+  throw await noStack(cli, api, stack);
 }

@@ -23,7 +23,7 @@ import { registerStackRemove } from './remove.ts';
 export function registerStack(program: SwarmdCommand, run: Run): void {
   const stack = program.sub(
     'stack',
-    'manage stacks: deploy, diff, config, ls, ps, services, inspect, history, rollback, sync, unfollow, rm',
+    'manage stacks: deploy, diff, config, export, ls, ps, services, inspect, history, rollback, sync, unfollow, rm',
   );
   registerStackDeploy(stack, run);
   registerStackDiff(stack, run);

@@ -262,3 +262,28 @@ test('older managers get the file without its newer keys, and the new commands n
       /needs feature level 3; upgrade swarmd on these managers first: alpha\n/,
     );
 });
+
+test('the export of a stack deploys without a change, and an earlier revision returns to it', async (t) => {
+  const { does, refuses } = commandsOf(await ManagedCli.start(t));
+  await does('stack deploy -c - shop', FIRST);
+  await does('stack deploy -c - --prune shop', SECOND);
+  const history = await does('stack history shop --format {{.Revision}}');
+  await does('stack deploy -c - --prune', await does('stack export shop'));
+  assert.equal(await does('stack history shop --format {{.Revision}}'), history);
+  assert.match(await does('stack export shop --revision 1'), /image: nginx:1\n[^]*content: one\n/);
+  assert.match(await refuses('stack export shap'), /nothing found in stack: shap\. Did you mean/);
+});
+
+test('--privileged, --pull and --runtime are set and reset by flags', async (t) => {
+  const { does, refuses } = commandsOf(await ManagedCli.start(t));
+  const settings = async (): Promise<unknown[]> => {
+    const { task } = JSON.parse(await does('service inspect a.b'))[0].spec;
+    return [task.container.privileged, task.container.pullPolicy, task.engineRuntime];
+  };
+  await does('service create -d --name a.b --privileged --pull daily --runtime nvidia nginx');
+  await does('service update -d --user 1 a.b');
+  assert.deepEqual(await settings(), [true, 'daily', 'nvidia']);
+  await does('service update -d --privileged=false --pull default --runtime docker a.b');
+  assert.deepEqual(await settings(), [undefined, undefined, undefined]);
+  assert.match(await refuses('service update -d --pull often a.b'), /--pull: invalid pull policy 'often'/);
+});

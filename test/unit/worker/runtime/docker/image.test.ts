@@ -46,7 +46,8 @@ async function engineWith(t: TestContext, image: object | null) {
     onConnected: () => {},
   });
   const images = new DockerImages(engine, clock);
-  const ensure = (name = 'r.example/app:1', policy?: string) => images.ensure(name, new AbortController().signal, undefined, undefined, policy);
+  const ensure = (name = 'r.example/app:1', policy?: string) =>
+    images.ensure(name, new AbortController().signal, undefined, undefined, policy);
   return { registry, clock, ensure };
 }
 
@@ -124,7 +125,10 @@ test('the policies missing and never use the copy that the node has, and never p
   for (const policy of ['missing', 'never']) await present.ensure(undefined, policy);
   assert.deepEqual(present.registry.requests, []);
   const absent = await engineWith(t, null);
-  await assert.rejects(absent.ensure(undefined, 'never'), { code: 'NOT_FOUND', message: /pull policy is never/ });
+  await assert.rejects(absent.ensure(undefined, 'never'), {
+    code: 'NOT_FOUND',
+    message: /pull policy is never/,
+  });
   assert.deepEqual(await absent.ensure(undefined, 'missing'), { isNew: true });
   assert.deepEqual(absent.registry.requests, ['pull']);
 });
