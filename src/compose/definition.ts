@@ -16,5 +16,7 @@ export function toDefinition(plan: StackPlan): StackDefinition {
     external,
     versioned: { secrets: [...versioned.secrets], configs: [...versioned.configs] },
     origins: Object.fromEntries(origins),
+    formerValues: plan.formerValues,
+    formerPayloads: plan.formerPayloads,
   };
 }

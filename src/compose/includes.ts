@@ -1,34 +1,54 @@
 /**
- * Resolves `extends` and top-level `include`.
+ * Resolves top-level `include`, and then `extends`, in each document.
  *
  * - Relative paths in another file are resolved against that file's directory.
- * - A cycle of `extends` is an error.
- * - An included object never replaces an existing one.
+ * - A cycle of `extends` or of `include` is an error.
+ * - An object that is declared here, or was included earlier, is merged over an included one of the same name.
  */
-import { Buffer } from 'node:buffer';
-import { dirname } from 'node:path/posix';
+import { dirname, join } from 'node:path/posix';
+import { decodeText } from '../base/text-file.ts';
 import { composeError, didYouMean } from './compose-error.ts';
 import { isErrorSite, containsError, withoutErrorSites, type CollectedErrors } from './collect-errors.ts';
 import { interpolateTree } from './interpolate.ts';
 import type { ReadFile } from './load-context.ts';
-import { mergeFiles, mergeService } from './merge-files.ts';
+import { asMapping, mergeFiles, mergeObject } from './merge-files.ts';
 import { absolutePath } from './paths.ts';
 import { rebaseFile, rebaseService } from './rebase.ts';
-import { checkKeys, get, mapping, optional, parsed, text, textOrList, type Warnings } from './yaml/reader.ts';
-import { extendsKeys, includeKeys } from './service/keys.ts';
+import {
+  checkKeys,
+  get,
+  isNull,
+  mapping,
+  optional,
+  parsed,
+  text,
+  textOrList,
+  warn,
+  type Warnings,
+} from './yaml/reader.ts';
+import { extendsKeys, includeKeys, rootKeys } from './service/keys.ts';
 import type { Lookup } from './substitute.ts';
-import { parseVariables } from './variables-file.ts';
-import { parseYaml, type MappingEntry, type MappingNode, type Mark, type YamlNode } from './yaml/tree.ts';
+import { withVariableFiles, type Variables } from './variables.ts';
+import {
+  parseYamlDocuments,
+  type MappingEntry,
+  type MappingNode,
+  type Mark,
+  type YamlNode,
+} from './yaml/tree.ts';
 
 /** The dependencies for reading referenced files. */
-export interface FileReader {
+export interface FileReader extends Variables {
   readonly readFile: ReadFile;
-  readonly environment: Lookup;
   readonly warnings: Warnings;
   /** Errors from earlier passes, whose nodes are skipped. */
   readonly errors: CollectedErrors;
   readonly directory: string;
   readonly home: string | undefined;
+  /** Whether the `.env` of an included project is read. Otherwise a variable that is missed there is a warning. */
+  readonly readsDotEnv: boolean;
+  /** The files that include the one being read. */
+  readonly includers: readonly string[];
 }
 
 /** Maximum nesting of `include` and `extends`. */
@@ -36,36 +56,32 @@ const DEPTH_MAX = 20;
 
 /** Parses a file into its documents; there is at least one. */
 export function parseDocuments(file: string, content: string, errors: CollectedErrors): MappingNode[] {
-  const tree = parseSkippingErrors(file, content, errors);
-  if (tree === null)
-    throw composeError({ file, line: 1, column: 1 }, 'the file is empty; it needs at least `services:`');
-  if (tree.kind !== 'mapping') {
-    throw composeError(tree.mark, 'the file must be a mapping with `services:` at its top level');
-  }
-  return [tree];
-}
-
-/** Interpolates a document's variables and resolves its `extends`. */
-export function resolveDocument(tree: MappingNode, reader: FileReader): MappingNode {
-  const filled = interpolateTree(tree, reader.environment, reader.warnings);
-  return extended(filled as MappingNode, tree.mark.file, reader);
-}
-
-function parseSkippingErrors(file: string, content: string, errors: CollectedErrors): YamlNode | null {
   errors.charactersRead += content.length;
-  const tree = parseYaml(file, content, (mark) => isErrorSite(errors, mark));
-  return tree === null ? null : withoutErrorSites(tree, errors);
+  const documents = parseYamlDocuments(file, content, (mark) => isErrorSite(errors, mark));
+  if (documents.length === 0)
+    throw composeError({ file, line: 1, column: 1 }, 'the file is empty; it needs at least `services:`');
+  return documents.map((document) => {
+    const tree = withoutErrorSites(document, errors);
+    if (tree.kind === 'mapping') return tree;
+    throw composeError(tree.mark, 'the file must be a mapping with `services:` at its top level');
+  });
 }
 
-function loadOther(path: string, mark: Mark, at: string, reader: FileReader): YamlNode {
-  const content = parsed(reader.readFile(path), mark, at);
-  return parseDocuments(path, Buffer.from(content).toString('utf8'), reader.errors)
-    .map((tree): YamlNode => resolveDocument(tree, { ...reader, directory: dirname(path) }))
-    .reduce(mergeFiles);
+/** Interpolates the documents, resolves their `include` and `extends`, and merges them. */
+export function resolveDocuments(documents: readonly MappingNode[], reader: FileReader): MappingNode {
+  const resolved = documents.map((tree): YamlNode => {
+    const filled = interpolateTree(tree, reader, reader.warnings) as MappingNode;
+    return extended(withIncluded(filled, reader), tree.mark.file, reader);
+  });
+  return mapping(resolved.reduce(mergeFiles), '');
 }
 
-function servicesOf(root: MappingNode): ReadonlyMap<string, MappingEntry> {
-  const node = get(root, 'services');
+function parseOther(path: string, mark: Mark, at: string, reader: FileReader): MappingNode[] {
+  return parseDocuments(path, decodeText(parsed(reader.readFile(path), mark, at)), reader.errors);
+}
+
+function entriesOf(root: MappingNode, section: string): ReadonlyMap<string, MappingEntry> {
+  const node = get(root, section);
   return node?.kind === 'mapping' ? node.entries : new Map<string, MappingEntry>();
 }
 
@@ -73,15 +89,23 @@ function withEntries(node: MappingNode, changes: Iterable<readonly [string, Mapp
   return { ...node, entries: new Map([...node.entries, ...changes]) };
 }
 
-function extended(root: MappingNode, file: string, reader: FileReader): MappingNode {
+function withServices(root: MappingNode, change: (service: YamlNode, name: string) => YamlNode): MappingNode {
   const services = get(root, 'services');
   if (services?.kind !== 'mapping') return root;
-  const done = [...services.entries].map(([name, entry]) => {
-    const value = extendedService(name, entry.value, root, [`${file} ${name}`], reader);
-    return [name, { ...entry, value }] as const;
-  });
-  const node = withEntries(services, done);
-  return withEntries(root, [['services', { mark: services.mark, value: node }]]);
+  const done = [...services.entries].map(
+    ([name, { mark, value }]) => [name, { mark, value: change(value, name) }] as const,
+  );
+  return withEntries(root, [['services', { mark: services.mark, value: withEntries(services, done) }]]);
+}
+
+/** `others` caches the files that `extends` names, by path: many services extend those of one file. */
+type ExtendsReader = FileReader & { readonly others: Map<string, MappingNode> };
+
+function extended(root: MappingNode, file: string, reader: FileReader): MappingNode {
+  const own = { ...reader, others: new Map<string, MappingNode>() };
+  return withServices(root, (service, name) =>
+    extendedService(name, service, root, [`${file} ${name}`], own),
+  );
 }
 
 /** Merges a service over the one that it extends. `chain` lists the services being resolved, to detect cycles. */
@@ -90,7 +114,7 @@ function extendedService(
   service: YamlNode,
   root: MappingNode,
   chain: readonly string[],
-  reader: FileReader,
+  reader: ExtendsReader,
 ): YamlNode {
   const from = service.kind === 'mapping' ? get(service, 'extends') : undefined;
   if (service.kind !== 'mapping' || from === undefined) return service;
@@ -101,7 +125,7 @@ function extendedService(
   const file = long === null ? undefined : optional(long, at, 'file', text);
   if (base === undefined) throw composeError(from.mark, `${at} needs a \`service\``);
   const path = file === undefined ? undefined : absolutePath(reader, file);
-  const other = path === undefined ? root : parseOther(path, from.mark, at, reader);
+  const other = path === undefined ? root : extendedFile(path, from.mark, at, reader);
   const key = `${path ?? from.mark.file} ${base}`;
   if (chain.includes(key) || chain.length > DEPTH_MAX) {
     throw composeError(
@@ -109,90 +133,141 @@ function extendedService(
       `${at}: the service extends itself, through ${[...chain, key].join(' -> ')}`,
     );
   }
-  const found = servicesOf(other).get(base);
+  const services = entriesOf(other, 'services');
+  const found = services.get(base);
   if (found === undefined) {
     const where = path === undefined ? '' : ` in ${path}`;
-    const near = didYouMean(base, servicesOf(other).keys());
-    throw composeError(from.mark, `${at}: no such service "${base}"${where}.${near}`);
+    throw composeError(
+      from.mark,
+      `${at}: no such service "${base}"${where}.${didYouMean(base, services.keys())}`,
+    );
   }
   const inner = path === undefined ? reader : { ...reader, directory: dirname(path) };
   const whole = extendedService(base, found.value, other, [...chain, key], inner);
-  const rebased = path === undefined ? whole : rebaseService(whole, { ...reader, directory: dirname(path) });
   const entries = new Map(service.entries);
   entries.delete('extends');
-  return mergeService(rebased, { ...service, entries }, name);
+  const inherited = withoutOverrides(path === undefined ? whole : rebaseService(whole, inner));
+  return mergeObject(inherited, { ...service, entries }, 'services', name);
 }
 
-/** Parses and interpolates another file without resolving its `extends`. */
-function parseOther(path: string, mark: Mark, at: string, reader: FileReader): MappingNode {
-  const content = parsed(reader.readFile(path), mark, at);
-  const tree = parseSkippingErrors(path, Buffer.from(content).toString('utf8'), reader.errors);
-  if (tree?.kind !== 'mapping') throw composeError(mark, `${at}: ${path} contains no services`);
-  return interpolateTree(tree, reader.environment, reader.warnings) as MappingNode;
+/** The tags of a service apply to that service alone, not to those that extend it. */
+function withoutOverrides(node: YamlNode): YamlNode {
+  const tag = node.tag === '!override' ? '' : node.tag;
+  if (node.kind !== 'mapping') return { ...node, tag };
+  const kept = [...node.entries].filter(([, { value }]) => value.tag !== '!reset');
+  const entries = new Map(
+    kept.map(([key, { mark, value }]) => [key, { mark, value: withoutOverrides(value) }]),
+  );
+  return { ...node, tag, entries };
 }
 
-/** Merges the included files into `root`. */
-export function withIncluded(root: MappingNode, reader: FileReader, depth = 0): MappingNode {
+/** Another file, interpolated, without resolving its `extends`. */
+function extendedFile(path: string, mark: Mark, at: string, reader: ExtendsReader): MappingNode {
+  return reader.others.getOrInsertComputed(path, () => {
+    const documents = parseOther(path, mark, at, reader).map((tree) =>
+      interpolateTree(tree, reader, reader.warnings),
+    );
+    return mapping(documents.reduce(mergeFiles), at);
+  });
+}
+
+const SECTIONS = ['services', 'networks', 'volumes', 'secrets', 'configs'];
+
+/** Adds the objects of the included files to `root`. */
+function withIncluded(root: MappingNode, reader: FileReader): MappingNode {
   const node = get(root, 'include');
-  if (node === undefined) return root;
   const entries = new Map(root.entries);
   entries.delete('include');
-  let result: MappingNode = { ...root, entries };
+  if (node === undefined) return { ...root, entries };
   if (node.kind !== 'sequence') throw composeError(node.mark, '`include` must be a list of files');
-  if (depth > DEPTH_MAX) throw composeError(node.mark, '`include`: the files include one another');
-  node.items.forEach((item, i) => {
+  const files = node.items.map((item, i) => {
     // Already reported. Stop here: without the file's declarations, every use of them would be an error too.
     if (containsError(item)) throw composeError(item.mark, `include[${i}] is invalid`);
-    result = joined(result, readIncluded(item, `include[${i}]`, reader, depth));
+    return readIncluded(item, `include[${i}]`, reader);
   });
-  return result;
+  for (const section of SECTIONS) {
+    const nodes = [root, ...files].flatMap((file) => optional(file, '', section, mapping) ?? []);
+    const [first] = nodes;
+    if (first === undefined) continue;
+    const objects = new Map<string, MappingEntry>();
+    for (const [name, entry] of nodes.flatMap((one) => [...one.entries])) {
+      const earlier = objects.get(name);
+      if (earlier === undefined) objects.set(name, entry);
+      else objects.set(name, { ...earlier, value: mergeObject(entry.value, earlier.value, section, name) });
+    }
+    entries.set(section, { mark: first.mark, value: { ...first, entries: objects } });
+  }
+  return { ...root, entries };
 }
 
-function readIncluded(item: YamlNode, at: string, reader: FileReader, depth: number): MappingNode {
+function readIncluded(item: YamlNode, at: string, reader: FileReader): MappingNode {
   const long = item.kind === 'mapping' ? item : null;
   if (long !== null) checkKeys(long, at, includeKeys, reader.warnings);
   const files = long === null ? [text(item, at)] : (optional(long, at, 'path', textOrList) ?? []);
   const paths = files.map((file) => absolutePath(reader, file));
   const [first] = paths;
   if (first === undefined) throw composeError(item.mark, `${at} needs a \`path\``);
+  if (reader.includers.includes(first) || reader.includers.length > DEPTH_MAX)
+    throw composeError(item.mark, '`include`: the files include one another');
   const own = long === null ? undefined : optional(long, at, 'project_directory', text);
   const directory = own === undefined ? dirname(first) : absolutePath(reader, own);
-  const variables = new Map<string, string>();
-  for (const file of (long === null ? undefined : optional(long, at, 'env_file', textOrList)) ?? []) {
-    const content = parsed(reader.readFile(absolutePath(reader, file)), item.mark, at);
-    for (const [name, value] of parsed(parseVariables(content, reader.environment), item.mark, file)) {
-      variables.set(name, value);
-    }
-  }
-  // The caller's environment takes precedence over the include's `env_file`.
-  const environment: Lookup = (name) => reader.environment(name) ?? variables.get(name);
-  const inner = { ...reader, environment, directory };
-  const merged = paths
-    .map((path) => loadOther(path, item.mark, at, inner))
-    .reduce((base, next) => mergeFiles(base, next));
-  return rebaseFile(withIncluded(mapping(merged, at), inner, depth + 1), inner);
+  const named = long === null ? undefined : optional(long, at, 'env_file', textOrList);
+  const variables =
+    named === undefined
+      ? withDotEnv(directory, item.mark, at, reader)
+      : withFiles(named, item.mark, at, reader);
+  const inner = { ...reader, ...variables, directory, includers: [...reader.includers, first] };
+  const tree = resolveDocuments(
+    paths.flatMap((path) => parseOther(path, item.mark, at, inner)),
+    inner,
+  );
+  checkKeys(tree, '', rootKeys, reader.warnings);
+  const inherits: Lookup = (name) =>
+    reader.environment(name) === undefined ? inner.environment(name) : undefined;
+  return withServices(rebaseFile(tree, inner), (service) => withInherited(service, inherits));
 }
 
-const SECTIONS = ['services', 'networks', 'volumes', 'secrets', 'configs'];
+/** The caller's variables, and below them those of the files. */
+function withFiles(paths: readonly string[], mark: Mark, at: string, reader: FileReader): Variables {
+  const files = paths.map((file) => ({
+    file,
+    content: parsed(reader.readFile(absolutePath(reader, file)), mark, at),
+  }));
+  const { notes, ...variables } = parsed(withVariableFiles(reader, files), mark, at);
+  for (const note of notes) warn(reader.warnings, mark, at, note);
+  return variables;
+}
 
-/** Adds the included file's objects to `root`; a duplicate name is an error. */
-function joined(root: MappingNode, included: MappingNode): MappingNode {
-  const changes: [string, MappingEntry][] = [];
-  for (const section of SECTIONS) {
-    const theirs = get(included, section);
-    if (theirs?.kind !== 'mapping') continue;
-    const ours = get(root, section) ?? { ...theirs, entries: new Map<string, MappingEntry>() };
-    if (ours.kind !== 'mapping') continue;
-    for (const [name, entry] of theirs.entries) {
-      const clash = ours.entries.get(name);
-      if (clash === undefined || clash.value === entry.value) continue;
-      const where = `${entry.mark.file}:${entry.mark.line}`;
-      throw composeError(
-        clash.mark,
-        `${section}.${name} is also in the included ${where}; rename one of them`,
-      );
-    }
-    changes.push([section, { mark: ours.mark, value: withEntries(ours, theirs.entries) }]);
-  }
-  return withEntries(root, changes);
+function withDotEnv(directory: string, mark: Mark, at: string, reader: FileReader): Variables {
+  const { environment, formerEnvironment } = reader;
+  const file = join(directory, '.env');
+  const content = reader.readFile(file);
+  if (!content.ok) return { environment, formerEnvironment };
+  if (reader.readsDotEnv) return withFiles([file], mark, at, reader);
+  const unread = withVariableFiles(reader, [{ file, content: content.value }]);
+  const warned = new Set<string>();
+  const warning: Lookup = (name) => {
+    const value = environment(name);
+    if (value !== undefined || !unread.ok || unread.value.environment(name) === undefined) return value;
+    if (!warned.has(name))
+      warn(reader.warnings, mark, at, `${file} defines ${name} but is not read; name it in \`env_file\``);
+    warned.add(name);
+    return undefined;
+  };
+  return { environment: warning, formerEnvironment };
+}
+
+/** Fills the names without a value in `environment`, since the include's variables are unknown after this file. */
+function withInherited(service: YamlNode, lookup: Lookup): YamlNode {
+  const entry = service.kind === 'mapping' ? service.entries.get('environment') : undefined;
+  const variables = entry === undefined ? undefined : asMapping(entry.value);
+  if (service.kind !== 'mapping' || entry === undefined || variables?.kind !== 'mapping') return service;
+  const filled = [...variables.entries].flatMap(([name, { mark, value: node }]): [string, MappingEntry][] => {
+    const value = isNull(node) && node.tag === '' ? lookup(name) : undefined;
+    return value === undefined
+      ? []
+      : [[name, { mark, value: { kind: 'scalar', value, text: value, mark, tag: '' } }]];
+  });
+  if (filled.length === 0) return service;
+  return withEntries(service, [['environment', { ...entry, value: withEntries(variables, filled) }]]);
 }

@@ -1,12 +1,29 @@
 /** Interpolates variables in the values of a compose file. Keys, `version` and top-level `x-` fields are skipped. */
 import { composeError } from './compose-error.ts';
-import type { Warnings } from './yaml/reader.ts';
-import { substitute, type Lookup } from './substitute.ts';
-import type { MappingEntry, YamlNode } from './yaml/tree.ts';
+import { substitute } from './substitute.ts';
+import type { Variables } from './variables.ts';
+import { warn, type Warnings } from './yaml/reader.ts';
+import type { MappingEntry, ScalarNode, YamlNode } from './yaml/tree.ts';
 
 /** The tree with its variables replaced. Results are strings, which the readers also accept for numbers. */
-export function interpolateTree(root: YamlNode, lookup: Lookup, warnings: Warnings, at = ''): YamlNode {
+export function interpolateTree(root: YamlNode, variables: Variables, warnings: Warnings, at = ''): YamlNode {
   const warned = new Set<string>();
+  const fill = (node: ScalarNode, template: string, path: string): ScalarNode => {
+    const result = substitute(template, variables.environment);
+    if (!result.ok) throw composeError(node.mark, `${path}: ${result.reason}`, { missing: result.missing });
+    const { text, unset } = result.value;
+    for (const name of unset) {
+      if (warned.has(name)) continue;
+      warned.add(name);
+      const { file, line } = node.mark;
+      const message = `the variable ${name} is not set; using an empty string`;
+      warnings.push({ file, line, key: path, message, unsetVariable: name });
+    }
+    const filled = { ...node, value: text, text };
+    const former = substitute(template, variables.formerEnvironment, 'former');
+    if (!former.ok || former.value.text === text) return filled;
+    return { ...filled, former: { ...node, value: former.value.text, text: former.value.text } };
+  };
   const visit = (node: YamlNode, path: string): YamlNode => {
     if (node.kind === 'sequence') {
       return { ...node, items: node.items.map((item, i) => visit(item, `${path}[${i}]`)) };
@@ -20,17 +37,15 @@ export function interpolateTree(root: YamlNode, lookup: Lookup, warnings: Warnin
       }
       return { ...node, entries };
     }
-    if (typeof node.value !== 'string' || !node.value.includes('$')) return node;
-    const result = substitute(node.value, lookup);
-    if (!result.ok) throw composeError(node.mark, `${path}: ${result.reason}`, { missing: result.missing });
-    for (const name of result.value.unset) {
-      if (warned.has(name)) continue;
-      warned.add(name);
-      const { file, line } = node.mark;
-      const message = `the variable ${name} is not set; using an empty string`;
-      warnings.push({ file, line, key: path, message, unsetVariable: name });
-    }
-    return { ...node, value: result.value.text, text: result.value.text };
+    if (typeof node.value !== 'string') return node;
+    if (node.value.includes('\uFFFD'))
+      warn(
+        warnings,
+        node.mark,
+        path,
+        'a character is not valid UTF-8 and was replaced; save the file as UTF-8',
+      );
+    return node.value.includes('$') ? fill(node, node.value, path) : node;
   };
   return visit(root, at);
 }

@@ -46,6 +46,8 @@ export interface LoadContext {
   /** Collects the bind mounts of the service that is being read. */
   readonly binds?: Omit<StackBind, 'service'>[];
   readonly environment: Lookup;
+  /** The variables as 0.1.0 read them. */
+  readonly formerEnvironment: Lookup;
   readonly readFile: ReadFile;
   /** Absolute directory of the first compose file; the base of relative paths. */
   readonly directory: string;

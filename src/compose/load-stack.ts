@@ -5,6 +5,7 @@
  * Invariant: every error names the file, line and key, and a setting that a cluster cannot honor produces a warning.
  */
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
+import type { FormerPayload, FormerValue } from '../model/stack/definition.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { predefinedNetwork } from '../model/network/predefined-networks.ts';
 import { parseConfigSpec, parseNetworkSpec, parseSecretSpec } from '../model/validation/objects.ts';
@@ -20,8 +21,10 @@ import {
 } from './declarations.ts';
 import { readCollectingErrors, type CollectedErrors } from './collect-errors.ts';
 import type { Declared, LoadContext, NamedObject, ReadFile, StackBind } from './load-context.ts';
-import { dropResets, mergeFiles } from './merge-files.ts';
-import { parseDocuments, resolveDocument, withIncluded } from './includes.ts';
+import { dropResets } from './merge-files.ts';
+import { parseDocuments, resolveDocuments } from './includes.ts';
+import { formerPayloadsOf, formerValuesOf } from './former/values.ts';
+import { tracked, warnOfUnread } from './yaml/unread.ts';
 import { interpolateTree } from './interpolate.ts';
 import { activeProfiles, withProfiles } from './profiles.ts';
 import {
@@ -31,6 +34,7 @@ import {
   mapping,
   optional,
   text,
+  warn,
   type StackWarning,
   type Warnings,
 } from './yaml/reader.ts';
@@ -60,6 +64,12 @@ export interface LoadStackInput {
   /** The active profiles; `*` is all of them. If there are none, COMPOSE_PROFILES in `environment` applies. */
   readonly profiles?: readonly string[];
   readonly environment: Lookup;
+  /** The variables as 0.1.0 read them, if some come from files. */
+  readonly formerEnvironment?: Lookup;
+  /** Warnings about the files of those variables, for the caller to report. */
+  readonly notes?: readonly string[];
+  /** Whether an included project's `.env` is read, as Compose does. */
+  readonly readsDotEnv?: boolean;
   readonly readFile: ReadFile;
   /** Absolute directory of the first file; the base of relative paths. */
   readonly directory: string;
@@ -94,6 +104,9 @@ export interface StackPlan {
   };
   /** Names of the secrets and configs that get a new version when their content changes (file-versions.ts). */
   readonly versioned: { readonly secrets: ReadonlySet<string>; readonly configs: ReadonlySet<string> };
+  /** Values that 0.1.0 read differently; a deployed service keeps them (stack/former-values.ts). */
+  readonly formerValues: readonly FormerValue[];
+  readonly formerPayloads: readonly FormerPayload[];
   readonly warnings: readonly StackWarning[];
 }
 
@@ -124,15 +137,17 @@ export function loadStack(input: LoadStackInput): StackPlan {
 }
 
 function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: Warnings): StackPlan {
-  const { root, stack, environment, disabled } = readTree(input, warnings, errors);
+  const { root: tree, stack, environment, disabled } = readTree(input, warnings, errors);
+  const root = tracked(tree);
   checkKeys(root, '', rootKeys, warnings);
   checkStackName(stack);
-  checkVersion(root);
+  checkVersion(root, warnings);
   const context: LoadContext = {
     stack,
     services: new Set(optional(root, '', 'services', (node, path) => mapping(node, path).entries.keys())),
     warnings,
     environment,
+    formerEnvironment: input.formerEnvironment ?? input.environment,
     readFile: input.readFile,
     directory: input.directory,
     home: input.home,
@@ -159,10 +174,14 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   const ofNodes = [...used].flatMap((name) =>
     specs.some((spec) => spec.name === name) ? [] : (predefinedNetwork(name) ?? []),
   );
+  const builds = readBuilds(root, context, services);
+  warnOfUnread(root, warnings);
   return {
     name: stack,
     services,
-    builds: readBuilds(root, context, services),
+    builds,
+    formerValues: formerValuesOf(tree, services, context),
+    formerPayloads: formerPayloadsOf(tree, declared, context),
     disabledServices: [...disabled.keys()].map((key) => `${stack}_${key}`),
     binds,
     relativeBinds: binds.filter(({ isRelative }) => isRelative),
@@ -232,29 +251,25 @@ export function readTree(input: LoadStackInput, warnings: Warnings, errors: Coll
   const stack = input.stack ?? nameIn(files, input.environment) ?? input.fallbackName ?? '';
   const environment: Lookup = (name) =>
     input.environment(name) ?? (name === 'COMPOSE_PROJECT_NAME' && stack !== '' ? stack : undefined);
-  const reader = { readFile, environment, directory, home, warnings, errors };
-  const merged = files.map((file): YamlNode => resolveDocument(file, reader)).reduce(mergeFiles);
-  const whole = mapping(dropResets(withIncluded(mapping(merged, ''), reader)), '');
+  const { formerEnvironment = input.environment, readsDotEnv = false } = input;
+  const variables = { environment, formerEnvironment, readsDotEnv };
+  const reader = { ...variables, readFile, directory, home, warnings, errors, includers: [] };
+  const whole = mapping(dropResets(resolveDocuments(files, reader)), '');
   return { ...withProfiles(whole, activeProfiles(input.profiles, environment)), stack, environment };
 }
 
 /** The last `name` that is not empty. It is read first, because the rest of the files may refer to it. */
 function nameIn(files: readonly MappingNode[], environment: Lookup): string | undefined {
   const read = (node: YamlNode, path: string): string =>
-    text(interpolateTree(node, environment, [], path), path);
+    text(interpolateTree(node, { environment, formerEnvironment: environment }, [], path), path);
   return files.map((file) => optional(file, '', 'name', read) ?? '').findLast((name) => name !== '');
 }
 
-/** Accepts `version` 2.x, 3.x or none, as in the Compose specification. */
-function checkVersion(root: MappingNode): void {
+/** `version` is obsolete in the Compose specification, which covers 2.x and 3.x. */
+function checkVersion(root: MappingNode, warnings: Warnings): void {
   const node = get(root, 'version');
-  if (node === undefined) return;
-  const version = node.kind === 'scalar' ? node.text : '';
-  if (/^3(\.[0-9]+)?$/.test(version) || /^2(\.[0-9]+)?$/.test(version)) return;
-  throw composeError(
-    node.mark,
-    `version "${version}" is not a Compose file version; remove the key or write "3.8"`,
-  );
+  if (node === undefined || (node.kind === 'scalar' && /^[23](\.[0-9]+)?$/.test(node.text))) return;
+  warn(warnings, node.mark, 'version', 'ignored: there is no such Compose file version; remove the key');
 }
 
 function checkStackName(stack: string): void {
@@ -282,7 +297,15 @@ function readServices(
   const read: ReadService[] = [];
   const binds: StackBind[] = [];
   for (const [name, entry] of mapping(node, 'services').entries) {
-    if (name.startsWith('x-')) continue;
+    if (name.startsWith('x-')) {
+      warn(
+        context.warnings,
+        entry.mark,
+        `services.${name}`,
+        'not deployed: a name that starts with "x-" is an extension',
+      );
+      continue;
+    }
     if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(name))
       throw composeError(
         entry.mark,

@@ -1,48 +1,31 @@
 /**
- * Merges compose files: later scalars win, mappings merge and lists append. Exceptions within a service:
- *
- * - `command`, `entrypoint` and a health check's `test` are replaced.
- * - `environment`, `labels`, `networks` and `depends_on` merge by name, in either syntax.
- * - Volumes merge by target; secrets and configs by source.
- * - `logging` is replaced if the driver differs.
+ * Merges compose files, and a service over the one it extends, as Compose does: later scalars win, mappings merge, and
+ * lists append what they lack. {@link RULES} has the exceptions.
  *
  * `!reset` drops a key of the earlier file, and `!override` replaces its whole value.
  */
 import { containsError } from './collect-errors.ts';
 import { longDependsOn } from './service/depends-on.ts';
 import { podKeys } from './service/keys.ts';
-import type { MappingEntry, MappingNode, SequenceNode, YamlNode } from './yaml/tree.ts';
+import type { MappingEntry, MappingNode, ScalarNode, SequenceNode, YamlNode } from './yaml/tree.ts';
 
-const REPLACED = new Set(['command', 'entrypoint', 'test']);
-const BY_NAME = new Set([
-  'environment',
-  'labels',
-  'networks',
-  'sysctls',
-  'extra_hosts',
-  'options',
-  'driver_opts',
-]);
-const IDENTITY: Readonly<Record<string, string>> = {
-  volumes: 'target',
-  secrets: 'source',
-  configs: 'source',
-};
+type Rule = (base: YamlNode, override: YamlNode, path: readonly string[]) => YamlNode;
 
 /** Merges two files' trees. */
 export function mergeFiles(base: YamlNode, override: YamlNode): YamlNode {
   return mergeNodes(base, override, []);
 }
 
-/** Merges a service over the one it extends. */
-export function mergeService(base: YamlNode, override: YamlNode, name: string): YamlNode {
-  return mergeNodes(base, override, ['services', name]);
+/** Merges an object of a top-level section over another. */
+export function mergeObject(base: YamlNode, override: YamlNode, section: string, name: string): YamlNode {
+  return mergeNodes(base, override, [section, name]);
 }
 
-/** Removes the keys tagged `!reset`; call it after all files are merged. */
+/** Removes the keys and items tagged `!reset`; call it after all files are merged. */
 export function dropResets(node: YamlNode): YamlNode {
-  if (node.kind === 'sequence') return { ...node, items: node.items.map(dropResets) };
   if (node.kind === 'scalar') return node;
+  if (node.kind === 'sequence')
+    return { ...node, items: node.items.filter(({ tag }) => tag !== '!reset').map(dropResets) };
   const entries = new Map<string, MappingEntry>();
   for (const [key, entry] of node.entries) {
     if (entry.value.tag !== '!reset') entries.set(key, { mark: entry.mark, value: dropResets(entry.value) });
@@ -52,82 +35,228 @@ export function dropResets(node: YamlNode): YamlNode {
 
 function mergeNodes(base: YamlNode, override: YamlNode, path: readonly string[]): YamlNode {
   if (override.tag === '!reset' || override.tag === '!override') return override;
-  if (override.kind === 'scalar' && override.value === null) return base;
-  const key = path.at(-1) ?? '';
-  const inService = path[0] === 'services' && path.length >= 3;
-  if (inService && path.length === 3 && key === 'depends_on')
-    return mergeMappings(longDependsOn(base), longDependsOn(override), path);
-  if (inService && BY_NAME.has(key)) return mergeMappings(asMapping(base), asMapping(override), path);
-  if (key === 'logging' && driverDiffers(base, override)) return override;
-  if (base.kind === 'mapping' && override.kind === 'mapping') return mergeMappings(base, override, path);
-  if (base.kind === 'sequence' && override.kind === 'sequence') {
-    return inService && REPLACED.has(key) ? override : mergeSequences(base, override, path);
-  }
-  return override;
+  // The earlier value is gone for good, also from the files that this result is merged over later.
+  if (base.tag === '!reset') return isEmpty(override) ? base : { ...override, tag: '!override' };
+  const rule = RULES.get(patternOf(path)) ?? mergeAlike;
+  if (isEmpty(override) && rule !== replace) return base;
+  const merged = rule(base, override, path);
+  return base.tag === '!override' ? { ...merged, tag: base.tag } : merged;
 }
 
-function mergeMappings(base: YamlNode, override: YamlNode, path: readonly string[]): YamlNode {
-  if (base.kind !== 'mapping' || override.kind !== 'mapping') return override;
+/** The path without the object's name. A container of a pod merges like a service. */
+function patternOf([section = '', , ...rest]: readonly string[]): string {
+  const isInPod = rest.length > 2 && Object.values<string>(podKeys).includes(rest[0] ?? '');
+  return [section, ...(isInPod ? rest.slice(2) : rest)].join('.');
+}
+
+function isEmpty(node: YamlNode): node is ScalarNode & { readonly value: null } {
+  return node.kind === 'scalar' && node.value === null;
+}
+
+const mergeAlike: Rule = (base, override, path) => {
+  if (base.kind === 'mapping' && override.kind === 'mapping')
+    return mergeMappings(base, override, path, mergeNodes);
+  if (base.kind === 'sequence' && override.kind === 'sequence') return mergeSequences(base, override, textOf);
+  return override;
+};
+
+/** Even an empty value replaces the earlier one, which 0.1.0 kept. */
+const replace: Rule = (base, override) => (isEmpty(override) ? { ...override, former: base } : override);
+
+/** A mapping, or a list of `name=value` or of names. `merge` decides between two values of one name. */
+function byName(merge: Rule): Rule {
+  return (base, override, path) => {
+    const [earlier, later] = [asMapping(base), asMapping(override)];
+    return earlier.kind === 'mapping' && later.kind === 'mapping'
+      ? mergeMappings(earlier, later, path, merge)
+      : override;
+  };
+}
+
+/** A list, or its only item. An item replaces the earlier one with the same identity. */
+function byIdentity(identity: (item: YamlNode) => string | undefined): Rule {
+  return (base, override) => mergeSequences(asSequence(base), asSequence(override), identity);
+}
+
+/** Compose adds the addresses of a host to its earlier ones. */
+const mergeHosts: Rule = (base, override) => mergeSequences(hostList(base), hostList(override), textOf);
+
+/** The options of one driver mean nothing to another. */
+const mergeLogging: Rule = (base, override, path) => {
+  const [before, after] = [member(base, 'driver'), member(override, 'driver')];
+  return before !== undefined && after !== undefined && before !== after
+    ? override
+    : mergeAlike(base, override, path);
+};
+
+const mergeDependencies: Rule = (base, override, path) =>
+  mergeAlike(longDependsOn(base), longDependsOn(override), path);
+
+const mergeBuild: Rule = (base, override, path) => mergeAlike(longBuild(base), longBuild(override), path);
+
+/** Only the later file's subnets remain, each merged over the earlier entry for the same subnet. */
+const mergeSubnets: Rule = (base, override, path) => {
+  if (base.kind !== 'sequence' || override.kind !== 'sequence') return override;
+  const items = override.items.map((item) => {
+    const earlier = base.items.find((other) => member(other, 'subnet') === member(item, 'subnet'));
+    return earlier === undefined ? item : mergeAlike(earlier, item, [...path, '']);
+  });
+  return { ...override, items };
+};
+
+const inService = (rule: Rule, ...keys: readonly string[]): [string, Rule][] =>
+  keys.map((key) => [`services.${key}`, rule]);
+
+const RULES: ReadonlyMap<string, Rule> = new Map([
+  ...inService(replace, 'command', 'entrypoint', 'healthcheck.test'),
+  ...inService(byName(replace), 'environment', 'labels', 'annotations', 'sysctls', 'deploy.labels'),
+  ...inService(byName(replace), 'build.args', 'build.labels', 'build.additional_contexts', 'build.ssh'),
+  ...inService(byName(mergeNodes), 'networks', 'logging.options'),
+  ...inService(mergeDependencies, 'depends_on'),
+  ...inService(byIdentity(textOf), 'dns', 'dns_search', 'dns_opt', 'label_file'),
+  ...inService(
+    byIdentity((item) => member(item, 'path') ?? textOf(item)),
+    'env_file',
+  ),
+  ...inService(
+    byIdentity((item) => textOf(item)?.split(':')[0]),
+    'tmpfs',
+  ),
+  ...inService(byIdentity(mountTarget), 'volumes', 'devices'),
+  ...inService(
+    byIdentity((item) => fileTarget(item, '/run/secrets/')),
+    'secrets',
+    'build.secrets',
+  ),
+  ...inService(
+    byIdentity((item) => fileTarget(item, '/')),
+    'configs',
+  ),
+  ...inService(byIdentity(portIdentity), 'ports'),
+  ...inService(mergeHosts, 'extra_hosts', 'build.extra_hosts'),
+  ...inService(mergeLogging, 'logging'),
+  ...inService(mergeBuild, 'build'),
+  ...['networks', 'volumes', 'secrets', 'configs'].map(
+    (section) => [`${section}.labels`, byName(replace)] as const,
+  ),
+  ['networks.ipam.config', mergeSubnets],
+]);
+
+function mergeMappings(
+  base: MappingNode,
+  override: MappingNode,
+  path: readonly string[],
+  merge: Rule,
+): MappingNode {
   const entries = new Map(base.entries);
   for (const [key, entry] of override.entries) {
     const earlier = entries.get(key);
-    const value =
-      earlier === undefined ? entry.value : mergeNodes(earlier.value, entry.value, [...path, key]);
+    const value = earlier === undefined ? entry.value : merge(earlier.value, entry.value, [...path, key]);
     entries.set(key, { mark: entry.mark, value });
   }
   return { ...override, entries };
 }
 
-function mergeSequences(base: SequenceNode, override: SequenceNode, path: readonly string[]): SequenceNode {
-  const depth = Object.values<string>(podKeys).includes(path[2] ?? '') ? 5 : 3;
-  const identity = path[0] === 'services' && path.length === depth ? IDENTITY[path.at(-1) ?? ''] : undefined;
+/** An item without an identity is known by its location, so that a file which is read twice adds it once. */
+function mergeSequences(
+  base: SequenceNode,
+  override: SequenceNode,
+  identity: (item: YamlNode) => string | undefined,
+): SequenceNode {
+  const keyOf = (item: YamlNode): string =>
+    identity(item) ?? `${item.mark.file}:${item.mark.line}:${item.mark.column}`;
   const items = [...base.items];
+  const indexes = new Map(items.map((item, i) => [keyOf(item), i]));
   for (const item of override.items) {
-    const name = identityOf(item, identity);
-    const index = items.findIndex((other) => identityOf(other, identity) === name);
-    if (index < 0) items.push(item);
-    else items[index] = item;
+    if (item.tag === '!reset') continue;
+    const index = indexes.get(keyOf(item)) ?? items.length;
+    indexes.set(keyOf(item), index);
+    items[index] = item;
   }
   return { ...override, items };
 }
 
-/** The merge key of a list item: its text or its identifying member, or else its location, which is unique. */
-function identityOf(item: YamlNode, identity: string | undefined): string {
-  if (item.kind === 'scalar') return identity === 'target' ? volumeTarget(item.text) : item.text;
-  if (item.kind === 'mapping' && identity !== undefined) {
-    const value = item.entries.get(identity)?.value;
-    if (value?.kind === 'scalar') return value.text;
-  }
-  return `${item.mark.file}:${item.mark.line}:${item.mark.column}`;
+function textOf(node: YamlNode | undefined): string | undefined {
+  return node?.kind === 'scalar' && node.value !== null ? node.text : undefined;
 }
 
-function volumeTarget(short: string): string {
-  const sections = short.split(':');
-  return sections.length === 1 ? short : (sections[1] ?? short);
+function member(node: YamlNode, key: string): string | undefined {
+  return node.kind === 'mapping' ? textOf(node.entries.get(key)?.value) : undefined;
 }
 
-/** `[A=b, C]` as `{A: b, C: null}`. */
-function asMapping(node: YamlNode): YamlNode {
+function mountTarget(item: YamlNode): string | undefined {
+  const [first, second] =
+    textOf(item)
+      ?.replace(/^[A-Za-z]:(?=\\)/, '')
+      .split(':') ?? [];
+  return (member(item, 'target') ?? second ?? first)?.replace(/(.)\/+$/, '$1');
+}
+
+function fileTarget(item: YamlNode, directory: string): string | undefined {
+  const target = member(item, 'target') ?? member(item, 'source') ?? textOf(item);
+  return target === undefined || target.startsWith('/') ? target : directory + target;
+}
+
+/** `address:published:target/protocol`, in either syntax. */
+function portIdentity(item: YamlNode): string | undefined {
+  const parts = ['host_ip', 'published', 'target'].flatMap((key) => member(item, key) ?? []);
+  const short = textOf(item) ?? `${parts.join(':')}/${member(item, 'protocol') ?? 'tcp'}`;
+  return short.toLowerCase().replace(/\/tcp$/, '');
+}
+
+function asSequence(node: YamlNode): SequenceNode {
+  if (node.kind === 'sequence') return node;
+  return { kind: 'sequence', items: isEmpty(node) ? [] : [node], mark: node.mark, tag: '' };
+}
+
+/** `[A=b, C]` as `{A: b, C: null}`; any other node as it is. */
+export function asMapping(node: YamlNode): YamlNode {
   if (node.kind !== 'sequence') return node;
   const entries = new Map<string, MappingEntry>();
   for (const item of node.items) {
     if (item.kind !== 'scalar') return node;
-    if (containsError(item)) continue;
-    const split = /^([^=:]+)[=:](.*)$/s.exec(item.text);
-    const separated = item.text.includes('=') ? /^([^=]*)=(.*)$/s.exec(item.text) : split;
-    const key = separated?.[1] ?? item.text;
-    const value = separated?.[2] ?? null;
-    entries.set(key, { mark: item.mark, value: { ...item, value, text: value ?? '' } });
+    if (containsError(item) || item.tag === '!reset') continue;
+    const equals = item.text.indexOf('=', 1);
+    entries.set(equals < 0 ? item.text : item.text.slice(0, equals), {
+      mark: item.mark,
+      value: valuePart(item),
+    });
   }
-  const result: MappingNode = { kind: 'mapping', entries, mark: node.mark, tag: node.tag };
-  return result;
+  return { kind: 'mapping', entries, mark: node.mark, tag: node.tag };
 }
 
-function driverDiffers(base: YamlNode, override: YamlNode): boolean {
-  const driver = (node: YamlNode): string | undefined => {
-    const value = node.kind === 'mapping' ? node.entries.get('driver')?.value : undefined;
-    return value?.kind === 'scalar' ? value.text : undefined;
+function valuePart({ former, ...item }: ScalarNode): ScalarNode {
+  const equals = item.text.indexOf('=', 1);
+  const value = equals < 0 ? null : item.text.slice(equals + 1);
+  return {
+    ...item,
+    value,
+    text: value ?? '',
+    ...(former?.kind === 'scalar' ? { former: valuePart(former) } : {}),
   };
-  const [before, after] = [driver(base), driver(override)];
-  return before !== undefined && after !== undefined && before !== after;
+}
+
+/** `extra_hosts` as a list of `host=address`. */
+function hostList(node: YamlNode): SequenceNode {
+  const written = (item: YamlNode, change: (text: string) => string): YamlNode =>
+    item.kind === 'scalar' ? { ...item, value: change(item.text), text: change(item.text) } : item;
+  const items =
+    node.kind === 'mapping'
+      ? [...node.entries].flatMap(([host, { value }]) =>
+          asSequence(value).items.map((item) => written(item, (address) => `${host}=${address}`)),
+        )
+      : asSequence(node).items.map((item) => written(item, (text) => text.replace(/[:=]/, '=')));
+  return { kind: 'sequence', items, mark: node.mark, tag: '' };
+}
+
+/** `build: dir` as `build: {context: dir}`. */
+export function longBuild(node: YamlNode): YamlNode {
+  if (node.kind !== 'scalar' || node.value === null) return node;
+  const { mark, tag } = node;
+  return {
+    kind: 'mapping',
+    entries: new Map([['context', { mark, value: { ...node, tag: '' } }]]),
+    mark,
+    tag,
+  };
 }

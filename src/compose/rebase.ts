@@ -1,6 +1,8 @@
 /** Makes the relative paths in an included or extended compose file absolute, against that file's directory. */
 import type { LoadContext } from './load-context.ts';
+import { asMapping, longBuild } from './merge-files.ts';
 import { absolutePath } from './paths.ts';
+import { isRemoteContext } from './service/build.ts';
 import type { MappingEntry, MappingNode, YamlNode } from './yaml/tree.ts';
 
 type Base = Pick<LoadContext, 'directory' | 'home'>;
@@ -12,12 +14,9 @@ const file: Change = (node, base) => {
   return { ...node, text: path, value: path, ...(path === node.text ? {} : { wasRelative: true }) };
 };
 
-const hostPath: Change = (node, base) =>
-  node.kind === 'scalar' && /^\.{1,2}(\/|$)/.test(node.text) ? file(node, base) : node;
-
 /** The source of a short volume, when it is a relative path. */
 const shortVolume: Change = (node, base) => {
-  if (node.kind !== 'scalar' || !/^\.{1,2}(\/|:)/.test(node.text)) return node;
+  if (node.kind !== 'scalar' || !/^\.[^:]*:/.test(node.text)) return node;
   const [source = '', ...rest] = node.text.split(':');
   const value = [absolutePath(base, source), ...rest].join(':');
   return { ...node, text: value, value, wasRelative: true };
@@ -57,7 +56,25 @@ function values(change: Change): Change {
       : node;
 }
 
-const longVolume = members({ source: hostPath });
+const longVolume: Change = (node, base) => {
+  const type = node.kind === 'mapping' ? node.entries.get('type')?.value : undefined;
+  return type?.kind === 'scalar' && type.text === 'bind' ? members({ source: file })(node, base) : node;
+};
+const buildContext: Change = (node, base) =>
+  node.kind === 'scalar' && !isRemoteContext(node.text) ? file(node, base) : node;
+const build: Change = (node, base) =>
+  members({
+    context: buildContext,
+    additional_contexts: (list) => values(buildContext)(asMapping(list), base),
+    ssh: (list) => values(file)(asMapping(list), base),
+  })(longBuild(node), base);
+/** Without a context, a service is built in the directory of its project. */
+const withContext: Change = (node) => {
+  if (node.kind !== 'mapping' || node.entries.has('context')) return node;
+  const { mark } = node;
+  const value: YamlNode = { kind: 'scalar', value: '.', text: '.', mark, tag: '' };
+  return { ...node, entries: new Map(node.entries).set('context', { mark, value }) };
+};
 const envFile: Change = (node, base) =>
   node.kind === 'mapping' ? members({ path: file })(node, base) : file(node, base);
 const containerPaths = {
@@ -69,11 +86,16 @@ const containerPaths = {
 const podContainers = values(members(containerPaths));
 const service = members({
   ...containerPaths,
+  build,
   'x-init-containers': podContainers,
   'x-sidecars': podContainers,
 });
 const payloads = values(members({ file }));
-const root = members({ services: values(service), secrets: payloads, configs: payloads });
+const root = members({
+  services: values((node, base) => service(members({ build: withContext })(node, base), base)),
+  secrets: payloads,
+  configs: payloads,
+});
 
 /** Rebases the paths of one service. */
 export function rebaseService(node: YamlNode, base: Base): YamlNode {

@@ -1,6 +1,6 @@
 /**
  * Variable substitution: `$X`, `${X}`, `${X:-default}`, `${X-default}`, `${X:?error}`, `${X?error}`, `${X:+other}`,
- * `${X+other}` and `$$`. Operands may contain variables themselves.
+ * `${X+other}` and `$$`. Operands may contain variables themselves. Any other `$` stays as it is.
  */
 import { ok, refuse, type Result } from '../base/result.ts';
 
@@ -15,10 +15,13 @@ export interface Substitution {
 /** A failure names the required variable that has no value, if that is its cause. */
 type Substituted<T> = Result<T> & { readonly missing?: string };
 
+/** 0.1.0 ended a default at its first `}`, even after a plain `{`. */
+type Rules = 'former' | undefined;
+
 const NAME = /^[_a-zA-Z][_a-zA-Z0-9]*/;
 
 /** Substitutes the variables in `template`. Fails for malformed syntax or a missing required variable. */
-export function substitute(template: string, lookup: Lookup): Substituted<Substitution> {
+export function substitute(template: string, lookup: Lookup, rules?: Rules): Substituted<Substitution> {
   const unset: string[] = [];
   let text = '';
   let at = 0;
@@ -33,7 +36,7 @@ export function substitute(template: string, lookup: Lookup): Substituted<Substi
       continue;
     }
     const step =
-      next === '{' ? braced(template, dollar, lookup, unset) : bare(template, dollar, lookup, unset);
+      next === '{' ? braced(template, dollar, lookup, unset, rules) : bare(template, dollar, lookup, unset);
     if (!step.ok) return step;
     text += step.value.text;
     at = step.value.end;
@@ -49,7 +52,7 @@ function malformed(template: string): { readonly ok: false; readonly reason: str
 
 function bare(template: string, dollar: number, lookup: Lookup, unset: string[]): Step {
   const name = NAME.exec(template.slice(dollar + 1))?.[0];
-  if (name === undefined) return malformed(template);
+  if (name === undefined) return ok({ text: '$', end: dollar + 1 });
   return ok({ text: valueOrUnset(name, lookup, unset), end: dollar + 1 + name.length });
 }
 
@@ -59,8 +62,8 @@ function valueOrUnset(name: string, lookup: Lookup, unset: string[]): string {
   return value ?? '';
 }
 
-function braced(template: string, dollar: number, lookup: Lookup, unset: string[]): Step {
-  const close = closingBrace(template, dollar + 2);
+function braced(template: string, dollar: number, lookup: Lookup, unset: string[], rules: Rules): Step {
+  const close = closingBrace(template, dollar + 2, rules);
   if (close < 0) return malformed(template);
   const body = template.slice(dollar + 2, close);
   const end = close + 1;
@@ -75,7 +78,7 @@ function braced(template: string, dollar: number, lookup: Lookup, unset: string[
   const present = value !== undefined && !(operator.startsWith(':') && value === '');
   const kind = operator.at(-1);
   if (kind === '+' ? !present : present) return ok({ text: kind === '+' ? '' : (value ?? ''), end });
-  const inner = substitute(operand, lookup);
+  const inner = substitute(operand, lookup, rules);
   if (!inner.ok) return inner;
   unset.push(...inner.value.unset);
   if (kind === '?') {
@@ -85,18 +88,21 @@ function braced(template: string, dollar: number, lookup: Lookup, unset: string[
   return ok({ text: inner.value.text, end });
 }
 
-/** Index of the `}` that ends the `${` whose body starts at `from`; -1 when there is none. */
-function closingBrace(template: string, from: number): number {
+/** Index of the `}` that ends the `${` whose body starts at `from`; the last one if they are unbalanced, or -1. */
+function closingBrace(template: string, from: number, rules: Rules): number {
   let depth = 0;
+  let last = -1;
   for (let i = from; i < template.length; i++) {
     if (template[i] === '$' && template[i + 1] === '$') i++;
     else if (template[i] === '$' && template[i + 1] === '{') {
       depth++;
       i++;
-    } else if (template[i] === '}') {
+    } else if (template[i] === '{' && rules !== 'former') depth++;
+    else if (template[i] === '}') {
       if (depth === 0) return i;
       depth--;
+      last = i;
     }
   }
-  return -1;
+  return last;
 }

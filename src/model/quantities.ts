@@ -11,13 +11,15 @@ const DURATION_UNITS_NS: Readonly<Record<string, number>> = {
   s: 1e9,
   m: 60e9,
   h: 3600e9,
+  d: 24 * 3600e9,
+  w: 7 * 24 * 3600e9,
 };
 
 /** Largest duration a 64-bit count of nanoseconds holds, in milliseconds (about 292 years). */
 const DURATION_MAX_MS = 9_223_372_036_854.775;
 
-/** Parses `1m30s`, `1.5h`, `200ms`, `-1s` or `0` into milliseconds (fractions possible). */
-export function parseDurationMs(text: string): Result<number> {
+/** Parses `1m30s`, `1.5h`, `200ms`, `-1s` or `0` into milliseconds (fractions possible). Compose files also have `1d` and `1w`. */
+export function parseDurationMs(text: string, units?: 'with days'): Result<number> {
   const bad = refuse(`"${text}" is not a duration; write it like 30s, 1m30s or 500ms`);
   const sign = text.startsWith('-') ? -1 : 1;
   let rest = /^[-+]/.test(text) ? text.slice(1) : text;
@@ -25,9 +27,10 @@ export function parseDurationMs(text: string): Result<number> {
   if (rest === '') return bad;
   let ns = 0;
   while (rest !== '') {
-    const match = /^([0-9]+(?:\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)/.exec(rest);
+    const match = /^([0-9]+(?:\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h|d|w)/.exec(rest);
     const unit = DURATION_UNITS_NS[match?.[2] ?? ''];
     if (match === null || unit === undefined) return bad;
+    if (units === undefined && unit > 3600e9) return bad;
     ns += Number(match[1]) * unit;
     rest = rest.slice(match[0].length);
   }

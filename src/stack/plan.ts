@@ -12,6 +12,7 @@ import {
   servicesToPrune,
 } from './diff.ts';
 import { chooseVersions, type StackFile, unusedFiles } from './file-versions.ts';
+import { formerPayloadsIn, keepFormerPayloads, keepFormerValues } from './former-values.ts';
 import type { IdsByName } from './resolve.ts';
 
 export interface PlanOptions {
@@ -51,7 +52,12 @@ export function planDeployment(
   existing: ExistingObjects,
   { prune, isRevision, newId }: PlanOptions,
 ): Result<DeploymentPlan, readonly string[]> {
-  const { definition, others, problems } = chooseVersions(requested, existing, {
+  const former = keepFormerValues(requested, existing.services);
+  const payloads = formerPayloadsIn(requested, existing).filter(
+    ({ object, data }) => object.spec.data === data,
+  );
+  const whole = keepFormerPayloads(former.definition, payloads);
+  const { definition, others, problems } = chooseVersions(whole.definition, existing, {
     hasPayload: (_kind, { spec }, { data }) => spec.data === data,
     isRevision,
   });
@@ -92,7 +98,7 @@ export function planDeployment(
     removed,
     otherVersions: others,
     superseded: prune ? unusedFiles([...others.values()].flat(), existing.services, []) : [],
-    warnings: [...needed.notes, ...kept.warnings],
+    warnings: [...former.warnings, ...whole.warnings, ...needed.notes, ...kept.warnings],
   });
 }
 

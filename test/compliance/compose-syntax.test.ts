@@ -51,6 +51,7 @@ function agree<T>(
 }
 
 const NESTED = 'the Compose specification fills in variables inside defaults';
+const PLAIN = 'for Compose, a $ that begins no variable is text';
 const ALTERNATIVE = 'the Compose specification has alternatives';
 
 suite('variables', 'interpolation-table', ({ in: input, out, error }, { env = {} }) => {
@@ -64,6 +65,7 @@ suite('variables', 'interpolation-table', ({ in: input, out, error }, { env = {}
     '${FOO:+a}': ALTERNATIVE,
     '${FOO+a}': ALTERNATIVE,
     '${MISSING:+a}': ALTERNATIVE,
+    ...Object.fromEntries(['$}', '$', '$1', '$ FOO', '$-', '$(cmd)'].map((text) => [text, PLAIN])),
   });
 });
 
@@ -96,9 +98,9 @@ suite('shell words', 'shell-command-split', ({ in: input, out, error }) => {
 suite('env files', 'ut-env-file-parse', ({ in: { content }, env = {}, out, error }) => {
   // JSON cannot hold invalid UTF-8, and the reference limits the length of a line.
   if (content.includes('\uFFFD') || content.length > 65_000) return;
-  const result = parseEnvFile(Buffer.from(content), (name) => env[name] ?? undefined);
+  const result = parseEnvFile(Buffer.from(content), 'raw', (name) => env[name] ?? undefined);
   const lines: Result<string[]> = result.ok
-    ? { ok: true, value: result.value.map(([name, value]) => `${name}=${value}`) }
+    ? { ok: true, value: result.value.assignments.map(({ name, value }) => `${name}=${value}`) }
     : result;
   agree(content, lines, error === undefined ? out : undefined, {});
 });

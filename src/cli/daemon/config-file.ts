@@ -8,6 +8,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
+import { decodeText, withLineFeeds } from '../../base/text-file.ts';
 import type { MappingEntry, Mark, parseYaml, YamlNode } from '../../compose/yaml/tree.ts';
 import { type SwarmdCommand, UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
@@ -97,10 +98,7 @@ function hasSettings(text: string): boolean {
 function readText(path: string): string {
   // The file is read more than once, and a pipe would seem empty the second time.
   if (statSync(path).isFIFO()) throw new Error('it is a pipe; save its content to a file');
-  const bytes = readFileSync(path);
-  const mark = bytes.toString('hex', 0, 2);
-  const encoding = mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8';
-  const text = new TextDecoder(encoding).decode(bytes).replaceAll(/\r\n?/g, '\n');
+  const text = withLineFeeds(decodeText(readFileSync(path)));
   // Text pasted from a web page has no-break spaces where YAML needs spaces: before a key and after its colon.
   return text.replaceAll(/^[- \u00A0]*(?:[^\s:]+:\u00A0)?/gm, (start) => start.replaceAll('\u00A0', ' '));
 }

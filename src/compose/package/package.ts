@@ -130,7 +130,7 @@ function fits({ type, choices, min = -Infinity, max = Infinity }: PackageOption,
       // A leading 0 would be read as octal.
       return /^(0|-?[1-9]\d{0,14})$/.test(value) && Number(value) >= min && Number(value) <= max;
     case 'boolean':
-      return value === 'true' || value === 'false';
+      return /^(true|false)$/i.test(value);
     case 'secret':
       return value !== '';
   }

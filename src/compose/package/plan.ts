@@ -13,6 +13,7 @@ import type { ExistingObjects } from '../../stack/diff.ts';
 import { fileIdsOf, FileVersions, withFileReferences } from '../../stack/file-versions.ts';
 import { toDefinition } from '../definition.ts';
 import { loadStack, type StackPlan } from '../load-stack.ts';
+import type { FormerOptions } from './options-file.ts';
 import { checkValues, missing, type OptionValues, type Package, rejectValues } from './package.ts';
 import { substitute } from '../substitute.ts';
 
@@ -29,7 +30,9 @@ type Existing = Pick<ExistingObjects, 'services' | 'secrets'>;
 
 function variableOf({ options }: Package, values: OptionValues, name: string): string | undefined {
   const option = options.get(name);
-  return option?.type === 'secret' ? placeholder(name) : (values.get(name) ?? option?.default);
+  const value = values.get(name) ?? option?.default;
+  if (option?.type === 'boolean') return value?.toLowerCase();
+  return option?.type === 'secret' ? placeholder(name) : value;
 }
 
 /** The package's notes with its options interpolated. */
@@ -48,6 +51,7 @@ export function planPackage(
   values: OptionValues,
   existing: Existing,
   random: Random,
+  former: FormerOptions = new Map(),
 ): StackPlan {
   checkValues(from, values);
   let plan = loadStack({
@@ -70,6 +74,16 @@ export function planPackage(
     // Name the secret after its option, so that a package version which declares it under another key still finds it.
     const secret = plan.versioned.secrets.has(declared) ? `${stack}.${name}` : declared;
     plan = withSecretName(plan, declared, secret);
+    const earlier = former.get(name);
+    if (earlier !== undefined) {
+      const payload = {
+        kind: 'secret',
+        name: secret,
+        data: base64(earlier.value),
+        origin: earlier.origin,
+      } as const;
+      plan = { ...plan, formerPayloads: [...plan.formerPayloads, payload] };
+    }
     const kept = values.has(name) ? undefined : versionInUse(plan, secret, existing);
     const value =
       values.get(name) ?? (option.generate === true ? randomBase36(random, GENERATED_LENGTH) : undefined);

@@ -3,7 +3,9 @@ import { SwarmdError } from '../../base/errors.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
 import { composeError } from '../compose-error.ts';
 import type { LoadContext } from '../load-context.ts';
+import { longBuild } from '../merge-files.ts';
 import { absolutePath } from '../paths.ts';
+import { withEntry } from '../yaml/unread.ts';
 import {
   bool,
   bytes,
@@ -132,7 +134,7 @@ export function withBuiltImage(key: string, service: MappingNode, stack: string)
   if (build === undefined || get(service, 'image') !== undefined || isProcess(service)) return service;
   const name = defaultImage(stack, key);
   const value: YamlNode = { kind: 'scalar', text: name, value: name, mark: build.mark, tag: '' };
-  return { ...service, entries: new Map(service.entries).set('image', { mark: build.mark, value }) };
+  return withEntry(service, 'image', { mark: build.mark, value });
 }
 
 /** The builds of the services in `deployed` (names in the cluster), in the order of the file. */
@@ -182,15 +184,7 @@ function readRecipe(
   root: MappingNode,
   context: LoadContext,
 ): BuildRecipe {
-  const build: MappingNode =
-    node.kind === 'scalar'
-      ? {
-          kind: 'mapping',
-          entries: new Map([['context', { mark: node.mark, value: node }]]),
-          mark: node.mark,
-          tag: '',
-        }
-      : mapping(node, path);
+  const build = mapping(longBuild(node), path);
   checkKeys(build, path, buildKeys, context.warnings);
   const read = <T>(key: string, reader: (value: YamlNode, at: string) => T): T | undefined =>
     optional(build, path, key, reader);

@@ -6,9 +6,9 @@ import type { ContainerSpec, FileReference, HealthCheck, RuntimeKind } from '../
 import { imageReferenceProblem } from '../../model/image-reference.ts';
 import { effectiveCapabilities } from './capabilities.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
-import { parseEnvFile } from '../env-file.ts';
 import type { Declared, LoadContext, NamedObject } from '../load-context.ts';
 import { readPullPolicy } from './engine.ts';
+import { readEnvironment, readLabels } from './environment.ts';
 import { readMounts } from './mounts.ts';
 import { absolutePath } from '../paths.ts';
 import { readArtifacts, readProbes } from './probes.ts';
@@ -18,12 +18,11 @@ import {
   command,
   compact,
   durationMs,
+  fileMode,
   get,
   integer,
   mapping,
-  nullableMap,
   optional,
-  parsed,
   itemsOf,
   text,
   textList,
@@ -32,7 +31,7 @@ import {
   warn,
   wrongKind,
 } from '../yaml/reader.ts';
-import { envFileKeys, fileReferenceKeys, healthKeys, ulimitKeys } from './keys.ts';
+import { fileReferenceKeys, healthKeys, ulimitKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 
 /** Mode of a secret or config file when none is given. */
@@ -50,11 +49,7 @@ export function readContainer(
     ...defaultContainerSpec,
     image: readImage(service, path, runtime),
     env: readEnvironment(service, path, context),
-    labels: {
-      ...readLabelFiles(service, path, context),
-      ...(optional(service, path, 'labels', textMap) ?? {}),
-      [STACK_LABEL]: context.stack,
-    },
+    labels: { ...readLabels(service, path, context), [STACK_LABEL]: context.stack },
     mounts: readMounts(service, path, context, declared),
     secrets: readReferences<SecretId>(service, path, 'secrets', context, declared.secrets),
     configs: readReferences<ConfigId>(service, path, 'configs', context, declared.configs),
@@ -126,63 +121,6 @@ function readDirectory(
   return directory !== undefined && runtime === 'process' ? absolutePath(context, directory) : directory;
 }
 
-/** `env_file` in order, then `environment` over it, sorted by name. */
-function readEnvironment(service: MappingNode, path: string, context: LoadContext): string[] {
-  const values = new Map<string, string | null>();
-  const files = get(service, 'env_file');
-  if (files !== undefined) {
-    const at = `${path}.env_file`;
-    const items = files.kind === 'sequence' ? itemsOf(files, at) : [[files, `${at}[0]`] as const];
-    for (const [item, itemPath] of items) readEnvFile(item, itemPath, context, values);
-  }
-  for (const [name, value] of optional(service, path, 'environment', nullableMap) ?? []) {
-    values.set(name, value ?? context.environment(name) ?? null);
-  }
-  const lines = [...values].map(([name, value]) => (value === null ? name : `${name}=${value}`));
-  return lines.sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
-}
-
-function readEnvFile(
-  node: YamlNode,
-  path: string,
-  context: LoadContext,
-  values: Map<string, string | null>,
-): void {
-  let file: string | undefined;
-  let required = true;
-  if (node.kind === 'mapping') {
-    checkKeys(node, path, envFileKeys, context.warnings);
-    file = optional(node, path, 'path', text);
-    required = optional(node, path, 'required', bool) ?? true;
-    if (file === undefined) throw composeError(node.mark, `${path} needs a \`path\``);
-  } else file = text(node, path);
-  const content = context.readFile(absolutePath(context, file));
-  if (!content.ok) {
-    if (!required) return;
-    throw composeError(node.mark, `${path}: ${content.reason}`);
-  }
-  for (const [name, value] of parsed(
-    parseEnvFile(content.value, context.environment),
-    node.mark,
-    `${path} (${file})`,
-  )) {
-    values.set(name, value);
-  }
-}
-
-/** Reads `label_file`, in env file syntax; later files take precedence. */
-function readLabelFiles(service: MappingNode, path: string, context: LoadContext): Record<string, string> {
-  const labels = new Map<string, string | null>();
-  for (const file of optional(service, path, 'label_file', textOrList) ?? []) {
-    const { mark } = service.entries.get('label_file') ?? service;
-    const content = parsed(context.readFile(absolutePath(context, file)), mark, `${path}.label_file`);
-    for (const [name, value] of parsed(parseEnvFile(content, context.environment), mark, file)) {
-      labels.set(name, value);
-    }
-  }
-  return Object.fromEntries([...labels].map(([name, value]) => [name, value ?? '']));
-}
-
 function readHealthCheck(node: YamlNode, path: string, context: LoadContext): HealthCheck {
   const check = mapping(node, path);
   checkKeys(check, path, healthKeys, context.warnings);
@@ -220,10 +158,11 @@ function readHosts(node: YamlNode, path: string): string[] {
       textOrList(entry.value, `${path}.${host}`).map((address) => `${address} ${host}`),
     );
   }
-  return itemsOf(node, path).map(([item, at]) => {
+  return itemsOf(node, path).flatMap(([item, at]) => {
     const match = /^([^:=]+)[:=]\s*(.+)$/.exec(text(item, at));
     if (match === null) throw wrongKind(item, at, 'host:address');
-    return `${(match[2] ?? '').replace(/^\[(.*)\]$/, '$1')} ${(match[1] ?? '').trim()}`;
+    const host = (match[1] ?? '').trim();
+    return (match[2] ?? '').split(',').map((address) => `${address.replace(/^\[(.*)\]$/, '$1')} ${host}`);
   });
 }
 
@@ -291,7 +230,7 @@ function readReferences<Id extends SecretId | ConfigId>(
         name: read('target', text) ?? source,
         uid: read('uid', text) ?? '0',
         gid: read('gid', text) ?? '0',
-        mode: read('mode', integer(0)) ?? FILE_MODE,
+        mode: read('mode', fileMode) ?? FILE_MODE,
       },
     };
   });

@@ -1,5 +1,5 @@
 /** Reads a service's low-level container settings: devices, privileges, namespaces and swap. */
-import { Buffer } from 'node:buffer';
+import { decodeText } from '../../base/text-file.ts';
 import { isPullPolicy, PULL_POLICIES } from '../../model/placement/pull-policy.ts';
 import type { ContainerSpec, DeviceMapping, DeviceRequest, Privileges, TaskSpec } from '../../model/spec.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
@@ -243,7 +243,7 @@ export function readSecurityOption(
       if (value === 'builtin') return { ...before, seccomp: { mode: 'default' } };
       const file = files.readFile(absolutePath(files, value));
       if (!file.ok) return `"${option}" is ignored: ${file.reason}`;
-      const profile = Buffer.from(file.value).toString('utf8');
+      const profile = decodeText(file.value);
       return { ...before, seccomp: { mode: 'custom', profile } };
     }
     case 'label': {

@@ -3,6 +3,8 @@
 /** The keys of a mapping: `known` ones are read, and `ignored` ones produce a warning with the given reason. */
 export interface KeyTable {
   readonly known: readonly string[];
+  /** Known keys that are not converted, because a cluster does what they ask for anyway or they are already applied. */
+  readonly satisfied?: readonly string[];
   readonly ignored?: Readonly<Record<string, string>>;
   /** Keys that would change the meaning of the file if they were ignored. */
   readonly refused?: Readonly<Record<string, string>>;
@@ -13,6 +15,7 @@ const USE_DEPLOY = 'use deploy.resources';
 
 export const rootKeys: KeyTable = {
   known: ['version', 'name', 'include', 'services', 'networks', 'volumes', 'secrets', 'configs'],
+  satisfied: ['name'],
   ignored: { models: 'models are not supported' },
 };
 
@@ -84,6 +87,8 @@ export const serviceKeys: KeyTable = {
     'container_name',
     'links',
   ],
+  // Every port is reachable on a service's networks, and deploying attaches to no output.
+  satisfied: ['expose', 'attach', 'profiles'],
   ignored: {
     annotations: 'annotations are not supported',
     blkio_config: ONE_HOST,
@@ -106,6 +111,7 @@ export const serviceKeys: KeyTable = {
     models: 'models are not supported',
     oom_kill_disable: ONE_HOST,
     post_start: 'hooks are not run',
+    pre_start: 'hooks are not run; use `x-init-containers`',
     pre_stop: 'hooks are not run',
     provider: 'providers are not run',
     storage_opt: ONE_HOST,
@@ -302,10 +308,7 @@ export const payloadKeys: KeyTable = {
 export const fileReferenceKeys: KeyTable = { known: ['source', 'target', 'uid', 'gid', 'mode'] };
 export const loggingKeys: KeyTable = { known: ['driver', 'options'] };
 export const ulimitKeys: KeyTable = { known: ['soft', 'hard', 'single'] };
-export const envFileKeys: KeyTable = {
-  known: ['path', 'required'],
-  ignored: { format: 'values are always literal' },
-};
+export const envFileKeys: KeyTable = { known: ['path', 'required', 'format'] };
 export const deviceKeys: KeyTable = { known: ['source', 'target', 'permissions'] };
 export const deviceRequestKeys: KeyTable = {
   known: ['capabilities', 'count', 'device_ids', 'driver', 'options'],

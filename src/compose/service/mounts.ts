@@ -12,7 +12,7 @@ import {
   choice,
   compact,
   get,
-  integer,
+  fileMode,
   mapping,
   optional,
   parsed,
@@ -253,7 +253,7 @@ function readTmpfs(node: MappingNode, path: string, context: LoadContext): Mount
     checkKeys(tmpfs, at, tmpfsKeys, context.warnings);
     return compact({
       sizeBytes: optional(tmpfs, at, 'size', bytes),
-      mode: optional(tmpfs, at, 'mode', integer(0)),
+      mode: optional(tmpfs, at, 'mode', fileMode),
     });
   });
 }

@@ -4,28 +4,40 @@
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 
-/** Splits `sh -c "echo hi"` into words. A `#` at the start of a word begins a comment. */
-export function splitShellWords(text: string): Result<string[]> {
+/**
+ * Splits `sh -c "echo hi"` into words. For Docker's CLI, a `#` at the start of a word begins a comment. For `compose`,
+ * only one at the start of a line does, `\n` and `\t` are escapes, and `$(a b)` and text in backticks are not split.
+ */
+export function splitShellWords(text: string, rules: 'docker' | 'compose' = 'docker'): Result<string[]> {
+  const isCompose = rules === 'compose';
+  const escapes: Escapes = isCompose ? COMPOSE_ESCAPES : {};
+  let isLineStart = true;
   const words: string[] = [];
   let word: string | null = null;
   let at = 0;
   while (at < text.length) {
     const character = text[at] as string;
-    if (character === ' ' || character === '\t' || character === '\n' || character === '\r') {
+    const isComment = character === '#' && word === null && (isLineStart || !isCompose);
+    isLineStart = character === '\n' || (isLineStart && (character === ' ' || character === '\t'));
+    const substitution = isCompose ? substitutionAt(text, at) : undefined;
+    if (substitution !== undefined) {
+      word = (word ?? '') + substitution;
+      at += substitution.length;
+    } else if (character === ' ' || character === '\t' || character === '\n' || character === '\r') {
       if (word !== null) words.push(word);
       word = null;
       at++;
-    } else if (character === '#' && word === null) {
+    } else if (isComment) {
       const end = text.indexOf('\n', at);
       at = end < 0 ? text.length : end;
     } else if (character === "'" || character === '"') {
-      const quoted = character === "'" ? singleQuoted(text, at) : doubleQuoted(text, at);
+      const quoted = character === "'" ? singleQuoted(text, at) : doubleQuoted(text, at, escapes);
       if (quoted === null) return refuse(`the ${character} at position ${at + 1} is not closed`);
       word = (word ?? '') + quoted.value;
       at = quoted.end;
     } else if (character === '\\') {
       if (at + 1 >= text.length) return refuse('the text ends in a single backslash');
-      word = (word ?? '') + (text[at + 1] as string);
+      word = (word ?? '') + (escapes[text[at + 1] as string] ?? (text[at + 1] as string));
       at += 2;
     } else {
       word = (word ?? '') + character;
@@ -34,6 +46,15 @@ export function splitShellWords(text: string): Result<string[]> {
   }
   if (word !== null) words.push(word);
   return ok(words);
+}
+
+type Escapes = Readonly<Record<string, string>>;
+const COMPOSE_ESCAPES: Escapes = { n: '\n', t: '\t' };
+const SUBSTITUTION = /\$\([^()]*\)|`[^`]*`/y;
+
+function substitutionAt(text: string, at: number): string | undefined {
+  SUBSTITUTION.lastIndex = at;
+  return SUBSTITUTION.exec(text)?.[0];
 }
 
 interface Quoted {
@@ -46,7 +67,7 @@ function singleQuoted(text: string, start: number): Quoted | null {
   return close < 0 ? null : { value: text.slice(start + 1, close), end: close + 1 };
 }
 
-function doubleQuoted(text: string, start: number): Quoted | null {
+function doubleQuoted(text: string, start: number, escapes: Escapes): Quoted | null {
   let value = '';
   for (let i = start + 1; i < text.length; i++) {
     const character = text[i] as string;
@@ -57,7 +78,7 @@ function doubleQuoted(text: string, start: number): Quoted | null {
     }
     const next = text[++i];
     if (next === undefined) return null;
-    value += next;
+    value += escapes[next] ?? next;
   }
   return null;
 }

@@ -12,7 +12,7 @@ import { containsError } from '../collect-errors.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../../model/quantities.ts';
 import type { KeyTable } from '../service/keys.ts';
 import { splitShellWords } from '../service/shell-words.ts';
-import type { MappingNode, Mark, ScalarNode, YamlNode } from './tree.ts';
+import type { MappingEntry, MappingNode, Mark, ScalarNode, YamlNode } from './tree.ts';
 
 /** A setting that was accepted but is ignored, or is probably unintended. */
 export interface StackWarning {
@@ -38,7 +38,9 @@ type WithoutUndefined<T> = { [K in keyof T as undefined extends T[K] ? never : K
 
 /** The object without its undefined members. */
 export function compact<T extends object>(value: T): WithoutUndefined<T> {
-  return Object.fromEntries(Object.entries(value).filter(([, v]) => v !== undefined)) as WithoutUndefined<T>;
+  const result: Record<string, unknown> = {};
+  for (const key in value) if (value[key] !== undefined) result[key] = value[key];
+  return result as WithoutUndefined<T>;
 }
 
 export function isNull(node: YamlNode | undefined): boolean {
@@ -64,14 +66,18 @@ export function optional<T>(
 
 /** Throws for unknown and rejected keys, and warns about ignored keys and misplaced extensions. */
 export function checkKeys(mapping: MappingNode, path: string, table: KeyTable, warnings: Warnings): void {
-  for (const [key, entry] of mapping.entries) {
+  // Only the keys are listed, so that a known one does not count as read (unread.ts).
+  const entryOf = (key: string): MappingEntry => mapping.entries.get(key) as MappingEntry;
+  for (const key of mapping.entries.keys()) {
+    if (table.satisfied?.includes(key) === true) markRead(entryOf(key).value);
     if (table.known.includes(key)) continue;
     const full = path === '' ? key : `${path}.${key}`;
     if (key.startsWith('x-')) {
       const reason = extensionWarning(table, key);
-      if (reason !== null) warn(warnings, entry.mark, full, reason);
+      if (reason !== null) warn(warnings, entryOf(key).mark, full, reason);
       continue;
     }
+    const entry = entryOf(key);
     const refusal = own(table.refused, key);
     if (refusal !== undefined) throw composeError(entry.mark, `${full} is not supported: ${refusal}`);
     const reason = own(table.ignored, key);
@@ -83,6 +89,12 @@ export function checkKeys(mapping: MappingNode, path: string, table: KeyTable, w
     const hint = didYouMean(key, all) || ` Known keys: ${table.known.join(', ')}.`;
     throw composeError(entry.mark, `unknown key "${full}".${hint}`, { meant: nearestName(key, all) });
   }
+}
+
+/** Marks a subtree as read: nothing in it needs a warning. */
+export function markRead(node: YamlNode): void {
+  if (node.kind === 'sequence') node.items.forEach(markRead);
+  if (node.kind === 'mapping') for (const { value } of node.entries.values()) markRead(value);
 }
 
 function own(record: Readonly<Record<string, string>> | undefined, key: string): string | undefined {
@@ -152,12 +164,17 @@ export function decimal(node: YamlNode, path: string): number {
   return number;
 }
 
-/** Reads an integer of at least `min`. A string with a leading 0 is octal, as in file modes. */
+/** File permissions. A string is octal, with or without a leading 0. */
+export function fileMode(node: YamlNode, path: string): number {
+  const { value } = scalar(node, path, 'a file mode');
+  const digits = typeof value === 'string' ? /^(?:0o)?([0-7]{1,5})$/.exec(value)?.[1] : undefined;
+  return digits === undefined ? integer(0)(node, path) : Number.parseInt(digits, 8);
+}
+
+/** Reads an integer of at least `min`. */
 export function integer(min: number): (node: YamlNode, path: string) => number {
   return (node, path) => {
-    const { value } = scalar(node, path, 'a whole number');
-    const number =
-      typeof value === 'string' && /^0[0-7]+$/.test(value) ? Number.parseInt(value, 8) : decimal(node, path);
+    const number = decimal(node, path);
     if (!Number.isSafeInteger(number)) throw wrongKind(node, path, 'a whole number');
     if (number < min) throw composeError(node.mark, `${path} must be ${min} or more, but is ${number}`);
     return number;
@@ -182,7 +199,7 @@ export function parsed<T>(result: Result<T>, mark: Mark, path: string): T {
 }
 
 export function durationMs(node: YamlNode, path: string): number {
-  const value = parsed(parseDurationMs(text(node, path)), node.mark, path);
+  const value = parsed(parseDurationMs(text(node, path), 'with days'), node.mark, path);
   if (value < 0) throw composeError(node.mark, `${path} must not be negative`);
   return value;
 }
@@ -233,5 +250,5 @@ export function nullableMap(node: YamlNode, path: string): Map<string, string | 
 /** A command: a list of words, or a string that is split as in a shell. */
 export function command(node: YamlNode, path: string): string[] {
   if (node.kind === 'sequence') return textList(node, path);
-  return parsed(splitShellWords(text(node, path)), node.mark, path);
+  return parsed(splitShellWords(text(node, path), 'compose'), node.mark, path);
 }

@@ -13,7 +13,13 @@ export function resolvePlainScalar(text: string): ScalarValue {
   if (NULLS.has(text)) return null;
   if (TRUES.has(text)) return true;
   if (FALSES.has(text)) return false;
+  if (!/^[-+.0-9]/.test(text)) return text;
   return resolveInteger(text) ?? resolveFloat(text) ?? text;
+}
+
+/** What 0.1.0 made of a plain scalar that stays a string because a number cannot hold it; null for other strings. */
+export function formerNumber(value: string): number | null {
+  return /^[-+]?[0-9]+(\.[0-9]*)?([eE][-+]?[0-9]+)?$/.test(value) ? Number(value) : null;
 }
 
 /** Notations of integers, each with the prefix that `BigInt` needs for its digits. */

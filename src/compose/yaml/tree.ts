@@ -5,8 +5,10 @@
  * - Aliases share nodes, and the expanded size is limited to prevent a "billion laughs" attack.
  */
 import * as yaml from 'js-yaml';
+import { withLineFeeds } from '../../base/text-file.ts';
 import { composeError } from '../compose-error.ts';
-import { resolvePlainScalar, type ScalarValue } from './scalar.ts';
+import { withStrictLayout } from './lenient.ts';
+import { formerNumber, resolvePlainScalar, type ScalarValue } from './scalar.ts';
 
 /** A source location. Lines and columns start at 1. */
 export interface Mark {
@@ -26,6 +28,8 @@ export interface ScalarNode {
   readonly tag: string;
   /** The file has a relative path here, which was made absolute (rebase.ts). */
   readonly wasRelative?: true;
+  /** What 0.1.0 read here, if that was something else (former/values.ts). */
+  readonly former?: YamlNode;
 }
 
 export interface SequenceNode {
@@ -69,20 +73,26 @@ interface Composer {
   size: number;
 }
 
+/** Parses a file of one YAML document; null if it is empty. Throws COMPOSE with file and line. */
+export function parseYaml(file: string, text: string): YamlNode | null {
+  const [first = null, second] = parseYamlDocuments(file, text);
+  if (second === undefined) return first;
+  throw composeError(second.mark, 'the file contains more than one YAML document (`---`); split it');
+}
+
 /**
- * Parses one YAML document; null if it is empty. Throws COMPOSE with file and line. A duplicate key is skipped instead
- * if `isKnown` returns true for it, which error recovery uses.
+ * Parses the documents of a file, except empty ones. Throws COMPOSE with file and line. A duplicate key is skipped
+ * instead if `isKnown` returns true for it, which error recovery uses.
  */
-export function parseYaml(
+export function parseYamlDocuments(
   file: string,
   text: string,
   isKnown: (mark: Mark) => boolean = () => false,
-): YamlNode | null {
+): YamlNode[] {
   if (text.length > YAML_TEXT_MAX) {
     throw composeError({ file, line: 1, column: 1 }, `the file is larger than ${YAML_TEXT_MAX} characters`);
   }
-  const source = text.startsWith('\uFEFF') ? text.slice(1) : text;
-  const events = parseEvents(file, source);
+  const { source, events } = parseEvents(file, withLineFeeds(text.replace(/^\uFEFF/, '')));
   const composer: Composer = {
     file,
     text: source,
@@ -94,24 +104,28 @@ export function parseYaml(
     end: 0,
     size: 0,
   };
-  const documents = events.filter((event) => event.type === yaml.EVENT_ID.DOCUMENT).length;
-  if (documents > 1) {
-    throw composeError(
-      { file, line: 1, column: 1 },
-      'the file contains more than one YAML document (`---`); split it',
-    );
+  const documents: YamlNode[] = [];
+  while (composer.index < events.length) {
+    if (events[composer.index++]?.type !== yaml.EVENT_ID.DOCUMENT) continue;
+    if (events[composer.index]?.type === yaml.EVENT_ID.POP) continue;
+    const node = composeNode(composer);
+    if (node.kind !== 'scalar' || node.value !== null) documents.push(node);
   }
-  if (documents === 0) return null;
-  composer.index = 1;
-  if (events[1]?.type === yaml.EVENT_ID.POP) return null;
-  return composeNode(composer);
+  return documents;
 }
 
-function parseEvents(file: string, text: string): yaml.Event[] {
+/** The events, and the text that their offsets refer to. Valid YAML is never rewritten. */
+function parseEvents(
+  file: string,
+  source: string,
+  isRewritten = false,
+): { source: string; events: yaml.Event[] } {
   try {
-    return yaml.parseEvents(text, { filename: file });
+    return { source, events: yaml.parseEvents(source, { filename: file }) };
   } catch (error) {
     if (!(error instanceof yaml.YAMLException)) throw error;
+    const strict = isRewritten ? source : withStrictLayout(source);
+    if (strict !== source) return parseEvents(file, strict, true);
     const mark = { file, line: (error.mark?.line ?? 0) + 1, column: (error.mark?.column ?? 0) + 1 };
     throw composeError(mark, `not valid YAML: ${error.reason}`, { cause: error });
   }
@@ -226,7 +240,9 @@ function composeScalar(composer: Composer, event: yaml.ScalarEvent): ScalarNode 
   const plain = event.style === yaml.SCALAR_STYLE.PLAIN && tag !== '!!str' && tag !== '!';
   const value = plain ? resolvePlainScalar(text) : text;
   const start = event.valueStart < 0 ? Math.max(0, composer.end - 1) : event.valueStart;
-  return { kind: 'scalar', value, text, tag, mark: markAt(composer, start) };
+  const node: ScalarNode = { kind: 'scalar', value, text, tag, mark: markAt(composer, start) };
+  const rounded = plain && typeof value === 'string' ? formerNumber(value) : null;
+  return rounded === null ? node : { ...node, former: { ...node, value: rounded } };
 }
 
 function composeSequence(composer: Composer, event: yaml.SequenceEvent): SequenceNode {

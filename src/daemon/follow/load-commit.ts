@@ -5,10 +5,11 @@
 import { dirname, join } from 'node:path/posix';
 import { SwarmdError } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
+import { decodeText } from '../../base/text-file.ts';
 import { toDefinition } from '../../compose/definition.ts';
 import type { ReadFile } from '../../compose/load-context.ts';
 import { type LoadStackInput, loadStack, type StackPlan } from '../../compose/load-stack.ts';
-import { parseVariables } from '../../compose/variables-file.ts';
+import { withVariableFiles } from '../../compose/variables.ts';
 import type { LoadedFiles } from '../../manager/follow/repositories.ts';
 import type { SourceSpec } from '../../model/follow/source.ts';
 import { containersOf } from '../../model/pod.ts';
@@ -28,10 +29,12 @@ const LINE_LENGTH_MAX = 500;
 /** The stack that the files describe, or their errors, one to a line. */
 export function loadCommit(request: LoadRequest, readFile: ReadFile): Result<LoadedFiles> {
   try {
-    const plan = loadStack(inputOf(request, readFile));
-    const warnings = plan.warnings.map(
-      ({ file, line, key, message }) => `${file}:${line}: ${key}: ${message}`,
-    );
+    const input = inputOf(request, readFile);
+    const plan = loadStack(input);
+    const warnings = [
+      ...(input.notes ?? []),
+      ...plan.warnings.map(({ file, line, key, message }) => `${file}:${line}: ${key}: ${message}`),
+    ];
     const problems = [
       ...localDependencies(plan),
       ...(request.spec.strict ? warnings.map((text) => `${text} (refused by --strict)`) : []),
@@ -58,17 +61,17 @@ function inputOf({ stack, spec }: LoadRequest, readFile: ReadFile): LoadStackInp
     throw new SwarmdError('COMPOSE', content.reason);
   };
   const files = spec.composeFiles.length > 0 ? spec.composeFiles : [defaultFile(readFile)];
-  const variables = new Map<string, string>();
-  for (const file of spec.envFiles) {
-    const parsed = parseVariables(read(file), (name) => variables.get(name));
-    if (!parsed.ok) throw new SwarmdError('COMPOSE', `${file}: ${parsed.reason}`);
-    for (const [name, value] of parsed.value) variables.set(name, value);
-  }
+  const none = { environment: () => undefined, formerEnvironment: () => undefined };
+  const variables = withVariableFiles(
+    none,
+    spec.envFiles.map((file) => ({ file, content: read(file) })),
+  );
+  if (!variables.ok) throw new SwarmdError('COMPOSE', variables.reason);
   return {
-    sources: files.map((file) => ({ file, text: Buffer.from(read(file)).toString('utf8') })),
+    sources: files.map((file) => ({ file, text: decodeText(read(file)) })),
     stack,
     profiles: spec.profiles,
-    environment: (name) => variables.get(name),
+    ...variables.value,
     readFile,
     directory: dirname(join(ROOT, files[0] ?? '')),
     home: undefined,

@@ -122,6 +122,7 @@ export function planDigest(view: StateView, target: StackTarget, plan: Deploymen
           ...definition,
           origins: undefined,
           formerValues: definition.formerValues?.map((one) => ({ ...one, origin: '' })),
+          formerPayloads: definition.formerPayloads?.map((one) => ({ ...one, origin: '' })),
         },
     plan.services.map((change) => (change.kind === 'update' ? stateOf(change.existing) : change.kind)),
     plan.removed.map(({ id }) => id).sort(),

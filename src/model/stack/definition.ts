@@ -14,15 +14,27 @@ export interface StackPackage {
   readonly values: Readonly<Record<string, string>>;
 }
 
-/** A variable that earlier releases read differently from the same files, for example with its quotes. */
+/** A value that earlier releases read differently from the same files, for example with its quotes. */
 export interface FormerValue {
   readonly service: string;
   /** The name of an init container or sidecar. Absent: the main container. */
   readonly container?: string;
+  /** The field of the container's spec. Absent: `env`. */
+  readonly field?: 'env' | 'labels' | 'command' | 'args' | 'mounts';
+  /** The name of the variable or label, the compose key of a command, or the target of a volume. */
   readonly variable: string;
-  /** The value that earlier releases deployed. */
+  /** The value that earlier releases deployed: a command as a JSON list, a volume by its name. */
   readonly value: string;
   /** Where it is written: `app.env:3`. */
+  readonly origin: string;
+}
+
+/** The content that earlier releases gave a secret or config from the same files. */
+export interface FormerPayload {
+  readonly kind: 'secret' | 'config';
+  readonly name: string;
+  /** In base64. */
+  readonly data: string;
   readonly origin: string;
 }
 
@@ -45,5 +57,7 @@ export interface StackDefinition {
   readonly origins?: Readonly<Record<string, string>>;
   /** A deployed service that still has one of these values keeps it. */
   readonly formerValues?: readonly FormerValue[];
+  /** An existing secret or config that still has one of these contents keeps it. */
+  readonly formerPayloads?: readonly FormerPayload[];
   readonly package?: StackPackage;
 }

@@ -4,7 +4,13 @@ import { ok, refuse } from '../../base/result.ts';
 import { predefinedNetwork } from '../network/predefined-networks.ts';
 import { STACK_LABEL } from '../objects.ts';
 import type { Annotations } from '../spec.ts';
-import type { FormerValue, StackDefinition, StackObjectKind, StackPackage } from '../stack/definition.ts';
+import type {
+  FormerPayload,
+  FormerValue,
+  StackDefinition,
+  StackObjectKind,
+  StackPackage,
+} from '../stack/definition.ts';
 import { STACK_OBJECTS_MAX } from '../stack/limits.ts';
 import {
   configSpecSchema,
@@ -45,10 +51,14 @@ export const stackDefinitionSchema = object<StackDefinition>({
     object<FormerValue>({
       service: text,
       container: text.optional(),
+      field: z.enum(['env', 'labels', 'command', 'args', 'mounts']).optional(),
       variable: text,
       value: z.string(),
       origin: text,
     }),
+  ).optional(),
+  formerPayloads: list(
+    object<FormerPayload>({ kind: z.enum(['secret', 'config']), name: text, data: z.string(), origin: text }),
   ).optional(),
   package: object<StackPackage>({
     name: text,

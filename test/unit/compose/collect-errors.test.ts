@@ -8,7 +8,7 @@ import { load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
 /** Lines of a file, each in a valid form and optionally an invalid one. */
 const LINES: readonly (readonly [right: string, wrong?: string])[] = [
   ['name: shop', 'nmae: shop'],
-  ['version: "3"', 'version: "9"'],
+  ['version: "3"', 'versoin: "3"'],
   ['services:'],
   ['  a:'],
   ['    image: a', '    imge: a'],

@@ -176,10 +176,9 @@ describe('other files', () => {
       ],
     );
     assert.equal(Buffer.from(plan.configs[0]?.data ?? '', 'base64').toString(), 'content');
-    const clash = { files: { '/cwd/o.yml': 'services: {web: {image: y}}' } };
-    assert.throws(() => load('include: [o.yml]\nservices: {web: {image: x}}', clash), {
-      message: /services\.web is also in the included \/cwd\/o\.yml:1/,
-    });
+    const clash = { files: { '/cwd/o.yml': 'services: {web: {image: y, user: u}}' } };
+    const merged = load('include: [o.yml]\nservices: {web: {image: x}}', clash).services[0]?.task.container;
+    assert.deepEqual([merged?.image, merged?.user], ['x', 'u']);
     const loop = { files: { '/cwd/o.yml': 'include: [o.yml]' } };
     assert.throws(() => load('include: [o.yml]\nservices: {web: {image: x}}', loop), {
       message: /include one another/,

@@ -421,13 +421,13 @@ function bomb(): string {
 describe('warnings', () => {
   it('report each key that a cluster cannot honor, with its line', () => {
     const plan = load(
-      'services:\n  web:\n    image: x\n    cgroup_parent: x\n    profiles: [dev]\n    privileged: false\n',
+      'services:\n  web:\n    image: x\n    cgroup_parent: x\n    cpuset: "0"\n    oom_kill_disable: false\n',
     );
     assert.deepEqual(
       plan.warnings.map(({ line, key }) => [line, key]),
       [
         [4, 'services.web.cgroup_parent'],
-        [5, 'services.web.profiles'],
+        [5, 'services.web.cpuset'],
       ],
     );
   });

@@ -2,7 +2,12 @@
 import { SwarmdError } from '../../../base/errors.ts';
 import { systemRandom } from '../../../base/random.ts';
 import { didYouMean } from '../../../compose/compose-error.ts';
-import { parseEnvFile } from '../../../compose/env-file.ts';
+import {
+  type FormerOptions,
+  type GivenOptions,
+  keepFormerOptions,
+  readOptionFiles,
+} from '../../../compose/package/options-file.ts';
 import { notesOf, planPackage } from '../../../compose/package/plan.ts';
 import {
   checkSecrecy,
@@ -28,7 +33,7 @@ import { asConfigRevision, removeOldestConfigs } from './config-revisions.ts';
 import { type Installation, type Release, type Revision, STACK_NAME_MAX, storedRelease } from './release.ts';
 import { listInstallations, readRevision } from './revisions.ts';
 import { fetchPackage } from './source.ts';
-import { readGiven } from '../stack/compose-files.ts';
+import { readGivenBytes } from '../stack/compose-files.ts';
 import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { applyStack, reportWarnings } from '../stack/deployment.ts';
 import { requireRevision } from '../stack/history.ts';
@@ -64,8 +69,8 @@ export const describe: Action = async (cli, command, [source = '']) => {
 
 export const install: Action = async (cli, command, [source = '', name]) => {
   const from = await fetchPackage(cli, source, command.opts<PackageFlags>().sha256);
-  const values = await givenValues(cli, command);
   const stack = name ?? from.name;
+  const { values } = givenOptions(cli, command, stack, new Map());
   if (stack.length > STACK_NAME_MAX)
     throw new SwarmdError(
       'INVALID_ARGUMENT',
@@ -107,10 +112,10 @@ export const upgrade: Action = (cli, command, [stack = '', source]) =>
         'FAILED_PRECONDITION',
         `${stack} is the package ${current.from.name}, not ${from.name}; install it under another name`,
       );
-    const given = await givenValues(cli, command);
+    const { values: given, former } = givenOptions(cli, command, stack, current.values);
     checkSecrecy(current.from, from, given);
     const values = new Map([...keptValues(cli, current, from, unset), ...given]);
-    return await deploy(cli, command, api, found, { from, values });
+    return await deploy(cli, command, api, found, { from, values }, former);
   });
 
 export const rollback: Action = (cli, command, [stack = '', number]) =>
@@ -191,22 +196,27 @@ async function installed(
   );
 }
 
-async function givenValues(cli: CliEnv, command: SwarmdCommand): Promise<OptionValues> {
+/** The values of `--options` and `--set`, of which those that 0.1.0 read differently keep their `installed` value. */
+function givenOptions(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  stack: string,
+  installed: OptionValues,
+): GivenOptions {
   const { options, set } = command.opts<PackageFlags>();
   const values = new Map<string, string>();
-  for (const file of options) {
-    // Values are literal: a `$` or a quote may be part of a password.
-    const read = parseEnvFile(Buffer.from(readGiven(cli, file)), (name) => cli.env[name]);
-    if (!read.ok) throw new UsageError(`--options ${file}: ${read.reason}`, fullName(command));
-    for (const [name, value] of read.value) values.set(name, value);
-  }
   for (const entry of set) {
     const [, name = '', value = cli.env[name]] = /^([^=]*)(?:=(.*))?$/s.exec(entry) ?? [];
     if (value === undefined)
       throw new UsageError(`--set ${name}: not set in the environment; use NAME=VALUE`, fullName(command));
     values.set(name, value);
   }
-  return values;
+  const files = options.map((file) => ({ file, content: readGivenBytes(cli, file) }));
+  const read = readOptionFiles(files, values, (name) => cli.env[name]);
+  if (!read.ok) throw new UsageError(`--options ${read.reason}`, fullName(command));
+  const given = keepFormerOptions(read.value, stack, installed);
+  for (const warning of given.warnings) printError(cli, `warning: ${warning}`);
+  return given;
 }
 
 /** The option values of the current release that `next` still declares, minus `unset`. */
@@ -229,6 +239,7 @@ async function deploy(
   api: ApiConnection,
   installation: Installation,
   release: Release,
+  former?: FormerOptions,
 ): Promise<number> {
   const { stack } = installation;
   const { from, values } = release;
@@ -237,7 +248,7 @@ async function deploy(
     services: await api.call('service.list', { stack }, call),
     secrets: await api.call('secret.list', { stack }, call),
   };
-  const plan = planPackage(from, stack, values, existing, systemRandom());
+  const plan = planPackage(from, stack, values, existing, systemRandom(), former);
   const options = deployOptionsOf(cli, command);
   reportWarnings(cli, plan, options.strict);
   const check = requireRevision(installation.stackRevision, 'package history');

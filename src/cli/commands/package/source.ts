@@ -1,9 +1,10 @@
 /** Reads a package from a file, standard input or a URL. */
 import { hash } from 'node:crypto';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { decodeText } from '../../../base/text-file.ts';
 import { type Package, PACKAGE_BYTES_MAX, readPackage } from '../../../compose/package/package.ts';
 import type { CliEnv } from '../../context.ts';
-import { readSource } from '../stack/compose-files.ts';
+import { readSourceBytes } from '../stack/compose-files.ts';
 
 /** Timeout for a whole download, including redirects. */
 export const FETCH_TIMEOUT_MS = 30_000;
@@ -21,23 +22,29 @@ export async function fetchPackage(
   const url = /^https?:\/\//.test(source) ? URL.parse(source) : null;
   // Credentials and the query may hold a token, so they are neither printed nor stored.
   const file = url === null ? source : `${url.origin}${url.pathname}`;
-  const text =
+  const content =
     url === null
-      ? await readSource(cli, source)
+      ? await readSourceBytes(cli, source)
       : await download(url, file, sha256 !== undefined, cli.interrupt);
-  if (Buffer.byteLength(text) > PACKAGE_BYTES_MAX)
+  const text = decodeText(content);
+  if (Math.max(content.length, Buffer.byteLength(text)) > PACKAGE_BYTES_MAX)
     throw new SwarmdError(
       'INVALID_ARGUMENT',
       `${file} has more than ${PACKAGE_BYTES_MAX} bytes; keep large files in images`,
     );
-  const digest = hash('sha256', text);
+  const digest = hash('sha256', content);
   if (sha256 !== undefined && sha256.toLowerCase() !== digest)
     throw new SwarmdError('INVALID_ARGUMENT', `${file} does not match --sha256: its digest is ${digest}`);
   return readPackage(file, text);
 }
 
 /** Stops reading as soon as the body exceeds `PACKAGE_BYTES_MAX`. */
-async function download(url: URL, file: string, isPinned: boolean, interrupt: AbortSignal): Promise<string> {
+async function download(
+  url: URL,
+  file: string,
+  isPinned: boolean,
+  interrupt: AbortSignal,
+): Promise<Uint8Array> {
   try {
     const response = await followRedirects(
       url,
@@ -49,7 +56,7 @@ async function download(url: URL, file: string, isPinned: boolean, interrupt: Ab
       content = Buffer.concat([content, chunk]);
       if (content.length > PACKAGE_BYTES_MAX) break;
     }
-    return content.toString('utf8');
+    return content;
   } catch (cause) {
     interrupt.throwIfAborted();
     const reason = errorMessage((cause as Error).cause ?? cause);

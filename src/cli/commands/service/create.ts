@@ -11,7 +11,7 @@ import { FlagReader, unwrap } from '../../flags/values.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { fetchIds } from '../../connection/lookup.ts';
-import { printLine } from '../../output/format.ts';
+import { printError, printLine } from '../../output/format.ts';
 import { resolveImage, withImage } from '../../image-digest.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
@@ -90,9 +90,16 @@ function readEnvLines(cli: CliEnv, file: string): string[] {
   } catch (error) {
     throw new UsageError(`--env-file: ${errorMessage(error)}`);
   }
-  const pairs = unwrap(
+  // As for Docker's flag, values are literal.
+  const { assignments } = unwrap(
     'env-file',
-    parseEnvFile(content, (name) => cli.env[name]),
+    parseEnvFile(content, 'raw', (name) => cli.env[name]),
   );
-  return pairs.map(([name, value]) => `${name}=${value}`);
+  for (const { name, value, line } of assignments)
+    if (/^(["']).*\1\s*$/.test(value))
+      printError(
+        cli,
+        `warning: ${file}:${line}: the quotes are part of the value of ${name}, as with docker's --env-file`,
+      );
+  return assignments.map(({ name, value }) => `${name}=${value}`);
 }

@@ -2,11 +2,13 @@
  * Reads a command's compose files and passes their text to the pure loader, which is imported lazily to keep startup
  * fast.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
-import { missingVariables } from '../../../compose/compose-error.ts';
+import { decodeText } from '../../../base/text-file.ts';
+import type { Lookup } from '../../../compose/substitute.ts';
+import type { FileVariables, VariablesFile } from '../../../compose/variables.ts';
 import type { LoadStackInput, StackPlan, StackSource } from '../../../compose/load-stack.ts';
 import type { StackWarning } from '../../../compose/yaml/reader.ts';
 import type { ReadFile } from '../../../compose/load-context.ts';
@@ -60,59 +62,79 @@ export async function readStack(cli: CliEnv, name: string | null, files: StackFi
   return loadSources(cli, await readSources(cli, name, files), files);
 }
 
-/** Loads the plan, and adds a hint if missing variables are defined in a `.env` file that was not passed. */
+/** Loads the plan. Warns if a `.env` file that was not passed would change it, and adds that hint to an error. */
 export async function loadSources(cli: CliEnv, input: LoadStackInput, files: StackFiles): Promise<StackPlan> {
   const { loadStack } = await import('../../../compose/load-stack.ts');
+  for (const note of input.notes ?? []) printError(cli, `warning: ${note}`);
+  const unread = await unreadDotEnv(cli, input, files);
+  // The variables that the files look up and that only the unread file defines.
+  const missed = new Set<string>();
+  const environment: Lookup = (name) => {
+    const value = input.environment(name);
+    if (value === undefined && unread?.environment(name) !== undefined) missed.add(name);
+    return value;
+  };
+  const wouldChange = (plan: StackPlan, other: Lookup): boolean => {
+    const content = ({ name, services, networks, secrets, configs, external, builds }: StackPlan): string =>
+      JSON.stringify([name, services, networks, secrets, configs, external, builds]);
+    try {
+      return content(loadStack({ ...input, environment: other })) !== content(plan);
+    } catch (error) {
+      if (error instanceof SwarmdError) return true;
+      throw error;
+    }
+  };
   try {
-    const plan = loadStack(input);
-    const hint = await hintOfVariables(cli, input, files, unsetVariables(plan.warnings));
-    if (hint !== '') printError(cli, `warning: ${hint}`);
+    const plan = loadStack({ ...input, environment });
+    if (unread !== null && missed.size > 0 && wouldChange(plan, unread.environment))
+      printError(cli, `warning: ${hintOfVariables(unread.file, [...missed].sort())}`);
     return plan;
   } catch (error) {
     if (!(error instanceof SwarmdError)) throw error;
     const unset = (error.details['unset'] ?? []) as readonly StackWarning[];
     for (const warning of unset) printError(cli, `warning: ${warningText(warning)}`);
-    const hint = await hintOfVariables(cli, input, files, [
-      ...missingVariables(error),
-      ...unsetVariables(unset),
-    ]);
-    if (hint === '') throw error;
-    throw new SwarmdError(error.code, `${error.message}\n${hint}`, { details: error.details, cause: error });
+    if (unread === null || missed.size === 0) throw error;
+    const message = `${error.message}\n${hintOfVariables(unread.file, [...missed].sort())}`;
+    throw new SwarmdError(error.code, message, { details: error.details, cause: error });
   }
 }
 
-function unsetVariables(warnings: readonly StackWarning[]): string[] {
-  return warnings.flatMap(({ unsetVariable }) => unsetVariable ?? []);
+/**
+ * Like `docker stack deploy` and unlike Compose, swarmd does not read `.env` implicitly. Returns the variables that
+ * Compose would have; null if there is no such file.
+ */
+async function unreadDotEnv(
+  cli: CliEnv,
+  { directory, environment }: LoadStackInput,
+  { envFile = [] }: StackFiles,
+): Promise<{ readonly file: string; readonly environment: Lookup } | null> {
+  if (envFile.length > 0) return null;
+  const path = join(directory, '.env');
+  // The user did not name this file, so an error in it is not reported.
+  const variables = await readVariables(cli, environment, [path]);
+  const near = relative(cli.cwd, path);
+  return variables.ok ? { ...variables.value, file: near.startsWith('..') ? path : near } : null;
 }
 
-/**
- * Like `docker stack deploy` and unlike Compose, swarmd does not read `.env` implicitly. Returns a hint if that file
- * defines any of the `lacking` variables, and '' otherwise.
- */
-async function hintOfVariables(
-  cli: CliEnv,
-  { directory }: LoadStackInput,
-  { envFile = [] }: StackFiles,
-  lacking: readonly string[],
-): Promise<string> {
-  const path = join(directory, '.env');
-  if (lacking.length === 0 || envFile.length > 0 || !existsSync(path)) return '';
-  const variables = await readVariables(cli, path);
-  // The user did not name this file, so a read error is not reported.
-  if (!variables.ok) return '';
-  const names = [...new Set(lacking.filter((name) => variables.value.has(name)))];
-  if (names.length === 0) return '';
+function hintOfVariables(file: string, names: readonly string[]): string {
   const shown =
     names.length > 3 ? `${names.slice(0, 2).join(', ')} and ${names.length - 2} more` : names.join(', ');
-  const near = relative(cli.cwd, path);
-  const file = near.startsWith('..') ? path : near;
   return `${file} defines ${shown}; pass it with --env-file ${file}`;
 }
 
-async function readVariables(cli: CliEnv, file: string): Promise<Result<ReadonlyMap<string, string>>> {
-  const { parseVariables } = await import('../../../compose/variables-file.ts');
-  const content = readFile(resolve(cli.cwd, file));
-  return content.ok ? parseVariables(content.value, (name) => cli.env[name]) : content;
+async function readVariables(
+  cli: CliEnv,
+  environment: Lookup,
+  paths: readonly string[],
+): Promise<Result<FileVariables>> {
+  const { withVariableFiles } = await import('../../../compose/variables.ts');
+  const files: VariablesFile[] = [];
+  for (const file of paths) {
+    const content = readFile(resolve(cli.cwd, file));
+    if (!content.ok) return refuse(`${file}: ${content.reason}`);
+    files.push({ file, content: content.value });
+  }
+  return withVariableFiles({ environment, formerEnvironment: environment }, files);
 }
 
 /** Reads the files into the loader's input. */
@@ -123,19 +145,15 @@ export async function readSources(
 ): Promise<LoadStackInput> {
   const sources: StackSource[] = [];
   for (const file of files)
-    sources.push({ file: file === '-' ? 'stdin' : file, text: await readSource(cli, file) });
-  const variables = new Map<string, string>();
-  for (const file of envFile) {
-    const read = await readVariables(cli, file);
-    if (!read.ok) throw new SwarmdError('COMPOSE', `--env-file ${file}: ${read.reason}`);
-    for (const [variable, value] of read.value) variables.set(variable, value);
-  }
+    sources.push({ file: file === '-' ? 'stdin' : file, text: decodeText(await readSourceBytes(cli, file)) });
+  const variables = await readVariables(cli, (variable) => cli.env[variable], envFile);
+  if (!variables.ok) throw new SwarmdError('COMPOSE', `--env-file ${variables.reason}`);
   const first = files.find((file) => file !== '-');
   return {
     sources,
     stack: name,
     profiles: profile,
-    environment: (variable) => cli.env[variable] ?? variables.get(variable),
+    ...variables.value,
     readFile,
     directory: first === undefined ? cli.cwd : dirname(resolve(cli.cwd, first)),
     home: cli.home,
@@ -144,18 +162,23 @@ export async function readSources(
 
 /** Reads the file that a flag names. Throws INVALID_ARGUMENT. */
 export function readGiven(cli: CliEnv, file: string): string {
+  return decodeText(readGivenBytes(cli, file));
+}
+
+/** Like {@link readGiven}, without decoding. */
+export function readGivenBytes(cli: CliEnv, file: string): Uint8Array {
   try {
-    return readFileSync(resolve(cli.cwd, file), 'utf8');
+    return readFileSync(resolve(cli.cwd, file));
   } catch (error) {
     throw new SwarmdError('INVALID_ARGUMENT', fileProblem(file, error), { cause: error });
   }
 }
 
-/** The text of a compose file; `-` is standard input. Throws COMPOSE. */
-export async function readSource(cli: CliEnv, file: string): Promise<string> {
-  if (file === '-') return Buffer.from(await cli.readStdin()).toString('utf8');
+/** The content of a compose file; `-` is standard input. Throws COMPOSE. */
+export async function readSourceBytes(cli: CliEnv, file: string): Promise<Uint8Array> {
+  if (file === '-') return cli.readStdin();
   try {
-    return readFileSync(resolve(cli.cwd, file), 'utf8');
+    return readFileSync(resolve(cli.cwd, file));
   } catch (error) {
     throw new SwarmdError('COMPOSE', fileProblem(file, error), { cause: error });
   }

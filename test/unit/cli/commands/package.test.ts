@@ -97,11 +97,11 @@ for (const isOlder of [false, true])
       assert.equal(objects(), 0);
     });
 
-    test('a password is literal, and survives a renamed key but not a changed type', async (t) => {
+    test('a password in single quotes is literal, and survives a renamed key but not a changed type', async (t) => {
       const { cli, does, refuses, running } = await setUp(t, isOlder);
       await using directory = await mkdtempDisposable(join(tmpdir(), 'swarmd-options-'));
       cli.cwd = directory.path;
-      await writeFile(join(directory.path, 'options'), '\uFEFFUSER=ann\r\nPASSWORD=a$b #c\r\n');
+      await writeFile(join(directory.path, 'options'), "\uFEFFUSER=ann\r\nPASSWORD='a$b #c' # mine\r\n");
       await does('install - --options options');
       cli.stdin = PACKAGE.replaceAll('password', 'key');
       await does('upgrade db -');

@@ -31,7 +31,7 @@ import { warnOfLocalVolumes } from '../../../output/volume-warning.ts';
 import { registryAuthFor } from '../../../registry-auth.ts';
 import type { DeployOptions } from '../deploy-options.ts';
 import type { Deployed } from '../wait.ts';
-import { chooseVersions, type StackObject } from './file-versions.ts';
+import { chooseVersions, withFormerValues, type StackObject } from './file-versions.ts';
 
 /** Size limit of one batch of service changes; a Raft entry can hold 1.5 times as much. */
 const ENTRY_BYTES = 1_000_000;
@@ -95,11 +95,12 @@ async function compare({ cli, api, options }: Job, requested: StackDefinition): 
     listConfigs(api, null, cli.interrupt),
   ]);
   const all = { services, networks, secrets, configs };
-  const { plan, superseded, problems } = await chooseVersions(api, requested, all, cli.interrupt);
+  const kept = await withFormerValues(api, requested, all, cli.interrupt);
+  const { plan, superseded, problems } = await chooseVersions(api, kept.definition, all, cli.interrupt);
   const needed = planPrerequisites(plan, all);
   if (needed.problems.length + problems.length > 0)
     throw undeployable(plan.name, [...needed.problems, ...problems]);
-  for (const note of needed.notes) printError(cli, `warning: ${note}`);
+  for (const note of [...kept.warnings, ...needed.notes]) printError(cli, `warning: ${note}`);
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, services);
   return {

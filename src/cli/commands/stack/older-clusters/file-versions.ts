@@ -1,7 +1,7 @@
 /** Selects the versions of secrets and configs that a stack is deployed with; see stack/file-versions.ts. */
 import { SwarmdError } from '../../../../base/errors.ts';
 import type { SecretSpec } from '../../../../model/spec.ts';
-import type { StackDefinition } from '../../../../model/stack/definition.ts';
+import type { FormerPayload, StackDefinition } from '../../../../model/stack/definition.ts';
 import type { ExistingObjects } from '../../../../stack/diff.ts';
 import {
   chooseVersions as choose,
@@ -9,6 +9,12 @@ import {
   type FileObject,
   unusedFiles,
 } from '../../../../stack/file-versions.ts';
+import {
+  formerPayloadsIn,
+  keepFormerPayloads,
+  keepFormerValues,
+  type KeptValues,
+} from '../../../../stack/former-values.ts';
 import type { ApiConnection } from '../../../context.ts';
 import { retryOnConflict } from '../../../connection/conflict-retry.ts';
 
@@ -60,6 +66,21 @@ export async function chooseVersions(
     name: object.spec.name,
   }));
   return { plan: chosen.definition, superseded, problems: chosen.problems };
+}
+
+/** Keeps the values and payloads that 0.1.0 deployed from the same files; see stack/former-values.ts. */
+export async function withFormerValues(
+  api: ApiConnection,
+  requested: StackDefinition,
+  existing: ExistingObjects,
+  signal: AbortSignal,
+): Promise<KeptValues> {
+  const payloads: FormerPayload[] = [];
+  for (const former of formerPayloadsIn(requested, existing))
+    if (await hasPayload(api, former.kind, former.object.id, former.data, signal)) payloads.push(former);
+  const values = keepFormerValues(requested, existing.services);
+  const { definition, warnings } = keepFormerPayloads(values.definition, payloads);
+  return { definition, warnings: [...values.warnings, ...warnings] };
 }
 
 /**
