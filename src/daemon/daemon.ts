@@ -231,6 +231,12 @@ class Daemon implements RunningNode {
         return await this.#changeTo(false, joinRequest(this.#options, parseParams(method, params)));
       case 'node.unlock':
         return await this.#unlock(parseParams(method, params).key);
+      case 'image.push': {
+        const member = this.#requireMember();
+        // Fails on a worker, and in a cluster that has no quorum, before the image is copied.
+        await member.call('cluster.inspect', {}, signal);
+        return await member.images.push(parseParams(method, params).image, signal);
+      }
       case 'node.leave':
         return await this.#leave(parseParams(method, params));
       default:

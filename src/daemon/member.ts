@@ -19,6 +19,7 @@ import { Manager } from '../manager/manager.ts';
 import { isForOwnContainers, OWN_CONTAINERS_METHOD } from '../manager/container-attachments.ts';
 import type { InfoView } from '../model/api.ts';
 import { CONSENSUS_PORT, type NodeExamination } from '../model/doctor.ts';
+import { READ_METHOD } from '../model/images/messages.ts';
 import type { MetricValues } from '../model/metrics.ts';
 import type { ManagerPeer } from '../model/session/messages.ts';
 import type { RaftNodeEvents } from '../raft/types.ts';
@@ -29,6 +30,7 @@ import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { createRpcCounters } from '../rpc/counters.ts';
 import { RpcServer } from '../rpc/server.ts';
 import type { PeerIdentity, RpcConnection, RpcContext, RpcHandlers } from '../rpc/types.ts';
+import type { NodeImages } from '../worker/images/node-images.ts';
 import type { TaskApi } from '../worker/runtime/api-socket.ts';
 import { callManagers, NO_HANDLERS, notAManager } from './manager-client.ts';
 import type { ConsensusSettings } from './consensus/messages.ts';
@@ -45,6 +47,7 @@ import {
 } from './identity/identity.ts';
 import { type KeyLock, logKeysOf, UNLOCKED } from './identity/key-file.ts';
 import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
+import { memberImages, withImageCalls } from './member-images.ts';
 import { memberMetrics, memberInfo } from './member-view.ts';
 import { leaveRaftCluster, type Membership } from './membership.ts';
 import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
@@ -81,6 +84,7 @@ export class Member {
   readonly nodeId: string;
   readonly clusterId: string;
   readonly advertised: string;
+  readonly images: NodeImages;
   readonly #options: NodeOptions;
   readonly #membership: Membership;
   readonly #dependencies: MemberDependencies;
@@ -143,6 +147,15 @@ export class Member {
       managers: this.#addresses,
       connect: this.#connectToManager,
     });
+    this.images = memberImages(options, {
+      nodeId: this.nodeId,
+      clock,
+      log,
+      credentials: () => this.#credentials,
+      managers: this.#addresses,
+      connectToManager: this.#connectToManager,
+    });
+    this.#handlers.streams[READ_METHOD] = this.images.serve.bind(this.images);
   }
 
   /** Writes a change to the identity files, after earlier ones. It takes effect in memory only once it is durable. */
@@ -192,13 +205,14 @@ export class Member {
           this.#connect(
             address,
             withIdentityCalls(
-              withDoctorCalls(withImageLookup(extra, this.#options.engineHost), () => this.#parts()),
+              withDoctorCalls(withImageLookup(withImageCalls(extra, this.images), this.#options.engineHost), () => this.#parts()),
               this.nodeId,
               this.#dependencies.onFatal,
             ),
             signal,
           ),
         taskApi: this.#dependencies.taskApi,
+        clusterImages: this.images,
         openKeepalive: (address, token, signal) => openKeepalive(address, token, clock, signal),
         onManagers: (peers) => {
           this.#managers = peers;
@@ -209,6 +223,7 @@ export class Member {
       },
       environment,
     );
+    await this.images.start();
     await this.#worker.start();
     this.#renewal.start();
     this.#log.info('node is up', { node: this.nodeId, role: this.role, address: this.advertised });
@@ -393,7 +408,7 @@ export class Member {
     const manager = this.#manager;
     this.#manager = null;
     for (const part of [this.#handlers.calls, this.#handlers.streams, this.#handlers.notifications]) {
-      for (const method of Object.keys(part)) delete part[method];
+      for (const method of Object.keys(part)) if (method !== READ_METHOD) delete part[method];
     }
     await manager?.stop();
     this.#consensus = null;
@@ -483,6 +498,7 @@ export class Member {
   async #leaveAndStop(): Promise<void> {
     await this.#worker?.leave();
     this.#worker = null;
+    await this.images.removeAll();
     await this.#stop({});
     await removeIdentity(this.#options.dataDir);
   }
@@ -492,6 +508,7 @@ export class Member {
       ['renewal', () => this.#renewal.stop()],
       ['role change', () => this.#roleChange],
       ['worker', () => this.#worker?.stop(options)],
+      ['images', () => this.images.stop()],
       ['manager', () => this.#manager?.stop()],
       ['connections', () => this.#pool.closeAll()],
       ['server', () => this.#server?.close()],

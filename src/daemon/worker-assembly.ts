@@ -34,6 +34,7 @@ import type { RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/typ
 import { installedBuild } from '../system/program.ts';
 import { Agent } from '../worker/agent.ts';
 import { stuckWarning } from '../worker/core/local-task.ts';
+import type { NodeImages } from '../worker/images/node-images.ts';
 import { engineAddress } from '../worker/runtime/docker/engine.ts';
 import { defaultKeepTimes } from '../worker/runtime/docker/garbage-collector.ts';
 import { dockerEngineNetworks } from '../worker/runtime/docker/networks.ts';
@@ -55,6 +56,7 @@ export interface WorkerAssemblyDependencies {
   readonly random: Random;
   readonly log: Logger;
   readonly taskApi?: TaskApi;
+  readonly clusterImages: NodeImages;
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
   openKeepalive(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   onManagers(peers: readonly ManagerPeer[]): void;

@@ -20,6 +20,7 @@ import { DispatcherServer } from './dispatcher/server.ts';
 import { Following } from './follow/following.ts';
 import type { Repositories } from './follow/repositories.ts';
 import { planners } from './forecast/planner-chain.ts';
+import { ImageKeeper } from './images/keeper.ts';
 import { finishRotation } from './api/root-rotation.ts';
 import { LevelRaiser } from './membership/feature-level-raiser.ts';
 import type { Proposer } from './state/actions.ts';
@@ -77,6 +78,7 @@ export class Leadership {
   readonly #following: Following;
   readonly #checks: StateChecks;
   readonly #raiser: LevelRaiser;
+  readonly #images: ImageKeeper;
   readonly #abort = new AbortController();
   readonly #unsubscribe: () => void;
   #adding: Promise<void> | null = null;
@@ -102,12 +104,14 @@ export class Leadership {
     this.#supervisor = new StackSupervisor(this.stacks, dependencies);
     const { repositories } = dependencies;
     this.#following = new Following({ ...this.stacks, connectionOf, repositories }, dependencies);
+    this.#images = new ImageKeeper({ ...dependencies, view: store, connectionOf });
     this.#raiser = new LevelRaiser(dependencies);
     this.#unsubscribe = stateMachine.subscribe((changes) => {
       // A leader never installs a snapshot; if this manager does, its term has ended.
       if (changes !== null) {
         this.dispatcher.changed(changes);
         this.autoscaler.changed(changes);
+        this.#images.changed(changes);
         this.#supervisor.changed(changes);
         this.#following.changed(changes);
       }
@@ -149,6 +153,7 @@ export class Leadership {
     await this.#checks.stop();
     await this.#raiser.stop();
     await this.autoscaler.stop();
+    await this.#images.stop();
     await this.#supervisor.stop();
     await this.#following.stop();
     await this.#loop.stop();

@@ -19,6 +19,7 @@ import type { DispatcherServer } from './dispatcher/server.ts';
 import type { BlockedNodes } from './membership/errors.ts';
 import { admitNode, parseJoinRequest, renewCertificate } from './membership/join.ts';
 import { LARGE_CALL_METHOD, serveLarge } from './large-calls.ts';
+import { type ImageCallDependencies, imageCalls } from './images/calls.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './membership/node-claims.ts';
 import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachments.ts';
@@ -34,7 +35,7 @@ export interface RpcDependencies {
   readonly calls: LeaderForwarder;
   readonly relay: SessionRelay;
   readonly tasks: TaskAccess;
-  readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void };
+  readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void } & ImageCallDependencies['raft'];
   api(): NodeApiContext;
   announcement(): AnnouncementContext;
   /** Serves an API call, forwarding it to the leader if necessary. */
@@ -69,6 +70,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
   };
   return {
     calls: {
+      ...imageCalls(manager),
       'api.call': (params, context) => {
         requireManager(context);
         const { method, params: inner } = params as { method: string; params: unknown };

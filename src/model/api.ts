@@ -8,6 +8,7 @@
 import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './objects.ts';
 import type { ScalingCondition, ServiceConditions, TaskView } from './status/conditions.ts';
 import type { ClusterExamination, NodeExamination } from './doctor.ts';
+import type { ImageMethods } from './images/objects.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './forecast.ts';
 import type { SourceMethods } from './follow/api.ts';
 import type { StackMethods } from './stack/api.ts';
@@ -214,7 +215,7 @@ export interface EnterParams {
   readonly availability: string | null;
 }
 
-export interface ApiMethods extends StackMethods, SourceMethods {
+export interface ApiMethods extends ImageMethods, StackMethods, SourceMethods {
   /** Served by the daemon itself, manager or worker. */
   info: { params: Record<never, never>; result: InfoView };
   /**

@@ -6,6 +6,7 @@
  */
 import type { FollowedSource } from './follow/source.ts';
 import type { ClusterId, ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId, VolumeId } from './ids.ts';
+import type { ClusterImage } from './images/objects.ts';
 import type { Meta } from './meta.ts';
 import type {
   Annotations,
@@ -432,6 +433,7 @@ export interface Tables {
   readonly config: Config;
   readonly credential: Credential;
   readonly volume: VolumeLocation;
+  readonly image: ClusterImage;
   readonly stack: Stack;
   readonly revision: StoredRevision;
   readonly part: RevisionPart;
@@ -450,6 +452,7 @@ export const tableNames = [
   'config',
   'credential',
   'volume',
+  'image',
   'stack',
   'revision',
   'part',

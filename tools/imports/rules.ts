@@ -117,6 +117,7 @@ export const importRules: readonly ImportRule[] = [
     pure: true,
   },
   { files: ['manager/follow/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
+  { files: ['manager/images/{plan,records}.ts'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/state/**'], mayImport: LEAVES, pure: true },
   { files: NODE_PARTS, mayImport: [...LEAVES, 'rpc/**', 'system/**'], mayImportTypes: NODE_PARTS },
   {
@@ -192,7 +193,12 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   preact: ['dashboard/browser/**'],
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],
   'tar-fs': ['cli/**'],
-  'tar-stream': ['worker/runtime/docker/files.ts'],
+  'tar-stream': [
+    'worker/runtime/docker/files.ts',
+    'worker/images/archive.ts',
+    'cli/commands/image/context.ts',
+  ],
+  '@balena/dockerignore': ['cli/commands/image/context.ts'],
   zod: ['model/validation/**', 'manager/dispatcher/requests.ts', 'worker/connection/session-message.ts'],
   re2js: ['model/placement/pattern.ts'],
   'js-yaml': ['compose/**'],

@@ -3,6 +3,8 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import { untagImage } from '../images/calls.ts';
+import { inspectImage, listImages } from '../images/records.ts';
 import type { Claims } from '../keyed-lock.ts';
 import type { Outcome } from '../state/actions.ts';
 import { atMostOnce, type IdempotencyKey, idempotencyKey } from './idempotency.ts';
@@ -51,6 +53,7 @@ export type LocalMethod =
   | 'node.leave'
   | 'node.unlock'
   | 'node.doctor'
+  | 'image.push'
   | 'cluster.snapshot';
 export type LeaderMethod = Exclude<ApiMethod, LocalMethod>;
 
@@ -104,6 +107,9 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'network.remove': removeNetwork,
   'network.connect': connectContainer,
   'network.disconnect': disconnectContainer,
+  'image.list': ({ view }) => listImages(view),
+  'image.inspect': ({ view }, { ref }) => inspectImage(view, ref),
+  'image.untag': untagImage,
   'secret.create': secretMethods.create,
   'secret.list': (context, { stack }) => ofStack(context.view.all('secret'), stack).map(withoutData),
   'secret.inspect': (context, { ref }) => withoutData(findSecret(context.view, ref)),

@@ -15,6 +15,7 @@ import { ingressByNameText, portInUseText } from '../../model/status/texts.ts';
 import type { Parsed } from '../../model/validation/schema.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { holdStart } from '../orchestrator/hold.ts';
+import { withClusterImages } from '../images/records.ts';
 import { runningState } from '../orchestrator/restart.ts';
 import { isRunning, scheduled, withRun } from '../orchestrator/schedules.ts';
 import { slotsOf } from '../orchestrator/slots.ts';
@@ -36,13 +37,19 @@ export function required<T>(result: Parsed<T>): T {
   throw new SwarmdError('INVALID_ARGUMENT', result.reason, { details });
 }
 
+function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
+  return view.count('image') === 0
+    ? spec
+    : withClusterImages(view, required(parseServiceSpec(spec)), current);
+}
+
 export async function createService(
   context: ApiContext,
   params: ApiParams<'service.create'>,
   signal: AbortSignal,
 ): Promise<ServiceView> {
   const { view } = context;
-  const service = newService(context, params);
+  const service = newService(context, { spec: withPushedImages(view, params.spec) });
   requireNoCycle(view, [service.spec]);
   const credentials = credentialActions(view, service, params.registryAuth ?? null);
   await commit(context, [{ kind: 'create', table: 'service', object: service }, ...credentials], signal);
@@ -80,7 +87,7 @@ export async function updateService(
   signal: AbortSignal,
 ): Promise<ServiceView> {
   const current = findService(context.view, params.ref);
-  const next = updatedService(context, current, params.spec);
+  const next = updatedService(context, current, withPushedImages(context.view, params.spec, current.spec));
   requireVersion(current, params.version);
   const credentials = credentialActions(context.view, next, params.registryAuth ?? null);
   return await replace(context, current, next, signal, credentials);

@@ -6,6 +6,7 @@
  */
 import { type Constraint, constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import { engineRequirements, unmetRequirement } from '../../model/placement/engine-requirements.ts';
+import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../model/images/reference.ts';
 import type { Task } from '../../model/objects.ts';
 import { platformMatches } from '../../model/placement/platform.ts';
 import {
@@ -99,6 +100,14 @@ const sharingFilter: Filter = {
   prepare: ({ spec }) =>
     spec.shares === undefined ? null : ({ node }) => reportedLevel(node) >= SHARING_LEVEL,
   explain: (count) => `swarmd is ${phrases.sharing} on ${nodesText(count)}`,
+};
+
+/** An older worker would ask a registry for the image. */
+const clusterImageFilter: Filter = {
+  name: 'cluster-images',
+  prepare: ({ spec }) =>
+    clusterDigestsOf(spec).length > 0 ? ({ node }) => reportedLevel(node) >= CLUSTER_IMAGES_LEVEL : null,
+  explain: (count) => `swarmd is ${phrases['cluster-images']} on ${nodesText(count)}`,
 };
 
 const engineFilter: Filter = {
@@ -222,6 +231,7 @@ export const filters: readonly Filter[] = [
   runtimeFilter,
   podFilter,
   hostIpFilter,
+  clusterImageFilter,
   settingsFilter,
   sharingFilter,
   engineFilter,

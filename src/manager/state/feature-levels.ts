@@ -38,6 +38,7 @@ export const featureTable: FeatureTable = {
     config: 1,
     credential: 1,
     volume: 1,
+    image: 3,
     stack: 3,
     revision: 3,
     part: 3,

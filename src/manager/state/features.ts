@@ -1,4 +1,5 @@
 /** The uses of existing object kinds that need a higher feature level. Released entries never change. */
+import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../model/images/reference.ts';
 import type { Service } from '../../model/objects.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { DEPENDENCIES_LEVEL } from '../../model/stack/dependencies.ts';
@@ -32,6 +33,7 @@ export const features: readonly Feature[] = [
   ),
   serviceFeature('automatic image updates', 3, ({ autoUpdate }) => autoUpdate !== undefined),
   serviceFeature('sharing with another service', SHARING_LEVEL, ({ task }) => task.shares !== undefined),
+  serviceFeature('a cluster image', CLUSTER_IMAGES_LEVEL, ({ task }) => clusterDigestsOf(task).length > 0),
   serviceFeature('volume affinity', 2, ({ task }) => task.placement.volumeAffinity !== undefined),
   ...newerTaskSettings.map(([name, isUsed]) =>
     serviceFeature(name, CONTAINER_SETTINGS_LEVEL, ({ task }) => isUsed(task)),

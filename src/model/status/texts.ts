@@ -15,6 +15,7 @@ export const filterPhrases = {
   pods: 'too old for init containers',
   'host-ips': 'too old to publish a port on one address',
   settings: 'needs a newer swarmd',
+  'cluster-images': 'too old to fetch images from other nodes',
   engine: 'engine older than',
   'engine-runtime': 'engine has no runtime',
   resources: 'insufficient resources',

@@ -313,6 +313,16 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     summary: 'Disconnects a standalone container from a network.',
     parameters: { ref, node, container },
   },
+  'image.push': {
+    summary: "Makes an image of this manager's engine available to all nodes, without a registry.",
+    parameters: { image: string('Its name on the engine, which becomes its name in the cluster.') },
+  },
+  'image.list': { summary: 'Lists cluster images.', parameters: {} },
+  'image.inspect': { summary: 'Returns a cluster image.', parameters: { ref } },
+  'image.untag': {
+    summary: 'Removes the name of a cluster image, and the image unless it is still named or needed.',
+    parameters: { ref },
+  },
   'secret.create': {
     summary: 'Creates a secret.',
     parameters: { spec: spec('SecretSpec'), once },

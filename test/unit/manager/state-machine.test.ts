@@ -230,6 +230,7 @@ describe('state digest', () => {
           config: [],
           credential: [],
           volume: [],
+          image: [],
           stack: [],
           revision: [],
           part: [],

@@ -4,6 +4,7 @@
  * A task runs once, so the engine's restart policy is always off. Labels identify swarmd's containers. Networks after
  * the first are connected between create and start.
  */
+import { engineImage } from '../../../model/images/reference.ts';
 import type Dockerode from 'dockerode';
 import { hasShortForm } from '../../../model/placement/engine-requirements.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
@@ -70,7 +71,7 @@ export function containerCreateOptions(
   const origin =
     identity.dataDir === undefined ? {} : { [DATA_DIR_LABEL]: `${setup.hostname}:${identity.dataDir}` };
   const body: Dockerode.ContainerCreateOptions = {
-    Image: container.image,
+    Image: engineImage(container.image),
     Env: [...container.env, ...genericResourceEnv(task)],
     Labels: { ...containerLabels(whole, identity), ...podLabels, ...origin },
     StopTimeout: Math.ceil(container.stopGraceMs / 1_000),

@@ -1,4 +1,5 @@
 /** Converts mounts to the engine's format. */
+import { engineImage } from '../../../model/images/reference.ts';
 import { resolve } from 'node:path/posix';
 import type Dockerode from 'dockerode';
 import type { Mount } from '../../../model/spec.ts';
@@ -10,7 +11,7 @@ export function mountSettings(mount: Mount): Dockerode.MountSettings {
   return {
     Type: mount.type,
     Target: mount.target,
-    Source: mount.source ?? '',
+    Source: engineImage(mount.source ?? ''),
     ReadOnly: mount.readOnly,
     ...(mount.consistency === undefined ? {} : { Consistency: mount.consistency }),
     ...(Object.keys(bind).length === 0 ? {} : { BindOptions: bind }),

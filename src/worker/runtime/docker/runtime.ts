@@ -12,6 +12,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { engineRequirements, unmetRequirement } from '../../../model/placement/engine-requirements.ts';
 import { parseId, type TaskId } from '../../../model/ids.ts';
+import { clusterDigest } from '../../../model/images/reference.ts';
 import type { ContainerStatus, NodeDescription, Task } from '../../../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
 import { warningNote } from '../../../model/status/texts.ts';
@@ -64,6 +65,15 @@ export interface DockerRuntimeDependencies {
   readonly log: Logger;
   /** If omitted, socket mounts are not redirected. */
   readonly taskApi?: TaskApi;
+  /** Provides cluster images. They are not tracked as garbage: the managers decide when they go. */
+  readonly clusterImages?: {
+    ensure(
+      image: string,
+      digest: string,
+      signal: AbortSignal,
+      onProgress?: (text: string) => void,
+    ): Promise<void>;
+  };
 }
 
 /** Concurrent inspections in `list`. */
@@ -86,6 +96,7 @@ export class DockerRuntime implements Runtime {
   readonly #exits: DockerExits;
   readonly #liveness: DockerLiveness;
   readonly #images: DockerImages;
+  readonly #clusterImages: DockerRuntimeDependencies['clusterImages'];
   readonly #garbage: GarbageCollector | null;
   readonly #files: DockerTaskFiles;
   readonly #volumes: DockerVolumes;
@@ -118,6 +129,7 @@ export class DockerRuntime implements Runtime {
     this.#liveness = new DockerLiveness({ clock: this.#clock, isConnected, hasProcess });
     this.#exits = new DockerExits(this.#engine, options.dataDir && eventLogPath(options.dataDir));
     this.#images = new DockerImages(this.#engine, dependencies.clock);
+    this.#clusterImages = dependencies.clusterImages;
     this.#files = new DockerTaskFiles(this.#engine, options.nodeId);
     this.#volumes = new DockerVolumes(this.#engine);
     const { garbage } = options;
@@ -139,6 +151,11 @@ export class DockerRuntime implements Runtime {
     const { image, mounts, pullPolicy } = task.spec.container;
     const sources = mounts.flatMap(({ type, source = '' }) => (type === 'image' ? [source] : []));
     for (const name of [image, ...sources]) {
+      const digest = clusterDigest(name);
+      if (digest !== null && this.#clusterImages !== undefined) {
+        await this.#clusterImages.ensure(name, digest, signal, onProgress);
+        continue;
+      }
       const { isNew, note } = await this.#images.ensure(name, signal, registryAuth, onProgress, pullPolicy);
       if (isNew) await this.#trackGarbage(task, 'image', [name]);
       if (note !== undefined) this.#addNotes(task.id, [warningNote(note)]);

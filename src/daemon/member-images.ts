@@ -1,0 +1,61 @@
+/** Connects a member's cluster images to its engine, the managers and the other nodes. */
+import { join } from 'node:path';
+import type { Clock } from '../base/clock.ts';
+import { SwarmdError } from '../base/errors.ts';
+import type { Logger } from '../base/log.ts';
+import { SYNC_METHOD } from '../model/images/messages.ts';
+import { parseAddress } from '../rpc/address.ts';
+import { connect } from '../rpc/client.ts';
+import type { RpcConnection, RpcHandlers, ServerCredentials } from '../rpc/types.ts';
+import { imageEngine } from '../worker/images/engine.ts';
+import { NodeImages } from '../worker/images/node-images.ts';
+import { ImageStore } from '../worker/images/store.ts';
+import { callManagers, NO_HANDLERS } from './manager-client.ts';
+import type { NodeOptions } from './types.ts';
+
+/** Both ends hash and write at full speed, so a late ping is no sign of a lost node. */
+const TRANSFER_PING_TIMEOUT_MS = 10_000;
+
+export interface MemberImagesDependencies {
+  readonly nodeId: string;
+  readonly clock: Clock;
+  readonly log: Logger;
+  credentials(): ServerCredentials;
+  managers(): readonly string[];
+  readonly connectToManager: (address: string, signal: AbortSignal) => Promise<RpcConnection>;
+}
+
+export function memberImages(options: NodeOptions, member: MemberImagesDependencies): NodeImages {
+  const { nodeId, clock, log } = member;
+  const engineHost = options.runtimes.includes('docker') ? options.engineHost : null;
+  return new NodeImages({
+    nodeId,
+    clock,
+    log: log.child({ part: 'images' }),
+    store: new ImageStore(join(options.dataDir, 'images')),
+    engine: engineHost === null ? null : imageEngine(engineHost),
+    callLeader: (method, params, signal) =>
+      callManagers(member.managers(), member.connectToManager, method, { params }, signal),
+    async connect(source, signal) {
+      const target = parseAddress(source.address);
+      if (!target.ok) throw new SwarmdError('INVALID_ARGUMENT', target.reason);
+      const credentials = { kind: 'node', ...member.credentials(), expectNodeId: source.nodeId } as const;
+      const limits = { pingTimeoutMs: TRANSFER_PING_TIMEOUT_MS };
+      return await connect({
+        ...target.value,
+        credentials,
+        handlers: NO_HANDLERS,
+        limits,
+        clock,
+        log,
+        signal,
+      });
+    },
+  });
+}
+
+/** Adds the leader's call to the handlers of a connection to a manager. */
+export function withImageCalls(handlers: RpcHandlers, images: NodeImages): RpcHandlers {
+  const calls: RpcHandlers['calls'] = { [SYNC_METHOD]: (params, { signal }) => images.sync(params, signal) };
+  return { ...handlers, calls: { ...handlers.calls, ...calls } };
+}

@@ -1,0 +1,50 @@
+/** The RPC methods by which nodes keep cluster images. */
+import type { ClusterImage } from './objects.ts';
+
+/** A manager to the leader, with an {@link ImageRegistration}: it has stored a pushed image. */
+export const REGISTER_METHOD = 'images.register';
+/** A node to the leader, with an {@link ImageReport}. Returns the digests that it must remove. */
+export const REPORT_METHOD = 'images.report';
+/** A node to the leader, with a {@link LocateRequest}. Returns an {@link ImageLocation}. */
+export const LOCATE_METHOD = 'images.locate';
+/** The leader to a node, with `{ digest }`: fetch that image, unless it is null, and report. */
+export const SYNC_METHOD = 'images.sync';
+/** A stream from a holder, opened with a {@link BlobRequest}. Its messages are the bytes. */
+export const READ_METHOD = 'images.read';
+
+export interface ImageRegistration extends Pick<ClusterImage, 'platform' | 'sizeBytes'> {
+  readonly digest: string;
+  readonly name: string;
+}
+
+/** The digests in a node's store. */
+export interface ImageReport {
+  readonly whole: readonly string[];
+  readonly partial: readonly string[];
+}
+
+export interface LocateRequest {
+  readonly digest: string;
+  /** A node that requests the image from the caller. The call fails unless it is still a member. */
+  readonly reader?: string;
+}
+
+export interface ImageSource {
+  readonly nodeId: string;
+  readonly hostname: string;
+  readonly address: string;
+}
+
+export interface ImageLocation {
+  readonly sizeBytes: number;
+  /** The holders that are up. */
+  readonly sources: readonly ImageSource[];
+  /** The host names of the others. */
+  readonly down: readonly string[];
+}
+
+export interface BlobRequest {
+  readonly image: string;
+  /** The digest of one of its layers; the image's own for its config. */
+  readonly blob: string;
+}

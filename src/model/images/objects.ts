@@ -1,0 +1,42 @@
+/** The replicated record of a cluster image, and its API methods. */
+import type { NodeId } from '../ids.ts';
+import type { Meta } from '../meta.ts';
+
+/** An image that nodes keep and fetch from one another. */
+export interface ClusterImage {
+  /** The digest of its config. */
+  readonly id: string;
+  readonly meta: Meta;
+  /** The names that mean this image now. A later push of a name takes it away. */
+  readonly names: readonly string[];
+  /** The name of its last push. */
+  readonly pushedAs: string;
+  readonly platform: { readonly os: string; readonly architecture: string };
+  /** The config and all layers, uncompressed. */
+  readonly sizeBytes: number;
+  /** Nodes that have a whole copy; not all of them if there are many. */
+  readonly holders: readonly NodeId[];
+  /** Since when nothing needs it, by the leader's wall clock. Absent while it is needed. */
+  readonly unusedSince?: number;
+}
+
+export interface ImageView extends ClusterImage {
+  /** What a service's spec names to run exactly this image. */
+  readonly reference: string;
+  /** The host names of the holders that are up. */
+  readonly nodes: readonly string[];
+  /** How many more copies the cluster is going to make. */
+  readonly missingCopies: number;
+  /** The services, and revisions (`STACK/NUMBER`), that need it. */
+  readonly usedBy: readonly string[];
+}
+
+export interface ImageMethods {
+  /** Makes an image of this manager's engine a cluster image, and gives it its name there. */
+  'image.push': { params: { image: string }; result: ImageView };
+  'image.list': { params: Record<never, never>; result: ImageView[] };
+  /** `ref` is a name, a reference, or a digest or its prefix. */
+  'image.inspect': { params: { ref: string }; result: ImageView };
+  /** Removes a name, and the image if it has no other and nothing needs it. Returns the image if it stays. */
+  'image.untag': { params: { ref: string }; result: ImageView | null };
+}

@@ -1,0 +1,37 @@
+/** Validates what nodes send about cluster images. Each parser throws INVALID_ARGUMENT. */
+import * as z from 'zod';
+import { SwarmdError } from '../../base/errors.ts';
+import { imageReferenceProblem } from '../image-reference.ts';
+import type { ImageRegistration, ImageReport, LocateRequest } from '../images/messages.ts';
+import { isDigest } from '../images/reference.ts';
+
+const digest = z.string().refine(isDigest);
+const word = z.string().max(64);
+
+function parser<T>(what: string, schema: z.ZodType): (value: unknown) => T {
+  return (value) => {
+    const result = schema.safeParse(value);
+    if (result.success) return result.data as T;
+    throw new SwarmdError('INVALID_ARGUMENT', `invalid ${what}`);
+  };
+}
+
+export const parseRegistration = parser<ImageRegistration>(
+  'image registration',
+  z.object({
+    digest,
+    name: z.string().refine((name) => imageReferenceProblem(name) === null),
+    platform: z.object({ os: word, architecture: word }),
+    sizeBytes: z.int().nonnegative(),
+  }),
+);
+
+export const parseReport = parser<ImageReport>(
+  'image report',
+  z.object({ whole: z.array(digest), partial: z.array(digest) }),
+);
+
+export const parseLocateRequest = parser<LocateRequest>(
+  'request for an image',
+  z.object({ digest, reader: word.optional() }),
+);

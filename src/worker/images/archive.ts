@@ -1,0 +1,107 @@
+/** Converts between the store and the archives of `docker save` and `docker load`. */
+import { readFile, rm } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { SwarmdError } from '../../base/errors.ts';
+import { hexOf } from '../../model/images/reference.ts';
+import { CONFIG_BYTES_MAX, type ImageStore, type Incoming, parseConfig } from './store.ts';
+
+/** The bytes of a file, decompressed if they are gzip or zstd: the containerd store exports layers as it got them. */
+async function* uncompressed(file: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const chunks = file[Symbol.asyncIterator]();
+  let head: Buffer = Buffer.alloc(0);
+  while (head.length < 4) {
+    const next = await chunks.next();
+    if (next.done === true) return yield head;
+    head = Buffer.concat([head, next.value]);
+  }
+  async function* whole(): AsyncGenerator<Buffer> {
+    yield head;
+    yield* { [Symbol.asyncIterator]: () => chunks };
+  }
+  const magic = head.toString('hex', 0, 4);
+  if (!magic.startsWith('1f8b08') && magic !== '28b52ffd') return yield* whole();
+  const { createGunzip, createZstdDecompress } = await import('node:zlib');
+  const options = { chunkSize: 256 * 1024 };
+  const decoder = magic === '28b52ffd' ? createZstdDecompress(options) : createGunzip(options);
+  // A failure destroys the decoder, and so reaches the reader.
+  pipeline(whole, decoder).catch(() => {});
+  yield* decoder as AsyncIterable<Buffer>;
+}
+
+/**
+ * Stores the image of an archive that has these layers, and returns its digest. Files are recognized by their content,
+ * because every engine version lays the archive out differently. Call it within {@link ImageStore.write}.
+ */
+export async function importArchive(
+  store: ImageStore,
+  archive: AsyncIterable<Uint8Array>,
+  layers: readonly string[],
+): Promise<string> {
+  const files = new Map<string, Incoming>();
+  const entries = (await import('tar-stream')).extract();
+  const unpack = async (): Promise<void> => {
+    for await (const entry of entries) {
+      const { type, name } = entry.header;
+      const isStored = store.hasLayer(name.replace(/^blobs\/sha256\//, 'sha256:'));
+      if (type !== 'file' || isStored) entry.resume();
+      else files.set(name, await store.receive(uncompressed(entry)));
+    }
+  };
+  try {
+    const [unpacked, read] = await Promise.allSettled([unpack(), pipeline(archive, entries)]);
+    for (const result of [unpacked, read]) if (result.status === 'rejected') throw result.reason;
+    const config = await findConfig(files, layers);
+    await store.addConfig(config);
+    for (const file of files.values())
+      if (layers.includes(file.digest) && !store.hasLayer(file.digest)) await store.addLayer(file);
+    if (!store.isWhole(config.digest))
+      throw new SwarmdError('RUNTIME', 'the engine exported the image without some of its layers');
+    return config.digest;
+  } finally {
+    for (const { path } of files.values()) await rm(path, { force: true });
+  }
+}
+
+/** An archive of the containerd store may list several platforms, and attestations. */
+async function findConfig(
+  files: ReadonlyMap<string, Incoming>,
+  layers: readonly string[],
+): Promise<Incoming> {
+  const manifest = files.get('manifest.json');
+  const listed: unknown = manifest === undefined ? [] : JSON.parse(await readFile(manifest.path, 'utf8'));
+  for (const { Config: name } of (listed ?? []) as readonly { readonly Config: string }[]) {
+    const file = files.get(name);
+    if (file === undefined || file.bytes > CONFIG_BYTES_MAX) continue;
+    if (parseConfig(await readFile(file.path))?.layers.join() === layers.join()) return file;
+  }
+  throw new SwarmdError('RUNTIME', 'the engine exported the image without its config');
+}
+
+/**
+ * An archive that loads a stored image as `tag`.
+ * @param omitted how many of the lowest layers to leave out; the classic store does not read those that it has.
+ */
+export async function* exportArchive(
+  store: ImageStore,
+  digest: string,
+  tag: string,
+  omitted: number,
+): AsyncGenerator<Buffer> {
+  const layers = store.config(digest)?.layers ?? [];
+  const archive = (await import('tar-stream')).pack();
+  const fill = async (): Promise<void> => {
+    for (const blob of new Set([digest, ...layers.slice(omitted)])) {
+      const entry = archive.entry({ name: hexOf(blob), size: await store.sizeOf(blob) });
+      const source = Readable.from(store.read(blob), { objectMode: false });
+      // The pack would report only that its entry was destroyed.
+      source.once('error', (error) => archive.destroy(error));
+      await pipeline(source, entry);
+    }
+    const manifest = [{ Config: hexOf(digest), RepoTags: [tag], Layers: layers.map(hexOf) }];
+    archive.entry({ name: 'manifest.json' }, JSON.stringify(manifest));
+    archive.finalize();
+  };
+  fill().catch((error: unknown) => archive.destroy(error as Error));
+  yield* archive as AsyncIterable<Buffer>;
+}

@@ -1,0 +1,308 @@
+/**
+ * A node's part in cluster images: it pushes them from its engine, fetches and serves copies, loads them into the
+ * engine, reports what it has, and removes what the cluster has released.
+ * Invariants:
+ * - A node that has no image makes no request and has no timer.
+ * - Nothing is removed during a push, whose image the managers do not know yet.
+ * - Only tags under `swarmd.internal/` are removed from the engine.
+ */
+import type { Clock, Timer } from '../../base/clock.ts';
+import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import { imageReferenceProblem } from '../../model/image-reference.ts';
+import {
+  type BlobRequest,
+  type ImageLocation,
+  type ImageRegistration,
+  LOCATE_METHOD,
+  REGISTER_METHOD,
+  REPORT_METHOD,
+} from '../../model/images/messages.ts';
+import type { ImageView } from '../../model/images/objects.ts';
+import {
+  CLUSTER_IMAGE_PREFIX,
+  clusterReference,
+  engineImage,
+  hexOf,
+  imageName,
+  isDigest,
+  shownName,
+} from '../../model/images/reference.ts';
+import type { RpcConnection, RpcContext, RpcStream } from '../../rpc/types.ts';
+import { downloadText, throttleProgress } from '../runtime/pull-progress.ts';
+import { type OnProgress, SingleFlight } from '../runtime/single-flight.ts';
+import { exportArchive, importArchive } from './archive.ts';
+import type { EngineImage, ImageEngine } from './engine.ts';
+import type { ImageStore } from './store.ts';
+import { type FetcherDependencies, ImageFetcher, sendBlob } from './transfer.ts';
+
+/** How often a node that has images checks its files and reports. */
+export const REPORT_INTERVAL_MS = 60_000;
+const CALL_TIMEOUT_MS = 30_000;
+
+export interface NodeImagesDependencies extends FetcherDependencies {
+  readonly nodeId: string;
+  readonly store: ImageStore;
+  /** Null on a node without one, which can still keep copies. */
+  readonly engine: ImageEngine | null;
+  readonly log: Logger;
+  callLeader(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
+}
+
+export class NodeImages {
+  readonly #dependencies: NodeImagesDependencies;
+  readonly #store: ImageStore;
+  readonly #fetcher: ImageFetcher;
+  readonly #fetches = new SingleFlight<void>();
+  readonly #loads = new SingleFlight<void>();
+  readonly #abort = new AbortController();
+  /** The managers' consent to each reader. */
+  readonly #admitted = new WeakMap<RpcConnection, Promise<unknown>>();
+  /** The digests of pushed images by their id in the engine, which saves exporting them again. */
+  readonly #pushed = new Map<string, string>();
+  /** Pushes that have begun, and those that have ended. */
+  readonly #pushes = { begun: 0, ended: 0 };
+  #reporting: Promise<void> = Promise.resolve();
+  #timer: Timer | null = null;
+
+  constructor(dependencies: NodeImagesDependencies) {
+    this.#dependencies = dependencies;
+    this.#store = dependencies.store;
+    this.#fetcher = new ImageFetcher(dependencies.store, dependencies);
+  }
+
+  async start(): Promise<void> {
+    await this.#store.tidy().catch((error: unknown) => {
+      this.#dependencies.log.warn('the stored images cannot be read', { error: errorMessage(error) });
+    });
+    const { whole, partial } = this.#store.report;
+    if (whole.length + partial.length > 0) this.#reportSoon();
+  }
+
+  async stop(): Promise<void> {
+    this.#abort.abort(new SwarmdError('CANCELLED', 'the node is stopping'));
+    this.#timer?.cancel();
+    await this.#reporting;
+  }
+
+  /** Removes every image, for a node that leaves its cluster. */
+  async removeAll(): Promise<void> {
+    const { whole, partial } = this.#store.report;
+    const digests = [...whole, ...partial];
+    await this.#remove(digests, () => true).catch(() => {});
+    for (const digest of digests) await this.#store.remove(digest);
+    await this.#store.tidy();
+  }
+
+  /** Copies an image of the engine into the store, and registers it under its name. */
+  async push(image: string, signal: AbortSignal): Promise<ImageView> {
+    const problem =
+      imageReferenceProblem(image) ??
+      (image.includes('@') || image.startsWith(CLUSTER_IMAGE_PREFIX) ? 'name it by a tag of your own' : null);
+    if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', `cannot push ${image}: ${problem}`);
+    const engine = this.#requireEngine();
+    const found = await engine.inspect(image, signal);
+    if (found === null)
+      throw new SwarmdError(
+        'NOT_FOUND',
+        `the engine of this node has no image ${image}; build or load it first`,
+      );
+    this.#pushes.begun += 1;
+    try {
+      const digest = await this.#store.write(() => this.#import(found, signal));
+      const platform = this.#store.config(digest)?.platform ?? { os: '', architecture: '' };
+      const sizeBytes = await this.#store.storedBytes(digest);
+      const registration: ImageRegistration = { digest, name: imageName(image), platform, sizeBytes };
+      await engine.tag(found.id, engineImage(clusterReference(image, digest)), signal);
+      return (await this.#call(REGISTER_METHOD, registration, signal)) as ImageView;
+    } finally {
+      this.#pushes.ended += 1;
+      this.#reportSoon();
+    }
+  }
+
+  async #import({ id, layers, sizeBytes }: EngineImage, signal: AbortSignal): Promise<string> {
+    const known = this.#pushed.get(id) ?? id;
+    // Reading the sizes notices files that were deleted, which a push is meant to repair.
+    if (this.#store.isWhole(known)) await this.#store.storedBytes(known).catch(() => {});
+    if (this.#store.isWhole(known)) return known;
+    await this.#store.requireRoom(sizeBytes);
+    const digest = await importArchive(this.#store, await this.#requireEngine().save(id, signal), layers);
+    this.#pushed.set(id, digest);
+    return digest;
+  }
+
+  /** Makes the engine have the image of a cluster reference, under the name that `engineImage` gives. */
+  async ensure(
+    reference: string,
+    digest: string,
+    signal: AbortSignal,
+    onProgress?: OnProgress,
+  ): Promise<void> {
+    const tag = engineImage(reference);
+    const name = shownName(reference);
+    const work = async ({ signal: shared }: AbortController, report: OnProgress): Promise<void> => {
+      if ((await this.#requireEngine().inspect(tag, shared)) !== null) return;
+      let text = '';
+      const { clock } = this.#dependencies;
+      const progress = throttleProgress(clock.setTimer.bind(clock), () => text, report);
+      const show = (next: string): void => {
+        text = next;
+        progress.changed();
+      };
+      try {
+        await this.#fetch(digest, shared, (from) => show(from.replace('fetching', `fetching ${name}`)));
+        show(`loading ${name} into the engine`);
+        await this.#load(digest, tag, shared);
+      } finally {
+        progress.stop();
+      }
+    };
+    try {
+      await this.#loads.join(tag, work, signal, onProgress);
+    } catch (error) {
+      signal.throwIfAborted();
+      const { code, message, details } = toSwarmdError(error, 'RUNTIME');
+      // The damaged file is gone now, and the next attempt fetches it.
+      if (code === 'CORRUPT') this.#reportSoon();
+      const options = { details, cause: error };
+      throw new SwarmdError(code === 'CORRUPT' ? 'UNAVAILABLE' : code, `image ${name}: ${message}`, options);
+    }
+  }
+
+  async #load(digest: string, tag: string, signal: AbortSignal): Promise<void> {
+    const engine = this.#requireEngine();
+    const layers = this.#store.config(digest)?.layers ?? [];
+    const omitted = this.#sharedLayers(digest, layers);
+    const load = (count: number): Promise<void> =>
+      engine.load(exportArchive(this.#store, digest, tag, count), signal);
+    // An engine that lacks the omitted layers, or has the containerd store, rejects the short archive.
+    await (omitted === 0 ? load(0) : load(omitted).catch(() => load(0)));
+    if ((await engine.inspect(tag, signal))?.layers.join() !== layers.join())
+      throw new SwarmdError('RUNTIME', 'the engine did not load it');
+  }
+
+  /** How many of the lowest layers another stored image has too, so that the engine probably has them. */
+  #sharedLayers(digest: string, layers: readonly string[]): number {
+    let most = 0;
+    for (const other of this.#store.report.whole) {
+      const others = other === digest ? [] : (this.#store.config(other)?.layers ?? []);
+      const first = layers.findIndex((layer, at) => layer !== others[at]);
+      most = Math.max(most, first < 0 ? layers.length : first);
+    }
+    return most;
+  }
+
+  async #fetch(digest: string, signal: AbortSignal, onProgress?: OnProgress): Promise<void> {
+    if (this.#store.isWhole(digest)) return;
+    const work = async ({ signal: shared }: AbortController, report: OnProgress): Promise<void> => {
+      const location = (await this.#call(LOCATE_METHOD, { digest }, shared)) as ImageLocation;
+      const others = location.sources.filter(({ nodeId }) => nodeId !== this.#dependencies.nodeId);
+      // Start anywhere, so that the nodes of a deployment spread over the holders.
+      const first = Math.floor(Math.random() * others.length);
+      const sources = [...others.slice(first), ...others.slice(0, first)];
+      try {
+        await this.#fetcher.fetch(digest, { ...location, sources }, shared, ({ hostname }, bytes) =>
+          report(downloadText(`from ${hostname}`, bytes, location.sizeBytes)),
+        );
+      } finally {
+        this.#reportSoon();
+      }
+    };
+    await this.#fetches.join(digest, work, AbortSignal.any([signal, this.#abort.signal]), onProgress);
+  }
+
+  /** Serves the leader's `images.sync`. */
+  async sync(params: unknown, signal: AbortSignal): Promise<null> {
+    const { digest } = (params ?? {}) as { readonly digest?: unknown };
+    if (isDigest(digest)) await this.#fetch(digest, signal);
+    await this.report();
+    return null;
+  }
+
+  /** Serves `images.read`. A removed node's certificate is still valid, so the managers must admit the reader. */
+  async serve(params: unknown, stream: RpcStream, { connection, signal }: RpcContext): Promise<void> {
+    const { image, blob } = (params ?? {}) as Partial<BlobRequest>;
+    if (connection.peer === null) throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed');
+    if (!isDigest(image) || !isDigest(blob)) throw new SwarmdError('INVALID_ARGUMENT', 'invalid digest');
+    const request = { digest: image, reader: connection.peer.nodeId };
+    const admitted = this.#admitted.get(connection) ?? this.#call(LOCATE_METHOD, request, signal);
+    this.#admitted.set(connection, admitted);
+    await admitted;
+    try {
+      await sendBlob(this.#store, { image, blob }, stream);
+    } catch (error) {
+      // The managers list this node for a copy that it does not have.
+      if (error instanceof SwarmdError && ['CORRUPT', 'NOT_FOUND'].includes(error.code)) this.#reportSoon();
+      throw error;
+    }
+  }
+
+  /** Checks the store, reports it, and removes the released images. Reports are made one at a time. */
+  report(): Promise<void> {
+    const done = this.#reporting.then(() => this.#report());
+    this.#reporting = done.catch((error: unknown) => {
+      this.#dependencies.log.debug('failed to report images', { error: errorMessage(error) });
+    });
+    return done;
+  }
+
+  #reportSoon(): void {
+    this.report().catch(() => {});
+  }
+
+  async #report(): Promise<void> {
+    const { signal } = this.#abort;
+    signal.throwIfAborted();
+    this.#timer?.cancel();
+    this.#timer = this.#dependencies.clock.setTimer(REPORT_INTERVAL_MS, () => this.#reportSoon());
+    const { ended } = this.#pushes;
+    await this.#store.tidy();
+    const { report } = this.#store;
+    const released = (await this.#call(REPORT_METHOD, report, signal)) as unknown[];
+    await this.#remove(released.filter(isDigest), () => this.#pushes.begun === ended);
+    if (report.whole.length + report.partial.length === 0) this.#timer.cancel();
+  }
+
+  /** An image whose tag a container still uses stays in the store, so that the next report tries again. */
+  async #remove(digests: readonly string[], isSafe: () => boolean): Promise<void> {
+    if (digests.length === 0) return;
+    const { engine, log } = this.#dependencies;
+    const { signal } = this.#abort;
+    const tags = (await engine?.tags(signal)) ?? [];
+    for (const digest of digests) {
+      try {
+        for (const tag of tags)
+          if (tag.endsWith(`:${hexOf(digest)}`) && isSafe()) await engine?.untag(tag, signal);
+        if (!isSafe()) break;
+        await this.#store.remove(digest);
+        log.info('removed a released image', { image: digest });
+      } catch (error) {
+        log.debug('cannot remove a released image yet', { image: digest, error: errorMessage(error) });
+      }
+    }
+    await this.#store.tidy();
+  }
+
+  async #call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+    const timeout = new AbortController();
+    const timer = this.#dependencies.clock.setTimer(CALL_TIMEOUT_MS, () => timeout.abort());
+    try {
+      return await this.#dependencies.callLeader(method, params, AbortSignal.any([signal, timeout.signal]));
+    } catch (error) {
+      if (timeout.signal.aborted) throw new SwarmdError('UNAVAILABLE', 'the managers did not respond');
+      throw error;
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  #requireEngine(): ImageEngine {
+    const { engine } = this.#dependencies;
+    if (engine !== null) return engine;
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      'this node has no container engine; use a manager that has one',
+    );
+  }
+}
