@@ -1,5 +1,5 @@
 /** The environment of a command. Terminal, variables, clock and daemon are injected, so that tests can replace them. */
-import type { Readable, Writable } from 'node:stream';
+import type { Duplex, Readable, Writable } from 'node:stream';
 import type { Clock } from '../base/clock.ts';
 import type { ApiClient } from '../model/api.ts';
 import type { TerminalSize } from '../model/task-io.ts';
@@ -77,6 +77,8 @@ export interface CliEnv {
     headers: Readonly<Record<string, string>>,
     signal: AbortSignal,
   ): Promise<{ readonly status: number; readonly body: unknown }>;
+  /** Opens a byte stream to the API of a daemon at an ssh:// or tcp:// address. */
+  dial(endpoint: Endpoint): Promise<Duplex>;
   startNode(options: NodeOptions, mode: StartMode): Promise<RunningNode>;
   /** Runs this program again in a session of its own, its output appended to `logFile`. */
   startBackground(args: readonly string[], logFile: string): BackgroundDaemon;

@@ -4,7 +4,9 @@
  * Docker CLI.
  */
 import type { ResolveMode } from '../model/image-origin.ts';
-import type { Service } from '../model/objects.ts';
+import { clusterDigest } from '../model/images/reference.ts';
+import { exactImage, withExactImages } from '../model/images/resolve.ts';
+import { type Service, STACK_IMAGE_LABEL } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { pinServices } from '../registry/pin-images.ts';
 import {
@@ -15,7 +17,8 @@ import {
 } from '../registry/resolve-image.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { CliEnv } from './context.ts';
-import { endpointOf } from './connection/host.ts';
+import { listPushed } from './commands/image/pushed.ts';
+import { endpointOf, withApi } from './connection/host.ts';
 import { printError } from './output/format.ts';
 
 export { resolveModes } from '../model/image-origin.ts';
@@ -28,7 +31,8 @@ export async function resolveImage(
   image: string,
   registryAuth?: string,
 ): Promise<ResolvedImage> {
-  const found = await queryRegistry(cli, command, image, registryAuth);
+  const pushed = image === '' ? [] : await withApi(command, cli, (api) => listPushed(api, cli.interrupt));
+  const found = exactImage(pushed, image) ?? (await queryRegistry(cli, command, image, registryAuth));
   if (found !== null) return found;
   printError(
     cli,
@@ -70,7 +74,19 @@ export async function pinStack(
     );
     return { image };
   };
-  return await pinServices(mode, services, existing, query);
+  const pushed = await withApi(command, cli, (api) => listPushed(api, cli.interrupt));
+  const before = new Map(existing.map(({ spec }) => [spec.name, spec]));
+  const exact = services.map((spec) => {
+    const { container } = spec.task;
+    const old = before.get(spec.name);
+    if (mode === 'always' || old?.labels[STACK_IMAGE_LABEL] !== container.image)
+      return withExactImages(spec, pushed);
+    // These modes keep the version that runs.
+    const { image } = old.task.container;
+    if (clusterDigest(image) === null) return withExactImages(spec, pushed, spec);
+    return withExactImages({ ...spec, task: { ...spec.task, container: { ...container, image } } }, pushed);
+  });
+  return await pinServices(mode, exact, existing, query);
 }
 
 /** Resolves `image`. Returns it unchanged if no registry applies, and null if the lookup fails. */

@@ -15,6 +15,7 @@ import { registerCopy } from './commands/copy.ts';
 import { registerDashboard } from './commands/dashboard.ts';
 import { registerDoctor } from './commands/doctor.ts';
 import { registerServiceExplain, registerTask, registerWhatIf } from './commands/service/explain.ts';
+import { registerImage } from './commands/image/image.ts';
 import { registerInstall } from './commands/install.ts';
 import { registerAttach, registerExec, registerPortForward } from './commands/exec.ts';
 import { registerNetwork } from './commands/network.ts';
@@ -98,6 +99,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerTask(program, run);
   registerStack(program, run);
   registerPackage(program, run);
+  registerImage(program, run);
   registerNetwork(program, run);
   registerFileObjects(program, run, 'secret');
   registerFileObjects(program, run, 'config');

@@ -43,6 +43,7 @@ export function systemEnv(): { readonly cli: CliEnv; close(): void } {
     executable,
     interrupt: interrupt.signal,
     queryEngine: connections.queryEngine,
+    dial: connections.dial,
     connect: connections.connect,
     sshSettings,
     openStdio: () => ({ input: process.stdin, output: process.stdout }),

@@ -56,7 +56,7 @@ export interface WorkerAssemblyDependencies {
   readonly random: Random;
   readonly log: Logger;
   readonly taskApi?: TaskApi;
-  readonly clusterImages: NodeImages;
+  readonly clusterImages?: NodeImages;
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
   openKeepalive(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   onManagers(peers: readonly ManagerPeer[]): void;

@@ -1,6 +1,7 @@
 /** Resolves an image tag to its digest and platforms through a container engine, which queries the registry. */
 import { type DistributionInfo, type ImageInfo, imageOrigin } from '../model/image-origin.ts';
 import { repositoryOf } from '../model/image-reference.ts';
+import { CLUSTER_IMAGE_PREFIX } from '../model/images/reference.ts';
 import type { Placement } from '../model/spec.ts';
 
 /** Timeout for resolving one image. */
@@ -24,6 +25,7 @@ export async function resolveWith(
   image: string,
   warn: (text: string) => void,
 ): Promise<ResolvedImage | null> {
+  if (image.startsWith(CLUSTER_IMAGE_PREFIX)) return { image };
   const isPinned = image.includes('@');
   const local = await query(`/images/${image}/json`);
   // The daemon has no working engine, so nothing can be resolved.

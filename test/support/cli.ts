@@ -67,6 +67,7 @@ export class TestCli {
         return this.api;
       },
       queryEngine: (_host, path, headers) => Promise.resolve(this.askEngine(path, headers)),
+      dial: () => Promise.reject(new Error('the test has no remote daemon')),
       startNode: this.startNode,
       startBackground: this.startBackground,
       readStdin: async () => Buffer.from(this.stdin),

@@ -1,6 +1,6 @@
 /** A command's connections to daemons: Unix sockets, TLS, and one shared ssh tunnel per host. */
 import { systemClock } from '../../base/clock.ts';
-import { askEngine, connectApi, type Transport } from '../../http/client.ts';
+import { askEngine, connectApi, parseTarget, type Transport } from '../../http/client.ts';
 import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
 import { type SshSettings, sshLauncher } from '../../remote/ssh.ts';
 import type { Tunnel } from '../../remote/tunnel.ts';
@@ -27,6 +27,14 @@ export class Connections {
 
   readonly queryEngine: CliEnv['queryEngine'] = (endpoint, path, headers, signal) =>
     askEngine(endpoint.host, path, headers, signal, this.#transport(endpoint));
+
+  readonly dial: CliEnv['dial'] = async (endpoint) => {
+    const transport = this.#transport(endpoint);
+    if (transport !== undefined && 'dial' in transport) return await transport.dial();
+    const target = { ...(parseTarget(endpoint.host) as { host: string; port: number }), allowHalfOpen: true };
+    if (transport === undefined) return (await import('node:net')).connect(target);
+    return (await import('node:tls')).connect({ ...target, ...transport });
+  };
 
   close(): void {
     for (const loading of this.#tunnels.values())

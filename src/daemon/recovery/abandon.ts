@@ -36,6 +36,7 @@ export async function leaveWithoutDaemon(options: NodeOptions, write: (line: str
       options,
       createLogger({ level: 'warn', format: options.logFormat, write, nowMs }),
     );
+    await rm(join(options.dataDir, 'images'), { recursive: true, force: true });
     await rm(join(options.dataDir, 'daemon.json'), { force: true });
   } finally {
     await lock.release();

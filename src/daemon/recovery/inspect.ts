@@ -175,6 +175,7 @@ function nameOf<T extends TableName>(table: T, object: Tables[T]): string {
     case 'cluster':
     case 'credential':
     case 'volume':
+    case 'image':
     case 'stack':
     case 'revision':
     case 'chunk':

@@ -4,6 +4,7 @@ import type { ApiParams, AutoscaleView, ServiceView } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
 import { type ClusterNode, STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
+import { withExactImages } from '../../model/images/resolve.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
@@ -15,7 +16,6 @@ import { ingressByNameText, portInUseText } from '../../model/status/texts.ts';
 import type { Parsed } from '../../model/validation/schema.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { holdStart } from '../orchestrator/hold.ts';
-import { withClusterImages } from '../images/records.ts';
 import { runningState } from '../orchestrator/restart.ts';
 import { isRunning, scheduled, withRun } from '../orchestrator/schedules.ts';
 import { slotsOf } from '../orchestrator/slots.ts';
@@ -37,10 +37,10 @@ export function required<T>(result: Parsed<T>): T {
   throw new SwarmdError('INVALID_ARGUMENT', result.reason, { details });
 }
 
+/** Resolves the names of pushed images for clients that do not know them, such as Docker's. */
 function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
-  return view.count('image') === 0
-    ? spec
-    : withClusterImages(view, required(parseServiceSpec(spec)), current);
+  if (view.count('image') === 0) return spec;
+  return withExactImages(required(parseServiceSpec(spec)), [...view.all('image')], current);
 }
 
 export async function createService(

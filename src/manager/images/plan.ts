@@ -43,8 +43,12 @@ export function imageUsers(view: StateView): Map<string, Set<string>> {
     for (const task of view.tasksOfService(id))
       if (task.specVersion !== specVersion && !isTerminalState(task.status.state)) add(task.spec, spec.name);
   }
-  for (const { id, definition } of view.all('revision'))
-    for (const service of definition.services) add(service.task, id);
+  for (const { id, services } of view.all('revision')) {
+    for (const part of services) {
+      const spec = view.get('part', part)?.spec;
+      if (spec !== undefined && 'task' in spec) add(spec.task, id);
+    }
+  }
   return users;
 }
 

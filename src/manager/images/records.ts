@@ -1,13 +1,11 @@
 /** Reads and changes the records of cluster images. Invariant: a name belongs to one image at most. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { imageReferenceProblem } from '../../model/image-reference.ts';
 import type { ImageLocation, ImageRegistration, ImageReport } from '../../model/images/messages.ts';
 import type { ClusterImage, ImageView } from '../../model/images/objects.ts';
 import { clusterDigest, clusterReference, hexOf, imageName } from '../../model/images/reference.ts';
+import { imageNamed } from '../../model/images/resolve.ts';
 import { isNodeUp } from '../../model/objects.ts';
-import { containersOf, mapContainers } from '../../model/pod.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { copyCandidates, copyTargets, IMAGES_MAX, imageUsers, nodesAmong, rankedHolders } from './plan.ts';
@@ -16,16 +14,9 @@ function update(image: ClusterImage, change: Partial<ClusterImage>): Action {
   return { kind: 'update', table: 'image', object: { ...image, ...change }, expect: image.meta.version };
 }
 
-function named(view: StateView, image: string): ClusterImage | undefined {
-  if (image.includes('@') || imageReferenceProblem(image) !== null) return undefined;
-  const name = imageName(image);
-  for (const one of view.all('image')) if (one.names.includes(name)) return one;
-  return undefined;
-}
-
 /** The image with this name, reference, digest or prefix of a digest; `name` is set if it was found by that. */
 function findImage(view: StateView, ref: string): { readonly image: ClusterImage; readonly name?: string } {
-  const byName = named(view, ref);
+  const byName = imageNamed(view.all('image'), ref);
   if (byName !== undefined) return { image: byName, name: imageName(ref) };
   // Shorter prefixes could be the names of other images.
   const prefix = /^(?:sha256:)?([0-9a-f]{12,64})$/.exec(clusterDigest(ref) ?? ref)?.[1];
@@ -68,7 +59,7 @@ export function registration(
   { digest, name, platform, sizeBytes }: ImageRegistration,
   nowMs: number,
 ): Action[] {
-  const before = named(view, name);
+  const before = imageNamed(view.all('image'), name);
   const renamed =
     before === undefined || before.id === digest
       ? []
@@ -142,20 +133,4 @@ export function locateImage(view: StateView, digest: string): ImageLocation {
     }),
     down: holders.filter((node) => !isNodeUp(node)).map(({ description }) => description.hostname),
   };
-}
-
-/**
- * Replaces the names of pushed images by exact references, for clients that do not know cluster images. A name that
- * `current` already has stays, so that scaling a service never changes its image.
- */
-export function withClusterImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
-  const kept = current === undefined ? [] : containersOf(current.task).map(({ image }) => image);
-  let { platforms } = spec.task.placement;
-  const task = mapContainers(spec.task, (container, member) => {
-    const found = kept.includes(container.image) ? undefined : named(view, container.image);
-    if (found === undefined) return container;
-    if (member === '' || platforms.length === 0) platforms = [found.platform];
-    return { ...container, image: clusterReference(container.image, found.id) };
-  });
-  return { ...spec, task: { ...task, placement: { ...task.placement, platforms } } };
 }

@@ -45,7 +45,7 @@ export async function importArchive(
       const { type, name } = entry.header;
       const isStored = store.hasLayer(name.replace(/^blobs\/sha256\//, 'sha256:'));
       if (type !== 'file' || isStored) entry.resume();
-      else files.set(name, await store.receive(uncompressed(entry)));
+      else files.set(name, await store.receive(uncompressed(entry as AsyncIterable<Buffer>)));
     }
   };
   try {

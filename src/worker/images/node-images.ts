@@ -6,7 +6,7 @@
  * - Nothing is removed during a push, whose image the managers do not know yet.
  * - Only tags under `swarmd.internal/` are removed from the engine.
  */
-import type { Clock, Timer } from '../../base/clock.ts';
+import type { Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';

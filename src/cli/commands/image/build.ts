@@ -1,22 +1,157 @@
-/** Builds the images of a stack and pushes them to the cluster. */
-import { SwarmdError } from '../../../base/errors.ts';
+/**
+ * Builds the images of a stack on the daemon's engine, and pushes them to the cluster.
+ * Invariant: nothing is pushed before every build has succeeded, so a failing build leaves the cluster as it was.
+ */
+import { stripVTControlCharacters } from 'node:util';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { StackPlan } from '../../../compose/load-stack.ts';
+import type { BuildRecipe, ServiceBuild } from '../../../compose/service/build.ts';
+import type { ImageView } from '../../../model/images/objects.ts';
+import { CLUSTER_IMAGES_LEVEL, clusterDigest, imageName } from '../../../model/images/reference.ts';
+import { withExactImages } from '../../../model/images/resolve.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError } from '../../output/format.ts';
+import { listPushed } from './pushed.ts';
 
 export interface BuildOptions {
   /** Shows a build's output only if it fails. */
   readonly quiet: boolean;
+  /** Checks the `build` sections, and builds nothing. */
+  readonly dryRun?: boolean;
+}
+
+/** How much of a quiet build's output is kept for a failure. */
+const OUTPUT_CHARACTERS_MAX = 64 * 1024;
+
+function buildError({ file, line, key }: ServiceBuild, reason: string, cause?: unknown): SwarmdError {
+  return new SwarmdError('COMPOSE', `${file}:${line}: services.${key}.build: ${reason}`, { cause });
+}
+
+/** Throws FAILED_PRECONDITION if the cluster cannot store images yet. */
+export async function requireClusterImages(api: ApiConnection, signal: AbortSignal): Promise<void> {
+  const { featureLevel = 1 } = await api.call('cluster.inspect', {}, { signal });
+  if (featureLevel >= CLUSTER_IMAGES_LEVEL) return;
+  throw new SwarmdError(
+    'FAILED_PRECONDITION',
+    `images without a registry need feature level ${CLUSTER_IMAGES_LEVEL}, and the cluster is at level ${featureLevel}; upgrade all managers first`,
+  );
+}
+
+/** The builds in the order of the file, except that one whose image is another's context comes before that. */
+export function inBuildOrder(builds: readonly ServiceBuild[]): Map<ServiceBuild, BuildRecipe> {
+  const ordered = new Map<ServiceBuild, BuildRecipe>();
+  const visit = (build: ServiceBuild, path: readonly ServiceBuild[]): void => {
+    const { recipe } = build;
+    if (ordered.has(build)) return;
+    if ('error' in recipe) throw new SwarmdError('COMPOSE', recipe.error);
+    if (path.includes(build)) {
+      const cycle = [...path.slice(path.indexOf(build)), build].map(({ key }) => key).join(' -> ');
+      throw buildError(build, `additional_contexts form a cycle: ${cycle}`);
+    }
+    const contexts = Object.entries(recipe.additionalContexts).map(([name, place]) => {
+      if (!place.startsWith('service:')) return [name, place] as const;
+      const base = builds.find(({ key }) => `service:${key}` === place);
+      if (base === undefined)
+        throw buildError(build, `${place} is not a deployed service that has a \`build\``);
+      visit(base, [...path, build]);
+      return [name, `docker-image://${base.image}`] as const;
+    });
+    ordered.set(build, { ...recipe, additionalContexts: Object.fromEntries(contexts) });
+  };
+  for (const build of builds) visit(build, []);
+  return ordered;
 }
 
 /** Builds every image of `plan.builds`, pushes them, and returns the plan with their exact references. */
-export function buildImages(
-  _cli: CliEnv,
-  _command: SwarmdCommand,
-  _api: ApiConnection,
+export async function buildImages(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  api: ApiConnection,
   plan: StackPlan,
-  _options: BuildOptions,
+  options: BuildOptions,
 ): Promise<StackPlan> {
-  if (plan.builds.length === 0) return Promise.resolve(plan);
-  return Promise.reject(new SwarmdError('FAILED_PRECONDITION', 'this version cannot build images'));
+  if (plan.builds.length === 0) return plan;
+  const signal = cli.interrupt;
+  const builds = inBuildOrder(plan.builds);
+  await requireClusterImages(api, signal);
+  if (options.dryRun === true) {
+    for (const { image } of builds.keys()) printError(cli, `would build ${image}; a new image updates its services`);
+    return plan;
+  }
+  await runBuilds(cli, command, builds, options);
+  const pushed = new Map<string, ImageView>();
+  for (const build of builds.keys()) {
+    const { image } = build;
+    if (pushed.has(imageName(image))) continue;
+    if (!options.quiet) printError(cli, `Pushing ${image} to the cluster`);
+    pushed.set(imageName(image), await api.call('image.push', { image }, { signal }));
+  }
+  const services = plan.services.map((spec) => withExactImages(spec, [...pushed.values()]));
+  return { ...plan, services };
+}
+
+async function runBuilds(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  builds: ReadonlyMap<ServiceBuild, BuildRecipe>,
+  { quiet }: BuildOptions,
+): Promise<void> {
+  const { chooseBuilder, requireSources } = await import('./builders.ts');
+  const { withEngineSocket } = await import('./engine-socket.ts');
+  for (const [build, recipe] of builds) {
+    await requireSources(recipe).catch((cause: unknown) => {
+      throw buildError(build, errorMessage(cause), cause);
+    });
+  }
+  const builder = await chooseBuilder(cli);
+  await withEngineSocket(cli, command, async (socketPath) => {
+    for (const [build, recipe] of builds) {
+      let held = '';
+      const onOutput = (colored: string): void => {
+        const text = stripVTControlCharacters(colored).replace(/\r\n?/g, '\n');
+        if (quiet) held = (held + text).slice(-OUTPUT_CHARACTERS_MAX);
+        else cli.terminal.stderr.write(text);
+      };
+      if (!quiet) printError(cli, `Building ${build.image}`);
+      try {
+        await builder(cli, { image: build.image, recipe, socketPath, onOutput });
+      } catch (error) {
+        cli.interrupt.throwIfAborted();
+        cli.terminal.stderr.write(held);
+        throw buildError(build, `the build failed, and nothing was deployed: ${errorMessage(error)}`, error);
+      }
+    }
+  });
+}
+
+/** The plan with a warning for each `build` that a deployment without `--build` skips in favor of `image`. */
+export function withSkippedBuilds(plan: StackPlan): StackPlan {
+  const message = 'nothing is built without --build; the service runs the image that it names';
+  const skipped = plan.builds
+    .filter(({ hasImage }) => hasImage)
+    .map(({ file, line, key }) => ({ file, line, key: `services.${key}.build`, message }));
+  return { ...plan, warnings: [...plan.warnings, ...skipped] };
+}
+
+/**
+ * For a deployment that builds nothing: a service that has only a `build` keeps its deployed image, or else gets the
+ * one that was last pushed under its name. Throws COMPOSE if there is neither.
+ */
+export async function keepBuiltImages(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<StackPlan> {
+  const builds = plan.builds.filter(({ hasImage }) => !hasImage);
+  if (builds.length === 0) return plan;
+  const signal = cli.interrupt;
+  const images = await listPushed(api, signal);
+  const deployed = await api.call('service.list', { stack: plan.name }, { signal });
+  const kept = builds.map((build) => {
+    const name = imageName(build.image);
+    const running = deployed.find(({ spec }) => spec.name === build.service)?.spec.task.container.image;
+    const image =
+      images.find(({ id }) => id === clusterDigest(running ?? '')) ??
+      images.find(({ names }) => names.includes(name));
+    if (image !== undefined) return { ...image, names: [name] };
+    throw buildError(build, 'its image has not been built; use "swarmd stack deploy --build" or "swarmd up"');
+  });
+  return { ...plan, services: plan.services.map((spec) => withExactImages(spec, kept)) };
 }

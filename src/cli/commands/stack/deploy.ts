@@ -2,6 +2,7 @@
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
+import { buildImages, keepBuiltImages, withSkippedBuilds } from '../image/build.ts';
 import { prepareBinds } from './binds.ts';
 import { ENV_FILE, PROFILE, readStack, type StackFiles } from './compose-files.ts';
 import { deployOptionsOf, PLAN_FLAG, withDeployFlags } from './deploy-options.ts';
@@ -11,6 +12,7 @@ import { follow, isFollow, withFollowFlags } from './follow.ts';
 export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('deploy', 'create or update a stack from compose files').alias('up');
   withFollowFlags(withStackFiles(command).value(...PLAN_FLAG));
+  command.flag('--build', 'build the images of services that have a `build`; no registry is needed');
   withDeployFlags(command).run(run, (args, self) => deploy(run.cli, self, args[0] ?? null));
 }
 
@@ -39,12 +41,16 @@ async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null):
   if (isFollow(command)) return await follow(cli, command, name);
   const plan = await readStack(cli, name, requireFiles(command, name));
   const options = deployOptionsOf(cli, command);
-  reportWarnings(cli, plan, options.strict);
+  const builds = command.opts<{ build?: boolean }>().build === true;
+  reportWarnings(cli, builds ? plan : withSkippedBuilds(plan), options.strict);
   return await withApi(command, cli, async (api) => {
+    const built = await (builds
+      ? buildImages(cli, command, api, plan, options)
+      : keepBuiltImages(cli, api, plan));
     await prepareBinds(cli, api, plan, {
       isRemote: isRemote(endpointOf(command, cli)),
       isDryRun: options.dryRun,
     });
-    return await deployStack(cli, api, plan, options);
+    return await deployStack(cli, api, built, options);
   });
 }

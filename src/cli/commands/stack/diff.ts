@@ -5,6 +5,7 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
 import { hasChanges, printDiff, withComposeKeys } from '../../output/stack-changes.ts';
+import { keepBuiltImages } from '../image/build.ts';
 import { readStack, type StackFiles } from './compose-files.ts';
 import { requireFiles, withStackFiles } from './deploy.ts';
 import { deployOptionsOf, withResolveFlag } from './deploy-options.ts';
@@ -60,7 +61,7 @@ const fromFiles: TargetSource = async (cli, command, name) => {
   reportWarnings(cli, plan, false);
   return async (api) => {
     const existing = await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt });
-    return await targetOf(cli, api, plan, existing, options);
+    return await targetOf(cli, api, await keepBuiltImages(cli, api, plan), existing, options);
   };
 };
 

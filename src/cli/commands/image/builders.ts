@@ -1,0 +1,189 @@
+/** The two builders: BuildKit through `docker buildx`, and the engine's classic builder through its API. */
+import { spawn } from 'node:child_process';
+import { readFile, stat } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { errorMessage } from '../../../base/errors.ts';
+import { type BuildRecipe, isRemoteContext } from '../../../compose/service/build.ts';
+import { imageReferenceProblem } from '../../../model/image-reference.ts';
+import type { CliEnv } from '../../context.ts';
+import { registryAuthFor } from '../../registry-auth.ts';
+import { PACKED_DOCKERFILE, packContext, readIgnored } from './context.ts';
+import { postToEngine } from './engine-socket.ts';
+
+export interface BuildJob {
+  readonly image: string;
+  readonly recipe: BuildRecipe;
+  /** Leads to the engine that builds. */
+  readonly socketPath: string;
+  onOutput(text: string): void;
+}
+
+/** Builds and tags an image. Throws an Error that says why it could not. */
+export type Builder = (cli: CliEnv, job: BuildJob) => Promise<void>;
+
+const INSTALL_BUILDX = 'install the docker command and its buildx plugin on this machine';
+
+/** BuildKit if it is installed, unless `DOCKER_BUILDKIT=0` turns it off. */
+export async function chooseBuilder(cli: CliEnv): Promise<Builder> {
+  if (/^(0|false)$/i.test(cli.env['DOCKER_BUILDKIT'] ?? '')) return buildWithEngine;
+  return await runDocker(cli, ['buildx', 'version'], {}, '', () => {}).then(
+    () => buildWithBuildx,
+    () => buildWithEngine,
+  );
+}
+
+/** Throws if the context or the Dockerfile is missing. */
+export async function requireSources({ context, dockerfile, dockerfileInline }: BuildRecipe): Promise<void> {
+  if (isRemoteContext(context)) return;
+  if ((await stat(context).catch(() => null))?.isDirectory() !== true)
+    throw new Error(`the context ${context} is not a directory`);
+  const path = resolve(context, dockerfile);
+  if (dockerfileInline === undefined && (await stat(path).catch(() => null))?.isFile() !== true)
+    throw new Error(`there is no Dockerfile at ${path}`);
+}
+
+/** The arguments of `docker`, and the variables that carry its secrets. */
+export function buildxCommand(
+  image: string,
+  recipe: BuildRecipe,
+): { readonly args: string[]; readonly env: Record<string, string> } {
+  const each = (flag: string, values: readonly (string | number | undefined)[]): string[] =>
+    values.flatMap((value) => (value === undefined ? [] : [`--${flag}=${value}`]));
+  const pairs = (map: Readonly<Record<string, string>>): string[] =>
+    Object.entries(map).map(([name, value]) => `${name}=${value}`);
+  // The value of `--secret` is a CSV record.
+  const field = (text: string): string => `"${text.replaceAll('"', '""')}"`;
+  const env: Record<string, string> = {};
+  const secrets = recipe.secrets.map((secret, index) => {
+    const variable = `SWARMD_BUILD_SECRET_${index}`;
+    if ('value' in secret) env[variable] = secret.value;
+    return `${field(`id=${secret.id}`)},${field('file' in secret ? `src=${secret.file}` : `env=${variable}`)}`;
+  });
+  const { context, dockerfile } = recipe;
+  const file = isRemoteContext(context) ? dockerfile : resolve(context, dockerfile);
+  const args = [
+    ...['buildx', 'build', '--builder=default', '--load', '--progress=plain'],
+    ...each('file', [recipe.dockerfileInline === undefined ? file : '-']),
+    ...each('tag', [image, ...recipe.tags]),
+    ...each('build-arg', pairs(recipe.args)),
+    ...each('label', pairs(recipe.labels)),
+    ...each('build-context', pairs(recipe.additionalContexts)),
+    ...each('target', [recipe.target]),
+    ...each('network', [recipe.network]),
+    ...each('platform', [recipe.platform]),
+    ...each('shm-size', [recipe.shmBytes]),
+    ...each('cache-from', recipe.cacheFrom),
+    ...each('cache-to', recipe.cacheTo),
+    ...each('add-host', recipe.extraHosts),
+    ...each('secret', secrets),
+    ...each('ssh', recipe.ssh),
+    ...(recipe.noCache ? ['--no-cache'] : []),
+    ...(recipe.pull ? ['--pull'] : []),
+    ...['--', context],
+  ];
+  return { args, env };
+}
+
+const buildWithBuildx: Builder = async (cli, job) => {
+  const { args, env } = buildxCommand(job.image, job.recipe);
+  const settings = {
+    ...env,
+    DOCKER_HOST: `unix://${job.socketPath}`,
+    DOCKER_CONTEXT: undefined,
+    DOCKER_TLS: undefined,
+    DOCKER_TLS_VERIFY: undefined,
+    DOCKER_CERT_PATH: undefined,
+    // Attestations carry the time of the build, and would make every build a new image on the engine.
+    BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
+  };
+  await runDocker(cli, args, settings, job.recipe.dockerfileInline ?? '', (text) => job.onOutput(text));
+};
+
+/** Rejects with the last error that `docker` printed. */
+function runDocker(
+  cli: CliEnv,
+  args: readonly string[],
+  env: Readonly<Record<string, string | undefined>>,
+  input: string,
+  onOutput: (text: string) => void,
+): Promise<void> {
+  return new Promise((done, reject) => {
+    const child = spawn('docker', args, { env: { ...cli.env, ...env }, signal: cli.interrupt });
+    let tail = '';
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.setEncoding('utf8').on('data', (text: string) => {
+        tail = (tail + text).slice(-4096);
+        onOutput(text);
+      });
+    }
+    child.stdin.on('error', () => {}).end(input);
+    child.once('error', reject).once('close', (code, signal) => {
+      const reason = [...tail.matchAll(/^ERROR: (?:failed to (?:build|solve): )*(.*)$/gm)].at(-1)?.[1];
+      if (code === 0) done();
+      else reject(new Error(reason ?? `docker ended with ${signal ?? `exit code ${code}`}`));
+    });
+  });
+}
+
+/** The settings of a recipe that only BuildKit has. */
+function buildKitKeys({ secrets, ssh, cacheTo, additionalContexts }: BuildRecipe): string[] {
+  const lists = { secrets, ssh, cache_to: cacheTo, additional_contexts: Object.keys(additionalContexts) };
+  return Object.entries(lists).flatMap(([key, list]) => (list.length > 0 ? [key] : []));
+}
+
+/** The classic builder would run `RUN <<EOF` as a command, or reject the line with a puzzling error. */
+const BUILDKIT_SYNTAX = /^\s*(?:RUN\s+--(?:mount|network|security)|(?:RUN|COPY|ADD)\s+(?:--\S+\s+)*<<)/im;
+
+const buildWithEngine: Builder = async (cli, job) => {
+  const { recipe } = job;
+  const { context, dockerfileInline } = recipe;
+  const isRemote = isRemoteContext(context);
+  const path = dockerfileInline === undefined ? resolve(context, recipe.dockerfile) : null;
+  const dockerfile = dockerfileInline ?? (isRemote || path === null ? '' : await readFile(path, 'utf8'));
+  const [needed] = [
+    ...buildKitKeys(recipe),
+    ...(isRemote && dockerfileInline !== undefined ? ['dockerfile_inline with a URL'] : []),
+    ...(BUILDKIT_SYNTAX.exec(dockerfile) ?? []),
+  ];
+  if (needed !== undefined) throw new Error(`\`${needed.trim()}\` needs BuildKit; ${INSTALL_BUILDX}`);
+  const query = new URLSearchParams({
+    ...(isRemote ? { remote: context, dockerfile: recipe.dockerfile } : { dockerfile: PACKED_DOCKERFILE }),
+    buildargs: JSON.stringify(recipe.args),
+    labels: JSON.stringify(recipe.labels),
+    cachefrom: JSON.stringify(recipe.cacheFrom),
+    target: recipe.target ?? '',
+    networkmode: recipe.network ?? '',
+    platform: recipe.platform ?? '',
+    shmsize: String(recipe.shmBytes ?? 0),
+    nocache: String(recipe.noCache),
+    pull: String(recipe.pull),
+    forcerm: 'true',
+  });
+  for (const tag of [job.image, ...recipe.tags]) query.append('t', tag);
+  for (const host of recipe.extraHosts) query.append('extrahosts', host);
+  const request = {
+    socketPath: job.socketPath,
+    path: `/build?${query}`,
+    headers: { 'X-Registry-Config': registryConfig(cli, dockerfile) },
+    body: isRemote ? undefined : packContext(context, await readIgnored(context, path), dockerfile),
+    signal: cli.interrupt,
+  };
+  await postToEngine(request, (text) => job.onOutput(text)).catch((cause: unknown) => {
+    const reason = errorMessage(cause);
+    throw new Error(/BuildKit|unknown flag/i.test(reason) ? `${reason}; ${INSTALL_BUILDX}` : reason, {
+      cause,
+    });
+  });
+};
+
+/** The user's logins for the registries of the base images. */
+function registryConfig(cli: CliEnv, dockerfile: string): string {
+  const logins: Record<string, unknown> = {};
+  for (const [, image = ''] of dockerfile.matchAll(/^\s*FROM\s+(?:--\S+\s+)*(\S+)/gim)) {
+    const { registryAuth } = imageReferenceProblem(image) === null ? registryAuthFor(cli, image) : {};
+    if (registryAuth === undefined) continue;
+    const login = JSON.parse(Buffer.from(registryAuth, 'base64url').toString()) as { serveraddress: string };
+    logins[login.serveraddress] = login;
+  }
+  return Buffer.from(JSON.stringify(logins)).toString('base64').replaceAll('+', '-').replaceAll('/', '_');
+}
