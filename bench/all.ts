@@ -27,6 +27,7 @@ const benchmarks: readonly string[] = [
   'data-plane',
   'api',
   'logs',
+  'images',
   'raft/run',
 ];
 

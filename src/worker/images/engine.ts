@@ -55,7 +55,7 @@ export function imageEngine(host: string): ImageEngine {
     const status = response.statusCode ?? 500;
     if (status < 300) return response;
     const answer = await text(response);
-    const message = /^\{/.test(answer) ? (JSON.parse(answer) as { message?: string }).message : answer;
+    const message = answer.startsWith('{') ? (JSON.parse(answer) as { message?: string }).message : answer;
     throw new SwarmdError(status === 404 ? 'NOT_FOUND' : 'RUNTIME', `the engine says: ${message}`);
   };
   const ask = async (method: string, path: string, signal: AbortSignal): Promise<string> =>
@@ -82,7 +82,7 @@ export function imageEngine(host: string): ImageEngine {
     },
     async tag(id, name, signal) {
       const [repo = '', tag = ''] = name.split(':');
-      await ask('POST', `/images/${id}/tag?${new URLSearchParams({ repo, tag })}`, signal);
+      await ask('POST', `/images/${id}/tag?${new URLSearchParams({ repo, tag }).toString()}`, signal);
     },
     async tags(signal) {
       const images = JSON.parse(await ask('GET', '/images/json', signal)) as { RepoTags?: string[] | null }[];

@@ -408,6 +408,10 @@ export class FakeApi implements ApiClient {
       this.attached.delete(`${find('network', this.networks, ref).spec.name} ${container}`);
       return null;
     },
+    'image.push': notFaked,
+    'image.list': () => [],
+    'image.inspect': notFaked,
+    'image.untag': notFaked,
     'secret.create': ({ spec }) => add(this.secrets, { id: this.id(), meta: this.meta(), spec }),
     'secret.list': ({ stack }) =>
       ofStack(this.secrets, stack).map((secret) => ({ ...secret, spec: { ...secret.spec, data: '' } })),

@@ -76,7 +76,8 @@ export async function buildImages(
   const builds = inBuildOrder(plan.builds);
   await requireClusterImages(api, signal);
   if (options.dryRun === true) {
-    for (const { image } of builds.keys()) printError(cli, `would build ${image}; a new image updates its services`);
+    for (const { image } of builds.keys())
+      printError(cli, `would build ${image}; a new image updates its services`);
     return plan;
   }
   await runBuilds(cli, command, builds, options);

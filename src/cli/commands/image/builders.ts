@@ -163,7 +163,7 @@ const buildWithEngine: Builder = async (cli, job) => {
   for (const host of recipe.extraHosts) query.append('extrahosts', host);
   const request = {
     socketPath: job.socketPath,
-    path: `/build?${query}`,
+    path: `/build?${query.toString()}`,
     headers: { 'X-Registry-Config': registryConfig(cli, dockerfile) },
     body: isRemote ? undefined : packContext(context, await readIgnored(context, path), dockerfile),
     signal: cli.interrupt,

@@ -3,7 +3,7 @@ import { helpGroups, type Run, type SwarmdCommand } from '../../command.ts';
 import { withConnectionFlags } from '../../connection/host.ts';
 
 export function registerImage(program: SwarmdCommand, run: Run): void {
-  const actions = (): Promise<typeof import('./actions.ts')> => import('./actions.ts');
+  const actions = () => import('./actions.ts');
   const image = program
     .sub('image', 'share images between nodes without a registry')
     .helpGroup(helpGroups.work);

@@ -58,6 +58,8 @@ export function follow(cli: CliEnv, command: SwarmdCommand, stack: string | null
   const options = deployOptionsOf(cli, command);
   if (stack === null)
     throw new UsageError('--follow needs the name of the stack: --follow URL NAME', fullName(command));
+  if (command.opts<{ build?: boolean }>().build === true)
+    throw new UsageError('--build cannot be combined with --follow', fullName(command));
   if (options.digest !== undefined)
     throw new UsageError('--plan cannot be combined with --follow', fullName(command));
   const spec = specOf(command.opts<FollowFlags>(), options);

@@ -1,0 +1,126 @@
+/**
+ * An image that one node builds runs on the others without a registry, in both image stores, and outlives its builder.
+ * @needs images
+ */
+import assert from 'node:assert/strict';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { busyboxEntries, importImage, rootEntries } from '../../examples/voting/lib/node-image.ts';
+import { waitFor } from '../support/wait.ts';
+import { type EngineNode, startEngineCluster } from './lib/engine-cluster.ts';
+import { makeTestBed } from './lib/hosts.ts';
+
+const bed = await makeTestBed({ hosts: 3 });
+after(() => bed.remove());
+
+const containerd = { features: { 'containerd-snapshotter': true } };
+const nodes = await startEngineCluster(bed.hosts, [
+  { role: 'manager' },
+  { role: 'manager', engineConfig: containerd },
+  { role: 'manager' },
+]);
+const [builder, second, third] = nodes as [EngineNode, EngineNode, EngineNode];
+const project = join(builder.host.directory, 'project');
+const write = (name: string, text: string): void => writeFileSync(join(project, name), text);
+const makeBase = ({ engine }: EngineNode, name: string) =>
+  importImage(engine.socketPath, name, [...rootEntries(), ...busyboxEntries()], {
+    command: ['/bin/sh', '-c', 'echo plain; exec sleep 3600'],
+    environment: { PATH: '/bin' },
+  });
+const deploy = (...flags: string[]) =>
+  builder.daemon.cli(['stack', 'deploy', ...flags, '-c', join(project, 'compose.yml'), 'shop'], {
+    timeoutMs: 120_000,
+  });
+const waitForOutput = (node: EngineNode, service: string, line: string, count: number) =>
+  waitFor(`${count} tasks to print ${line}`, async () => {
+    const logs = await node.daemon.run('service', 'logs', '--raw', service);
+    return logs.split('\n').filter((one) => one === line).length >= count;
+  });
+const stored = ({ daemon }: EngineNode): string[] => readdirSync(join(daemon.dataDir, 'images/configs'));
+
+await makeBase(builder, 'base');
+mkdirSync(project);
+write('.dockerignore', 'private\n');
+write('private', '');
+write('version', 'one');
+write('Dockerfile', 'FROM base\nARG WORD\nENV WORD=$WORD\nCOPY version* private* /app/\n');
+write(
+  'compose.yml',
+  `services:
+  web:
+    build: {context: ., args: {WORD: hello}}
+    command: [sh, -c, 'echo $$WORD $$(cat /app/version) $$(ls /app); exec sleep 3600']
+    stop_signal: KILL
+    network_mode: none
+    deploy: {mode: global, update_config: {parallelism: 0, monitor: 1ms}}
+`,
+);
+
+test('a service that has only a build needs --build', async () => {
+  const { code, stderr } = await deploy();
+  assert.equal(code, 1);
+  assert.match(stderr, /compose\.yml:3: services\.web\.build: .*--build/);
+});
+
+test('a built image runs on every node', async () => {
+  const { code, stderr } = await deploy('--build');
+  assert.equal(code, 0, stderr);
+  await builder.daemon.waitForRunning('shop_web', 3, 90_000);
+  await waitForOutput(builder, 'shop_web', 'hello one version', 3);
+});
+
+test('an unchanged build, no build and a failing build change nothing', async () => {
+  const version = async () => (await builder.daemon.call('service.inspect', { ref: 'shop_web' })).specVersion;
+  const before = await version();
+  for (const flags of [['--build'], []]) assert.equal((await deploy(...flags)).code, 0);
+  write('Dockerfile', 'FROM base\nCOPY missing /\n');
+  const { code, stderr } = await deploy('--build');
+  assert.equal(code, 1);
+  assert.match(stderr, /compose\.yml:3: services\.web\.build: the build failed.*missing/);
+  assert.equal(await version(), before);
+  assert.equal((await builder.daemon.call('image.list', {})).length, 1);
+});
+
+test('a changed build updates the service, and the first image is kept for a rollback', async () => {
+  write('Dockerfile', 'FROM base\nARG WORD\nENV WORD=$WORD\nCOPY version* private* /app/\n');
+  write('version', 'two');
+  assert.equal((await deploy('--build')).code, 0);
+  await waitForOutput(builder, 'shop_web', 'hello two version', 3);
+  const images = await builder.daemon.call('image.list', {});
+  assert.deepEqual(
+    images.map(({ names, usedBy }) => [names, usedBy]),
+    [
+      [[], ['shop/1', 'shop_web']],
+      [['shop-web:latest'], ['shop/2', 'shop_web']],
+    ],
+  );
+});
+
+test('a pushed image starts on a node that never had it after its source is lost', async () => {
+  await makeBase(builder, 'solo:1');
+  await builder.daemon.run('image', 'push', 'solo:1');
+  const { holders } = await builder.daemon.call('image.inspect', { ref: 'solo:1' });
+  assert.equal(holders.length, 2);
+  const other = [second, third].find(({ id }) => !holders.some((one) => one === id)) ?? assert.fail();
+  await builder.daemon.kill();
+  await waitFor('a new leader', () => other.daemon.call('cluster.inspect', {}));
+  const flags = ['--network', 'none', '--stop-signal', 'KILL', '--constraint', `node.id==${other.id}`];
+  await other.daemon.run('service', 'create', '-d', '--name', 'solo', ...flags, 'solo:1');
+  const [task] = await other.daemon.waitForRunning('solo', 1, 90_000);
+  assert.match(task?.spec.container.image ?? '', /^swarmd\.internal\/solo:1@sha256:/);
+});
+
+test("a removed image leaves every node, and the user's own tag stays", async () => {
+  await makeBase(second, 'spare:1');
+  await second.daemon.run('image', 'push', 'spare:1');
+  const hex = (await second.daemon.call('image.inspect', { ref: 'spare:1' })).id.slice('sha256:'.length);
+  assert.ok(stored(third).includes(hex));
+  await second.daemon.run('image', 'rm', 'spare:1');
+  await waitFor('the copies to go', () => ![...stored(second), ...stored(third)].includes(hex));
+  const tags = (await second.docker('images', '--format', '{{.Repository}}')).split('\n');
+  assert.deepEqual(
+    tags.filter((tag) => tag.includes('spare')),
+    ['spare'],
+  );
+});
