@@ -29,7 +29,8 @@ function content(bytes: number): Buffer {
 async function build(node: EngineNode, from: string, image: string, sizes: readonly number[]): Promise<void> {
   const directory = join(node.host.directory, 'context');
   mkdirSync(directory, { recursive: true });
-  for (const [index, bytes] of sizes.entries()) writeFileSync(join(directory, `file${index}`), content(bytes));
+  for (const [index, bytes] of sizes.entries())
+    writeFileSync(join(directory, `file${index}`), content(bytes));
   const copies = sizes.map((bytes, index) => `COPY file${index} /data-${bytes}-${index}\n`);
   writeFileSync(join(directory, 'Dockerfile'), `FROM ${from}\n${copies.join('')}`);
   await node.docker('build', '-q', '-t', image, directory);

@@ -205,7 +205,10 @@ export class Member {
           this.#connect(
             address,
             withIdentityCalls(
-              withDoctorCalls(withImageLookup(withImageCalls(extra, this.images), this.#options.engineHost), () => this.#parts()),
+              withDoctorCalls(
+                withImageLookup(withImageCalls(extra, this.images), this.#options.engineHost),
+                () => this.#parts(),
+              ),
               this.nodeId,
               this.#dependencies.onFatal,
             ),

@@ -49,7 +49,8 @@ export async function startEngineCluster(
       await daemon.start('join', '--token', token, ...flags, `${first.host.address}:2377`);
     }
     const id = await waitFor('the node id', async () => (await daemon.call('info', {})).nodeId || undefined);
-    const docker = (...args: string[]) => host.run(['docker', '-H', address, ...args], { timeoutMs: 300_000 });
+    const docker = (...args: string[]) =>
+      host.run(['docker', '-H', address, ...args], { timeoutMs: 300_000 });
     nodes.push({ host, engine, daemon, id, docker });
   }
   await waitFor('all nodes', async () => {

@@ -1,0 +1,238 @@
+/** Nodes with real stores and real TLS on loopback, a leader in memory, and engines that keep archives. */
+import assert from 'node:assert/strict';
+import { hash, randomBytes } from 'node:crypto';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { it, type TestContext } from 'node:test';
+import { gzipSync, zstdCompressSync } from 'node:zlib';
+import { pack } from 'tar-stream';
+import { systemClock } from '../../../src/base/clock.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import { nodeCalls } from '../../../src/manager/images/calls.ts';
+import type { NodeId } from '../../../src/model/ids.ts';
+import { type BlobRequest, READ_METHOD } from '../../../src/model/images/messages.ts';
+import { engineImage, hexOf } from '../../../src/model/images/reference.ts';
+import type { RpcStreamHandler } from '../../../src/rpc/types.ts';
+import type { EngineImage, ImageEngine } from '../../../src/worker/images/engine.ts';
+import { NodeImages } from '../../../src/worker/images/node-images.ts';
+import { ImageStore } from '../../../src/worker/images/store.ts';
+import { apiContext, MemoryLog } from '../../support/fixtures/manager.ts';
+import { makeCluster, makeNode } from '../../support/fixtures/planner.ts';
+import { asNode, createCluster, noHandlers, soon, TestNet } from '../rpc/cluster.ts';
+
+const digestOf = (bytes: Buffer): string => `sha256:${hash('sha256', bytes)}`;
+const BASE = randomBytes(700_000);
+const authority = await createCluster('cluster');
+
+class FakeEngine implements ImageEngine {
+  readonly images = new Map<string, EngineImage>();
+  readonly loads: Buffer[] = [];
+  readonly #archives = new Map<string, Record<string, Buffer>>();
+
+  /** Adds an image that is exported as the containerd store does it: compressed, and under another id. */
+  add(name: string, layers: readonly Buffer[]): void {
+    const rootfs = { diff_ids: layers.map(digestOf) };
+    const config = Buffer.from(JSON.stringify({ os: 'linux', architecture: 'arm64', rootfs }));
+    const packed = layers.map((layer, index) => [
+      `l${index}`,
+      (index === 0 ? gzipSync : zstdCompressSync)(layer),
+    ]);
+    const manifest = Buffer.from('[{"Config":"config"}]');
+    const id = digestOf(randomBytes(8));
+    this.#archives.set(id, { ...Object.fromEntries(packed), config, 'manifest.json': manifest });
+    this.images.set(name, { id, layers: rootfs.diff_ids, sizeBytes: 0 });
+  }
+
+  inspect = async (image: string) => this.images.get(image) ?? null;
+  tags = async () => [...this.images.keys()].filter((tag) => tag.startsWith('swarmd.internal/'));
+  untag = async (tag: string) => void this.images.delete(tag);
+  tag = async (id: string, tag: string) =>
+    void this.images.set(tag, [...this.images.values()].find((one) => one.id === id) ?? assert.fail());
+
+  async save(id: string): Promise<AsyncIterable<Uint8Array>> {
+    const archive = pack();
+    for (const [name, bytes] of Object.entries(this.#archives.get(id) ?? {})) archive.entry({ name }, bytes);
+    archive.finalize();
+    return archive as AsyncIterable<Uint8Array>;
+  }
+
+  async load(archive: AsyncIterable<Uint8Array>): Promise<void> {
+    const bytes = await buffer(archive);
+    this.loads.push(bytes);
+    const [manifest] = JSON.parse(/\[\{"Config".*?\}\]/.exec(bytes.toString('latin1'))?.[0] ?? '');
+    const layers = manifest.Layers.map((hex: string) => `sha256:${hex}`);
+    this.images.set(manifest.RepoTags[0], { id: manifest.Config, layers, sizeBytes: 0 });
+  }
+}
+
+async function startNodes(t: TestContext) {
+  const log = new MemoryLog();
+  const net = new TestNet();
+  const root = mkdtempSync(join(tmpdir(), 'swarmd-images-'));
+  const started: NodeImages[] = [];
+  t.after(async () => {
+    await Promise.all(started.map((images) => images.stop()));
+    await net.stop();
+    rmSync(root, { recursive: true, force: true });
+  });
+  await log.propose(
+    [{ kind: 'create', table: 'cluster', object: { ...makeCluster(), featureLevel: 3 } }],
+    soon(),
+  );
+  const start = async (id: string) => {
+    const credentials = await authority.issue(id.padEnd(25, '0'), 'manager');
+    const nodeId = id.padEnd(25, '0') as NodeId;
+    const directory = join(root, id);
+    const engine = new FakeEngine();
+    const store = new ImageStore(directory);
+    const images = new NodeImages({
+      nodeId,
+      store,
+      engine,
+      clock: systemClock(),
+      log: silentLogger,
+      callLeader: async (method, params, signal) =>
+        await nodeCalls[method]?.(apiContext(log), nodeId, params, signal),
+      connect: ({ address }) =>
+        net.connect({ address: { host: '127.0.0.1', port: Number(address) } }, asNode(credentials)),
+    });
+    started.push(images);
+    const serve: RpcStreamHandler = images.serve.bind(images);
+    const node = { nodeId, directory, engine, store, images, credentials, serve, reads: [] as string[] };
+    const read: RpcStreamHandler = (params, stream, context) => {
+      node.reads.push((params as BlobRequest).blob);
+      return node.serve(params, stream, context);
+    };
+    const server = await net.listen(credentials, {
+      handlers: { ...noHandlers, streams: { [READ_METHOD]: read } },
+    });
+    const manager = { raftId: 1, address: String(server.address.port) };
+    const object = { ...makeNode(nodeId, { description: { hostname: id, featureLevel: 3 } }), manager };
+    await log.propose([{ kind: 'create', table: 'node', object }], soon());
+    return Object.assign(node, { server });
+  };
+  const [a, b, c] = [await start('a'), await start('b'), await start('c')];
+  a.engine.add('app:1', [BASE, Buffer.from('first')]);
+  const image = await a.images.push('app:1', soon());
+  const ensure = (node: typeof a, { reference, id } = image) => node.images.ensure(reference, id, soon());
+  const holders = () => log.store.get('image', image.id)?.holders.map((id) => id[0]);
+  return { log, net, a, b, c, image, ensure, holders };
+}
+
+it('concurrent tasks share one fetch, and a second image sends and loads only its new layer', async (t) => {
+  const { a, b, image, ensure, holders } = await startNodes(t);
+  await Promise.all([ensure(b), ensure(b), b.images.sync({ digest: image.id }, soon())]);
+  assert.deepEqual(a.reads, [image.id, digestOf(BASE), digestOf(Buffer.from('first'))]);
+  assert.deepEqual([holders(), image.platform.architecture], [['a', 'b'], 'arm64']);
+  a.engine.add('app:2', [BASE, Buffer.from('second')]);
+  const next = await a.images.push('app:2', soon());
+  await ensure(b, next);
+  assert.deepEqual(a.reads.slice(3), [next.id, digestOf(Buffer.from('second'))]);
+  assert.deepEqual(
+    b.engine.loads.map((archive) => archive.includes(BASE)),
+    [true, false],
+  );
+});
+
+const faults: Record<string, readonly [RpcStreamHandler, RegExp]> = {
+  'sends wrong bytes': [(_params, stream) => stream.write(randomBytes(100)), /do not have the digest/],
+  'never stops sending': [
+    async (_params, stream) => {
+      for (;;) await stream.write(BASE);
+    },
+    /more bytes than the image has/,
+  ],
+  'dies half-way': [
+    async (_params, stream, { connection }) => {
+      await stream.write(BASE.subarray(0, 1_000));
+      connection.close('killed');
+    },
+    /killed|lost|closed/,
+  ],
+};
+
+for (const [name, [fault, reason]] of Object.entries(faults)) {
+  it(`a holder that ${name} gets nothing into the engine, and another is tried`, async (t) => {
+    const { a, b, c, image, ensure } = await startNodes(t);
+    const sound = a.serve;
+    a.serve = (params, ...rest) =>
+      ((params as BlobRequest).blob === digestOf(BASE) ? fault : sound)(params, ...rest);
+    await assert.rejects(ensure(c), { code: 'UNAVAILABLE', message: reason });
+    assert.deepEqual([c.engine.loads, c.store.hasLayer(digestOf(BASE))], [[], false]);
+    a.serve = sound;
+    await b.images.sync({ digest: image.id }, soon());
+    // Whichever holder is asked first fails.
+    let faultsLeft = 1;
+    for (const node of [a, b]) {
+      const own = node.serve;
+      node.serve = (...args) => (faultsLeft-- > 0 ? fault : own)(...args);
+    }
+    await ensure(c);
+    assert.ok(faultsLeft < 0 && c.engine.loads[0]?.includes(BASE));
+  });
+}
+
+it('a holder whose file is damaged stops being one, and a new push repairs the image', async (t) => {
+  const { a, b, ensure, holders } = await startNodes(t);
+  writeFileSync(join(a.directory, 'layers', hexOf(digestOf(BASE))), randomBytes(BASE.length));
+  await assert.rejects(ensure(b), /image app:1: no node could provide it \(a: .* is damaged\)/);
+  await a.images.report();
+  assert.deepEqual(holders(), []);
+  await assert.rejects(ensure(b), /no node has a copy any more/);
+  await a.images.push('app:1', soon());
+  await ensure(b);
+});
+
+it("damage to a node's own copy is found before the engine has the image, and is fetched again", async (t) => {
+  const { b, image, ensure } = await startNodes(t);
+  await b.images.sync({ digest: image.id }, soon());
+  writeFileSync(join(b.directory, 'layers', hexOf(digestOf(BASE))), randomBytes(BASE.length));
+  await assert.rejects(ensure(b), { code: 'UNAVAILABLE', message: /damaged/ });
+  assert.equal(b.engine.images.size, 0);
+  await ensure(b);
+  assert.ok(b.engine.loads[0]?.includes(BASE));
+});
+
+it('a holder serves only the parts of cluster images, and only to members', async (t) => {
+  const { log, net, a, b, image } = await startNodes(t);
+  const read = async (request: BlobRequest): Promise<unknown[]> => {
+    const connection = await net.connect(a.server, asNode(b.credentials));
+    return await Array.fromAsync(connection.openStream(READ_METHOD, request, { signal: soon() }));
+  };
+  a.engine.add('private', [Buffer.from('private')]);
+  const { id, layers } = a.engine.images.get('private') ?? assert.fail();
+  await assert.rejects(read({ image: id, blob: id }), { code: 'NOT_FOUND' });
+  await assert.rejects(read({ image: image.id, blob: layers[0] ?? '' }), { code: 'NOT_FOUND' });
+  await assert.rejects(read({ image: image.id, blob: 'sha256:../x' }), { code: 'INVALID_ARGUMENT' });
+  assert.equal((await read({ image: image.id, blob: image.id })).length, 1);
+  await log.propose([{ kind: 'delete', table: 'node', id: b.nodeId, expect: null }], soon());
+  await assert.rejects(read({ image: image.id, blob: image.id }), { code: 'PERMISSION_DENIED' });
+});
+
+it("a released image takes its tag and its own layers along, but not shared layers or the user's tag", async (t) => {
+  const { log, a, image } = await startNodes(t);
+  a.engine.add('app:2', [BASE]);
+  const kept = await a.images.push('app:2', soon());
+  await log.propose([{ kind: 'delete', table: 'image', id: image.id, expect: null }], soon());
+  await a.images.report();
+  assert.deepEqual([...a.engine.images.keys()], ['app:1', 'app:2', engineImage(kept.reference)]);
+  assert.deepEqual(readdirSync(join(a.directory, 'layers')), [hexOf(digestOf(BASE))]);
+  const reopened = new ImageStore(a.directory);
+  await reopened.tidy();
+  assert.deepEqual(reopened.report, { whole: [kept.id], partial: [] });
+});
+
+it('a report during a push does not remove the image that is not registered yet', async (t) => {
+  const { a } = await startNodes(t);
+  a.engine.add('app:2', [Buffer.from('other')]);
+  const { tag } = a.engine;
+  a.engine.tag = async (...args) => {
+    await tag(...args);
+    await a.images.report();
+    return undefined;
+  };
+  const { id, reference } = await a.images.push('app:2', soon());
+  assert.ok(a.store.isWhole(id) && a.engine.images.has(engineImage(reference)));
+});
