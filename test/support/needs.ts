@@ -12,6 +12,9 @@ import { projectRoot } from '../../tools/imports/check.ts';
 /** The commit of the last release, which the compatibility tests run. */
 export const RELEASE_COMMIT = 'f07da4c';
 
+/** Where Debian 12's package puts PostgreSQL. */
+export const POSTGRES_HOME = '/usr/lib/postgresql/15';
+
 interface Command {
   readonly command: string;
   /** The Debian package that brings it. */
@@ -186,6 +189,12 @@ const checks = {
     condition(
       (machine) => machine.hasCommand('traefik'),
       'traefik: export PATH="$(.ci/fetch-traefik):$PATH"',
+    ),
+  ],
+  postgres: [
+    condition(
+      (machine) => machine.hasFile(`${POSTGRES_HOME}/bin/postgres`),
+      'PostgreSQL 15: apt-get install postgresql-15',
     ),
   ],
   arm64: [commands([{ command: 'qemu-aarch64-static', from: 'qemu-user-static' }]), arm64Libraries],

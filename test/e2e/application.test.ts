@@ -1,0 +1,219 @@
+/**
+ * A Compose project with PostgreSQL, a migration and a web tier on three hosts, without a registry: up, a change, a
+ * failed update, a rollback and down. Its data must survive all of them.
+ * @needs hosts postgres
+ */
+import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { waitFor } from '../support/wait.ts';
+import { Daemon } from './lib/daemon.ts';
+import { Engine } from './lib/engine.ts';
+import { makeTestBed, type TestBed } from './lib/hosts.ts';
+import { makePostgresImage } from './lib/postgres-image.ts';
+import type { ExecResult } from './lib/processes.ts';
+
+const POSTGRES = 'debian/postgresql:15';
+const PASSWORD = 'correct horse';
+const slow = { timeoutMs: 180_000 };
+
+const COMPOSE = `
+x-client: &client
+  build: ./app
+  environment: { PGHOST: db, PGUSER: postgres, PGPASSWORD: "\${DB_PASSWORD}" }
+  stop_grace_period: 1s
+services:
+  db:
+    image: ${POSTGRES}
+    secrets: [password]
+    volumes: ["data:/data"]
+    healthcheck: { test: pg_isready -h 127.0.0.1 -U postgres, interval: 500ms, start_period: 60s }
+    deploy:
+      placement: { constraints: [node.role==worker] }
+  migrate:
+    <<: *client
+    command: [sh, -ec, 'for file in /app/*.sql; do psql -v ON_ERROR_STOP=1 -f $$file; done; date >>/reports/runs']
+    volumes: ["./reports:/reports"]
+    depends_on:
+      db: { condition: service_healthy }
+  web:
+    <<: *client
+    healthcheck: { test: sh /app/cgi-bin/notes, interval: 500ms, retries: 3 }
+    depends_on:
+      migrate: { condition: service_completed_successfully }
+    deploy:
+      replicas: 3
+      update_config: { parallelism: 0, order: start-first, monitor: 2s }
+secrets:
+  password: { environment: DB_PASSWORD }
+volumes:
+  data:
+`;
+
+let bed: TestBed;
+let manager: Daemon;
+let project: string;
+
+function write(file: string, text: string): void {
+  mkdirSync(dirname(join(project, file)), { recursive: true });
+  writeFileSync(join(project, file), text, { mode: 0o755 });
+}
+
+/** The web tier adds the query string as a note, and lists `columns` of all notes. */
+function writeWebTier(columns: string): void {
+  write(
+    'app/cgi-bin/notes',
+    `#!/bin/sh -e
+printf 'Content-Type: text/plain\\n\\n'
+[ -z "$QUERY_STRING" ] || echo "insert into notes (body) values (:'body')" | psql -q -v body="$QUERY_STRING"
+psql -At -c 'select ${columns} from notes order by id'
+`,
+  );
+}
+
+/** Runs swarmd in the project's directory. */
+async function swarmd(...args: string[]): Promise<ExecResult> {
+  const env = { SWARMD_HOST: `unix://${manager.socketPath}`, DOCKER_HOST: '' };
+  return await manager.place.exec(['env', '-C', project, ...manager.command, ...args], { env, ...slow });
+}
+
+async function succeeds(...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await swarmd(...args);
+  assert.equal(code, 0, `${stdout}${stderr}`);
+  return `${stdout}${stderr}`;
+}
+
+async function notes(host: number, query = ''): Promise<string> {
+  return (await bed.client.fetch(`http://10.77.0.${host}:8080/cgi-bin/notes?${query}`, slow)).body;
+}
+
+async function expectNotes(expected: string): Promise<void> {
+  for (const host of [1, 2, 3]) {
+    await waitFor(`the notes on host ${host}`, async () => {
+      assert.equal(await notes(host), expected);
+      return true;
+    });
+  }
+}
+
+async function runningIds(service: string, count: number): Promise<string[]> {
+  return (await manager.waitForRunning(service, count, slow.timeoutMs)).map(({ id }) => id);
+}
+
+function migrationRuns(): number {
+  return readFileSync(join(project, 'reports/runs'), 'utf8').trim().split('\n').length;
+}
+
+before(async () => {
+  bed = await makeTestBed({ hosts: 3 });
+  const nodes = bed.hosts.map((host) => ({ host, engine: new Engine(host), daemon: new Daemon(host, 'node') }));
+  const [first, ...workers] = nodes;
+  assert.ok(first);
+  const flagsOf = ({ host, engine }: typeof first) => [
+    ...['--advertise-addr', host.address],
+    ...['--engine-host', `unix://${engine.socketPath}`],
+  ];
+  manager = first.daemon;
+  await Promise.all(nodes.map(({ engine }) => engine.start()));
+  await Promise.all([makePostgresImage(first.engine, POSTGRES), manager.start('init', ...flagsOf(first))]);
+  const token = (await manager.run('join-token', '-q', 'worker')).trim();
+  await Promise.all(
+    workers.map((node) => node.daemon.start('join', ...flagsOf(node), '--token', token, '10.77.0.1:2377')),
+  );
+
+  project = join(bed.directory, 'Team Notes');
+  write('compose.yaml', COMPOSE);
+  write('compose.override.yaml', 'services:\n  web:\n    ports: ["${PORT:-80}:80"]\n');
+  write('.env', `PORT=8080\r\nDB_PASSWORD="${PASSWORD}" # the only account\r\n`);
+  write('app/Dockerfile', `FROM ${POSTGRES}\nCOPY . /app\nCMD ["httpd", "-f", "-h", "/app"]\n`);
+  write('app/1.sql', 'create table if not exists notes (id serial, body text);\n');
+  writeWebTier('body');
+  await succeeds('image', 'push', POSTGRES);
+});
+after(() => bed.remove());
+
+let database: string[];
+
+test('up builds the project and starts it in order', async () => {
+  const output = await succeeds('up');
+  assert.match(output, /teamnotes_migrate .*stays on this node/);
+  assert.doesNotMatch(output, new RegExp(PASSWORD));
+  assert.ok(existsSync(join(project, 'reports')));
+  assert.equal(await notes(2, 'milk'), 'milk\n');
+  assert.equal(await notes(3, 'bread'), 'milk\nbread\n');
+
+  const tasks = await manager.call('task.list', { service: null, node: null, stack: 'teamnotes' });
+  assert.deepEqual(
+    tasks.map(({ serviceAnnotations, status }) => `${serviceAnnotations.name} ${status.state}`).toSorted(),
+    ['teamnotes_db running', 'teamnotes_migrate complete', ...Array(3).fill('teamnotes_web running')],
+    'no task failed for starting too early',
+  );
+  const { spec } = await manager.call('service.inspect', { ref: 'teamnotes_db' });
+  assert.equal(spec.task.placement.volumeAffinity, 'required');
+  database = await runningIds('teamnotes_db', 1);
+});
+
+test('an unchanged up restarts nothing', async () => {
+  const web = await runningIds('teamnotes_web', 3);
+  await succeeds('up', '-d');
+  assert.deepEqual(await runningIds('teamnotes_web', 3), web);
+  assert.equal(migrationRuns(), 1);
+  assert.equal((await manager.call('stack.history', { stack: 'teamnotes' })).length, 1);
+});
+
+test('a change migrates the database before the web tier needs it', async () => {
+  write('app/2.sql', 'alter table notes add column if not exists done boolean default false;\n');
+  writeWebTier('body, done');
+  const output = await succeeds('up');
+  assert.match(output, /teamnotes_web[^]*image/);
+  await expectNotes('milk|f\nbread|f\n');
+  assert.equal(migrationRuns(), 2);
+  const failed = (await manager.tasks('teamnotes_web')).filter(({ status }) => status.state === 'failed');
+  assert.deepEqual(failed, []);
+});
+
+test('a failing build and a dry run leave the cluster as it was', async () => {
+  const dockerfile = readFileSync(join(project, 'app/Dockerfile'), 'utf8');
+  write('app/Dockerfile', `${dockerfile}COPY missing /\n`);
+  const { code, stderr } = await swarmd('up');
+  assert.equal(code, 1);
+  assert.match(stderr, /compose\.yaml:\d+: .*build/);
+  write('app/Dockerfile', dockerfile);
+
+  write('.env', `PORT=8081\nDB_PASSWORD=another\n`);
+  const diff = await succeeds('up', '--dry-run');
+  assert.match(diff, /8080[^]*8081/);
+  assert.match(diff, /PGPASSWORD/);
+  assert.doesNotMatch(diff, new RegExp(`${PASSWORD}|another`));
+  write('.env', `PORT=8080\nDB_PASSWORD='${PASSWORD}'\n`);
+  assert.equal((await manager.call('stack.history', { stack: 'teamnotes' })).length, 2);
+});
+
+test('a failed update is rolled back as a whole', async () => {
+  writeWebTier('no_such_column');
+  const { code, stdout, stderr } = await swarmd('up', '--atomic');
+  assert.equal(code, 1, `${stdout}${stderr}`);
+  assert.match(stderr, /teamnotes_web/);
+  const history = await manager.call('stack.history', { stack: 'teamnotes' });
+  assert.deepEqual(
+    history.map(({ cause }) => cause),
+    ['deploy', 'deploy', 'deploy', 'rollback'],
+  );
+  await expectNotes('milk|f\nbread|f\n');
+});
+
+test('a rollback returns to the first image', async () => {
+  await succeeds('stack', 'rollback', '--detach=false', '--to', '1', 'teamnotes');
+  await expectNotes('milk\nbread\n');
+  assert.deepEqual(await runningIds('teamnotes_db', 1), database);
+});
+
+test('down removes the stack, and the next up finds its data', async () => {
+  await succeeds('down');
+  assert.deepEqual(await manager.call('task.list', { service: null, node: null, stack: null }), []);
+  assert.deepEqual(await manager.call('stack.list', {}), []);
+  writeWebTier('body');
+  await succeeds('up');
+  await expectNotes('milk\nbread\n');
+});
