@@ -1,10 +1,9 @@
 /** Hints for commands and flags of `docker` and `docker compose` that have another name in swarmd. */
 
 const COMMANDS: Readonly<Record<string, string>> = {
-  compose: 'stack deploy -c FILE NAME',
+  compose: 'up" or "swarmd down',
   create: 'service create',
   deploy: 'stack deploy',
-  down: 'stack rm NAME',
   inspect: 'service inspect',
   logs: 'service logs SERVICE',
   ls: 'service ls',
@@ -16,7 +15,6 @@ const COMMANDS: Readonly<Record<string, string>> = {
   scale: 'service scale SERVICE=REPLICAS',
   services: 'service ls',
   stop: 'service scale SERVICE=0',
-  up: 'stack deploy -c FILE NAME',
   update: 'service update',
   version: '--version',
 };

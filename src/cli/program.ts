@@ -21,6 +21,8 @@ import { registerAttach, registerExec, registerPortForward } from './commands/ex
 import { registerNetwork } from './commands/network.ts';
 import { registerNode } from './commands/node/node.ts';
 import { registerPackage } from './commands/package/package.ts';
+import { registerDown } from './commands/project/down.ts';
+import { registerUp } from './commands/project/up.ts';
 import { registerQuickstart } from './commands/quickstart.ts';
 import { registerFileObjects } from './commands/secret-config.ts';
 import { registerServiceCreate } from './commands/service/create.ts';
@@ -49,7 +51,8 @@ First steps:
   1. swarmd quickstart                          try a single-node cluster with a sample stack
   2. swarmd init                                create a cluster with this machine as its first manager
      swarmd join --token TOKEN HOST:2377        on every other machine (init prints the command)
-  3. swarmd stack deploy -c compose.yml shop    deploy a compose file
+  3. swarmd up                                  build and deploy the compose.yaml of this directory
+     swarmd stack deploy -c compose.yml shop    or deploy a file as "docker stack deploy" does
      swarmd service ls                          list services; swarmd service logs NAME shows their output
      swarmd dashboard                           view the cluster and its problems in a browser
 
@@ -95,6 +98,8 @@ export function createProgram(run: Run): SwarmdCommand {
   registerApiCertificate(program, run);
   registerSwarm(program, run);
   registerNode(program, run);
+  registerUp(program, run);
+  registerDown(program, run);
   registerService(program, run);
   registerTask(program, run);
   registerStack(program, run);

@@ -248,7 +248,7 @@ export function readTree(input: LoadStackInput, warnings: Warnings, errors: Coll
   if (sources.length === 0)
     throw new SwarmdError('INVALID_ARGUMENT', 'no compose file was given; name one with -c');
   const files = sources.flatMap((source) => parseDocuments(source.file, source.text, errors));
-  const stack = input.stack ?? nameIn(files, input.environment) ?? input.fallbackName ?? '';
+  const stack = chooseName(input, files);
   const environment: Lookup = (name) =>
     input.environment(name) ?? (name === 'COMPOSE_PROJECT_NAME' && stack !== '' ? stack : undefined);
   const { formerEnvironment = input.environment, readsDotEnv = false } = input;
@@ -263,6 +263,20 @@ function nameIn(files: readonly MappingNode[], environment: Lookup): string | un
   const read = (node: YamlNode, path: string): string =>
     text(interpolateTree(node, { environment, formerEnvironment: environment }, [], path), path);
   return files.map((file) => optional(file, '', 'name', read) ?? '').findLast((name) => name !== '');
+}
+
+/** The name that {@link loadStack} would give the stack. Nothing else is interpolated or validated. */
+export function readStackName(input: LoadStackInput): string {
+  const files = readCollectingErrors((errors) =>
+    input.sources.flatMap(({ file, text }) => parseDocuments(file, text, errors)),
+  );
+  const stack = chooseName(input, files);
+  checkStackName(stack);
+  return stack;
+}
+
+function chooseName(input: LoadStackInput, files: readonly MappingNode[]): string {
+  return input.stack ?? nameIn(files, input.environment) ?? input.fallbackName ?? '';
 }
 
 /** `version` is obsolete in the Compose specification, which covers 2.x and 3.x. */

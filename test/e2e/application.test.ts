@@ -107,7 +107,11 @@ function migrationRuns(): number {
 
 before(async () => {
   bed = await makeTestBed({ hosts: 3 });
-  const nodes = bed.hosts.map((host) => ({ host, engine: new Engine(host), daemon: new Daemon(host, 'node') }));
+  const nodes = bed.hosts.map((host) => ({
+    host,
+    engine: new Engine(host),
+    daemon: new Daemon(host, 'node'),
+  }));
   const [first, ...workers] = nodes;
   assert.ok(first);
   const flagsOf = ({ host, engine }: typeof first) => [

@@ -40,7 +40,7 @@ export interface DeployOptions {
   readonly check?: (plan: StackChanges) => void;
 }
 
-const TIMEOUT = '10m';
+export const TIMEOUT = '10m';
 
 /** The options of a deployment without flags, which leaves images as they are written. */
 export const plainDeployOptions: DeployOptions = {
@@ -59,7 +59,10 @@ export const PLAN_FLAG = [
   '--plan <digest>',
   'apply only the plan that "stack diff" showed with this digest',
 ] as const;
-const REGISTRY_AUTH = ['--with-registry-auth', 'forward your registry credentials to the nodes'] as const;
+export const REGISTRY_AUTH = [
+  '--with-registry-auth',
+  'forward your registry credentials to the nodes',
+] as const;
 
 /** Adds the flags of every command that applies a stack, from files or from a revision. */
 export function withApplyFlags(command: SwarmdCommand): SwarmdCommand {

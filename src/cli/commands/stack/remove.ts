@@ -6,10 +6,10 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printFailure } from '../../output/errors.ts';
-import { printLine } from '../../output/format.ts';
+import { printError, printLine } from '../../output/format.ts';
 import { appliedLines } from '../../output/stack-changes.ts';
 import { POLL_MS } from '../../wait.ts';
-import { hasTasks, noStack } from './lookup.ts';
+import { noStack } from './lookup.ts';
 import { storesStacks } from './managers.ts';
 import { removeCallByCall } from './older-clusters/remove.ts';
 
@@ -39,16 +39,26 @@ export async function removeStack(
   stack: string,
   detach: boolean,
 ): Promise<boolean> {
-  const remove = (await storesStacks(api, cli.interrupt)) ? removeAtOnce : removeCallByCall;
   try {
-    const isComplete = await remove(cli, api, stack);
-    if (!detach) while (await hasTasks(cli, api, stack)) await sleep(cli.clock, POLL_MS, cli.interrupt);
-    return isComplete;
+    return await removeExisting(cli, api, stack, detach);
   } catch (error) {
     if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') throw error;
     printFailure(cli, await noStack(cli, api, stack));
     return false;
   }
+}
+
+/** Like {@link removeStack}, but throws NOT_FOUND if the stack does not exist. */
+export async function removeExisting(
+  cli: CliEnv,
+  api: ApiConnection,
+  stack: string,
+  detach: boolean,
+): Promise<boolean> {
+  const remove = (await storesStacks(api, cli.interrupt)) ? removeAtOnce : removeCallByCall;
+  const isComplete = await remove(cli, api, stack);
+  if (!detach) await waitUntilStopped(cli, api, stack);
+  return isComplete;
 }
 
 async function removeAtOnce(cli: CliEnv, api: ApiConnection, stack: string): Promise<boolean> {
@@ -57,4 +67,23 @@ async function removeAtOnce(cli: CliEnv, api: ApiConnection, stack: string): Pro
   // Each warning names an object that stays because something else uses it.
   for (const warning of warnings) printFailure(cli, new SwarmdError('FAILED_PRECONDITION', warning));
   return warnings.length === 0;
+}
+
+/** Waits until the stack's tasks are gone, except those of nodes that are down, which may never report. */
+async function waitUntilStopped(cli: CliEnv, api: ApiConnection, stack: string): Promise<void> {
+  const signal = cli.interrupt;
+  for (;;) {
+    const tasks = await api.call('task.list', { service: null, node: null, stack }, { signal });
+    if (tasks.length === 0) return;
+    const used = new Set<string>(tasks.map(({ nodeId }) => nodeId));
+    const down = (await api.call('node.list', {}, { signal })).filter(
+      ({ id, status }) => status.state === 'down' && used.has(id),
+    );
+    if (down.length === used.size) {
+      const names = down.map(({ description }) => escapeValue(description.hostname)).join(', ');
+      printError(cli, `warning: these nodes are down, and stop the stack's tasks when they return: ${names}`);
+      return;
+    }
+    await sleep(cli.clock, POLL_MS, signal);
+  }
 }

@@ -1,0 +1,102 @@
+/** Finds the files, variables and name of a Compose project, by the rules of `docker compose`. */
+import { statSync } from 'node:fs';
+import { basename, dirname, join, relative, resolve } from 'node:path';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { LoadStackInput } from '../../../compose/load-stack.ts';
+import type { SwarmdCommand } from '../../command.ts';
+import type { CliEnv } from '../../context.ts';
+import { printError } from '../../output/format.ts';
+import { readSources, type StackFiles } from '../stack/compose-files.ts';
+
+/** In the order in which Compose prefers them. */
+const MAIN_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
+const OVERRIDE_FILES = [
+  'compose.override.yml',
+  'compose.override.yaml',
+  'docker-compose.override.yml',
+  'docker-compose.override.yaml',
+];
+
+/** The flags that {@link withProjectFlags} adds. */
+export interface ProjectFlags {
+  readonly file: readonly string[];
+  readonly projectName?: string;
+  readonly envFile: readonly string[];
+  readonly profile?: readonly string[];
+}
+
+export interface Project {
+  readonly input: LoadStackInput;
+  readonly files: StackFiles;
+}
+
+export function withProjectFlags(command: SwarmdCommand): SwarmdCommand {
+  return command
+    .list('-f, --file <file>', 'compose file; several are merged (default: compose.yaml and its override)')
+    .value('-p, --project-name <name>', "name of the stack (default: the file's `name`, or its directory's)")
+    .list('--env-file <file>', 'file of variables for the compose files (default: .env)');
+}
+
+/** Reads the project's files. Throws COMPOSE if there are none. */
+export async function findProject(cli: CliEnv, flags: ProjectFlags): Promise<Project> {
+  const composeFile = flags.file.length > 0 ? flags.file : await defaultFiles(cli, flags);
+  const first = composeFile.find((file) => file !== '-');
+  const directory = first === undefined ? cli.cwd : dirname(resolve(cli.cwd, first));
+  // The .env of the working directory counts only if no file is named, and then takes precedence.
+  const envFile = variableFiles(cli, flags, flags.file.length > 0 ? [directory] : [directory, cli.cwd]);
+  const files = { composeFile, envFile, profile: flags.profile ?? [] };
+  const input = await readSources(cli, null, files);
+  const stack = flags.projectName ?? (input.environment('COMPOSE_PROJECT_NAME') || null);
+  return { input: { ...input, stack, fallbackName: nameOfDirectory(directory) }, files };
+}
+
+/** The files that COMPOSE_FILE lists, or else the nearest compose file and its override. */
+async function defaultFiles(cli: CliEnv, flags: ProjectFlags): Promise<readonly string[]> {
+  const envFile = variableFiles(cli, flags, [cli.cwd]);
+  const { environment } = await readSources(cli, null, { composeFile: [], envFile });
+  const listed = environment('COMPOSE_FILE') ?? '';
+  if (listed !== '') return listed.split(environment('COMPOSE_PATH_SEPARATOR') || ':');
+  for (let directory = cli.cwd; ; directory = dirname(directory)) {
+    const main = preferredFile(cli, directory, MAIN_FILES);
+    if (main.length > 0) return [...main, ...preferredFile(cli, directory, OVERRIDE_FILES)];
+    if (directory === dirname(directory)) break;
+  }
+  throw new SwarmdError(
+    'COMPOSE',
+    `no compose.yaml or docker-compose.yml in ${cli.cwd} or above; name the file with -f`,
+  );
+}
+
+/** The first of `names` that is in the directory, as a list of at most one. Warns of the others. */
+function preferredFile(cli: CliEnv, directory: string, names: readonly string[]): string[] {
+  const [chosen, ...others] = existingFiles(
+    cli,
+    names.map((name) => join(directory, name)),
+  );
+  if (chosen === undefined) return [];
+  if (others.length > 0) printError(cli, `warning: using ${chosen}, and not ${others.join(' or ')}`);
+  return [chosen];
+}
+
+function variableFiles(cli: CliEnv, flags: ProjectFlags, directories: readonly string[]): readonly string[] {
+  if (flags.envFile.length > 0) return flags.envFile;
+  return existingFiles(
+    cli,
+    [...new Set(directories)].map((directory) => join(directory, '.env')),
+  );
+}
+
+/** The paths that are not missing and no directories (Python users have a `.env/`), relative to the working directory. */
+function existingFiles(cli: CliEnv, paths: readonly string[]): string[] {
+  return paths
+    .filter((path) => statSync(path, { throwIfNoEntry: false })?.isDirectory() === false)
+    .map((path) => relative(cli.cwd, path));
+}
+
+/** The name that Compose gives the project, so that its volumes are found: `My App.v2` is `myappv2`. */
+function nameOfDirectory(directory: string): string {
+  return basename(directory)
+    .toLowerCase()
+    .replace(/[^a-z0-9_-]/g, '')
+    .replace(/^[_-]+/, '');
+}
