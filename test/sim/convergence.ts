@@ -1,8 +1,10 @@
 /** The liveness check: lists where a healed cluster still differs from its desired state. */
 import { endpointOf } from '../../src/manager/dispatcher/core/assignments.ts';
-import { isActive, isUp } from '../../src/manager/orchestrator/slots.ts';
+import { isActive, isUp, slotsOf } from '../../src/manager/orchestrator/slots.ts';
+import { runsOnce } from '../../src/manager/state/dependency-index.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { Service, Task } from '../../src/model/objects.ts';
+import { awaitsDependency } from '../../src/model/status/texts.ts';
 import { isTerminalState } from '../../src/model/task-state.ts';
 import type { ManagerHost } from './world/manager-host.ts';
 import type { WorkerHost } from './world/worker-host.ts';
@@ -66,6 +68,8 @@ function serviceProblems(store: Store, service: Service, nowMs: number): string[
     return leftMs > SCHEDULE_AHEAD_MS ? [`service ${name} runs next in ${leftMs} ms`] : [];
   }
   const tasks = [...store.tasksOfService(service.id)].filter(isActive);
+  // The slot of a service that runs once stays taken by its finished task.
+  if (runsOnce(store, service) && slotsOf(store, service).some(({ finished }) => finished !== null)) return [];
   if (mode.kind === 'replicated') {
     const slots = new Set(tasks.map((each) => each.slot));
     const paused =
@@ -81,6 +85,8 @@ function serviceProblems(store: Store, service: Service, nowMs: number): string[
 function isSettled(store: Store, task: Task): boolean {
   if (isUp(task) && task.desiredState === 'running') return true;
   if (task.spec.container.command?.[0] === 'exit') return true;
+  // Releases checks that its dependency is in trouble.
+  if (awaitsDependency(task.status)) return true;
   // It waits for capacity that will never be freed.
   return task.status.state === 'pending' && (isFull(store) || task.nodeId !== '');
 }

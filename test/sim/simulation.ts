@@ -19,6 +19,7 @@ import { Network } from './world/network.ts';
 import { RaftChecks } from './raft-checks.ts';
 import type { Served } from './world/rpc.ts';
 import { type Process, VirtualTime } from './world/virtual-time.ts';
+import { Releases } from './releases.ts';
 import { Workload } from './workload.ts';
 
 export interface SimulationOptions {
@@ -28,6 +29,8 @@ export interface SimulationOptions {
   readonly broken?: BrokenVariant | null;
   /** Overrides of the seed's parameters, to narrow a search. */
   readonly draws?: Partial<Pick<Draws, 'managers' | 'workers' | 'faults'>>;
+  /** Users release one application with dependencies, instead of changing services at random. */
+  readonly releases?: boolean;
   /** Prints every event and log line. */
   readonly trace?: (line: string) => void;
 }
@@ -65,6 +68,7 @@ class Simulation {
   readonly #raftChecks: RaftChecks;
   readonly #clusterChecks: ClusterChecks;
   readonly #workload: Workload;
+  readonly #releases: Releases | null;
   readonly #faults: Faults;
   readonly #world: World;
   #trail = 0;
@@ -83,6 +87,7 @@ class Simulation {
       note: (what) => this.#remember(what),
     });
     this.#clusterChecks = new ClusterChecks(violation);
+    this.#releases = options.releases === true ? new Releases(violation) : null;
     this.#world = {
       time: this.time,
       network: new Network<Served>(this.time, dice.fork()),
@@ -99,6 +104,7 @@ class Simulation {
       },
       onState: (host, state) => {
         state.subscribe((changes) => {
+          this.#releases?.applied(state.store, changes);
           if (host.isRetired) this.#clusterChecks.leftBehind(changes);
           else this.#clusterChecks.applied(state.store, changes);
         });
@@ -133,7 +139,7 @@ class Simulation {
     const began = await this.#until(() => machines.leader() !== null, 10_000);
     if (!began) this.#fail('the first manager does not lead');
     this.#faults.begin();
-    this.#every(draws.workloadEveryMs, 'user', () => this.#workload.act());
+    this.#every(draws.workloadEveryMs, 'user', () => this.#workload.act(this.#releases));
     this.#every(draws.registerEveryMs, 'client', () => this.#workload.register());
     this.#every(draws.faultEveryMs, 'fault', () => this.#faults.strike());
     while (time.events < this.#options.events && this.failedAt === null) await this.#step();
@@ -163,6 +169,7 @@ class Simulation {
         changesChecked: this.#clusterChecks.changesChecked,
         ...this.#workload.counts,
         ...this.#clusterChecks.seen,
+        ...this.#releases?.seen,
         convergedMs: this.#convergedMs,
         unjudged: this.#unjudged,
         faults: Object.fromEntries(this.#faults.counts),
@@ -253,7 +260,10 @@ class Simulation {
       const { kept } = this.#workload;
       problems =
         index === 0 ? ['checked only once'] : convergenceProblems(managers, workers, { kept, index });
-      index = this.machines.leader()?.state?.store.index ?? index;
+      const leader = this.machines.leader();
+      if (problems.length === 0 && leader?.state)
+        problems = this.#releases?.problems(leader.state.store, leader.clock?.nowMs() ?? 0) ?? [];
+      index = leader?.state?.store.index ?? index;
     }
     this.#convergedMs = Math.round(time.nowMs - from);
   }

@@ -24,6 +24,7 @@ import {
   type RegisterOutput,
 } from '../support/linearizability.ts';
 import { type Client, createAgain, createOnce } from './keyed-changes.ts';
+import type { Releases } from './releases.ts';
 import type { ManagerHost, World } from './world/manager-host.ts';
 
 type RegisterOperation = {
@@ -141,9 +142,10 @@ export class Workload {
     });
   }
 
-  /** Performs one random user action. */
-  act(): void {
+  /** Performs one random user action, or the next step of `releases`. */
+  act(releases: Releases | null): void {
     if (this.#busy > 8 || this.isSuspended) return;
+    if (releases !== null) return this.#run(() => releases.act(this.#client()));
     const { dice } = this.#world;
     const roll = dice.below(100);
     if (roll < 18) this.#run(() => this.#create());
@@ -239,14 +241,19 @@ export class Workload {
     if (!this.#removed.has(id)) this.kept.set(id, meta.version);
   }
 
-  /** Retries an idempotent create until it is acknowledged, and sometimes again after removing the service. */
-  async #createOnce(): Promise<void> {
+  #client(): Client {
     const { dice, time } = this.#world;
-    const client: Client = {
+    return {
       dice,
       call: (method, params) => this.#call(method, params),
       sleep: (ms) => time.sleep(ms, null, 'client'),
     };
+  }
+
+  /** Retries an idempotent create until it is acknowledged, and sometimes again after removing the service. */
+  async #createOnce(): Promise<void> {
+    const { dice } = this.#world;
+    const client = this.#client();
     const spec = {
       ...serviceSpec(`once-${this.#name++}`),
       mode: { kind: 'replicated', replicas: 0 },
