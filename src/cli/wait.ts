@@ -35,13 +35,11 @@ export interface WaitOptions {
   readonly read?: (ref: string) => Promise<ServiceState>;
   /** Sees each poll. */
   readonly onPoll?: (result: PollResult) => void;
-  /** Called when the service begins to wait for a dependency, or for another one. */
-  readonly onDependency?: (message: string) => void;
 }
 
 export type WaitOutcome =
   /** `isScheduled`: a job that has nothing to do before it is due. */
-  | { readonly kind: 'converged'; readonly isScheduled?: true; readonly isComplete?: true }
+  | { readonly kind: 'converged'; readonly isScheduled?: true }
   /** `failing`: its tasks keep failing or cannot be scheduled. */
   | (Problem & { readonly kind: 'rolled-back' | 'paused' | 'rollback-paused' | 'timeout' | 'failing' })
   | { readonly kind: 'interrupted' };
@@ -113,7 +111,6 @@ export async function waitForService(
   const stability = new StabilityWindow();
   let deadline: ProgressDeadline | null = null;
   let rollbackCause: Problem | null = null;
-  let awaited = '';
   try {
     for (;;) {
       const result = await poll(api, ref, options, cli);
@@ -126,9 +123,6 @@ export async function waitForService(
         if (!options.quiet) printLine(cli, `service ${name} ${due}`);
         return { kind: 'converged', isScheduled: true };
       }
-      const dependency = service.dependencyStatus?.wait?.message ?? awaited;
-      if (dependency !== awaited) options.onDependency?.(dependency);
-      awaited = dependency;
       if (service.updateStatus?.state === 'rollback_started') rollbackCause = view.interruption;
       const ended = endOf(view, rollbackCause);
       if (ended !== null) {
@@ -143,7 +137,7 @@ export async function waitForService(
         const left = view.desired === 0 ? 0 : Math.min(monitorMs(service), options.watchMaxMs) - stableMs;
         if (left <= 0) {
           screen.show(view, `verify: service ${name} converged`);
-          return service.runsOnce === true ? { kind: 'converged', isComplete: true } : { kind: 'converged' };
+          return { kind: 'converged' };
         }
         screen.show(view, `verify: waiting ${humanDuration(left + 999)} to see that the tasks are stable`);
       }
@@ -300,7 +294,6 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
 
 function outcomeText(outcome: WaitOutcome, runsOnce: boolean): string {
   if (outcome.kind !== 'converged') return outcome.kind === 'rollback-paused' ? 'paused' : outcome.kind;
-  if (outcome.isComplete === true) return 'complete';
   if (outcome.isScheduled === true) return 'scheduled';
   return runsOnce ? 'completed' : 'running';
 }
@@ -338,11 +331,7 @@ export async function waitForServices(
           progress.update(ref, pendingText(result), service.dependencyStatus?.wait !== undefined);
       };
       try {
-        const onDependency = (message: string): void => {
-          if (!options.quiet) printLine(cli, `${ref}: ${escapeValue(message)}`);
-        };
         const outcome = await waitForService(cli, api, ref, {
-          onDependency,
           ...options,
           quiet: true,
           onPoll,

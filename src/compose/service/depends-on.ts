@@ -1,4 +1,5 @@
 /** Reads `depends_on`, and the dependencies that `links` implies, for all services of a stack. */
+import { assertDefined } from '../../base/assert.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ServiceDependency } from '../../model/stack/dependencies.ts';
 import { cycleText, findCycle } from '../../model/stack/dependency-cycle.ts';
@@ -36,29 +37,23 @@ interface Written extends ServiceDependency {
   readonly path: string;
 }
 
-/**
- * The specs with their dependencies, sorted by name. Those that a spec already has are implied by other keys, and
- * `depends_on` overrides them. Throws COMPOSE for an unknown service and for a cycle.
- */
+/** The specs with their dependencies, sorted by name. Throws COMPOSE for an unknown service and for a cycle. */
 export function withDependencies(read: readonly ReadService[], context: LoadContext): ServiceSpec[] {
   const services = new Map(read.map((service) => [service.key, service]));
   const keys = new Map(Array.from(services, ([key, { spec }]) => [spec.name, key]));
   const graph = new Map<string, ReadonlyMap<string, Written>>();
+  const providers = new Map<string, readonly string[]>();
   for (const [key, { node, spec }] of services) {
     const path = `services.${key}`;
-    const implied = (spec.dependsOn ?? []).map((one) => ({
-      ...one,
-      service: keys.get(one.service) ?? one.service,
-      mark: node.mark,
-      path,
-    }));
+    const shares = (spec.task.shares ?? []).map(({ service }) => keys.get(service) ?? service);
+    providers.set(key, shares);
     // extra-names.ts warns of a link to an unknown service.
     const links = readLinks(node, path).filter(({ service }) => services.has(service));
-    const all = [...implied, ...links, ...readDependsOn(node, path, context)];
+    const all = [...links, ...readDependsOn(node, path, context)];
     const known = all.filter((one) => isKnown(one, services, context));
     graph.set(key, new Map(known.map((one) => [one.service, one])));
   }
-  rejectCycle(graph);
+  rejectCycle(graph, providers);
   warnOfConditions(graph, services, context);
   return Array.from(services, ([key, { spec }]) => {
     const dependsOn = Array.from(
@@ -127,11 +122,13 @@ function isKnown(
 
 type Graph = ReadonlyMap<string, ReadonlyMap<string, Written>>;
 
-function rejectCycle(graph: Graph): void {
-  const cycle = findCycle(graph.keys(), (key) => [...(graph.get(key)?.keys() ?? [])]);
-  const closing = cycle && graph.get(cycle.at(-1) ?? '')?.get(cycle[0] ?? '');
-  if (cycle && closing)
-    throw composeError(closing.mark, `${closing.path}: dependency cycle: ${cycleText(cycle)}`);
+/** A service also waits for the `providers` whose namespaces or volumes it shares. They form no cycle by themselves. */
+function rejectCycle(graph: Graph, providers: ReadonlyMap<string, readonly string[]>): void {
+  const cycle = findCycle(graph.keys(), (key) => [...(graph.get(key)?.keys() ?? []), ...(providers.get(key) ?? [])]);
+  if (cycle === null) return;
+  const written = cycle.flatMap((key, i) => graph.get(key)?.get(cycle[(i + 1) % cycle.length] ?? '') ?? []);
+  const { mark, path } = assertDefined(written.at(-1), 'sharing.ts rejects a cycle of shares');
+  throw composeError(mark, `${path}: dependency cycle: ${cycleText(cycle)}`);
 }
 
 /** Warns of conditions that the other service's own settings contradict. */

@@ -1,13 +1,14 @@
 /**
  * Decides whether an atomic deployment has succeeded or failed, from the state alone, so that any leader can.
  * Invariants: only the services that the deployment changed count. One that waits, for a node or for a dependency,
- * fails only at the deadline.
+ * fails only at the deadline, or when that dependency has failed.
  */
 import { isNodeUp, type Service, type Task } from '../../model/objects.ts';
 import type { AtomicDeployment } from '../../model/stack/objects.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { byCreation, isActive, isJob, isUp, slotKey } from '../orchestrator/slots.ts';
+import { runsOnce } from '../state/dependency-index.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 
@@ -39,6 +40,10 @@ export function atomicVerdict(
     if (!isReady(view, service, tasks)) late.push(service);
     else wakeAt = Math.min(wakeAt, monitoredUntil(service, tasks, nowMs));
   }
+  // After the loop, so that a dependency that is part of the deployment is named for its own failure.
+  for (const { spec, dependencyStatus } of late)
+    if (dependencyStatus?.wait?.state === 'failed')
+      return { kind: 'failed', message: `service ${spec.name}: ${dependencyStatus.wait.problem}` };
   if (late.length > 0 && nowMs >= atomic.deadline) return { kind: 'failed', message: lateText(view, late) };
   if (late.length > 0) wakeAt = Math.min(wakeAt, atomic.deadline);
   return wakeAt === Infinity ? { kind: 'succeeded' } : { kind: 'waiting', wakeAt };
@@ -87,10 +92,11 @@ function failureOf(service: Service, all: readonly Task[]): string | null {
 function isReady(view: StateView, service: Service, tasks: readonly Task[]): boolean {
   const { mode, schedule } = service.spec;
   if (schedule !== undefined) return true;
+  const mustComplete = isJob(service.spec) || runsOnce(view, service);
   const isDone = (task: Task): boolean =>
     task.status.state === 'complete'
       ? isJob(service.spec) || task.finished === true
-      : !isJob(service.spec) && isActive(task) && isUp(task);
+      : !mustComplete && isActive(task) && isUp(task);
   const done = new Set(tasks.filter(isDone).map((task) => slotKey(service, task)));
   if (mode.kind === 'replicated') return done.size >= mode.replicas;
   if (mode.kind === 'replicated-job') return done.size >= mode.totalCompletions;
