@@ -365,6 +365,8 @@ export interface Network {
   readonly subnet6?: string;
   /** VXLAN network identifier; 0 until allocated. */
   readonly vni: number;
+  /** Its stack was removed: it is deleted once the services have stopped in order. */
+  readonly pendingDelete?: true;
 }
 
 export interface Secret {

@@ -58,22 +58,34 @@ describe('depends_on', () => {
     const deployed = await deploy('1', 'true', '--strict');
     assert.equal(deployed.code, 0, deployed.stderr);
     await waitFor('the database and the seed', () => events().length === 2);
-    assert.match(await manager.run('stack', 'ps', 'app'), /app_migrate.*waiting for dependency app_db to be healthy/);
-    await waitFor('the seed to complete', async () => (await manager.tasks('app_seed'))[0]?.finished === true);
+    assert.match(
+      await manager.run('stack', 'ps', 'app'),
+      /app_migrate.*waiting for dependency app_db to be healthy/,
+    );
+    await waitFor(
+      'the seed to complete',
+      async () => (await manager.tasks('app_seed'))[0]?.finished === true,
+    );
     await manager.kill();
     await manager.start('daemon');
     writeFileSync(path('healthy'), '');
     await manager.waitForRunning('app_web', 1);
     await waitFor('the web tier', () => events().includes('web 1'));
     assert.deepEqual(events().slice(2), ['migrate 1', 'web 1']);
-    assert.match(await manager.run('stack', 'services', 'app'), /app_seed +replicated +0\/0 \(1\/1 completed\)/);
+    assert.match(
+      await manager.run('stack', 'services', 'app'),
+      /app_seed +replicated +0\/0 \(1\/1 completed\)/,
+    );
   });
 
   test('a failed migration holds the update, and a killed task returns with the old release', async () => {
     const failed = await deploy('2', 'exit 3', '--detach=false');
     assert.equal(failed.code, 1);
     assert.match(failed.stderr, /app_web.*dependency app_migrate failed: .*3/);
-    assert.match(await manager.run('service', 'ps', 'app_web'), /Running .*update held: dependency app_migrate/);
+    assert.match(
+      await manager.run('service', 'ps', 'app_web'),
+      /Running .*update held: dependency app_migrate/,
+    );
     const [task] = await manager.waitForRunning('app_web', 1);
     process.kill(-(task?.status.container?.pid || assert.fail('no pid')), 'SIGKILL');
     await waitFor('the replacement', () => events().length === 6);

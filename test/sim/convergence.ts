@@ -69,7 +69,8 @@ function serviceProblems(store: Store, service: Service, nowMs: number): string[
   }
   const tasks = [...store.tasksOfService(service.id)].filter(isActive);
   // The slot of a service that runs once stays taken by its finished task.
-  if (runsOnce(store, service) && slotsOf(store, service).some(({ finished }) => finished !== null)) return [];
+  if (runsOnce(store, service) && slotsOf(store, service).some(({ finished }) => finished !== null))
+    return [];
   if (mode.kind === 'replicated') {
     const slots = new Set(tasks.map((each) => each.slot));
     const paused =

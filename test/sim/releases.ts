@@ -32,7 +32,8 @@ export class Releases {
     const services = (await call('service.list', { stack: null })) as ServiceView[];
     const web = services.find(({ spec }) => spec.name === 'web');
     const { hold, wait } = web?.dependencyStatus ?? {};
-    const isBusy = hold === undefined ? web?.conditions?.[0].type === 'Progressing' : wait?.state !== 'failed';
+    const isBusy =
+      hold === undefined ? web?.conditions?.[0].type === 'Progressing' : wait?.state !== 'failed';
     if (isBusy && !dice.chance(20)) return;
     const release = ++this.seen.releases;
     const specs = [
@@ -49,12 +50,15 @@ export class Releases {
 
   /** Checks an applied entry, or an installed snapshot if `changes` is null. */
   applied(store: Store, changes: readonly Change[] | null): void {
-    const changed = changes?.flatMap(({ table, after }) => (table === 'task' && after !== null ? [after] : []));
+    const changed = changes?.flatMap(({ table, after }) =>
+      table === 'task' && after !== null ? [after] : [],
+    );
     const tasks: Task[] = changed ?? [...store.all('task')];
     for (const task of tasks) {
       const { name } = task.serviceAnnotations;
       const key = `${name} ${task.spec.container.env[0]}`;
-      if (this.#ready.has(key) || !(name === 'migrate' ? task.status.state === 'complete' : isUp(task))) continue;
+      if (this.#ready.has(key) || !(name === 'migrate' ? task.status.state === 'complete' : isUp(task)))
+        continue;
       this.#ready.add(key);
       if (name === 'web') this.seen.releasesServed += 1;
     }
@@ -62,14 +66,18 @@ export class Releases {
       const needed = { migrate: 'db', web: 'migrate' }[serviceAnnotations.name];
       const key = `${needed} ${spec.container.env[0]}`;
       if (needed !== undefined && status.state !== 'new' && !this.#ready.has(key))
-        this.#violation(`task ${id} of ${serviceAnnotations.name} is ${status.state} before ${key} was ready`);
+        this.#violation(
+          `task ${id} of ${serviceAnnotations.name} is ${status.state} before ${key} was ready`,
+        );
     }
   }
 
   /** Where the healed cluster has not converged. */
   problems(store: Store, nowMs: number): string[] {
     const { actions } = planDependencies(store, { nowMs, random: seededRandom(1) });
-    const waiting = [...store.all('service')].filter((one) => one.dependencyStatus?.wait?.state === 'waiting');
+    const waiting = [...store.all('service')].filter(
+      (one) => one.dependencyStatus?.wait?.state === 'waiting',
+    );
     return [
       ...waiting.map(({ spec, dependencyStatus }) => `${spec.name} is ${dependencyStatus?.wait?.message}`),
       ...(actions.length === 0 ? [] : [`the planner has missed work: ${JSON.stringify(actions)}`]),
@@ -84,7 +92,12 @@ function spec(
   replicas: number,
   dependency?: readonly [string, ServiceDependency['condition']],
 ): ServiceSpec {
-  const container = { ...defaultTaskSpec.container, command, env: [`RELEASE=${release}`], stopGraceMs: 1_000 };
+  const container = {
+    ...defaultTaskSpec.container,
+    command,
+    env: [`RELEASE=${release}`],
+    stopGraceMs: 1_000,
+  };
   const restart = { ...defaultTaskSpec.restart, delayMs: 200, maxAttempts: name === 'migrate' ? 3 : 0 };
   const [service, condition] = dependency ?? [];
   return {

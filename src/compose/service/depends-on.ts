@@ -124,7 +124,10 @@ type Graph = ReadonlyMap<string, ReadonlyMap<string, Written>>;
 
 /** A service also waits for the `providers` whose namespaces or volumes it shares. They form no cycle by themselves. */
 function rejectCycle(graph: Graph, providers: ReadonlyMap<string, readonly string[]>): void {
-  const cycle = findCycle(graph.keys(), (key) => [...(graph.get(key)?.keys() ?? []), ...(providers.get(key) ?? [])]);
+  const cycle = findCycle(graph.keys(), (key) => [
+    ...(graph.get(key)?.keys() ?? []),
+    ...(providers.get(key) ?? []),
+  ]);
   if (cycle === null) return;
   const written = cycle.flatMap((key, i) => graph.get(key)?.get(cycle[(i + 1) % cycle.length] ?? '') ?? []);
   const { mark, path } = assertDefined(written.at(-1), 'sharing.ts rejects a cycle of shares');

@@ -1,5 +1,6 @@
 /** The ordered list of planners, shared by the control loop and forecasts. */
 import { planAllocation, planAttachments } from '../allocator/allocator.ts';
+import { planNetworkRemoval } from '../dependencies/networks.ts';
 import { planDependencies } from '../dependencies/planner.ts';
 import { planEnforcement } from '../orchestrator/constraint-enforcer.ts';
 import { planGlobal } from '../orchestrator/global.ts';
@@ -43,6 +44,7 @@ export const planners: readonly NamedPlanner[] = [
   // Before the reaper deletes the tasks that show where volumes are.
   { name: 'volumes', plan: planVolumeRecords },
   { name: 'reaper', plan: planReaping },
+  { name: 'networks', plan: planNetworkRemoval },
   { name: 'enforcer', plan: planEnforcement },
   { name: 'dependencies', plan: planDependencies },
   // Before the orchestrators, which would replace a moved task that failed while the original still runs.

@@ -4,6 +4,7 @@ import type { ObjectChange, StackChanges } from '../../model/stack/api.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { fileIdsOf } from '../../stack/file-versions.ts';
 import { removal } from '../api/services.ts';
+import { deferRemoval, networksOfDependants } from '../dependencies/networks.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { serviceRemoval } from './changes.ts';
@@ -29,6 +30,7 @@ export function planRemoval(
   const actions = [...forgetStack(view, stack), ...objects.services.flatMap(({ id }) => removal(view, id))];
   const changes: ObjectChange[] = objects.services.map((service) => serviceRemoval(view, service));
   const warnings: string[] = [];
+  const stillNeeded = networksOfDependants(objects.services);
   const ofOthers = new Set(
     [...view.all('revision')].flatMap((one) => (one.stack === stack ? [] : [...one.secrets, ...one.configs])),
   );
@@ -45,6 +47,7 @@ export function planRemoval(
       });
       if (using !== undefined)
         warnings.push(`${kind} ${spec.name} is in use by ${using.sort().join(', ')}, and was kept`);
+      else if ('vni' in object && stillNeeded.has(id)) actions.push(deferRemoval(object));
       else actions.push({ kind: 'delete', table: kind, id, expect: null });
       // Its label may once have named another stack.
       if (using === undefined && !('vni' in object) && ofOthers.has(id))

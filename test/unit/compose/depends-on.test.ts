@@ -56,7 +56,10 @@ describe('depends_on', () => {
       'depends_on: [a]\n  a: {image: i, links: [web]}',
       /^compose.yml:7: .*: dependency cycle: web -> a -> web$/,
     ],
-    ['depends_on: [a]\n  a: {image: i, pid: "service:web"}', /^compose.yml:6: .*: dependency cycle: web -> a -> web$/],
+    [
+      'depends_on: [a]\n  a: {image: i, pid: "service:web"}',
+      /^compose.yml:6: .*: dependency cycle: web -> a -> web$/,
+    ],
     ['depends_on: db', /^compose.yml:6: .* must be a list or a mapping of services/],
     ['depends_on: {db: {condition: healthy}}', /^compose.yml:6: .* must be one of service_started/],
     ['depends_on: {db: {restrat: true}}', /^compose.yml:6: unknown key .* Did you mean "restart"/],

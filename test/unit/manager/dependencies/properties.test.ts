@@ -86,7 +86,10 @@ test('every release reaches each service after its dependencies, whatever happen
 });
 
 test('a cycle is found exactly if no order of the services exists', () => {
-  const graphs = fc.array(fc.uniqueArray(index, { maxLength: 2 }), { minLength: SERVICES, maxLength: SERVICES });
+  const graphs = fc.array(fc.uniqueArray(index, { maxLength: 2 }), {
+    minLength: SERVICES,
+    maxLength: SERVICES,
+  });
   fc.assert(
     fc.property(graphs, (graph) => {
       const ordered = new Set<number>();
