@@ -18,6 +18,7 @@ const benchmarks: readonly string[] = [
   'metrics',
   'pipeline',
   'requests',
+  'stacks',
   'large-overlay',
   'endpoints',
   'idle',

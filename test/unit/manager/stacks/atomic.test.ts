@@ -1,0 +1,84 @@
+/** Atomic deployments, concluded by the leader without a client. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
+
+const ATOMIC = { atomicTimeoutMs: 30_000 };
+const GOOD = 'services: {web: {image: "web:1"}, db: {image: db}}';
+const next = (db: string, more = ''): string => `services: {web: {image: "web:2"}, db: ${db}, ${more}}`;
+
+async function deployed(text = GOOD): Promise<StackCluster> {
+  const cluster = new StackCluster();
+  await cluster.elect();
+  await cluster.apply(target(text));
+  await cluster.run(1);
+  return cluster;
+}
+
+const atomicOf = ({ store }: StackCluster) => store.get('stack', 'shop')?.atomic;
+const images = ({ store }: StackCluster): string[] =>
+  store.all('service').flatMap(({ spec, pendingDelete }) => (pendingDelete ? [] : [spec.task.container.image])).sort();
+
+const failures: readonly [name: string, text: string, seconds: number, message: RegExp][] = [
+  ['an update pauses', next('{image: crash}'), 3, /^service shop_db: update paused.*non-zero exit/],
+  ['an update rolls back', next('{image: crash, deploy: {update_config: {failure_action: rollback}}}'), 3, /^service shop_db: its update was rolled back/],
+  ['a new service crash-loops', next('{image: db}', 'x: {image: crash}'), 15, /^service shop_x: its tasks keep exiting/],
+  ['a job fails', next('{image: db}', 'x: {image: crash, deploy: {mode: replicated-job, restart_policy: {condition: none}}}'), 3, /^service shop_x: a task failed and is not restarted/],
+  ['a task finds no node', next('{image: db}', 'x: {image: x, deploy: {placement: {constraints: [node.id==none]}}}'), 31, /^service shop_x: not up in time: no suitable node/],
+];
+
+for (const [name, text, seconds, message] of failures) {
+  it(`the whole stack is rolled back by a new leader when ${name}`, async () => {
+    const cluster = await deployed();
+    await cluster.apply(target(text), ATOMIC);
+    await cluster.elect();
+    await cluster.run(seconds);
+    assert.deepEqual([atomicOf(cluster)?.state, images(cluster)], ['rolled-back', ['db', 'web:1']]);
+    assert.match(atomicOf(cluster)?.message ?? '', message);
+    assert.deepEqual(await cluster.history(), ['1 deploy', '2 deploy', '3 rollback']);
+    const history = await cluster.call('stack.history', { stack: 'shop' });
+    assert.equal(history.at(-1)?.note, `to revision 1: ${atomicOf(cluster)?.message}`);
+  });
+}
+
+it('succeeds once the changed services have been up for their monitor time, whatever the others do', async () => {
+  const cluster = await deployed('services: {web: {image: "web:1"}, db: {image: crash}}');
+  const more = 'g: {image: g, deploy: {mode: global}}, j: {image: j, deploy: {mode: replicated-job}}, z: {image: z, deploy: {replicas: 0}}';
+  await cluster.apply(target(next('{image: crash}', more)), ATOMIC);
+  await cluster.run(4);
+  assert.equal(atomicOf(cluster)?.state, 'watching');
+  await cluster.run(4);
+  assert.equal(atomicOf(cluster)?.state, 'succeeded');
+});
+
+it('a first deployment waits for dependencies until the deadline, blames the cause, and removes its services', async () => {
+  const cluster = new StackCluster();
+  await cluster.elect();
+  await cluster.apply(target('services: {app: {image: app, depends_on: [db]}, db: {image: stuck}}'), ATOMIC);
+  await cluster.run(29);
+  assert.equal(atomicOf(cluster)?.state, 'watching');
+  await cluster.run(3);
+  assert.match(atomicOf(cluster)?.message ?? '', /^service shop_db \(and 1 more\): not up in time/);
+  assert.deepEqual([images(cluster), await cluster.history()], [[], ['1 deploy', '2 rollback']]);
+});
+
+it('a rollback that is impossible is reported, and changes nothing', async () => {
+  const cluster = new StackCluster();
+  await cluster.elect();
+  await cluster.call('secret.create', { spec: { name: 'tls', labels: {}, data: 'eA==' } });
+  await cluster.apply(target('services: {web: {image: a, secrets: [tls]}}\nsecrets: {tls: {external: true}}'));
+  await cluster.run(1);
+  await cluster.apply(target('services: {web: {image: crash}}'), ATOMIC);
+  await cluster.call('secret.remove', { ref: 'tls' });
+  await cluster.run(3);
+  assert.deepEqual([atomicOf(cluster)?.state, images(cluster)], ['rollback-failed', ['crash']]);
+  assert.match(atomicOf(cluster)?.message ?? '', /update paused.*the rollback failed.*secret not found: tls/);
+});
+
+it('a newer deployment ends the watch', async () => {
+  const cluster = await deployed();
+  await cluster.apply(target(next('{image: stuck}')), ATOMIC);
+  await cluster.apply(target(next('{image: crash}')));
+  await cluster.run(3);
+  assert.deepEqual([atomicOf(cluster), images(cluster)], [undefined, ['crash', 'web:2']]);
+});
