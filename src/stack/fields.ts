@@ -13,7 +13,7 @@ import type { FileKind } from './file-versions.ts';
 export const CONFIG_TEXT_MAX = 4_096;
 
 const CREDENTIAL_WORD =
-  /passw|passphrase|secret|token|credential|apikey|accesskey|privatekey|authorization|(?<![a-z])(?:pass|pwd?|keys?|salt|auth|dsn|cookie)(?![a-z])/i;
+  /passw|passphrase|(?<!by|com)pass(?![a-z])|masterauth|secret|token|credential|apikey|accesskey|privatekey|authorization|(?<![a-z])(?:pwd?|keys?|salt|auth|dsn|cookie)(?![a-z])/i;
 /** A URL with a password, a private key, a bearer token, a password hash, and tokens with well-known prefixes. */
 const CREDENTIAL_VALUE =
   /:\/\/[^\s/:@]{0,256}:[^\s@]{1,256}@|PRIVATE KEY-----|\b(?:Bearer|Basic) \S{8}|\$(?:apr1|2[aby]|argon2\w{1,2})\$|\beyJ[\w-]{8,256}\.|\b(?:gh[pousr]_|github_pat_|glpat-|xox[abps]-|sk[-_]|AKIA)[\w-]{12}/;

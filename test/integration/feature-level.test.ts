@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import type { Daemon } from '../e2e/lib/daemon.ts';
 import { projectRoot } from '../../tools/imports/check.ts';
 import { commandOf, editedCopy, releaseTree } from '../support/release.ts';
@@ -17,19 +18,21 @@ import { addressOf, LocalCluster, NODE_FLAGS, waitUntilReady } from './lib/clust
 const cluster = new LocalCluster();
 after(() => cluster.remove());
 
-const NEW_FEATURE = `{ name: 'the label "next"', level: 3, isUsedBy: (action) => action.object?.spec.labels?.next !== undefined }`;
+const CURRENT = SUPPORTED_FEATURE_LEVEL;
+const NEXT = CURRENT + 1;
+const NEW_FEATURE = `{ name: 'the label "next"', level: ${NEXT}, isUsedBy: (action) => action.object?.spec.labels?.next !== undefined }`;
 const released = commandOf(releaseTree());
 const next = commandOf(
   editedCopy(projectRoot, join(cluster.place.directory, 'next'), [
-    ['SUPPORTED_FEATURE_LEVEL: number = 2', 'SUPPORTED_FEATURE_LEVEL: number = 3'],
+    [`SUPPORTED_FEATURE_LEVEL: number = ${CURRENT}`, `SUPPORTED_FEATURE_LEVEL: number = ${NEXT}`],
     ['] as const satisfies TableName[]', "'novelty'] as const"],
-    ['    volume: 1,', 'volume: 1, novelty: 3,'],
+    ['    volume: 1,', `volume: 1, novelty: ${NEXT},`],
     ['readonly Feature[] = [', `readonly Feature[] = [${NEW_FEATURE},`],
     // Replicas of different versions compare their digests many times during the test.
     ['CHECK_INTERVAL_MS = 10_000', 'CHECK_INTERVAL_MS = 50'],
   ]),
 );
-const TOO_NEW = /written by a newer swarmd \(feature level 3; this swarmd supports up to level 2\)/;
+const TOO_NEW = new RegExp(`written by a newer swarmd \\(feature level ${NEXT}; this swarmd supports up to level ${CURRENT}\\)`);
 
 const [m1, m2, m3] = [cluster.daemon('m1'), cluster.daemon('m2'), cluster.daemon('m3')];
 
@@ -74,15 +77,14 @@ before(async () => {
 });
 
 test("the level stays at the oldest manager's, what needs the next one is refused, and the replicas agree", async () => {
-  for (const [index, command] of [released, current].entries()) {
-    const level = index + 1;
+  for (const [level, command] of [[1, released], [CURRENT, current]] as const) {
     // The leader hands over when it stops, so a manager of the next version leads.
     await restart(m1, command);
     await waitFor(`level ${level}`, async () => (await levelAt(m2)) === level);
     await assert.rejects(useNewFeature(m1, 'early'), {
       code: 'FAILED_PRECONDITION',
       message: new RegExp(
-        `^the label "next" needs feature level 3, and the cluster is at level ${level}; upgrade or remove`,
+        `^the label "next" needs feature level ${NEXT}, and the cluster is at level ${level}; upgrade or remove`,
       ),
     });
     const applied = async (): Promise<number> => (await m1.call('info', {})).raft?.appliedIndex ?? 0;
@@ -95,14 +97,14 @@ test("the level stays at the oldest manager's, what needs the next one is refuse
 
 test('the level rises once the last manager supports it', async () => {
   await restart(m1, next);
-  await waitFor('level 3', async () => (await levelAt(m1)) === 3);
+  await waitFor('the next level', async () => (await levelAt(m1)) === NEXT);
   await useNewFeature(m1, 'late');
-  assert.equal((await m1.call('cluster.inspect', {})).featureLevel, 3);
-  assert.match(await m1.run('info'), /Features: +cluster at level 3, this swarmd supports level 3/);
+  assert.equal((await m1.call('cluster.inspect', {})).featureLevel, NEXT);
+  assert.match(await m1.run('info'), new RegExp(`Features: +cluster at level ${NEXT}, this swarmd supports level ${NEXT}`));
 });
 
 test('an older node can be a worker, but is refused as a manager at join and at promotion', async () => {
-  const reason = /cannot become a manager: the cluster is at feature level 3.*supports only level [12]/;
+  const reason = new RegExp(`cannot become a manager: the cluster is at feature level ${NEXT}.*supports only level [1${CURRENT}]`);
   for (const [name, command] of Object.entries({ released, current })) {
     const daemon = running(cluster.daemon(name), command);
     await assertFails(daemon, await joinArguments('manager'), reason);
@@ -124,7 +126,7 @@ test('a downgraded manager refuses to start or to force a new cluster, and its d
 });
 
 test('a snapshot is restored only by a version that supports its level', async () => {
-  const file = join(cluster.place.directory, 'level-3.snapshot');
+  const file = join(cluster.place.directory, 'next-level.snapshot');
   await m1.run('snapshot', 'save', file);
   const restore = [
     'snapshot',
@@ -137,17 +139,17 @@ test('a snapshot is restored only by a version that supports its level', async (
   ];
   const daemon = cluster.daemon('restored');
   await assertFails(running(daemon, current), restore, TOO_NEW);
-  await assertFails(running(daemon, released), restore, /checkpoint format 3 is not known/);
+  await assertFails(running(daemon, released), restore, new RegExp(`checkpoint format ${NEXT} is not known`));
   assert.equal(existsSync(join(daemon.dataDir, 'raft')), false);
   assert.equal((await running(daemon, next).attempt(...restore)).code, 0);
   await daemon.start('daemon', '--engine-host', 'none', '--dns-addr', '127.0.0.1:0');
-  assert.equal(await levelAt(daemon), 3);
+  assert.equal(await levelAt(daemon), NEXT);
   await daemon.stop();
 });
 
 test('a forced new cluster keeps the level', async () => {
   for (const daemon of [m2, m3, m1]) await daemon.kill();
   await m1.start('init', '--force-new-cluster');
-  assert.equal(await levelAt(m1), 3);
+  assert.equal(await levelAt(m1), NEXT);
   await useNewFeature(m1, 'forced');
 });

@@ -99,6 +99,25 @@ describe('control loop', () => {
     await loop.stop();
   });
 
+  it('is held after its proposal in flight, and plans again afterwards', async () => {
+    let count = 0;
+    const { loop, log } = setUp([() => (count < 2 ? planOf([createNode(`n${++count}`)]) : emptyPlan)]);
+    const inFlight = Promise.withResolvers<void>();
+    log.before = () => inFlight.promise;
+    loop.start();
+    await settle();
+    const seen = loop.hold(async () => {
+      const first = log.store.count('node');
+      await settle();
+      return [first, log.store.count('node')];
+    });
+    inFlight.resolve();
+    assert.deepEqual(await seen, [1, 1]);
+    await settle();
+    assert.equal(log.store.count('node'), 2);
+    await loop.stop();
+  });
+
   it('lets a planner see what those before it planned, and proposes the net effect as one batch', async () => {
     const seen: boolean[] = [];
     const { loop, log } = setUp([
