@@ -18,7 +18,7 @@ const CREDENTIAL_WORD =
 const CREDENTIAL_VALUE =
   /:\/\/[^\s/:@]{0,256}:[^\s@]{1,256}@|PRIVATE KEY-----|\b(?:Bearer|Basic) \S{8}|\$(?:apr1|2[aby]|argon2\w{1,2})\$|\beyJ[\w-]{8,256}\.|\b(?:gh[pousr]_|github_pat_|glpat-|xox[abps]-|sk[-_]|AKIA)[\w-]{12}/;
 /** The name in `NAME=value`, `NAME: value` and `--NAME value`. */
-const ASSIGNED_NAME = /(?<![\w.-])(?:--([\w.-]{1,64})|([\w.-]{1,64})["']? ?[=:])/g;
+const ASSIGNED_NAME = /(?<![\w.-])(?:--([\w.-]{1,64})|([\w.-]{1,64})(?:["']? ?=|["']:|: ))/g;
 /** Fields whose members are named by the user. */
 const USER_KEYED: ReadonlySet<unknown> = new Set(['env', 'labels', 'options', 'driverOptions', 'headers']);
 

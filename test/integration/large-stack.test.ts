@@ -10,6 +10,7 @@ import { LocalCluster } from './lib/cluster.ts';
 const SERVICES = 2_000;
 const CONFIGS = 40;
 const stack = 'large';
+const TIMEOUT_MS = 60_000;
 
 const cluster = new LocalCluster();
 after(() => cluster.remove());
@@ -39,15 +40,14 @@ test('a large deployment is applied whole and once although the leader is killed
 
   const { digest } = await follower.call('stack.plan', target(CONFIGS));
   const start = await applied();
-  const applying = follower.call('stack.apply', { ...target(CONFIGS), digest });
-  await waitFor('the first chunks', async () => (await applied()) >= start + 4, { everyMs: 1 });
-  leader.signal('SIGSTOP');
-  assert.ok((await applied()) < start + CONFIGS, 'the leader has not switched yet');
+  const applying = follower.call('stack.apply', { ...target(CONFIGS), digest }, TIMEOUT_MS);
+  await waitFor('the first chunks', async () => (await applied()) >= start + 4, { everyMs: 10, timeoutMs: TIMEOUT_MS });
   await leader.kill();
+  assert.ok((await applied()) < start + CONFIGS, 'the leader had not switched yet');
 
   const seen = new Set<string>();
   const whole = `${SERVICES} ${CONFIGS}`;
-  const [result] = await Promise.all([applying, waitFor('the stack', async () => seen.add(await sizes()).has(whole), { timeoutMs: 60_000 })]);
+  const [result] = await Promise.all([applying, waitFor('the stack', async () => seen.add(await sizes()).has(whole), { timeoutMs: TIMEOUT_MS })]);
   assert.deepEqual([...seen].filter((size) => size !== ''), [whole]);
   assert.deepEqual([result.revision, result.changes.filter(({ action }) => action === 'create').length], [1, SERVICES + CONFIGS]);
 

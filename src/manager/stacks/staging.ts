@@ -9,25 +9,41 @@ import { commit } from '../api/commit.ts';
 import type { ApiContext } from '../api/context.ts';
 import type { Action } from '../state/actions.ts';
 import { encodeBatch } from '../state/codec.ts';
+import { payloadLength } from '../state/payload-length.ts';
 import { UNSTORED } from './revisions.ts';
 
 /** The size at which a chunk is full. A single action may exceed it, up to the size of an entry. */
 const CHUNK_BYTES = 1_000_000;
 
 interface Chunk {
-  readonly actions: readonly Action[];
-  readonly bytes: number;
+  readonly actions: Action[];
+  bytes: number;
 }
 
-/** Splits the actions, in order, until each piece fits. */
+/** Actions that are measured together. Measuring each alone would count the names of its fields every time. */
+const GROUP_ACTIONS = 100;
+
+/** Splits the actions, in order, into groups that each fit into a chunk. */
+function measured(actions: readonly Action[]): Chunk[] {
+  const payloads = actions.reduce((sum, one) => sum + ('object' in one ? payloadLength(one.object) : 0), 0);
+  if (actions.length === 1 || (actions.length <= GROUP_ACTIONS && payloads <= CHUNK_BYTES)) {
+    const bytes = encodeBatch({ at: 0, actions }).length;
+    if (bytes <= CHUNK_BYTES || actions.length === 1) return [{ actions: [...actions], bytes }];
+  }
+  const half = actions.length >> 1;
+  return [...measured(actions.slice(0, half)), ...measured(actions.slice(half))];
+}
+
 function inChunks(actions: readonly Action[]): Chunk[] {
-  const bytes = encodeBatch({ at: 0, actions }).length;
-  if (bytes <= CHUNK_BYTES || actions.length === 1) return [{ actions, bytes }];
-  // The margin saves a second split where the actions differ a little in size.
-  const size = Math.ceil(actions.length / Math.ceil((1.25 * bytes) / CHUNK_BYTES));
   const chunks: Chunk[] = [];
-  for (let from = 0; from < actions.length; from += size)
-    chunks.push(...inChunks(actions.slice(from, from + size)));
+  for (const group of measured(actions)) {
+    const last = chunks.at(-1);
+    if (last === undefined || last.bytes + group.bytes > CHUNK_BYTES) chunks.push(group);
+    else {
+      last.actions.push(...group.actions);
+      last.bytes += group.bytes;
+    }
+  }
   return chunks;
 }
 

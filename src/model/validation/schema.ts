@@ -57,11 +57,17 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
+/** Copies only what has an undefined member, which nothing from JSON does. */
 function withoutUndefined(value: unknown, depth: number): unknown {
-  if (typeof value !== 'object' || value === null || depth === 0) return value;
+  if (typeof value !== 'object' || value === null || !hasUndefined(value, depth)) return value;
   if (Array.isArray(value)) return value.map((item) => withoutUndefined(item, depth - 1));
   const members = Object.entries(value).filter(([, member]) => member !== undefined);
   return Object.fromEntries(members.map(([key, member]) => [key, withoutUndefined(member, depth - 1)]));
+}
+
+function hasUndefined(value: unknown, depth: number): boolean {
+  if (typeof value !== 'object' || value === null || depth === 0) return false;
+  return Object.values(value).some((member) => member === undefined || hasUndefined(member, depth - 1));
 }
 
 /** Unknown fields come first, so that truncation keeps them: they may explain the other problems. */

@@ -49,6 +49,7 @@ import { DOCTOR_NODES_MAX } from '../../../src/model/doctor.ts';
 import { REPORTED_VOLUMES_MAX, VOLUME_WAIT_MS } from '../../../src/model/placement/local-volumes.ts';
 import { POD_CONTAINERS_MAX } from '../../../src/model/pod.ts';
 import { reconnectBoundMs } from '../../../src/model/session/reconnect.ts';
+import { STACK_OBJECTS_MAX, STACK_REQUEST_BYTES_MAX } from '../../../src/model/stack/limits.ts';
 import { FILE_OBJECT_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '../../../src/model/validation/names.ts';
 import { REPLICAS_MAX } from '../../../src/model/validation/service-schema.ts';
 import {
@@ -112,6 +113,8 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'restarts counted in a restart window': count(WINDOW_RESTARTS_MAX),
     'smallest subnet': `/${SUBNET_PREFIX_MAX}`,
     'a compose file': `${size(YAML_TEXT_MAX)}, ${count(YAML_NODES_MAX)} YAML nodes with aliases expanded`,
+    'services, networks, secrets and configs of a stack': count(STACK_OBJECTS_MAX),
+    'a stack as JSON, with its secrets and configs in base64': size(STACK_REQUEST_BYTES_MAX),
     'a package': size(PACKAGE_BYTES_MAX),
     'revisions of an installed package': count(REVISIONS_MAX),
     'name of an installed package': `${STACK_NAME_MAX} characters`,
