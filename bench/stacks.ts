@@ -22,10 +22,13 @@ const { values } = parseArgs({
   },
 });
 const stack = 'bench';
+const TIMEOUT_MS = 120_000;
 const STEPS = ['plan, new stack', 'apply and assign', 'plan, unchanged', 'plan, all changed'];
 
 function targetOf(count: number, tag: string): StackTarget {
-  const environment = Object.fromEntries(Array.from({ length: 10 }, (_, i) => [`SETTING_${i}`, `value ${i}`]));
+  const environment = Object.fromEntries(
+    Array.from({ length: 10 }, (_, i) => [`SETTING_${i}`, `value ${i}`]),
+  );
   const service = (i: number): object => ({
     image: `app:${tag}`,
     environment,
@@ -37,7 +40,12 @@ function targetOf(count: number, tag: string): StackTarget {
     configs: { app: { content: 'setting = 1' } },
     networks: { default: { ipam: { config: [{ subnet: '10.200.0.0/16' }] } } },
   };
-  return { stack, definition: toDefinition(load(JSON.stringify(file), { stack })), revision: null, prune: false };
+  return {
+    stack,
+    definition: toDefinition(load(JSON.stringify(file), { stack })),
+    revision: null,
+    prune: false,
+  };
 }
 
 async function timed(work: () => Promise<unknown>): Promise<number> {
@@ -49,21 +57,33 @@ async function timed(work: () => Promise<unknown>): Promise<number> {
 /** The times of {@link STEPS} in each run, starting with the cluster's first. */
 async function measure(count: number): Promise<number[][]> {
   const [first, changed] = [targetOf(count, '1'), targetOf(count, '2')];
-  const { cluster, leader, followers: [follower] } = await startManagers('--default-addr-pool-mask-length', '20');
+  const {
+    cluster,
+    leader,
+    followers: [follower],
+  } = await startManagers('--default-addr-pool-mask-length', '20');
   const deliveries = new Deliveries();
   const links = await startWorkers(leader, Number(values.nodes), { onAssignments: deliveries.take });
   const runs: number[][] = [];
   try {
     for (let run = 0; run <= Number(values.runs); run++) {
       runs.push([
-        await timed(() => follower.call('stack.plan', first)),
-        await timed(() => Promise.all([follower.call('stack.apply', { ...first, digest: null }), deliveries.until(count)])),
-        await timed(() => follower.call('stack.plan', first)),
-        await timed(() => follower.call('stack.plan', changed)),
+        await timed(() => follower.call('stack.plan', first, TIMEOUT_MS)),
+        await timed(() =>
+          Promise.all([
+            follower.call('stack.apply', { ...first, digest: null }, TIMEOUT_MS),
+            deliveries.until(count),
+          ]),
+        ),
+        await timed(() => follower.call('stack.plan', first, TIMEOUT_MS)),
+        await timed(() => follower.call('stack.plan', changed, TIMEOUT_MS)),
       ]);
-      await follower.call('stack.remove', { stack });
+      await follower.call('stack.remove', { stack }, TIMEOUT_MS);
       await deliveries.until(0);
-      await waitFor('the tasks to go', async () => (await leader.call('task.list', { service: null, node: null, stack })).length === 0);
+      await waitFor(
+        'the tasks to go',
+        async () => (await leader.call('task.list', { service: null, node: null, stack })).length === 0,
+      );
     }
     return runs;
   } finally {
@@ -82,6 +102,11 @@ for (const count of counts) {
 }
 const rows = [...STEPS, 'first plan of a cluster', 'first apply and assign'].map((name, step) => {
   const spreads = columns.map((column) => column[step] as Spread);
-  return [name, ...spreads.map((one, i) => `${msText(one)}${i === 0 ? '' : ` x ${ratioText(one, spreads[0] as Spread)}`}`)];
+  return [
+    name,
+    ...spreads.map(
+      (one, i) => `${msText(one)}${i === 0 ? '' : ` x ${ratioText(one, spreads[0] as Spread)}`}`,
+    ),
+  ];
 });
 printTable([['', ...counts.map((count) => `${count} services`)], ...rows]);

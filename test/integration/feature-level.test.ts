@@ -32,7 +32,9 @@ const next = commandOf(
     ['CHECK_INTERVAL_MS = 10_000', 'CHECK_INTERVAL_MS = 50'],
   ]),
 );
-const TOO_NEW = new RegExp(`written by a newer swarmd \\(feature level ${NEXT}; this swarmd supports up to level ${CURRENT}\\)`);
+const TOO_NEW = new RegExp(
+  `written by a newer swarmd \\(feature level ${NEXT}; this swarmd supports up to level ${CURRENT}\\)`,
+);
 
 const [m1, m2, m3] = [cluster.daemon('m1'), cluster.daemon('m2'), cluster.daemon('m3')];
 
@@ -77,7 +79,10 @@ before(async () => {
 });
 
 test("the level stays at the oldest manager's, what needs the next one is refused, and the replicas agree", async () => {
-  for (const [level, command] of [[1, released], [CURRENT, current]] as const) {
+  for (const [level, command] of [
+    [1, released],
+    [CURRENT, current],
+  ] as const) {
     // The leader hands over when it stops, so a manager of the next version leads.
     await restart(m1, command);
     await waitFor(`level ${level}`, async () => (await levelAt(m2)) === level);
@@ -100,11 +105,16 @@ test('the level rises once the last manager supports it', async () => {
   await waitFor('the next level', async () => (await levelAt(m1)) === NEXT);
   await useNewFeature(m1, 'late');
   assert.equal((await m1.call('cluster.inspect', {})).featureLevel, NEXT);
-  assert.match(await m1.run('info'), new RegExp(`Features: +cluster at level ${NEXT}, this swarmd supports level ${NEXT}`));
+  assert.match(
+    await m1.run('info'),
+    new RegExp(`Features: +cluster at level ${NEXT}, this swarmd supports level ${NEXT}`),
+  );
 });
 
 test('an older node can be a worker, but is refused as a manager at join and at promotion', async () => {
-  const reason = new RegExp(`cannot become a manager: the cluster is at feature level ${NEXT}.*supports only level [1${CURRENT}]`);
+  const reason = new RegExp(
+    `cannot become a manager: the cluster is at feature level ${NEXT}.*supports only level [1${CURRENT}]`,
+  );
   for (const [name, command] of Object.entries({ released, current })) {
     const daemon = running(cluster.daemon(name), command);
     await assertFails(daemon, await joinArguments('manager'), reason);

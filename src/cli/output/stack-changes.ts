@@ -12,14 +12,15 @@ import { formatBytes, naturalCompare, printRaw, styled } from './format.ts';
 const RESTARTS_SHOWN_MAX = 8;
 
 /** The order of a deployment's lines: what services need, removed services, the others, what is left over. */
-function inDeployOrder(changes: readonly ObjectChange[]): ObjectChange[] {
+function inDeployOrder(
+  changes: readonly ObjectChange[],
+  isShown = ({ kind, action }: ObjectChange): boolean => kind === 'service' || action !== 'keep',
+): ObjectChange[] {
   const rank = ({ kind, action }: ObjectChange): number => {
     if (kind === 'service') return action === 'remove' ? 3 : 4;
     return ['secret', 'config', 'network'].indexOf(kind) + (action === 'remove' ? 5 : 0);
   };
-  return changes
-    .filter(({ kind, action }) => kind === 'service' || action !== 'keep')
-    .toSorted((a, b) => rank(a) - rank(b));
+  return changes.filter(isShown).toSorted((a, b) => rank(a) - rank(b));
 }
 
 /** The lines that report a deployment. Scripts read them. */
@@ -116,16 +117,23 @@ function restartsText({ action, restarts = [] }: ObjectChange): string {
   return `${action === 'remove' ? 'stops' : 'restarts'} ${names.join(', ')}${more}`;
 }
 
-const MARKS = { create: ['+', 'green'], update: ['~', 'yellow'], remove: ['-', 'red'] } as const;
+const MARKS = {
+  create: ['+', 'green'],
+  update: ['~', 'yellow'],
+  remove: ['-', 'red'],
+  keep: ['=', 'yellow'],
+} as const;
 
 /** Prints each changed object with its old and new values and the tasks that restart, and then the totals. */
 export function printDiff(cli: CliEnv, plan: StackChanges): void {
   const lines: string[] = [];
   const counts = { create: 0, update: 0, remove: 0 };
-  for (const change of inDeployOrder(plan.changes)) {
+  // A kept object is shown if its tasks restart, or if services return to it from another version.
+  const isShown = ({ action, fields, restarts = [] }: ObjectChange): boolean =>
+    action !== 'keep' || fields.length + restarts.length > 0;
+  for (const change of inDeployOrder(plan.changes, isShown)) {
     const { kind, name, action, fields } = change;
-    if (action === 'keep') continue;
-    counts[action]++;
+    if (action !== 'keep') counts[action]++;
     const [mark, style] = MARKS[action];
     const details = fields.map((field) => `${keyText(kind, field)}: ${fieldText(field)}`).toSorted();
     if (kind === 'service') details.push(restartsText(change));

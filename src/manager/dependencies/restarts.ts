@@ -1,7 +1,7 @@
 /** Restarts a service after an update of a dependency that has `restart`. */
 import { hash } from 'node:crypto';
 import type { Service } from '../../model/objects.ts';
-import type { TaskSpec } from '../../model/spec.ts';
+import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { type DependencyStatus, withDependencyStatus } from '../../model/status/dependency-status.ts';
 import { taskEndpoint } from '../../model/task-currency.ts';
 import { withRun } from '../orchestrator/schedules.ts';
@@ -56,4 +56,23 @@ export function restarted(service: Service, nowMs: number): Service {
   const { updateStatus: _ended, ...rest } = service;
   const specVersion = service.specVersion + 1;
   return withDependencyStatus({ ...rest, specVersion }, { restartVersion: specVersion });
+}
+
+/** The names of those `specs` that restart, directly or in turn, because of these updates. */
+export function restartedAfter(
+  updates: readonly (readonly [before: Service, after: Service])[],
+  specs: readonly ServiceSpec[],
+): ReadonlySet<string> {
+  const dependants = new Map<string, string[]>();
+  for (const { name, dependsOn = [], schedule } of specs)
+    for (const { service, restart } of dependsOn)
+      if (restart && schedule === undefined) dependants.getOrInsert(service, []).push(name);
+  const restarting = new Set(
+    updates.flatMap(([before, after]) => {
+      const names = dependants.get(after.spec.name);
+      return names === undefined || digestOf(before) === digestOf(after) ? [] : names;
+    }),
+  );
+  for (const name of restarting) for (const next of dependants.get(name) ?? []) restarting.add(next);
+  return restarting;
 }

@@ -8,6 +8,7 @@ import { payloadFields, serviceFields } from '../../stack/fields.ts';
 import { fileIdsOf, fileKinds, type StackFile } from '../../stack/file-versions.ts';
 import type { DeploymentPlan } from '../../stack/plan.ts';
 import { unresolveSpec } from '../../stack/resolve.ts';
+import { restartedAfter } from '../dependencies/restarts.ts';
 import { isJob } from '../orchestrator/slots.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
@@ -24,12 +25,19 @@ export function describeChanges(
   pruned: readonly StackFile[],
 ): ObjectChange[] {
   const named = new Map(plan.definition.services.map((spec) => [spec.name, spec]));
+  const nextOf = (name: string): Service => assertDefined(written.get(name), 'an updated service is written');
+  const restarting = restartedAfter(
+    plan.services.flatMap((one) =>
+      one.kind === 'update' ? [[one.existing, nextOf(one.spec.name)] as const] : [],
+    ),
+    plan.definition.services,
+  );
   const services = plan.services.map((change): ObjectChange => {
     const { name } = change.spec;
     if (change.kind === 'create') return { kind: 'service', name, action: 'create', fields: [] };
     const { id, spec } = change.existing;
-    if (change.kind === 'unchanged') return { kind: 'service', name, action: 'keep', id, fields: [] };
-    const next = assertDefined(written.get(name), 'an updated service is written');
+    const all = restarting.has(name) ? { restarts: runningTasks(view, change.existing, () => true) } : null;
+    if (change.kind === 'unchanged') return { kind: 'service', name, action: 'keep', id, fields: [], ...all };
     const fields = serviceFields(namedSpec(view, spec), withNamesOf(named.get(name), change.spec));
     return {
       kind: 'service',
@@ -37,7 +45,7 @@ export function describeChanges(
       action: 'update',
       id,
       fields,
-      restarts: restartsOf(view, change.existing, next),
+      restarts: all?.restarts ?? restartsOf(view, change.existing, nextOf(name)),
     };
   });
   return [

@@ -81,13 +81,19 @@ export class StackSupervisor {
     try {
       if (!signal.aborted && this.#work().length > 0) {
         await this.#context.withLocks('all', async () => {
-          for (const step of this.#work()) await step(signal);
+          // One stack that cannot be written must not hold up the others.
+          for (const step of this.#work()) await step(signal).catch((error: unknown) => this.#failed(error));
         });
       }
     } catch (error) {
-      if (!signal.aborted) this.#log.warn('failed to maintain stacks', { error: errorMessage(error) });
-      this.#wakeAfter(RETRY_MS);
+      this.#failed(error);
     }
+  }
+
+  #failed(error: unknown): void {
+    if (this.#abort.signal.aborted) return;
+    this.#log.warn('failed to maintain stacks', { error: errorMessage(error) });
+    this.#wakeAfter(RETRY_MS);
   }
 
   /** What there is to write now. Also schedules the next round. */

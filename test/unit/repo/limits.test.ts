@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { it } from 'node:test';
-import { REVISIONS_MAX } from '../../../src/model/stack/limits.ts';
 import { STACK_NAME_MAX } from '../../../src/cli/commands/package/release.ts';
 import { PACKAGE_BYTES_MAX } from '../../../src/compose/package/package.ts';
 import { YAML_NODES_MAX, YAML_TEXT_MAX } from '../../../src/compose/yaml/tree.ts';
@@ -49,7 +48,11 @@ import { DOCTOR_NODES_MAX } from '../../../src/model/doctor.ts';
 import { REPORTED_VOLUMES_MAX, VOLUME_WAIT_MS } from '../../../src/model/placement/local-volumes.ts';
 import { POD_CONTAINERS_MAX } from '../../../src/model/pod.ts';
 import { reconnectBoundMs } from '../../../src/model/session/reconnect.ts';
-import { STACK_OBJECTS_MAX, STACK_REQUEST_BYTES_MAX } from '../../../src/model/stack/limits.ts';
+import {
+  REVISIONS_MAX,
+  STACK_OBJECTS_MAX,
+  STACK_REQUEST_BYTES_MAX,
+} from '../../../src/model/stack/limits.ts';
 import { FILE_OBJECT_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '../../../src/model/validation/names.ts';
 import { REPLICAS_MAX } from '../../../src/model/validation/service-schema.ts';
 import {
@@ -116,7 +119,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'services, networks, secrets and configs of a stack': count(STACK_OBJECTS_MAX),
     'a stack as JSON, with its secrets and configs in base64': size(STACK_REQUEST_BYTES_MAX),
     'a package': size(PACKAGE_BYTES_MAX),
-    'revisions of an installed package': count(REVISIONS_MAX),
+    'revisions of a stack or an installed package': count(REVISIONS_MAX),
     'name of an installed package': `${STACK_NAME_MAX} characters`,
     'heartbeat period range': `${time(HEARTBEAT_MS_MIN)} to ${time(HEARTBEAT_MS_MAX)}`,
     'certificate lifetime range': `${time(CERTIFICATE_LIFETIME_MS_MIN)} to ${time(CERTIFICATE_LIFETIME_MS_MAX)}`,

@@ -17,14 +17,40 @@ async function deployed(text = GOOD): Promise<StackCluster> {
 
 const atomicOf = ({ store }: StackCluster) => store.get('stack', 'shop')?.atomic;
 const images = ({ store }: StackCluster): string[] =>
-  store.all('service').flatMap(({ spec, pendingDelete }) => (pendingDelete ? [] : [spec.task.container.image])).sort();
+  store
+    .all('service')
+    .flatMap(({ spec, pendingDelete }) => (pendingDelete ? [] : [spec.task.container.image]))
+    .sort();
 
 const failures: readonly [name: string, text: string, seconds: number, message: RegExp][] = [
   ['an update pauses', next('{image: crash}'), 3, /^service shop_db: update paused.*non-zero exit/],
-  ['an update rolls back', next('{image: crash, deploy: {update_config: {failure_action: rollback}}}'), 3, /^service shop_db: its update was rolled back/],
-  ['a new service crash-loops', next('{image: db}', 'x: {image: crash}'), 15, /^service shop_x: its tasks keep exiting/],
-  ['a job fails', next('{image: db}', 'x: {image: crash, deploy: {mode: replicated-job, restart_policy: {condition: none}}}'), 3, /^service shop_x: a task failed and is not restarted/],
-  ['a task finds no node', next('{image: db}', 'x: {image: x, deploy: {placement: {constraints: [node.id==none]}}}'), 31, /^service shop_x: not up in time: no suitable node/],
+  [
+    'an update rolls back',
+    next('{image: crash, deploy: {update_config: {failure_action: rollback}}}'),
+    3,
+    /^service shop_db: its update was rolled back/,
+  ],
+  [
+    'a new service crash-loops',
+    next('{image: db}', 'x: {image: crash}'),
+    15,
+    /^service shop_x: its tasks keep exiting/,
+  ],
+  [
+    'a job fails',
+    next(
+      '{image: db}',
+      'x: {image: crash, deploy: {mode: replicated-job, restart_policy: {condition: none}}}',
+    ),
+    3,
+    /^service shop_x: a task failed and is not restarted/,
+  ],
+  [
+    'a task finds no node',
+    next('{image: db}', 'x: {image: x, deploy: {placement: {constraints: [node.id==none]}}}'),
+    31,
+    /^service shop_x: not up in time: no suitable node/,
+  ],
 ];
 
 for (const [name, text, seconds, message] of failures) {
@@ -43,7 +69,8 @@ for (const [name, text, seconds, message] of failures) {
 
 it('succeeds once the changed services have been up for their monitor time, whatever the others do', async () => {
   const cluster = await deployed('services: {web: {image: "web:1"}, db: {image: crash}}');
-  const more = 'g: {image: g, deploy: {mode: global}}, j: {image: j, deploy: {mode: replicated-job}}, z: {image: z, deploy: {replicas: 0}}';
+  const more =
+    'g: {image: g, deploy: {mode: global}}, j: {image: j, deploy: {mode: replicated-job}}, z: {image: z, deploy: {replicas: 0}}';
   await cluster.apply(target(next('{image: crash}', more)), ATOMIC);
   await cluster.run(4);
   assert.equal(atomicOf(cluster)?.state, 'watching');
@@ -66,7 +93,9 @@ it('a rollback that is impossible is reported, and changes nothing', async () =>
   const cluster = new StackCluster();
   await cluster.elect();
   await cluster.call('secret.create', { spec: { name: 'tls', labels: {}, data: 'eA==' } });
-  await cluster.apply(target('services: {web: {image: a, secrets: [tls]}}\nsecrets: {tls: {external: true}}'));
+  await cluster.apply(
+    target('services: {web: {image: a, secrets: [tls]}}\nsecrets: {tls: {external: true}}'),
+  );
   await cluster.run(1);
   await cluster.apply(target('services: {web: {image: crash}}'), ATOMIC);
   await cluster.call('secret.remove', { ref: 'tls' });

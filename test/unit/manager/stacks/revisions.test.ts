@@ -13,20 +13,30 @@ services:
   ${more}
 configs: {site: {content: ${site}}}
 secrets: {pw: {environment: PW}}`;
-const version = (name: string, more = '') => ({ ...target(shop(name, more), { PW: `pw-${name}` }), prune: true });
+const version = (name: string, more = '') => ({
+  ...target(shop(name, more), { PW: `pw-${name}` }),
+  prune: true,
+});
 
 /** Each service with its image and the content of its files. */
 function running({ store }: StackCluster): string[] {
   return store
     .all('service')
     .filter(({ pendingDelete }) => !pendingDelete)
-    .map(({ spec: { name, task: { container } } }) => {
-      const files = [
-        ...container.configs.map(({ id }) => store.get('config', id)),
-        ...container.secrets.map(({ id }) => store.get('secret', id)),
-      ];
-      return [name, container.image, ...files.map((file) => atob(file?.spec.data ?? ''))].join(' ');
-    })
+    .map(
+      ({
+        spec: {
+          name,
+          task: { container },
+        },
+      }) => {
+        const files = [
+          ...container.configs.map(({ id }) => store.get('config', id)),
+          ...container.secrets.map(({ id }) => store.get('secret', id)),
+        ];
+        return [name, container.image, ...files.map((file) => atob(file?.spec.data ?? ''))].join(' ');
+      },
+    )
     .sort();
 }
 
@@ -38,7 +48,8 @@ async function deployedByCalls(): Promise<StackCluster> {
   for (const spec of definition.networks) await cluster.call('network.create', { spec });
   for (const spec of definition.secrets) await cluster.call('secret.create', { spec });
   for (const spec of definition.configs) await cluster.call('config.create', { spec });
-  for (const spec of definition.services) await cluster.call('service.create', { spec: { ...spec, dockerEcho: '{}' } });
+  for (const spec of definition.services)
+    await cluster.call('service.create', { spec: { ...spec, dockerEcho: '{}' } });
   return cluster;
 }
 
@@ -62,13 +73,24 @@ describe('adoption', () => {
 
   it('continues the numbers of a package of 0.1.0, and keeps its configs', async () => {
     const cluster = await deployedByCalls();
-    const labels = { [STACK_LABEL]: stack, 'swarmd.package': 'p', 'swarmd.package.version': '1.0', 'swarmd.package.revision': '4' };
+    const labels = {
+      [STACK_LABEL]: stack,
+      'swarmd.package': 'p',
+      'swarmd.package.version': '1.0',
+      'swarmd.package.revision': '4',
+    };
     const data = btoa(JSON.stringify({ format: 1, file: 'p.yml', text: 'x', values: { a: 'b' } }));
     await cluster.call('config.create', { spec: { name: 'shop.revision.4', labels, data } });
     await cluster.apply(version('b'));
     assert.deepEqual(await cluster.history(), ['4 adopted', '5 deploy']);
     const { definition } = await cluster.call('stack.revision', { stack, revision: 4 });
-    assert.deepEqual(definition.package, { name: 'p', version: '1.0', file: 'p.yml', text: 'x', values: { a: 'b' } });
+    assert.deepEqual(definition.package, {
+      name: 'p',
+      version: '1.0',
+      file: 'p.yml',
+      text: 'x',
+      values: { a: 'b' },
+    });
     assert.ok(cluster.store.byName('config', 'shop.revision.4') !== undefined);
     assert.deepEqual((await cluster.call('stack.inspect', { stack })).drifted, []);
   });
@@ -78,7 +100,10 @@ describe('adoption', () => {
     await cluster.apply(version('a', 'db: {image: db}'));
     await cluster.update('shop_web', (spec) => ({ ...spec, task: { ...spec.task, forceUpdate: 1 } }));
     assert.deepEqual((await cluster.call('stack.inspect', { stack })).drifted, []);
-    await cluster.update('shop_web', (spec) => ({ ...spec, task: { ...spec.task, container: { ...spec.task.container, image: 'hotfix' } } }));
+    await cluster.update('shop_web', (spec) => ({
+      ...spec,
+      task: { ...spec.task, container: { ...spec.task.container, image: 'hotfix' } },
+    }));
     await cluster.call('service.remove', { ref: 'shop_db' });
     assert.deepEqual((await cluster.call('stack.inspect', { stack })).drifted, ['shop_db', 'shop_web']);
     await cluster.apply(version('b'));
@@ -92,7 +117,9 @@ describe('a rollback', () => {
   it('returns pruned services with their credentials, and removed secrets, configs and networks', async () => {
     const cluster = new StackCluster();
     const auth = btoa('{"username":"u","password":"p"}');
-    const first = target(`${shop('a', 'db: {image: db, networks: [back]}')}\nnetworks: {back: {}}`, { PW: 'pw-a' });
+    const first = target(`${shop('a', 'db: {image: db, networks: [back]}')}\nnetworks: {back: {}}`, {
+      PW: 'pw-a',
+    });
     await cluster.apply(first, { registryAuth: { shop_db: auth } });
     for (const name of ['b', 'c', 'd']) {
       await cluster.apply(version(name));
@@ -103,7 +130,9 @@ describe('a rollback', () => {
     assert.equal(cluster.store.byName('config', 'shop_site'), undefined);
     await cluster.rollBack(1);
     assert.deepEqual(running(cluster), ['shop_db db', 'shop_web web a pw-a']);
-    assert.deepEqual(cluster.store.get('credential', cluster.service('shop_db').id)?.auths, { 'docker.io': auth });
+    assert.deepEqual(cluster.store.get('credential', cluster.service('shop_db').id)?.auths, {
+      'docker.io': auth,
+    });
     await cluster.rollBack(2);
     assert.deepEqual(running(cluster), ['shop_web web b pw-b']);
     const read = await Promise.all([
@@ -126,36 +155,62 @@ describe('a rollback', () => {
   it('changes nothing if an external secret or the revision is gone', async () => {
     const cluster = new StackCluster();
     await cluster.call('secret.create', { spec: { name: 'tls', labels: {}, data: 'eA==' } });
-    await cluster.apply(target('services: {web: {image: a, secrets: [tls]}}\nsecrets: {tls: {external: true}}'));
+    await cluster.apply(
+      target('services: {web: {image: a, secrets: [tls]}}\nsecrets: {tls: {external: true}}'),
+    );
     await cluster.apply(target('services: {web: {image: b}}'));
     await cluster.call('secret.remove', { ref: 'tls' });
     const before = cluster.store.digest();
-    await assert.rejects(cluster.rollBack(1), { code: 'FAILED_PRECONDITION', message: /compose\.yml:2: secrets\.tls: secret not found: tls/ });
+    await assert.rejects(cluster.rollBack(1), {
+      code: 'FAILED_PRECONDITION',
+      message: /compose\.yml:2: secrets\.tls: secret not found: tls/,
+    });
     await assert.rejects(cluster.rollBack(9), { code: 'NOT_FOUND', message: /these are kept: 1, 2/ });
     assert.equal(cluster.store.digest(), before);
   });
 
   it('restores any kept revision after any history, and nothing else is stored', async () => {
-    const step = fc.oneof(fc.tuple(fc.constantFrom('a', 'b', 'c', 'd', 'e'), fc.constantFrom('', 'db: {image: db}')), fc.nat());
-    const property = fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 30, size: 'max' }), async (steps) => {
-      const cluster = new StackCluster();
-      const { store } = cluster;
-      const states = new Map<number, string[]>();
-      for (const one of steps) {
-        const kept = store.all('revision').map(({ number }) => number).sort((a, b) => a - b);
-        if (typeof one !== 'number') states.set((await cluster.apply(version(...one))).revision, running(cluster));
-        else if (kept.length > 0) {
-          const revision = kept[one % kept.length] ?? 0;
-          const result = await cluster.apply({ stack, definition: null, revision, prune: true });
-          assert.deepEqual(running(cluster), states.get(revision));
-          states.set(result.revision, running(cluster));
+    const step = fc.oneof(
+      fc.tuple(fc.constantFrom('a', 'b', 'c', 'd', 'e'), fc.constantFrom('', 'db: {image: db}')),
+      fc.nat(),
+    );
+    const property = fc.asyncProperty(
+      fc.array(step, { minLength: 1, maxLength: 30, size: 'max' }),
+      async (steps) => {
+        const cluster = new StackCluster();
+        const { store } = cluster;
+        const states = new Map<number, string[]>();
+        for (const one of steps) {
+          const kept = store
+            .all('revision')
+            .map(({ number }) => number)
+            .sort((a, b) => a - b);
+          if (typeof one !== 'number')
+            states.set((await cluster.apply(version(...one))).revision, running(cluster));
+          else if (kept.length > 0) {
+            const revision = kept[one % kept.length] ?? 0;
+            const result = await cluster.apply({ stack, definition: null, revision, prune: true });
+            assert.deepEqual(running(cluster), states.get(revision));
+            states.set(result.revision, running(cluster));
+          }
         }
-      }
-      assert.equal(store.count('revision'), Math.min(states.size, REVISIONS_MAX));
-      const ids = new Set(store.all('revision').flatMap((one) => [...one.services, ...one.networks, ...one.secrets, ...one.configs]));
-      const isLive = (id: string): boolean => (store.get('secret', id) ?? store.get('config', id)) !== undefined;
-      assert.deepEqual(store.all('part').map(({ id }) => id).sort(), [...ids].filter((id) => !isLive(id)).sort());
-    });
+        assert.equal(store.count('revision'), Math.min(states.size, REVISIONS_MAX));
+        const ids = new Set(
+          store
+            .all('revision')
+            .flatMap((one) => [...one.services, ...one.networks, ...one.secrets, ...one.configs]),
+        );
+        const isLive = (id: string): boolean =>
+          (store.get('secret', id) ?? store.get('config', id)) !== undefined;
+        assert.deepEqual(
+          store
+            .all('part')
+            .map(({ id }) => id)
+            .sort(),
+          [...ids].filter((id) => !isLive(id)).sort(),
+        );
+      },
+    );
     await fc.assert(property, { numRuns: 25 });
   });
 });
@@ -171,15 +226,33 @@ describe('removal', () => {
   it('takes one entry, and keeps what another stack uses', async () => {
     const cluster = new StackCluster();
     await cluster.apply(version('a', 'db: {image: db}'));
-    await cluster.apply(target('services: {x: {image: x, configs: [c]}}\nconfigs: {c: {external: true, name: shop_site}}', {}, 'other'));
+    await cluster.apply(
+      target(
+        'services: {x: {image: x, configs: [c]}}\nconfigs: {c: {external: true, name: shop_site}}',
+        {},
+        'other',
+      ),
+    );
     await cluster.run(1);
     const start = cluster.store.index;
     const result = await cluster.call('stack.remove', { stack });
     assert.equal(cluster.store.index, start + 1);
-    assert.deepEqual(changed(result).sort(), ['db', 'default', 'pw', 'web'].map((name) => `remove shop_${name}`));
+    assert.deepEqual(
+      changed(result).sort(),
+      ['db', 'default', 'pw', 'web'].map((name) => `remove shop_${name}`),
+    );
     assert.deepEqual(result.warnings, ['config shop_site is in use by service other_x, and was kept']);
-    assert.deepEqual(cluster.store.all('part').map(({ spec }) => spec.name).sort(), ['other_default', 'other_x']);
-    await assert.rejects(cluster.call('stack.remove', { stack: 'othr' }), { code: 'NOT_FOUND', message: /Did you mean "other"/ });
+    assert.deepEqual(
+      cluster.store
+        .all('part')
+        .map(({ spec }) => spec.name)
+        .sort(),
+      ['other_default', 'other_x'],
+    );
+    await assert.rejects(cluster.call('stack.remove', { stack: 'othr' }), {
+      code: 'NOT_FOUND',
+      message: /Did you mean "other"/,
+    });
   });
 
   it('object by object ends the stack, and the leader forgets its secrets', async () => {
@@ -193,6 +266,9 @@ describe('removal', () => {
     await cluster.call('network.remove', { ref: 'shop_default' });
     assert.deepEqual(await cluster.call('stack.list', {}), []);
     await cluster.run(1);
-    assert.deepEqual((['stack', 'revision', 'part'] as const).map((table) => cluster.store.count(table)), [0, 0, 0]);
+    assert.deepEqual(
+      (['stack', 'revision', 'part'] as const).map((table) => cluster.store.count(table)),
+      [0, 0, 0],
+    );
   });
 });

@@ -20,7 +20,9 @@ function large(sizes: readonly number[]): StackTarget {
 }
 
 function summary({ store }: StackCluster): unknown {
-  const images = store.all('service').flatMap(({ spec, pendingDelete }) => (pendingDelete ? [] : [spec.task.container.image]));
+  const images = store
+    .all('service')
+    .flatMap(({ spec, pendingDelete }) => (pendingDelete ? [] : [spec.task.container.image]));
   return [images, store.count('config'), store.count('revision')];
 }
 
@@ -41,7 +43,9 @@ it('a stop at any proposal leaves all or nothing, a retry applies once, and no c
         if (isCommitted) await propose(actions, signal, once);
         return { kind: 'unknown', reason: 'the leader died' };
       };
-      await cluster.apply(large(configs), { once: KEY }).catch((error: SwarmdError) => assert.equal(error.code, 'OUTCOME_UNKNOWN'));
+      await cluster
+        .apply(large(configs), { once: KEY })
+        .catch((error: SwarmdError) => assert.equal(error.code, 'OUTCOME_UNKNOWN'));
       assert.ok(count > stop);
       assert.deepEqual(summary(cluster), isLast && isCommitted ? all : nothing);
       if (stop % 2 === 1) {
@@ -81,7 +85,8 @@ it('a switch without one of its chunks changes nothing', async () => {
   const nothing = summary(cluster);
   cluster.log.before = (actions) => {
     const last = actions.at(-1);
-    if (last?.kind === 'switch') cluster.log.apply([{ kind: 'delete', table: 'chunk', id: last.chunks.at(-1) ?? '', expect: null }]);
+    if (last?.kind === 'switch')
+      cluster.log.apply([{ kind: 'delete', table: 'chunk', id: last.chunks.at(-1) ?? '', expect: null }]);
     return Promise.resolve();
   };
   await assert.rejects(cluster.apply(large([9, 9, 9])), /chunk \w+ not found/);
@@ -98,7 +103,8 @@ it('wins against a control loop that keeps writing its services', async () => {
   };
   cluster.log.before = () => {
     const object = cluster.service('shop_web');
-    if (!isHeld) cluster.log.apply([{ kind: 'update', table: 'service', object, expect: object.meta.version }]);
+    if (!isHeld)
+      cluster.log.apply([{ kind: 'update', table: 'service', object, expect: object.meta.version }]);
     return Promise.resolve();
   };
   const next = large([9, 9]);
