@@ -75,6 +75,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   'task.container.image': both('image', 'image'),
   'task.container.command': both('entrypoint', 'entrypoint'),
   'task.container.args': { key: 'command' },
+  'task.container.clearArgs': { key: 'command' },
   'task.container.env': both('env', 'environment'),
   'task.container.dir': both('workdir', 'working_dir'),
   'task.container.hostname': both('hostname', 'hostname'),

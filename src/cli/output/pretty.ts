@@ -106,7 +106,9 @@ export function serviceLines(
     ['Last update:', service.updateStatus?.message || service.updateStatus?.state],
     ['Update started:', timeText(service.updateStatus?.startedAt)],
     ['Update completed:', timeText(service.updateStatus?.completedAt)],
-    ['Runtime:', task.runtime],
+    ['Runtime:', task.engineRuntime ?? task.runtime],
+    ['Privileged:', container.privileged === true ? 'yes' : undefined],
+    ['Pull policy:', container.pullPolicy],
     ['Init containers:', task.initContainers?.map(podText).join(', ')],
     ['Sidecars:', task.sidecars?.map(podText).join(', ')],
     [
