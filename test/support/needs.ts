@@ -168,6 +168,7 @@ const checks = {
   none: [],
   binary: [condition((machine) => machine.isGlibcLinux(), 'Linux with glibc, which the executable runs on')],
   shells: [commands(SHELLS)],
+  git: [commands([{ command: 'git', from: 'git' }])],
   docker: [commands([{ command: 'docker', from: 'docker.io' }])],
   packaging: [commands(PACKAGING)],
   root: [root],

@@ -5,7 +5,7 @@
  * - git reads no configuration of the host, speaks only the URL's protocol and never prompts.
  * - Credentials reach git through its environment or a private file, and are removed from its messages.
  */
-import { writeFile } from 'node:fs/promises';
+import { readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Remote } from '../../manager/follow/repositories.ts';
@@ -142,13 +142,20 @@ export class Git {
         'UNAVAILABLE',
         `cannot read ${url}: git ${args[0]} did not finish in ${timeoutMs / 1000}s`,
       );
-    // Signal 25 is SIGXFSZ.
-    if (/died of signal 25|File too large|Out of memory/.test(result.stderr))
+    if (result.stderr.includes('Out of memory') || (await this.#hasFullPack()))
       throw new SwarmdError(
         'RESOURCE_EXHAUSTED',
         `${url} is too large: a fetch may download ${this.#limits.fetchBytes / 2 ** 20} MiB`,
       );
     throw new SwarmdError('UNAVAILABLE', `cannot read ${url}: ${this.#reasonIn(result.stderr)}`);
+  }
+
+  /** Whether a download was ended by the limit on file sizes, which git does not report. */
+  async #hasFullPack(): Promise<boolean> {
+    const packs = join(this.#directory, 'repository/objects/pack');
+    const names = await readdir(packs).catch(() => []);
+    const files = await Promise.all(names.map((name) => stat(join(packs, name))));
+    return files.some(({ size }) => size >= this.#limits.fetchBytes);
   }
 
   #reasonIn(stderr: string): string {

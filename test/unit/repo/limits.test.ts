@@ -10,6 +10,11 @@ import { WAITING_CLIENTS_MAX } from '../../../src/dns/forwarder.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { SUBNET_PREFIX_MAX } from '../../../src/manager/allocator/network-allocation.ts';
 import { MEASURED_SERVICES_MAX } from '../../../src/manager/cluster-metrics.ts';
+import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
+import { ANCESTOR_DEPTHS } from '../../../src/daemon/follow/git.ts';
+import { repositoryLimits as git } from '../../../src/daemon/follow/repositories.ts';
+import { CONCURRENT_POLLS_MAX, POLL_BACKOFF_MS_MAX } from '../../../src/manager/follow/poller.ts';
+import { POLL_INTERVAL_MS_MAX, POLL_INTERVAL_MS_MIN, REJECTED_DIGESTS_MAX } from '../../../src/model/follow/auto-update.ts';
 import {
   RESTART_PERIODS_MAX,
   unreachableManagerMs,
@@ -150,6 +155,16 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'an image pull without progress': time(PULL_SILENCE_MS),
     'an API call, for a leader': time(LEADER_WAIT_MS),
     'an API call whose leader was lost': time(CALL_RETRY_MS),
+    'interval of a repository or an image tag': `${time(POLL_INTERVAL_MS_MIN)} to ${time(POLL_INTERVAL_MS_MAX)}`,
+    'backoff after failed polls': time(POLL_BACKOFF_MS_MAX),
+    'concurrent polls, of repositories and of tags each': count(CONCURRENT_POLLS_MAX),
+    "listing a repository's references": time(git.queryMs),
+    'time of one fetch': time(git.fetchMs),
+    'size of one fetch': size(git.fetchBytes),
+    'commits between two deployed ones': count(Math.max(...ANCESTOR_DEPTHS)),
+    'a file read from a commit': size(FILE_BYTES_MAX),
+    'loading a commit': `${time(git.loadMs)}, ${size(git.loadHeapBytes)} of heap, a stack of ${size(git.definitionBytes)}`,
+    'rolled-back digests of a service': count(REJECTED_DIGESTS_MAX),
     'automatically assigned published ports': `${DYNAMIC_PORT_FIRST}-${DYNAMIC_PORT_LAST}`,
     'ports of process tasks': `${PROCESS_PORT_FIRST}-${PROCESS_PORT_LAST}`,
     'log of a process task, per stream': `${size(PROCESS_LOG_BYTES_MAX)} to ${size(2 * PROCESS_LOG_BYTES_MAX)}`,
