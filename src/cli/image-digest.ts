@@ -4,9 +4,8 @@
  * Docker CLI.
  */
 import type { ResolveMode } from '../model/image-origin.ts';
-import { clusterDigest } from '../model/images/reference.ts';
-import { exactImage, withExactImages } from '../model/images/resolve.ts';
-import { type Service, STACK_IMAGE_LABEL } from '../model/objects.ts';
+import { exactImage } from '../model/images/resolve.ts';
+import type { Service } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { pinServices } from '../registry/pin-images.ts';
 import {
@@ -75,18 +74,7 @@ export async function pinStack(
     return { image };
   };
   const pushed = await withApi(command, cli, (api) => listPushed(api, cli.interrupt));
-  const before = new Map(existing.map(({ spec }) => [spec.name, spec]));
-  const exact = services.map((spec) => {
-    const { container } = spec.task;
-    const old = before.get(spec.name);
-    if (mode === 'always' || old?.labels[STACK_IMAGE_LABEL] !== container.image)
-      return withExactImages(spec, pushed);
-    // These modes keep the version that runs.
-    const { image } = old.task.container;
-    if (clusterDigest(image) === null) return withExactImages(spec, pushed, spec);
-    return withExactImages({ ...spec, task: { ...spec.task, container: { ...container, image } } }, pushed);
-  });
-  return await pinServices(mode, exact, existing, query);
+  return await pinServices(mode, services, { existing, pushed }, query);
 }
 
 /** Resolves `image`. Returns it unchanged if no registry applies, and null if the lookup fails. */

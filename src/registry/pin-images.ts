@@ -1,4 +1,7 @@
 /** Pins the images of a stack's services to digests, for `stack deploy` and for the leader when it deploys a commit. */
+import type { ClusterImage } from '../model/images/objects.ts';
+import { clusterDigest } from '../model/images/reference.ts';
+import { withExactImages } from '../model/images/resolve.ts';
 import { type Service, STACK_IMAGE_LABEL } from '../model/objects.ts';
 import { platformMatches } from '../model/placement/platform.ts';
 import { pinsDigest } from '../model/placement/pull-policy.ts';
@@ -9,13 +12,13 @@ import type { Platforms, ResolvedImage } from './resolve-image.ts';
 
 /**
  * Pins the images of a stack's services according to `mode`. A service whose image name is unchanged keeps its current
- * digest if the lookup is skipped or fails.
+ * digest if the lookup is skipped or fails. The name of an image that was pushed to the cluster means that image.
  * @param query resolves one image; it is called once for each.
  */
 export async function pinServices(
   mode: ResolveMode,
   services: readonly ServiceSpec[],
-  existing: readonly Service[],
+  { existing, pushed }: { readonly existing: readonly Service[]; readonly pushed: readonly ClusterImage[] },
   query: (image: string) => Promise<ResolvedImage>,
 ): Promise<ServiceSpec[]> {
   const lookups = new Map<string, Promise<ResolvedImage>>();
@@ -31,7 +34,17 @@ export async function pinServices(
     return found.platforms === undefined ? (running ?? found) : found;
   };
   const before = new Map(existing.map(({ spec }) => [spec.name, spec]));
-  return await Promise.all(services.map((spec) => pinService(spec, before.get(spec.name), pinImage)));
+  const exact = services.map((spec) => {
+    const { container } = spec.task;
+    const old = before.get(spec.name);
+    if (mode === 'always' || old?.labels[STACK_IMAGE_LABEL] !== container.image)
+      return withExactImages(spec, pushed);
+    // These modes keep the version that runs.
+    const { image } = old.task.container;
+    if (clusterDigest(image) === null) return withExactImages(spec, pushed, spec);
+    return withExactImages({ ...spec, task: { ...spec.task, container: { ...container, image } } }, pushed);
+  });
+  return await Promise.all(exact.map((spec) => pinService(spec, before.get(spec.name), pinImage)));
 }
 
 /** `running` is the service's current image, if it has the same name. */

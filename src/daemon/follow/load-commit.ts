@@ -45,7 +45,12 @@ export function loadCommit(request: LoadRequest, readFile: ReadFile): Result<Loa
       ([key, origin]) => [key, withoutRoot(origin)] as const,
     );
     return ok({
-      definition: { ...definition, origins: Object.fromEntries(origins) },
+      definition: {
+        ...definition,
+        origins: Object.fromEntries(origins),
+        formerValues: (definition.formerValues ?? []).map(inRepository),
+        formerPayloads: (definition.formerPayloads ?? []).map(inRepository),
+      },
       warnings: shortened(warnings),
     });
   } catch (error) {
@@ -117,6 +122,10 @@ function localDependencies({ relativeBinds, builds, services }: StackPlan): stri
 
 function withoutRoot(text: string): string {
   return text.replaceAll(`${ROOT}/`, '');
+}
+
+function inRepository<T extends { readonly origin: string }>(item: T): T {
+  return { ...item, origin: withoutRoot(item.origin) };
 }
 
 function shortened(lines: readonly string[]): string[] {

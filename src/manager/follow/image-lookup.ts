@@ -4,9 +4,10 @@ import { ok, refuse, type Result } from '../../base/result.ts';
 import { tagOf } from '../../model/follow/auto-update.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
+import { CLUSTER_IMAGE_PREFIX } from '../../model/images/reference.ts';
 import { RESOLVE_TIMEOUT_MS, type ResolvedImage } from '../../registry/resolve-image.ts';
 import type { FollowContext } from '../api/context.ts';
-import { lookupNodes } from './core/auto-update.ts';
+import { lookupNodes, pushedImage } from './core/auto-update.ts';
 
 export const RESOLVE_IMAGE_METHOD = 'image.resolve';
 
@@ -26,6 +27,7 @@ export async function lookUpImage(
   services: readonly ServiceId[],
   signal: AbortSignal,
 ): Promise<Result<ResolvedImage>> {
+  if (query.image.startsWith(CLUSTER_IMAGE_PREFIX)) return pushedImage(view, query.image);
   const nodeId = lookupNodes(view, services, query.registryAuth !== null).find(
     (id) => connectionOf(id) !== null,
   );
@@ -39,6 +41,7 @@ export async function lookUpImage(
     return isSame ? ok(found) : refuse(`node ${nodeId} returned another image`);
   } catch (error) {
     signal.throwIfAborted();
-    return refuse(errorMessage(error).replace(/\s+/g, ' ').trim().slice(0, MESSAGE_LENGTH_MAX));
+    const reason = errorMessage(error).replace(/\s+/g, ' ').trim().slice(0, MESSAGE_LENGTH_MAX);
+    return refuse(`${reason} (node ${view.get('node', nodeId ?? '')?.description.hostname})`);
   }
 }

@@ -246,7 +246,7 @@ async function prepare(
   const services = await pinServices(
     spec.resolveImage,
     loaded.definition.services,
-    existing,
+    { existing, pushed: [...view.all('image')] },
     async (image) => {
       if (image === '') return { image };
       const holders = existing.map(({ id }) => id).filter((id) => storedAuth(view, id, image) !== null);

@@ -26,17 +26,35 @@ const [host, managerHost] = bed.hosts as [Host, Host];
 
 const path = (name: string): string => join(host.directory, name);
 writeFileSync(path('htpasswd'), HTPASSWD);
-writeFileSync(path('config.json'), JSON.stringify({ auths: { [REGISTRY]: { auth: btoa('deploy:secret') } } }));
+writeFileSync(
+  path('config.json'),
+  JSON.stringify({ auths: { [REGISTRY]: { auth: btoa('deploy:secret') } } }),
+);
 const storage = { filesystem: { rootdirectory: path('registry') } };
 const auth = { htpasswd: { realm: 'test', path: path('htpasswd') } };
-writeFileSync(path('registry.yml'), JSON.stringify({ version: '0.1', storage, auth, http: { addr: REGISTRY } }));
+writeFileSync(
+  path('registry.yml'),
+  JSON.stringify({ version: '0.1', storage, auth, http: { addr: REGISTRY } }),
+);
 const registry = host.spawn(['docker-registry', 'serve', path('registry.yml')], 'registry');
 const engine = new Engine(host);
 const manager = new Daemon(managerHost, 'manager');
-await Promise.all([engine.start(), manager.start('init', '--advertise-addr', managerHost.address, '--engine-host', 'none')]);
+await Promise.all([
+  engine.start(),
+  manager.start('init', '--advertise-addr', managerHost.address, '--engine-host', 'none'),
+]);
 const { worker: token } = await manager.call('cluster.tokens', { rotate: null });
 const worker = new Daemon(host, 'worker');
-await worker.start('join', '--advertise-addr', host.address, '--engine-host', `unix://${engine.socketPath}`, '--token', token, `${managerHost.address}:2377`);
+await worker.start(
+  'join',
+  '--advertise-addr',
+  host.address,
+  '--engine-host',
+  `unix://${engine.socketPath}`,
+  '--token',
+  token,
+  `${managerHost.address}:2377`,
+);
 
 /** Moves the tag to a new image, and returns its digest. */
 async function push(script: string): Promise<string> {
@@ -50,19 +68,33 @@ async function push(script: string): Promise<string> {
 function serviceWhere(what: string, accept: (service: Service) => boolean): Promise<Service> {
   return waitFor(what, async () => {
     const service = await manager.call('service.inspect', { ref: 'shop_web' });
-    assert.ok(accept(service), JSON.stringify([service.spec.task.container.image, service.updateStatus, service.autoUpdateStatus]));
+    assert.ok(
+      accept(service),
+      JSON.stringify([service.spec.task.container.image, service.updateStatus, service.autoUpdateStatus]),
+    );
     return service;
   });
 }
 
 async function runs(digest: string): Promise<string | undefined> {
-  await serviceWhere(digest, ({ spec, updateStatus }) => digestOf(spec.task.container.image) === digest && updateStatus?.completedAt !== undefined);
-  const [task] = await manager.waitForTasks('shop_web', (tasks) => tasks.length === 1 && tasks[0]?.spec.container.image === `${IMAGE}@${digest}`);
+  await serviceWhere(
+    digest,
+    ({ spec, updateStatus }) =>
+      digestOf(spec.task.container.image) === digest && updateStatus?.completedAt !== undefined,
+  );
+  const [task] = await manager.waitForTasks(
+    'shop_web',
+    (tasks) => tasks.length === 1 && tasks[0]?.spec.container.image === `${IMAGE}@${digest}`,
+  );
   return task?.id;
 }
 
 const holds = (digest: string): Promise<Service> =>
-  serviceWhere('the hold', ({ autoUpdateStatus }) => autoUpdateStatus?.problem === `its tag is at ${digest.slice(7, 19)}, which was rolled back`);
+  serviceWhere(
+    'the hold',
+    ({ autoUpdateStatus }) =>
+      autoUpdateStatus?.problem === `its tag is at ${digest.slice(7, 19)}, which was rolled back`,
+  );
 
 const repository = new TestRepository(path('shop'));
 repository.commit('Start', {
@@ -79,7 +111,15 @@ repository.commit('Start', {
 
 test('a service follows its tag, and never returns to a digest that was rolled back', async (t) => {
   await push('echo 1; exec sleep 3600');
-  const follow = ['stack', 'deploy', '--follow', repository.path, '--with-registry-auth', '--detach=false', 'shop'];
+  const follow = [
+    'stack',
+    'deploy',
+    '--follow',
+    repository.path,
+    '--with-registry-auth',
+    '--detach=false',
+    'shop',
+  ];
   const deployed = await manager.cli(follow, { env: { DOCKER_CONFIG: host.directory } });
   assert.equal(deployed.code, 0, deployed.stderr);
   const second = await push('echo 2; exec sleep 3600');
@@ -111,7 +151,13 @@ test('a service follows its tag, and never returns to a digest that was rolled b
 
   await t.test('a registry that is down is reported', async () => {
     await registry.stop(5_000);
-    await serviceWhere('the failure', ({ autoUpdateStatus }) => autoUpdateStatus?.problem.includes('lookup') === true);
-    assert.match(await manager.run('service', 'inspect', '--pretty', 'shop_web'), /Not updated: +the lookup of its tag failed: .*connection refused/);
+    await serviceWhere(
+      'the failure',
+      ({ autoUpdateStatus }) => autoUpdateStatus?.problem.includes('lookup') === true,
+    );
+    assert.match(
+      await manager.run('service', 'inspect', '--pretty', 'shop_web'),
+      /Not updated: +the lookup of its tag failed: .*connection refused/,
+    );
   });
 });

@@ -12,7 +12,11 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { Result } from '../../../src/base/result.ts';
 import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
-import { GitRepositories, type RepositoryLimits, repositoryLimits } from '../../../src/daemon/follow/repositories.ts';
+import {
+  GitRepositories,
+  type RepositoryLimits,
+  repositoryLimits,
+} from '../../../src/daemon/follow/repositories.ts';
 import type { Remote } from '../../../src/manager/follow/repositories.ts';
 import type { SourceProblem, SourceSpec } from '../../../src/model/follow/source.ts';
 import { parseSourceSpec } from '../../../src/model/validation/source.ts';
@@ -26,10 +30,18 @@ const { signal } = new AbortController();
 const WEB = 'services:\n  web:\n    image: web\n';
 
 function open(limits: Partial<RepositoryLimits> = {}): Promise<GitRepositories> {
-  return GitRepositories.open({ directory, program: swarmdCommand, limits: { ...repositoryLimits, ...limits } });
+  return GitRepositories.open({
+    directory,
+    program: swarmdCommand,
+    limits: { ...repositoryLimits, ...limits },
+  });
 }
 
-function remote(url: string, fields: Partial<SourceSpec> = {}, credentials: Remote['credentials'] = null): Remote {
+function remote(
+  url: string,
+  fields: Partial<SourceSpec> = {},
+  credentials: Remote['credentials'] = null,
+): Remote {
   const spec = parseSourceSpec({ url, ...fields });
   assert.ok(spec.ok);
   return { spec: spec.value, credentials };
@@ -52,7 +64,10 @@ test("files come from the commit, through its own links; variables never from th
   const loaded = await (await open()).load(remote(repository.path), 'shop', null, signal);
   assert.ok(loaded.ok, JSON.stringify(loaded));
   assert.deepEqual(loaded.value.commit, { id, subject: 'Red  [31m' });
-  assert.deepEqual(loaded.value.definition.services[0]?.task.container.env.filter((entry) => entry.includes('=')), ['A=1', 'SEEN=']);
+  assert.deepEqual(
+    loaded.value.definition.services[0]?.task.container.env.filter((entry) => entry.includes('=')),
+    ['A=1', 'SEEN='],
+  );
   assert.deepEqual(readdirSync(directory), []);
 });
 
@@ -65,7 +80,10 @@ test('no path and no link leads to a file of the host', async () => {
   const paths = [outside, `${'../'.repeat(20)}${outside}`, 'absolute', 'up', 'large', 'missing'];
   const configs = paths.map((path, index) => `  c${index}: { file: "${path}" }\n`).join('');
   const used = `    configs: [${paths.map((_, index) => `c${index}`).join(', ')}]\n`;
-  repository.commit('Read', { 'compose.yaml': `${WEB}${used}configs:\n${configs}`, large: Buffer.alloc(2 * FILE_BYTES_MAX) });
+  repository.commit('Read', {
+    'compose.yaml': `${WEB}${used}configs:\n${configs}`,
+    large: Buffer.alloc(2 * FILE_BYTES_MAX),
+  });
   const problem = problemOf(await (await open()).load(remote(repository.path), 'shop', null, signal));
   assert.deepEqual(problem.split('\n  ').slice(1), [
     'compose.yaml:6: configs.c0.file: the path leads out of the repository; a followed stack can read only its own files (also in line 7)',
@@ -82,21 +100,34 @@ test('an ancestor is found behind many commits, and an annotated tag is its comm
   repository.git('tag', '--annotate', '--message', 'Release', 'v1');
   for (let commit = 0; commit < 6; commit++) repository.commit('Later');
   const repositories = await open();
-  assert.deepEqual(await repositories.head(remote(repository.path, { tag: 'v1' }), signal), { ok: true, value: first });
+  assert.deepEqual(await repositories.head(remote(repository.path, { tag: 'v1' }), signal), {
+    ok: true,
+    value: first,
+  });
   assert.ok((await repositories.load(remote(repository.path), 'shop', first, signal)).ok);
-  assert.match(problemOf(await repositories.load(remote(repository.path), 'shop', '1'.repeat(40), signal)), /^HistoryRewritten/);
+  assert.match(
+    problemOf(await repositories.load(remote(repository.path), 'shop', '1'.repeat(40), signal)),
+    /^HistoryRewritten/,
+  );
 });
 
 test('a download, a stack or a loader beyond its limit is refused', async () => {
   const repository = newRepository();
   const services = Array.from({ length: 30_000 }, (_, index) => `  s${index}: { image: web }\n`).join('');
-  repository.commit('Grow', { 'compose.yaml': WEB, 'many.yaml': `services:\n${services}`, noise: randomBytes(2 ** 21) });
+  repository.commit('Grow', {
+    'compose.yaml': WEB,
+    'many.yaml': `services:\n${services}`,
+    noise: randomBytes(2 ** 21),
+  });
   const load = async (limits: Partial<RepositoryLimits>, fields: Partial<SourceSpec> = {}): Promise<string> =>
     problemOf(await (await open(limits)).load(remote(repository.path, fields), 'shop', null, signal));
   assert.match(await load({ fetchBytes: 2 ** 20 }), /^TooLarge: .* may download 1 MiB/);
   assert.match(await load({ definitionBytes: 100 }), /^TooLarge: the stack is larger/);
   assert.match(await load({ loadMs: 1 }), /^TooLarge: the files were not loaded within/);
-  assert.match(await load({ loadHeapBytes: 48 * 2 ** 20 }, { composeFiles: ['many.yaml'] }), /^TooLarge: .* more than 48 MiB of memory/);
+  assert.match(
+    await load({ loadHeapBytes: 48 * 2 ** 20 }, { composeFiles: ['many.yaml'] }),
+    /^TooLarge: .* more than 48 MiB of memory/,
+  );
 });
 
 test('missing and wrong credentials fail without a prompt, and without the password', async (t) => {
@@ -118,12 +149,18 @@ test('a server that never responds is given up', async (t) => {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/shop.git`;
-  assert.match(problemOf(await (await open({ queryMs: 200 })).head(remote(url), signal)), /^FetchFailed: .* did not finish/);
+  assert.match(
+    problemOf(await (await open({ queryMs: 200 })).head(remote(url), signal)),
+    /^FetchFailed: .* did not finish/,
+  );
 });
 
 test('a missing git is named', async (t) => {
   const path = process.env['PATH'];
   process.env['PATH'] = directory;
   t.after(() => (process.env['PATH'] = path));
-  assert.match(problemOf(await (await open()).head(remote(root), signal)), /git is not installed on the leader/);
+  assert.match(
+    problemOf(await (await open()).head(remote(root), signal)),
+    /git is not installed on the leader/,
+  );
 });

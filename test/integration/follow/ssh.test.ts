@@ -20,14 +20,29 @@ import { waitFor } from '../../support/wait.ts';
 test('the key and the known host of the secret are used, and no other', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'swarmd-ssh-'));
   t.after(() => rmSync(root, { recursive: true, force: true }));
-  for (const name of ['host', 'client']) execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(root, name)]);
+  for (const name of ['host', 'client'])
+    execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(root, name)]);
   const repository = new TestRepository(join(root, 'shop'));
   const id = repository.commit('First', { 'compose.yaml': 'services:\n  web:\n    image: web\n' });
   const port = await freePort();
-  const options = [`ListenAddress=127.0.0.1:${port}`, `AuthorizedKeysFile=${root}/client.pub`, 'StrictModes=no', 'PidFile=none', 'PasswordAuthentication=no'];
+  const options = [
+    `ListenAddress=127.0.0.1:${port}`,
+    `AuthorizedKeysFile=${root}/client.pub`,
+    'StrictModes=no',
+    'PidFile=none',
+    'PasswordAuthentication=no',
+  ];
   // sshd needs its privilege separation directory.
   mkdirSync('/run/sshd', { recursive: true });
-  const sshd = spawn('/usr/sbin/sshd', ['-D', '-e', '-f', '/dev/null', '-h', join(root, 'host'), ...options.flatMap((option) => ['-o', option])]);
+  const sshd = spawn('/usr/sbin/sshd', [
+    '-D',
+    '-e',
+    '-f',
+    '/dev/null',
+    '-h',
+    join(root, 'host'),
+    ...options.flatMap((option) => ['-o', option]),
+  ]);
   t.after(() => sshd.kill());
   let log = '';
   sshd.stderr.on('data', (text: Buffer) => (log += String(text)));
@@ -36,13 +51,25 @@ test('the key and the known host of the secret are used, and no other', async (t
   const remote = (key: string, host: string): Remote => {
     const secret = `${readFileSync(join(root, key), 'utf8')}[127.0.0.1]:${port} ${readFileSync(join(root, `${host}.pub`), 'utf8')}`;
     const credentials = parseGitCredentials('ssh', secret);
-    const spec = parseSourceSpec({ url: `ssh://root@127.0.0.1:${port}${repository.path}`, credentials: 'git' });
+    const spec = parseSourceSpec({
+      url: `ssh://root@127.0.0.1:${port}${repository.path}`,
+      credentials: 'git',
+    });
     assert.ok(credentials.ok && spec.ok);
     return { spec: spec.value, credentials: credentials.value };
   };
-  const repositories = await GitRepositories.open({ directory: join(root, 'data dir'), program: swarmdCommand });
+  const repositories = await GitRepositories.open({
+    directory: join(root, 'data dir'),
+    program: swarmdCommand,
+  });
   const loaded = await repositories.load(remote('client', 'host'), 'shop', null, t.signal);
   assert.equal(loaded.ok ? loaded.value.commit.id : loaded.reason.message, id);
-  assert.match(JSON.stringify(await repositories.head(remote('client', 'client'), t.signal)), /Host key verification failed/);
-  assert.match(JSON.stringify(await repositories.head(remote('host', 'host'), t.signal)), /Permission denied/);
+  assert.match(
+    JSON.stringify(await repositories.head(remote('client', 'client'), t.signal)),
+    /Host key verification failed/,
+  );
+  assert.match(
+    JSON.stringify(await repositories.head(remote('host', 'host'), t.signal)),
+    /Permission denied/,
+  );
 });

@@ -30,7 +30,11 @@ function files(version: string, more = '', command = 'sleep 3600'): Record<strin
   return { 'deploy/stack.yml': `services:\n  web:\n    ${web}\n    ${update}\n${more}` };
 }
 
-async function sourceWhere(what: string, accept: (source: SourceView) => boolean, at: Daemon = manager): Promise<SourceView> {
+async function sourceWhere(
+  what: string,
+  accept: (source: SourceView) => boolean,
+  at: Daemon = manager,
+): Promise<SourceView> {
   return await waitFor(what, async () => {
     const { source } = await at.call('stack.inspect', { stack: 'shop' });
     assert.ok(source !== undefined && accept(source), JSON.stringify(source));
@@ -38,17 +42,41 @@ async function sourceWhere(what: string, accept: (source: SourceView) => boolean
   });
 }
 
-const applied = (id: string): Promise<SourceView> => sourceWhere(`commit ${id}`, (source) => source.applied.id === id && source.problem === undefined);
-const failed = (reason: string): Promise<SourceView> => sourceWhere(reason, ({ problem }) => problem?.reason === reason);
+const applied = (id: string): Promise<SourceView> =>
+  sourceWhere(`commit ${id}`, (source) => source.applied.id === id && source.problem === undefined);
+const failed = (reason: string): Promise<SourceView> =>
+  sourceWhere(reason, ({ problem }) => problem?.reason === reason);
 const sync = (force = false) => manager.call('source.sync', { stack: 'shop', force });
-const revision = async (): Promise<number> => (await manager.call('stack.inspect', { stack: 'shop' })).revision;
+const revision = async (): Promise<number> =>
+  (await manager.call('stack.inspect', { stack: 'shop' })).revision;
 
 async function runs(version: string): Promise<string> {
-  const [task] = await manager.waitForTasks('shop_web', (tasks) => tasks.length === 1 && tasks[0]?.spec.container.env.includes(`VERSION=${version}`) === true, 60_000);
+  const [task] = await manager.waitForTasks(
+    'shop_web',
+    (tasks) => tasks.length === 1 && tasks[0]?.spec.container.env.includes(`VERSION=${version}`) === true,
+    60_000,
+  );
   return task?.id ?? '';
 }
 
-const FOLLOW = ['stack', 'deploy', '--follow', server.url, '--branch', 'main', '-c', 'deploy/stack.yml', '--env-file', 'prod.env', '--interval', '1s', '--prune', '--git-credentials', 'git', 'shop'];
+const FOLLOW = [
+  'stack',
+  'deploy',
+  '--follow',
+  server.url,
+  '--branch',
+  'main',
+  '-c',
+  'deploy/stack.yml',
+  '--env-file',
+  'prod.env',
+  '--interval',
+  '1s',
+  '--prune',
+  '--git-credentials',
+  'git',
+  'shop',
+];
 
 test('a first commit that fails is reported, and nothing is deployed or followed', async () => {
   repository.commit('Start', { ...files('1', '    ports: [nonsense]\n'), 'prod.env': 'COLOR=blue\n' });
@@ -58,13 +86,19 @@ test('a first commit that fails is reported, and nothing is deployed or followed
   await manager.call('secret.create', { spec: { name: 'git', labels: {}, data } });
   const invalid = await manager.cli(FOLLOW);
   assert.equal(invalid.code, 1);
-  assert.match(invalid.stderr, /commit [0-9a-f]{12} is not deployed: deploy\/stack\.yml:7: services\.web\.ports/);
+  assert.match(
+    invalid.stderr,
+    /commit [0-9a-f]{12} is not deployed: deploy\/stack\.yml:7: services\.web\.ports/,
+  );
   assert.deepEqual(await manager.call('stack.list', {}), []);
 });
 
 test('each commit that changes the stack becomes a revision; another restarts nothing', async () => {
   const first = repository.commit('Fix the ports', files('1'));
-  assert.match(await manager.run(...FOLLOW), /Fix the ports\nCreating service shop_web\nStack shop follows http:/);
+  assert.match(
+    await manager.run(...FOLLOW),
+    /Fix the ports\nCreating service shop_web\nStack shop follows http:/,
+  );
   await runs('1');
   const second = repository.commit('Release 2', files('2'));
   const task = await runs('2');
@@ -79,9 +113,12 @@ test('each commit that changes the stack becomes a revision; another restarts no
 });
 
 test('an invalid commit leaves the revision, and inspect and ls say why', async () => {
-  repository.commit('Mount the sources', { 'deploy/stack.yml': 'services:\n  web:\n    image: web\n    volumes: [../src:/src]\n' });
+  repository.commit('Mount the sources', {
+    'deploy/stack.yml': 'services:\n  web:\n    image: web\n    volumes: [../src:/src]\n',
+  });
   await failed('InvalidFiles');
-  const reason = /deploy\/stack\.yml:4: services\.web\.volumes\[0\]: a followed stack cannot bind a relative path/;
+  const reason =
+    /deploy\/stack\.yml:4: services\.web\.volumes\[0\]: a followed stack cannot bind a relative path/;
   assert.match(await manager.run('stack', 'inspect', '--pretty', 'shop'), reason);
   const listed = await manager.cli(['stack', 'ls']);
   assert.match(listed.stdout, /^NAME +SERVICES\nshop +1\n$/);
@@ -90,7 +127,10 @@ test('an invalid commit leaves the revision, and inspect and ls say why', async 
 });
 
 test('a refused plan is applied once the cluster allows it', async () => {
-  const id = repository.commit('Use a key', files('3', '    secrets: [key]\nsecrets:\n  key: { external: true }\n'));
+  const id = repository.commit(
+    'Use a key',
+    files('3', '    secrets: [key]\nsecrets:\n  key: { external: true }\n'),
+  );
   assert.match((await failed('Refused')).problem?.message ?? '', /secret.*key/);
   await manager.call('secret.create', { spec: { name: 'key', labels: {}, data: 'a2V5' } });
   await applied(id);
@@ -99,10 +139,15 @@ test('a refused plan is applied once the cluster allows it', async () => {
 
 test('drift is reported, and a rollback lasts until the files change', async () => {
   await manager.run('service', 'scale', '--detach', 'shop_web=2');
-  assert.deepEqual((await sourceWhere('drift', ({ state }) => state === 'drifted')).drift, ['service shop_web was changed or removed by hand']);
+  assert.deepEqual((await sourceWhere('drift', ({ state }) => state === 'drifted')).drift, [
+    'service shop_web was changed or removed by hand',
+  ]);
   const { stderr } = await manager.cli(['stack', 'rollback', '--to', '2', 'shop']);
   assert.match(stderr, /warning: stack shop follows http:/);
-  assert.equal((await applied(repository.commit('Extend the README', { README: 'the shop' }))).state, 'rolled-back');
+  assert.equal(
+    (await applied(repository.commit('Extend the README', { README: 'the shop' }))).state,
+    'rolled-back',
+  );
   assert.equal((await sync()).changes, null);
   await runs('2');
   assert.match(await manager.run('stack', 'sync', '--force', 'shop'), /Updating service shop_web/);
@@ -127,7 +172,11 @@ test('a new leader goes on, and does not repeat a commit that --atomic rolled ba
   await manager.run(...FOLLOW, '--atomic', '--detach');
   await leader.kill();
   const id = repository.commit('Break the command', files('5', '', '"false"'));
-  await sourceWhere('the rollback', (source) => source.applied.id === id && source.state === 'rolled-back', third);
+  await sourceWhere(
+    'the rollback',
+    (source) => source.applied.id === id && source.state === 'rolled-back',
+    third,
+  );
   const rolledBack = await revision();
   assert.equal((await sync()).changes, null);
   assert.equal(await revision(), rolledBack);
@@ -141,7 +190,10 @@ test('the password is in no log or view, and no copy of the repository stays', a
   await manager.run('stack', 'unfollow', 'shop');
   assert.equal((await manager.call('stack.inspect', { stack: 'shop' })).source, undefined);
   await runs('6');
-  const copies = (): string[] => [manager, third].flatMap(({ dataDir }) => readdirSync(dataDir, { recursive: true, encoding: 'utf8' }).filter((path) => path.startsWith('git/')));
+  const copies = (): string[] =>
+    [manager, third].flatMap(({ dataDir }) =>
+      readdirSync(dataDir, { recursive: true, encoding: 'utf8' }).filter((path) => path.startsWith('git/')),
+    );
   await waitFor('the last poll to end', () => copies().length === 0);
 });
 

@@ -102,7 +102,7 @@ test('only nodes whose engine has the runtime are chosen', () => {
 test('the pull policy decides whether the image is pinned', async () => {
   const read = async (keys: object): Promise<unknown[]> => {
     const query = (image: string) => Promise.resolve({ image: `${image}@digest`, platforms: [] });
-    const [pinned] = await pinServices('always', [specOf(keys)], [], query);
+    const [pinned] = await pinServices('always', [specOf(keys)], { existing: [], pushed: [] }, query);
     return [pinned?.task.container.pullPolicy, pinned?.task.container.image];
   };
   assert.deepEqual(await read({ pull_policy: 'always' }), ['always', 'app:1@digest']);

@@ -184,8 +184,14 @@ test('a pinned image is exported with its digest, and deploying that changes not
   assert.deepEqual(warnings, []);
   for (const found of [{ platforms }, {}]) {
     const query = (image: string) => Promise.resolve({ image, ...found });
-    assert.deepEqual(await pinServices('always', load(text).services, [aService('web', { spec })], query), [
-      spec,
-    ]);
+    assert.deepEqual(
+      await pinServices(
+        'always',
+        load(text).services,
+        { existing: [aService('web', { spec })], pushed: [] },
+        query,
+      ),
+      [spec],
+    );
   }
 });

@@ -14,7 +14,11 @@ import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../../src/daemon/follow/git.ts';
 import { repositoryLimits as git } from '../../../src/daemon/follow/repositories.ts';
 import { CONCURRENT_POLLS_MAX, POLL_BACKOFF_MS_MAX } from '../../../src/manager/follow/poller.ts';
-import { POLL_INTERVAL_MS_MAX, POLL_INTERVAL_MS_MIN, REJECTED_DIGESTS_MAX } from '../../../src/model/follow/auto-update.ts';
+import {
+  POLL_INTERVAL_MS_MAX,
+  POLL_INTERVAL_MS_MIN,
+  REJECTED_DIGESTS_MAX,
+} from '../../../src/model/follow/auto-update.ts';
 import {
   RESTART_PERIODS_MAX,
   unreachableManagerMs,

@@ -1,13 +1,15 @@
 /** Decides who asks a registry about a tag, and what its answer means for a service. */
-import type { Result } from '../../../base/result.ts';
+import { ok, refuse, type Result } from '../../../base/result.ts';
 import {
   digestOf,
   shortDigest,
+  tagOf,
   type PinnedImage,
   withPinnedImage,
 } from '../../../model/follow/auto-update.ts';
 import type { NodeId, ServiceId } from '../../../model/ids.ts';
 import { registryOf } from '../../../model/image-reference.ts';
+import { clusterReference, shownName } from '../../../model/images/reference.ts';
 import { type ClusterNode, type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { platformMatches } from '../../../model/placement/platform.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -39,6 +41,16 @@ export function lookupNodes(
     .filter((node) => !hasCredentials || rank(node) < 2)
     .sort((a, b) => rank(a) - rank(b) || (a.id < b.id ? -1 : 1))
     .map(({ id }) => id);
+}
+
+/** The image that was last pushed to the cluster under the name in `reference`. No registry knows such a name. */
+export function pushedImage(view: StateView, reference: string): Result<PinnedImage> {
+  if (digestOf(reference) !== '') return ok({ image: reference, platforms: [] });
+  for (const { id, names, platform } of view.all('image')) {
+    const image = names.map((name) => clusterReference(name, id)).find((one) => tagOf(one) === reference);
+    if (image !== undefined) return ok({ image, platforms: [platform] });
+  }
+  return refuse(`no image named ${shownName(reference)} was pushed to the cluster`);
 }
 
 /** The credentials that are stored with the service for the registry of `image`. */

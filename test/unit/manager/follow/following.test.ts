@@ -9,13 +9,21 @@ import { decideAutoUpdate, lookupNodes } from '../../../../src/manager/follow/co
 import { Following } from '../../../../src/manager/follow/following.ts';
 import type { ImageQuery } from '../../../../src/manager/follow/image-lookup.ts';
 import type { Repositories } from '../../../../src/manager/follow/repositories.ts';
+import { registration } from '../../../../src/manager/images/records.ts';
 import { inspectStack, stackHistory } from '../../../../src/manager/stacks/views.ts';
 import { automaticRollback } from '../../../../src/manager/update/start.ts';
-import type { ServiceId } from '../../../../src/model/ids.ts';
+import type { NodeId, ServiceId } from '../../../../src/model/ids.ts';
 import type { ClusterNode, Service } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import type { StackDefinition } from '../../../../src/model/stack/definition.ts';
-import { aCluster, aNode, aService, aServiceSpec, aTask, aTaskSpec } from '../../../support/fixtures/builders.ts';
+import {
+  aCluster,
+  aNode,
+  aService,
+  aServiceSpec,
+  aTask,
+  aTaskSpec,
+} from '../../../support/fixtures/builders.ts';
 import { aConnection, apiContext, MemoryLog, recordingLogger } from '../../../support/fixtures/manager.ts';
 
 const digest = (digit: number): string => `sha256:${String(digit).repeat(64)}`;
@@ -24,7 +32,11 @@ const commitId = (digit: number): string => String(digit).repeat(40);
 function web(name: string, over: Partial<ServiceSpec> = {}, env: string[] = []): ServiceSpec {
   const task = aTaskSpec();
   const labels = { 'com.docker.stack.namespace': 'shop', 'com.docker.stack.image': 'web:1' };
-  return aServiceSpec(`shop_${name}`, { labels, task: { ...task, container: { ...task.container, env } }, ...over });
+  return aServiceSpec(`shop_${name}`, {
+    labels,
+    task: { ...task, container: { ...task.container, env } },
+    ...over,
+  });
 }
 
 function stackOf(...services: ServiceSpec[]): StackDefinition {
@@ -42,19 +54,30 @@ function aLeader(t: TestContext, first: StackDefinition) {
     { kind: 'create', table: 'cluster', object: { ...aCluster(), featureLevel: 3 } },
     { kind: 'create', table: 'node', object: withEngine(aNode('n1')) },
   ]);
-  const remote = { head: 1, definition: first as StackDefinition | null, isDown: false, heads: 0, loads: 0, duringLoad: async (): Promise<unknown> => null };
+  const remote = {
+    head: 1,
+    definition: first as StackDefinition | null,
+    isDown: false,
+    heads: 0,
+    loads: 0,
+    duringLoad: async (): Promise<unknown> => null,
+  };
   const registry = { digest: digest(1) as string | null, lookups: 0 };
   const repositories: Repositories = {
     head: async () => {
       remote.heads++;
-      return remote.isDown ? refuse({ reason: 'FetchFailed', message: 'down', commit: '' } as const) : ok(commitId(remote.head));
+      return remote.isDown
+        ? refuse({ reason: 'FetchFailed', message: 'down', commit: '' } as const)
+        : ok(commitId(remote.head));
     },
     load: async () => {
       remote.loads++;
       await remote.duringLoad();
       const commit = { id: commitId(remote.head), subject: 'Change' };
       const { definition } = remote;
-      return definition === null ? refuse({ reason: 'InvalidFiles', message: 'invalid', commit: commit.id } as const) : ok({ commit, definition, warnings: [] });
+      return definition === null
+        ? refuse({ reason: 'InvalidFiles', message: 'invalid', commit: commit.id } as const)
+        : ok({ commit, definition, warnings: [] });
     },
   };
   const call = async (_method: string, query: unknown): Promise<unknown> => {
@@ -67,7 +90,8 @@ function aLeader(t: TestContext, first: StackDefinition) {
   const following = new Following(context, { clock, log: recordingLogger([]) });
   log.onApplied = (changes) => following.changed(changes);
   t.after(() => following.stop());
-  const api = (method: LeaderMethod, params: object): Promise<unknown> => runMethod(context, method, params, t.signal);
+  const api = (method: LeaderMethod, params: object): Promise<unknown> =>
+    runMethod(context, method, params, t.signal);
   return {
     log,
     remote,
@@ -116,7 +140,11 @@ describe('a followed repository', () => {
   test('a stack that is removed while a commit loads stays removed', async (t) => {
     const { log, remote, follow, pass, api } = aLeader(t, stackOf(web('a')));
     await follow();
-    Object.assign(remote, { head: 2, definition: stackOf(web('b')), duringLoad: () => api('stack.remove', { stack: 'shop' }) });
+    Object.assign(remote, {
+      head: 2,
+      definition: stackOf(web('b')),
+      duringLoad: () => api('stack.remove', { stack: 'shop' }),
+    });
     await pass(3);
     assert.deepEqual([remote.loads, log.store.count('source'), log.store.count('stack')], [2, 0, 0]);
   });
@@ -148,12 +176,37 @@ describe('automatic updates', () => {
   const imageOf = ({ spec }: Service): string => spec.task.container.image;
 
   test('services share a lookup and a revision; others keep their digest', async (t) => {
-    const { registry, follow, pass, service, state, causes } = aLeader(t, stackOf(web('a', auto), web('b', auto), web('c')));
+    const { registry, follow, pass, service, state, causes } = aLeader(
+      t,
+      stackOf(web('a', auto), web('b', auto), web('c')),
+    );
     await follow();
     Object.assign(registry, { digest: digest(2), lookups: 0 });
     await pass(3);
-    assert.deepEqual(['a', 'b', 'c'].map(service).map(imageOf), [2, 2, 1].map((one) => `web:1@${digest(one)}`));
+    assert.deepEqual(
+      ['a', 'b', 'c'].map(service).map(imageOf),
+      [2, 2, 1].map((one) => `web:1@${digest(one)}`),
+    );
     assert.deepEqual([registry.lookups, state(), causes()], [3, 'synced', ['deploy', 'auto-update']]);
+  });
+
+  test('an image that was pushed to the cluster is followed without a registry', async (t) => {
+    const { log, registry, follow, pass, service } = aLeader(t, stackOf(web('a', auto)));
+    const push = (digit: number): unknown => {
+      const image = {
+        digest: digest(digit),
+        name: 'web:1',
+        platform: { os: 'linux', architecture: 'amd64' },
+        sizeBytes: 1,
+      };
+      return log.apply(registration(log.store, 'n1' as NodeId, image, 0));
+    };
+    push(3);
+    await follow();
+    assert.equal(imageOf(service('a')), `swarmd.internal/web:1@${digest(3)}`);
+    push(4);
+    await pass(1);
+    assert.deepEqual([imageOf(service('a')), registry.lookups], [`swarmd.internal/web:1@${digest(4)}`, 0]);
   });
 
   test('a failing lookup is reported once and backs off', async (t) => {
@@ -163,7 +216,10 @@ describe('automatic updates', () => {
     Object.assign(registry, { digest: null, lookups: 0 });
     await pass(20);
     assert.deepEqual([registry.lookups, log.batches.length - written], [4, 1]);
-    assert.equal(service('a').autoUpdateStatus?.problem, 'the lookup of its tag failed: refused');
+    assert.match(
+      service('a').autoUpdateStatus?.problem ?? '',
+      /^the lookup of its tag failed: refused \(node /,
+    );
   });
 
   test('a deployment without a digest does not undo one', async (t) => {
@@ -192,16 +248,31 @@ describe('automatic updates', () => {
   });
 
   test('an update waits for one in progress, and never widens or leaves the platforms', () => {
-    const [amd64, arm64] = [{ os: 'linux', architecture: 'amd64' }, { os: 'linux', architecture: 'arm64' }];
+    const [amd64, arm64] = [
+      { os: 'linux', architecture: 'amd64' },
+      { os: 'linux', architecture: 'arm64' },
+    ];
     const task = aTaskSpec();
-    const service = aService('web', { spec: aServiceSpec('web', { ...auto, task: { ...task, placement: { ...task.placement, platforms: [arm64] } } }) });
+    const service = aService('web', {
+      spec: aServiceSpec('web', {
+        ...auto,
+        task: { ...task, placement: { ...task.placement, platforms: [arm64] } },
+      }),
+    });
     const decide = (one: Service, ...platforms: (typeof amd64)[]): unknown => {
-      const step = decideAutoUpdate(new MemoryLog().store, one, ok({ image: `web:1@${digest(2)}`, platforms }));
+      const step = decideAutoUpdate(
+        new MemoryLog().store,
+        one,
+        ok({ image: `web:1@${digest(2)}`, platforms }),
+      );
       return step.kind === 'update' ? step.spec.task.placement.platforms : step.problem;
     };
     assert.deepEqual(decide(service, amd64, arm64), [arm64]);
     assert.match(String(decide(service, amd64)), /has no image for the service's platforms/);
-    assert.match(String(decide({ ...service, updateStatus: { state: 'updating', startedAt: 0, message: '' } }, arm64)), /waits/);
+    assert.match(
+      String(decide({ ...service, updateStatus: { state: 'updating', startedAt: 0, message: '' } }, arm64)),
+      /waits/,
+    );
   });
 
   test('credentials go only to nodes that have them, and no lookup to an older node', () => {

@@ -5,7 +5,8 @@ import { ManualClock } from '../../../../src/base/clock.ts';
 import { CONCURRENT_POLLS_MAX, pollDelayMs, Poller } from '../../../../src/manager/follow/poller.ts';
 
 test('failures stretch a short interval to ten minutes, and shorten a long one at first', () => {
-  const delays = (intervalS: number): number[] => [0, 1, 2, 3, 20].map((failures) => pollDelayMs(intervalS * 1000, failures) / 1000);
+  const delays = (intervalS: number): number[] =>
+    [0, 1, 2, 3, 20].map((failures) => pollDelayMs(intervalS * 1000, failures) / 1000);
   assert.deepEqual(delays(1), [1, 2, 4, 8, 600]);
   assert.deepEqual(delays(60), [60, 120, 240, 480, 600]);
   assert.deepEqual(delays(86_400), [86_400, 120, 240, 480, 86_400]);
