@@ -57,6 +57,7 @@ const acceptedHere: Readonly<Record<string, string>> = {
     SPECIFICATION,
   'environment [1]': 'a number is a name without a value',
   'env_file [{path: a.env, required: false}]': SPECIFICATION,
+  'volume {type: volume, source: data, target: /x, bind: {propagation: rslave}}': HONOURED,
   'volume {source: /a, target: /x}': 'the type is plain from the source',
   'svc networks {front: {driver_opts: {a: b}}}': HONOURED,
   'svc networks {front: {priority: 5}}': HONOURED,
@@ -128,9 +129,29 @@ function without<T extends object>(value: T, keys: readonly string[]): T {
 }
 
 /** Fields that swarmd reads from a compose service and `docker stack deploy` ignores. */
-const PASSED_OVER = ['devices', 'deviceRequests', 'ipc', 'pid', 'shmSizeBytes', 'oomScoreAdj', 'privileges'];
+const PASSED_OVER = [
+  'devices',
+  'deviceRequests',
+  'ipc',
+  'pid',
+  'shmSizeBytes',
+  'oomScoreAdj',
+  'privileges',
+  'privileged',
+  'pullPolicy',
+  'clearArgs',
+];
 
-function asDockerReads(spec: ServiceSpec): ServiceSpec {
+/** The values of `container_name`, which are aliases here and which Docker ignores. */
+const containerNames: Readonly<Record<string, readonly string[]>> = {
+  '035-awesome-compose-elasticsearch-logstash-kibana-compose': ['es', 'log', 'kib'],
+  '055-compose-go-loader-testdata-subdir-compose-test-extends-imported': ['val-source'],
+  '185-traefik-docs-content-user-guides-docker-compose-acme-dns-docker-compos': ['simple-service'],
+  '189-traefik-docs-content-user-guides-docker-compose-acme-dns-docker-compos': ['simple-service'],
+  'svc container_name: c': ['c'],
+};
+
+function asDockerReads(spec: ServiceSpec, ignoredAliases: readonly string[] = []): ServiceSpec {
   const { container, resources, networks } = spec.task;
   const credentialSpec = container.privileges?.credentialSpec;
   const limits = without(resources.limits ?? {}, ['swapBytes', 'swappiness']);
@@ -140,7 +161,10 @@ function asDockerReads(spec: ServiceSpec): ServiceSpec {
       ...without(resources, ['limits']),
       ...(Object.keys(limits).length === 0 ? {} : { limits }),
     },
-    networks: networks.map(({ target, aliases }) => ({ target, aliases })),
+    networks: networks.map(({ target, aliases }) => ({
+      target,
+      aliases: aliases.filter((alias) => !ignoredAliases.includes(alias)),
+    })),
     container: {
       ...without(container, PASSED_OVER),
       image: completeImage(container.image),
@@ -150,7 +174,7 @@ function asDockerReads(spec: ServiceSpec): ServiceSpec {
   };
   // Docker drops the address of a port, and publishes it on all of them.
   const ports = spec.endpoint.ports.map((port) => without(port, ['hostIps']));
-  return { ...spec, task, endpoint: { ...spec.endpoint, ports } };
+  return { ...without(spec, ['dependsOn']), task, endpoint: { ...spec.endpoint, ports } };
 }
 
 function compare(name: string, result: DeployResult, work: () => StackPlan): void {
@@ -170,7 +194,7 @@ function compare(name: string, result: DeployResult, work: () => StackPlan): voi
     (result.requests ?? [])
       .filter((request) => request.path === path)
       .map((request) => JSON.parse(JSON.stringify(request.body).replaceAll('$CWD', DIRECTORY)) as Json);
-  const services = plan.services.map(asDockerReads);
+  const services = plan.services.map((spec) => asDockerReads(spec, containerNames[name]));
   const wantedServices = byName(bodies('/services/create').map(serviceOfRequest));
   assert.deepEqual(plain(byName(services)), plain(wantedServices), `${name}: services`);
   const wantedNetworks = byName(bodies('/networks/create').map(networkOfRequest));

@@ -1,5 +1,5 @@
 /** The top-level networks, volumes, secrets and configs of an export. Each is declared when a service first uses it. */
-import { Buffer, isUtf8 } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { ENCRYPTED_OPTION } from '../../model/defaults.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigSpec, Mount, NetworkSpec } from '../../model/spec.ts';
@@ -116,7 +116,8 @@ export class Declarations {
     const spec = this.#ownConfigs.get(name);
     if (spec === undefined) return this.#configs.external(name);
     const content = Buffer.from(spec.data, 'base64');
-    if (!isUtf8(content)) {
+    const text = content.toString('utf8');
+    if (!content.equals(Buffer.from(text))) {
       this.warnings.add(`config ${name} is not text, so the file refers to it as external`);
       return this.#configs.external(name);
     }
@@ -125,7 +126,7 @@ export class Declarations {
     const isSoleVersion = stem.startsWith(`${this.stack}_`) && this.#versions.get(stem)?.length === 1;
     if (isSoleVersion) this.unversioned.set(name, stem);
     return this.#configs.own(isSoleVersion ? stem : name, {
-      content: content.toString('utf8'),
+      content: text,
       template_driver: spec.templating,
       labels: without(spec.labels, STACK_LABEL),
     });
