@@ -101,7 +101,8 @@ test('a sharer has the namespaces, ports, names and volumes of its providers', a
     services: {
       vpn: runs('sleep 3600', {
         ports: ['8080:80'],
-        volumes: ['/state'],
+        // The bind mount contains the engine's own directory, for which the engine chooses the propagation.
+        volumes: ['/state', `${bed.directory}:/host:ro`],
         secrets: ['key'],
         environment: ['constraint:node==~node-2'],
         deploy: { restart_policy: { delay: '100ms' } },
@@ -127,6 +128,7 @@ test('a sharer has the namespaces, ports, names and volumes of its providers', a
   assert.match(await exec('s_app', 'touch /image/x 2>&1; echo written > /state/x'), /Read-only/);
   assert.equal(await exec('s_vpn', 'cat /state/x'), 'written\n');
   assert.equal(await exec('s_tail', 'cat /state/x /image/index.html'), 'written\nfrom-data\n');
+  assert.match(await exec('s_tail', 'ls /host'), /^h1$/m);
   assert.equal(await exec('s_app', 'test -e /run/secrets/key || echo private'), 'private\n');
   const forward = manager.follow(['port-forward', 's_app', '9080:80'], 'forward');
   const forwarded = await waitFor('the forwarded port', () =>

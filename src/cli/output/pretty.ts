@@ -112,6 +112,12 @@ export function serviceLines(
     ['Init containers:', task.initContainers?.map(podText).join(', ')],
     ['Sidecars:', task.sidecars?.map(podText).join(', ')],
     [
+      'Shares:',
+      task.shares
+        ?.map((one) => `${one.kind} of ${one.service}${one.readOnly === true ? ' (read-only)' : ''}`)
+        .join(', '),
+    ],
+    [
       'Runs:',
       [
         ...(task.runtime === 'docker' ? [workOf(task)] : (container.command ?? [])),

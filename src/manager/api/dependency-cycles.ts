@@ -11,8 +11,9 @@ import type { StateView } from '../state/view.ts';
 export function requireNoCycle(view: StateView, specs: readonly ServiceSpec[]): void {
   const changed = new Map(specs.map((spec) => [spec.name, spec]));
   const cycle = findCycle(changed.keys(), (name) => {
-    const { dependsOn = [] } = changed.get(name) ?? view.byName('service', name)?.spec ?? {};
-    return dependsOn.map(({ service }) => service);
+    const { dependsOn = [], task } = changed.get(name) ?? view.byName('service', name)?.spec ?? {};
+    // A task also waits for the services that it shares with.
+    return [...dependsOn, ...(task?.shares ?? [])].map(({ service }) => service);
   });
   if (cycle === null) return;
   throw new SwarmdError(

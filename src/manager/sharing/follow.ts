@@ -3,6 +3,7 @@
  * mounts. Such a replacement is no restart: it has no delay, and needs no permission from the restart policy.
  */
 import type { Service, Task } from '../../model/objects.ts';
+import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import {
   createTask,
   eachService,
@@ -68,7 +69,7 @@ export function replaceTasks(builder: PlanBuilder, service: Service, tasks: read
   const before = tasks.find(({ status }) => status.state === 'running') ?? last;
   // A task that never started passes on what it was waiting for.
   const inherited = before.desiredState === 'ready' ? before.delayedStart : undefined;
-  const isSameSpec = last.specVersion === service.specVersion;
+  const isSameSpec = last.specVersion === releasedTemplate(service).specVersion;
   const request = {
     slot: last.slot,
     nodeId: isGlobal(service) ? last.nodeId : '',

@@ -6,22 +6,20 @@
  * - A running member is replaced only when another node can take the whole group. It is never replaced for a job, nor
  *   because its node is paused or restarting.
  */
-import type { Service, Task } from '../../model/objects.ts';
+import type { Task } from '../../model/objects.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
 import { AWAITS_PLACE_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../model/status/texts.ts';
 import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
 import { isJob } from '../orchestrator/slots.ts';
 import { preparePipeline } from '../scheduler/filters.ts';
-import { type NodeInfo, versionKey } from '../scheduler/node-info.ts';
-import { replacedTasks } from '../scheduler/replaced.ts';
+import type { NodeInfo } from '../scheduler/node-info.ts';
 import type { Placer } from '../scheduler/scheduler.ts';
-import { rankFor } from '../scheduler/shortlist.ts';
-import { rankAll } from '../scheduler/ranking.ts';
 import { clusterUsage, holdsPlace } from '../scheduler/usage.ts';
-import { type PlanContext, strategyOf } from '../state/planner.ts';
+import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { replaceTasks } from './follow.ts';
-import { type Candidate, explainFit, type GroupFit, withGroupFit } from './group-fit.ts';
+import { explainFit, type GroupFit, withGroupFit } from './group-fit.ts';
+import { GroupRanking } from './group-ranking.ts';
 import { Groups, isLive, type Member, memberName, usableTask } from './groups.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 
@@ -32,7 +30,7 @@ interface Run {
   readonly placer: Placer;
   /** The tasks that this plan assigns, with their nodes. */
   readonly assigned: Map<Task, NodeInfo>;
-  readonly replaced: Map<Service, ReadonlyMap<string, number>>;
+  readonly ranking: GroupRanking;
 }
 
 /** Places `pending`, which holds only tasks of sharers and providers. */
@@ -43,10 +41,21 @@ export function placeGroups(
   placer: Placer,
 ): void {
   const groups = new Groups(view);
-  const run: Run = { view, groups, time, placer, assigned: new Map(), replaced: new Map() };
+  const run: Run = {
+    view,
+    groups,
+    time,
+    placer,
+    assigned: new Map(),
+    ranking: new GroupRanking(view, time.nowMs),
+  };
   const done = new Set<Member>();
   const oldestFirst = pending.toSorted(
-    (a, b) => a.meta.createdAt - b.meta.createdAt || a.slot - b.slot || (a.id < b.id ? -1 : 1),
+    (a, b) =>
+      a.meta.createdAt - b.meta.createdAt ||
+      Number(a.serviceId > b.serviceId) - Number(a.serviceId < b.serviceId) ||
+      a.slot - b.slot ||
+      (a.id < b.id ? -1 : 1),
   );
   for (const task of oldestFirst) {
     const preset = view.derived(clusterUsage).get(task.nodeId);
@@ -118,38 +127,7 @@ function chooseNode(run: Run, fit: GroupFit): NodeInfo | string {
   const kept = homes.find(accepts);
   if (kept !== undefined) return kept;
   if (mustStay) return explainFit(fit, homes);
-  return bestNode(run, fit, accepts) ?? explainFit(fit, usage.nodes);
-}
-
-/** Ranks by the first provider's spread and strategy, and by the preferences of all members. */
-function bestNode(
-  { view, time, replaced }: Run,
-  fit: GroupFit,
-  accepts: (info: NodeInfo) => boolean,
-): NodeInfo | null {
-  const { task, pipeline, member } = fit.candidates[0] as Candidate;
-  const { placement } = task.spec;
-  const preferences = fit.candidates.flatMap((one) => one.pipeline.unmet ?? []);
-  const own = replaced.get(member.service) ?? replacedTasks(view, task.serviceId);
-  replaced.set(member.service, own);
-  const group = {
-    serviceId: task.serviceId,
-    version: versionKey(task),
-    keys: placement.preferences.map(({ spread }) => spread),
-    strategy: strategyOf(view, placement),
-    nowMs: time.nowMs,
-    accepts,
-    unmet:
-      preferences.length === 0
-        ? null
-        : (info: NodeInfo) => preferences.reduce((sum, unmet) => sum + unmet(info), 0),
-    replaced: own,
-  };
-  const usage = view.derived(clusterUsage);
-  // A shortlist knows the preferences of one task only.
-  return (
-    preferences.length > 0 ? rankAll(usage.nodes, group) : rankFor(usage, [task], pipeline, group)
-  ).best();
+  return run.ranking.best(fit) ?? explainFit(fit, usage.nodes);
 }
 
 /** Assigns `task` if its providers are on the node and it has room now. `checked` is the task as the filters see it. */
@@ -171,8 +149,9 @@ function assignTo(run: Run, task: Task, checked: Task, info: NodeInfo): void {
   }
   const pipeline = preparePipeline(checked, view.derived(clusterUsage));
   if (pipeline.accepts(info)) {
-    if (placer.assign(task, info, pipeline, providers.length === 0 ? {} : { providers }))
-      assigned.set(task, info);
+    if (!placer.assign(task, info, pipeline, providers.length === 0 ? {} : { providers })) return;
+    assigned.set(task, info);
+    run.ranking.assigned(task, info);
   } else if (isBehindPredecessor(view, task)) placer.wait(task, AWAITS_PLACE_MESSAGE);
   else placer.refuse(task, pipeline.explain([info]));
 }

@@ -96,6 +96,13 @@ describe('shared namespaces and volumes', () => {
     );
   });
 
+  it('rejects a provider that depends on its sharer', () => {
+    assert.throws(
+      () => stack({ vpn: 'depends_on: [app]', app: 'network_mode: "service:vpn"' }),
+      /compose\.yml:2: services\.vpn\.depends_on: dependency cycle: /,
+    );
+  });
+
   it('an older cluster gets the specs that the file has without these keys', () => {
     const plan = stack({ app: 'network_mode: "service:vpn", pid: "service:vpn"', vpn: '' });
     const { services, warnings } = omitNewerSettings(plan.services);

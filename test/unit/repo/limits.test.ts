@@ -77,6 +77,7 @@ import { PROCESS_LOG_BYTES_MAX } from '../../../src/worker/runtime/process/logs.
 import { PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from '../../../src/worker/runtime/process/ports.ts';
 import { LISTEN_WAIT_MS } from '../../../src/worker/tasks/listening-sockets.ts';
 import { MEASURED_TASKS_MAX } from '../../../src/worker/tasks/stats.ts';
+import { SHARES_MAX } from '../../../src/model/placement/sharing.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -122,6 +123,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'all secrets and configs': size(PAYLOADS_BYTES_MAX),
     'secrets and configs in `snapshot save`': size(CHECKPOINT_BYTES_MAX),
     'init containers and sidecars of a task': count(POD_CONTAINERS_MAX),
+    'namespaces and `volumes_from` entries that a service shares': count(SHARES_MAX),
     'restarts counted in a restart window': count(WINDOW_RESTARTS_MAX),
     'smallest subnet': `/${SUBNET_PREFIX_MAX}`,
     'a compose file': `${size(YAML_TEXT_MAX)}, ${count(YAML_NODES_MAX)} YAML nodes with aliases expanded`,

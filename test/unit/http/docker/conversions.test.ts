@@ -293,6 +293,7 @@ describe('Docker API: service specs', () => {
           task: {
             ...value.task,
             whenCutOff: 'stop',
+            shares: [{ kind: 'volumes', service: 'data', readOnly: true }],
             placement: { ...value.task.placement, strategy: 'binpack', preferredConstraints: ['x'] },
             networks: value.task.networks.map((network) => ({ ...network, ipv4Address: '10.0.0.9' })),
           },

@@ -231,6 +231,14 @@ test('replicas pair by slot and spread; further replicas of the sharer take the 
   assert.equal(cluster.deploy({ vpn: { replicas: 2 } }).nodes('vpn', 'app'), 'ab abab');
 });
 
+test('many replicas fill the nodes as far as whole groups fit', () => {
+  const cluster = new Cluster().deploy({
+    vpn: { replicas: 7, cpus: 1 },
+    app: { shares: [network('vpn')], replicas: 7, cpus: 0.75 },
+  });
+  assert.equal(cluster.nodes('vpn', 'app'), 'abcabc- abcabc-');
+});
+
 test('a chain follows a provider that fails, whatever the restart policies of the sharers', () => {
   const once = { restart: { condition: 'none', delayMs: 0, maxAttempts: 0, windowMs: 0 } } as const;
   const cluster = new Cluster().deploy({
