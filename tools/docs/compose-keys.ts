@@ -1,12 +1,8 @@
-/** Generates the tables of the service keys that the compose loader ignores or rejects. */
+/** Generates the table of the service keys that the compose loader ignores. */
 import { serviceKeys } from '../../src/compose/service/keys.ts';
 import { code, table } from './markdown.ts';
 
 export function ignoredComposeKeys(): string {
-  const rows = (reasons: Readonly<Record<string, string>> = {}): string[][] =>
-    Object.entries(reasons).map(([key, reason]) => [code(key), reason]);
-  return [
-    table(['ignored key', 'reason'], rows(serviceKeys.ignored)),
-    table(['rejected key', 'instead'], rows(serviceKeys.refused)),
-  ].join('\n\n');
+  const rows = Object.entries(serviceKeys.ignored ?? {}).map(([key, reason]) => [code(key), reason]);
+  return table(['ignored key', 'reason'], rows);
 }
