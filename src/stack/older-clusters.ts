@@ -15,6 +15,8 @@ export const STACKS_LEVEL = 3;
 export interface NewerSetting {
   /** The key below a service in a compose file. */
   readonly key: string;
+  /** The feature level that it needs, if that is below {@link STACKS_LEVEL}. */
+  readonly level?: number;
   /** The spec as it would be without the key; an equal spec if it does not use it. */
   omit(spec: ServiceSpec, stack: ReadonlyMap<string, ServiceSpec>): ServiceSpec;
 }
@@ -24,7 +26,24 @@ function containerSetting(key: string, field: 'privileged' | 'pullPolicy' | 'cle
   return { key, omit: (spec) => ({ ...spec, task: mapContainers(spec.task, omit) }) };
 }
 
+function withoutHostIps({ endpoint, ...spec }: ServiceSpec): ServiceSpec {
+  const ports = endpoint.ports.map(({ hostIps: _omitted, ...port }) => port);
+  return { ...spec, endpoint: { ...endpoint, ports } };
+}
+
+function withoutVolumeAffinity({ task, ...spec }: ServiceSpec): ServiceSpec {
+  const { volumeAffinity: _omitted, ...placement } = task.placement;
+  return { ...spec, task: { ...task, placement } };
+}
+
+function withoutApiAccess({ task: { apiAccess: _omitted, ...task }, ...spec }: ServiceSpec): ServiceSpec {
+  return { ...spec, task };
+}
+
 const newerSettings: readonly NewerSetting[] = [
+  { key: 'the address of a port (it is published on all addresses)', level: 2, omit: withoutHostIps },
+  { key: 'deploy.placement.x-volume-affinity', level: 2, omit: withoutVolumeAffinity },
+  { key: 'x-api-access', level: 2, omit: withoutApiAccess },
   { key: 'network_mode: service', omit: withoutSharedNetwork },
   { key: 'ipc: service', omit: (spec) => withoutShare(spec, 'ipc') },
   { key: 'pid: service', omit: (spec) => withoutShare(spec, 'pid') },
@@ -35,11 +54,12 @@ const newerSettings: readonly NewerSetting[] = [
   { key: 'depends_on', omit: ({ dependsOn: _omitted, ...spec }) => spec },
 ];
 
-/** The services without the settings that need {@link STACKS_LEVEL}, and a warning for each one that is omitted. */
+/** The services without the settings that a cluster at `level` lacks, and a warning for each one that is omitted. */
 export function omitNewerSettings(
   services: readonly ServiceSpec[],
-  settings: readonly NewerSetting[] = newerSettings,
+  level = STACKS_LEVEL - 1,
 ): { readonly services: readonly ServiceSpec[]; readonly warnings: readonly string[] } {
+  const settings = newerSettings.filter((setting) => (setting.level ?? STACKS_LEVEL) > level);
   const warnings: string[] = [];
   const byName = new Map(services.map((spec) => [spec.name, spec]));
   const reduced = services.map((service) =>
@@ -47,7 +67,7 @@ export function omitNewerSettings(
       const without = setting.omit(spec, byName);
       if (!deepEqual(spec, without))
         warnings.push(
-          `service ${spec.name}: ${setting.key} is ignored until the cluster is at feature level ${STACKS_LEVEL}; upgrade all managers, then deploy again`,
+          `service ${spec.name}: ${setting.key} is ignored until the cluster is at feature level ${setting.level ?? STACKS_LEVEL}; upgrade all managers, then deploy again`,
         );
       return without;
     }, service),

@@ -9,7 +9,7 @@ import { after, before, test } from 'node:test';
 import { commandOf, releaseTree } from '../support/release.ts';
 import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
-import { LocalCluster, NODE_FLAGS, waitUntilReady } from './lib/cluster.ts';
+import { LocalCluster, NODE_FLAGS, publishedPort, waitUntilReady } from './lib/cluster.ts';
 
 const cluster = new LocalCluster();
 after(() => cluster.remove());
@@ -74,6 +74,10 @@ test('a daemon of 0.1.0 still takes stacks and packages, and the new commands sa
     stderr,
   );
   assert.match(stderr, /old_web: depends_on is ignored until/);
+  const newer = { ports: [`127.0.0.1:${await publishedPort()}:80`], 'x-api-access': true };
+  const bound = await manager.cli(deploy('bound', { web: sleeps(1, { ...newer, deploy: { replicas: 0 } }) }));
+  assert.equal(bound.code, 0, bound.stderr);
+  assert.match(bound.stderr, /published on all addresses.*\n.*x-api-access is ignored/);
   await manager.run('package', 'upgrade', 'db', '--set', 'SIZE=3');
   assert.match(
     (await manager.cli(['stack', 'history', 'old'])).stderr,

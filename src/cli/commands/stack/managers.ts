@@ -5,9 +5,13 @@ import { STACKS_LEVEL } from '../../../stack/older-clusters.ts';
 import type { ApiConnection } from '../../context.ts';
 
 /** Reads the cluster object: the level in `info` may lag on a manager that has just started. */
-export async function storesStacks(api: ApiConnection, signal: AbortSignal): Promise<boolean> {
+export async function clusterLevel(api: ApiConnection, signal: AbortSignal): Promise<number> {
   const { featureLevel = BASE_FEATURE_LEVEL } = await api.call('cluster.inspect', {}, { signal });
-  return featureLevel >= STACKS_LEVEL;
+  return featureLevel;
+}
+
+export async function storesStacks(api: ApiConnection, signal: AbortSignal): Promise<boolean> {
+  return (await clusterLevel(api, signal)) >= STACKS_LEVEL;
 }
 
 /** Throws FAILED_PRECONDITION, naming the managers to upgrade, unless the cluster stores stacks. */

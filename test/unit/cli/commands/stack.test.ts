@@ -287,3 +287,20 @@ test('--privileged, --pull and --runtime are set and reset by flags', async (t) 
   assert.deepEqual(await settings(), [undefined, undefined, undefined]);
   assert.match(await refuses('service update -d --pull often a.b'), /--pull: invalid pull policy 'often'/);
 });
+
+test('on a terminal, services that are not up are redrawn below those that are', async () => {
+  const cli = new TestCli();
+  cli.isTty = true;
+  const screen: string[] = [];
+  const text = await commandsOf(cli).does(
+    'stack deploy --detach=false -c - shop',
+    'services: {a: {image: a}, b: {image: b}}',
+  );
+  assert.match(text, /shop_a: 1 out of 1 tasks; verifying\n/);
+  for (const part of text.split('\u001B[')) {
+    const up = /^(\d+)A/.exec(part)?.[1];
+    if (up !== undefined) screen.splice(-Number(up));
+    else if (part.startsWith('2K')) screen.push(part.slice(2).trim());
+  }
+  assert.deepEqual(screen.toSorted(), ['shop_a: running', 'shop_b: running']);
+});

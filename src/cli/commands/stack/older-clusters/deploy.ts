@@ -30,6 +30,7 @@ import { appliedLines, dryRunLines } from '../../../output/stack-changes.ts';
 import { warnOfLocalVolumes } from '../../../output/volume-warning.ts';
 import { registryAuthFor } from '../../../registry-auth.ts';
 import type { DeployOptions } from '../deploy-options.ts';
+import { clusterLevel } from '../managers.ts';
 import type { Deployed } from '../wait.ts';
 import { chooseVersions, withFormerValues, type StackObject } from './file-versions.ts';
 
@@ -70,7 +71,7 @@ export async function deployCallByCall(
   plan: StackPlan,
   options: DeployOptions,
 ): Promise<Deployed | null> {
-  const { services, warnings } = omitNewerSettings(plan.services);
+  const { services, warnings } = omitNewerSettings(plan.services, await clusterLevel(api, cli.interrupt));
   for (const warning of warnings) printError(cli, `warning: ${warning}`);
   const job = { cli, api, options };
   for (let retries = 0; ; retries++) {
