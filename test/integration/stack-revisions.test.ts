@@ -148,6 +148,10 @@ test('--atomic rolls every service back when one fails, and names it', async () 
     ['VERSION=1', 'VERSION=1'],
   );
   assert.match(await manager.run('stack', 'ls'), /\nshop +2\n/);
+  assert.match(
+    (await manager.cli(['stack', 'rollback', 'shop'])).stderr,
+    /revision 2 of stack shop failed and is already/,
+  );
   assert.deepEqual(await history('shop'), ['1 deploy', '2 deploy', '3 rollback']);
 });
 

@@ -3,7 +3,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import type { CliEnv } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { humanDuration, printError, printLine, printList } from '../../output/format.ts';
 import { deployOptionsOf, PLAN_FLAG, withApplyFlags } from './deploy-options.ts';
 import { applyTarget } from './deployment.ts';
@@ -80,6 +80,21 @@ export function requireRevision(revision: number, history: string): (plan: Stack
   };
 }
 
+/** After the rollback of an atomic deployment, the previous revision is the one that failed. */
+async function rejectFailedRevision(
+  api: ApiConnection,
+  stack: string,
+  revision: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const { atomic } = await api.call('stack.inspect', { stack }, { signal });
+  if (atomic?.state !== 'rolled-back' || atomic.revision !== revision) return;
+  throw new SwarmdError(
+    'FAILED_PRECONDITION',
+    `revision ${revision} of stack ${stack} failed and is already rolled back; name a revision with --to`,
+  );
+}
+
 function rollback(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<number> {
   const { to } = command.opts<{ to?: string }>();
   const requested = to === undefined ? undefined : parseRevision(command, to);
@@ -96,6 +111,7 @@ function rollback(cli: CliEnv, command: SwarmdCommand, stack: string): Promise<n
         'NOT_FOUND',
         `stack ${stack} has no revision ${revision ?? 'to go back to'}; it has ${numbers.join(', ')}`,
       );
+    if (requested === undefined) await rejectFailedRevision(api, stack, revision, signal);
     const [{ definition }, existing] = await Promise.all([
       api.call('stack.revision', { stack, revision }, { signal }),
       api.call('service.list', { stack }, { signal }),
