@@ -78,6 +78,7 @@ import { PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from '../../../src/worker/runti
 import { LISTEN_WAIT_MS } from '../../../src/worker/tasks/listening-sockets.ts';
 import { MEASURED_TASKS_MAX } from '../../../src/worker/tasks/stats.ts';
 import { SHARES_MAX } from '../../../src/model/placement/sharing.ts';
+import { DEPENDENCIES_MAX, REMOVAL_WAIT_MS } from '../../../src/model/stack/dependencies.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -124,6 +125,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'secrets and configs in `snapshot save`': size(CHECKPOINT_BYTES_MAX),
     'init containers and sidecars of a task': count(POD_CONTAINERS_MAX),
     'namespaces and `volumes_from` entries that a service shares': count(SHARES_MAX),
+    'dependencies of a service': count(DEPENDENCIES_MAX),
     'restarts counted in a restart window': count(WINDOW_RESTARTS_MAX),
     'smallest subnet': `/${SUBNET_PREFIX_MAX}`,
     'a compose file': `${size(YAML_TEXT_MAX)}, ${count(YAML_NODES_MAX)} YAML nodes with aliases expanded`,
@@ -156,6 +158,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'an unreachable engine': time(RUNTIME_GRACE_MS),
     "the node that has a task's volume": time(VOLUME_WAIT_MS),
     'a task that is being replaced': time(STOP_WAIT_MS),
+    'the removed dependants of a removed service': `${time(REMOVAL_WAIT_MS)} plus their stop grace period`,
     'a new task in an update': time(UPDATE_START_DEADLINE_MS),
     "a task's published ports to open": time(LISTEN_WAIT_MS),
     'an image pull without progress': time(PULL_SILENCE_MS),
