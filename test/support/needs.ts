@@ -189,7 +189,13 @@ const checks = {
   traefik: [
     condition(
       (machine) => machine.hasCommand('traefik'),
-      'traefik: export PATH="$(.ci/fetch-traefik):$PATH"',
+      'traefik: export PATH="$(.ci/fetch-conda traefik 3):$PATH"',
+    ),
+  ],
+  compose: [
+    condition(
+      (machine) => machine.hasCommand('docker-compose'),
+      'docker-compose: export PATH="$(.ci/fetch-conda docker-compose 5):$PATH"',
     ),
   ],
   postgres: [
