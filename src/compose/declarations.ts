@@ -127,6 +127,9 @@ type Addressing = Pick<NetworkSpec, 'subnet' | 'gateway' | 'ipRange' | 'subnet6'
 function readAddressing(node: YamlNode, path: string, context: LoadContext): Addressing {
   const ipam = mapping(node, path);
   checkKeys(ipam, path, ipamKeys, context.warnings);
+  const driver = get(ipam, 'driver');
+  if (driver !== undefined && text(driver, `${path}.driver`) !== 'default')
+    warn(context.warnings, driver.mark, `${path}.driver`, 'ignored: the cluster allocates addresses');
   const config = get(ipam, 'config');
   if (config === undefined) return {};
   let addressing: Addressing = {};

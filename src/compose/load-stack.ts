@@ -21,7 +21,7 @@ import {
 } from './declarations.ts';
 import { readCollectingErrors, type CollectedErrors } from './collect-errors.ts';
 import type { Declared, LoadContext, NamedObject, ReadFile, StackBind } from './load-context.ts';
-import { dropResets } from './merge-files.ts';
+import { dropUnset } from './merge-files.ts';
 import { parseDocuments, resolveDocuments } from './includes.ts';
 import { formerPayloadsOf, formerValuesOf } from './former/values.ts';
 import { tracked, warnOfUnread } from './yaml/unread.ts';
@@ -254,7 +254,7 @@ export function readTree(input: LoadStackInput, warnings: Warnings, errors: Coll
   const { formerEnvironment = input.environment, readsDotEnv = false } = input;
   const variables = { environment, formerEnvironment, readsDotEnv };
   const reader = { ...variables, readFile, directory, home, warnings, errors, includers: [] };
-  const whole = mapping(dropResets(resolveDocuments(files, reader)), '');
+  const whole = mapping(dropUnset(resolveDocuments(files, reader)), '');
   return { ...withProfiles(whole, activeProfiles(input.profiles, environment)), stack, environment };
 }
 

@@ -21,14 +21,20 @@ export function mergeObject(base: YamlNode, override: YamlNode, section: string,
   return mergeNodes(base, override, [section, name]);
 }
 
-/** Removes the keys and items tagged `!reset`; call it after all files are merged. */
-export function dropResets(node: YamlNode): YamlNode {
+/** Keys of a service that Compose takes as unset when they are '', as in `platform: ${PLATFORM:-}`. */
+const UNSET_WHEN_EMPTY = new Set(['platform', 'restart', 'runtime', 'ipc', 'pid', 'network_mode', 'isolation']);
+
+/** Removes the keys and items that are tagged `!reset` or unset; call it after all files are merged. */
+export function dropUnset(node: YamlNode, path: readonly string[] = []): YamlNode {
   if (node.kind === 'scalar') return node;
   if (node.kind === 'sequence')
-    return { ...node, items: node.items.filter(({ tag }) => tag !== '!reset').map(dropResets) };
+    return { ...node, items: node.items.filter(({ tag }) => tag !== '!reset').map((item) => dropUnset(item)) };
   const entries = new Map<string, MappingEntry>();
   for (const [key, entry] of node.entries) {
-    if (entry.value.tag !== '!reset') entries.set(key, { mark: entry.mark, value: dropResets(entry.value) });
+    const { mark, value } = entry;
+    const isUnset = path.length === 2 && path[0] === 'services' && textOf(value) === '' && UNSET_WHEN_EMPTY.has(key);
+    if (value.tag === '!reset' || isUnset) continue;
+    entries.set(key, value.kind === 'scalar' ? entry : { mark, value: dropUnset(value, [...path, key]) });
   }
   return { ...node, entries };
 }

@@ -31,7 +31,7 @@ export function parseDurationMs(text: string, units?: 'with days'): Result<numbe
     const unit = DURATION_UNITS_NS[match?.[2] ?? ''];
     if (match === null || unit === undefined) return bad;
     if (units === undefined && unit > 3600e9) return bad;
-    ns += Number(match[1]) * unit;
+    ns += Math.round(Number(match[1]) * unit);
     rest = rest.slice(match[0].length);
   }
   const ms = ns / 1e6;

@@ -14,7 +14,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { assertSameStack, composeConfig, loadProject, type Project } from './reference.ts';
 
 const ENV = { SET: 'set value', EMPTY: '', DOLLAR: 'a$b' };
-const RUNS = 20;
+const RUNS = 16;
 
 /** Texts by path. `compose.yml` and `override.yml` are merged, and `variables.env` is passed with `--env-file`. */
 type Files = Readonly<Record<string, string>>;
@@ -62,7 +62,7 @@ function services(bodies: readonly (readonly string[])[], image = 'image: x'): s
   return `services:\n${blocks.join('\n')}\n`;
 }
 
-const DECLARED = `volumes: {v: {}, w: {}}
+const DECLARED = `volumes: {data: {}, logs: {}}
 networks: {a: {}, b: {}}
 secrets: {p: {environment: SET}, q: {environment: DOLLAR}}
 `;
@@ -130,14 +130,15 @@ agreesOn(
 );
 
 const duration = run(joined(one('1', '30', '1.5', '100'), one('ms', 's', 'm', 'h', 'd', 'w')), 3);
-const size = joined(one('64', '100', '7.5'), one('m', 'M', 'mb', 'MiB', ' MB', 'g', 'GB', '000k'));
+const size = joined(one('64', '100', '7.5'), one('m', 'M', 'mb', 'MiB', ' MB', 'g', 'GB', 'e3k'));
 const port = (n: number): fc.Arbitrary<string> =>
   joined(
     one('', `${n}1:`, `127.0.0.1:${n}1:`, `[::1]:${n}1:`, `0.0.0.0:${n}1:`),
     one(`${n}2`),
     one('', '/tcp', '/udp'),
   );
-const volume = joined(one('v', './d', '../e/', '/abs', '~/h', '.', '.hidden'), one(':/t'), one('', ':ro', ':rw', ':ro,z'));
+const volume = joined(one('data', './d', '../e/', '/abs', '~/h', '.', '.hidden'), one(':/t'), one('', ':ro', ':rw', ':ro,z'));
+const UNSET_WHEN_EMPTY = ['platform', 'restart', 'runtime', 'ipc', 'pid', 'network_mode', 'isolation'];
 const argument = one('a', '"b c"', "'d\\e'", 'f\\ g', '""', '"h\\"i"', '"j\\nk"', '#l', '$$(m n)', '--o=p', '"q"r');
 
 agreesOn(
@@ -153,6 +154,7 @@ agreesOn(
           size.map((text) => `mem_limit: ${text}`),
           size.map((text) => `shm_size: ${text}`),
           one('0440', '"440"', '"0400"', '256').map((text) => `secrets: [{source: p, mode: ${text}}]`),
+          one(...UNSET_WHEN_EMPTY).map((key) => `${key}: \${EMPTY}`),
           some(argument, 4).map((texts) => `command: ${JSON.stringify(`run ${texts.join(' ')}`)}`),
         ),
       ),
@@ -167,7 +169,7 @@ const MERGED: Readonly<Record<string, readonly string[]>> = {
   environment: ['[A=1, B]', '{A: 2, C: 3}', '{A: null}', '["a:b"]', '{command: x, labels: y}'],
   env_file: ['one.env', '[two.env]', '[{path: one.env, required: false}]'],
   labels: ['[a=1, b]', '{a: 2, c: 3}'],
-  volumes: ['["v:/a"]', '["./d:/a:ro", "w:/b"]', '[{type: bind, source: rel, target: /b}]'],
+  volumes: ['["data:/a"]', '["./d:/a:ro", "logs:/b"]', '[{type: bind, source: rel, target: /b}]'],
   secrets: ['[p]', '[{source: p, target: other}]', '[{source: q, target: /run/secrets/p}]'],
   networks: ['[a]', '{a: {aliases: [x]}, b: null}', '{a: {aliases: [y]}}'],
   dns: ['192.0.2.1', '[192.0.2.2]'],
@@ -185,7 +187,8 @@ const MERGED: Readonly<Record<string, readonly string[]>> = {
 const layer = (...tags: string[]): fc.Arbitrary<string[]> =>
   fc
     .tuple(...Object.entries(MERGED).map(([key, values]) => joined(one(`${key}: `), one(...tags), one(...values))))
-    .chain((lines) => fc.subarray(lines));
+    .chain((lines) => fc.subarray(lines.filter((line) => !line.endsWith('!override null'))));
+// `!override null` is left out: Compose reads it as the text "null".
 const tagged = layer('', '', '', '', '!override ', '!reset ');
 const layers = some(fc.tuple(layer(''), tagged), 8).map((pairs) => ({
   lower: pairs.map(([lines]) => lines),

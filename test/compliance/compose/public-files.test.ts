@@ -10,7 +10,16 @@ import { dataPath, readVectors } from '../../support/shared-data.ts';
 import { assertSameStack, composeConfig, loadProject, type Project } from './reference.ts';
 
 /** The files that Compose accepts and swarmd refuses, by the start of their name. */
-const REFUSED: Readonly<Record<string, RegExp>> = {};
+const REFUSED: Readonly<Record<string, RegExp>> = {
+  // Compose reads the file only when it creates the container.
+  171: /configs\.prometheus\.file: no such file/,
+};
+
+/** The files that both accept and read differently, with a part of the difference. */
+const DIFFERENT: Readonly<Record<string, RegExp>> = {
+  // Compose miscounts the braces in `${NODE_ID:-{{.Node.ID}}}`, and leaves one in the value.
+  147: /NODE_ID=1000\}/,
+};
 
 const directory = dataPath('compose');
 const cases = readVectors<{ id: string; file: string; env: Record<string, string> }>('stack-deploy');
@@ -26,7 +35,9 @@ describe('a public file that Compose accepts', { skip: directory === null || cas
       else if (plan instanceof SwarmdError) assert.match(plan.message, reason ?? /^$/);
       else {
         assert.equal(reason, undefined, 'it is listed, but loads');
-        assertSameStack(project, plan, output);
+        const difference = DIFFERENT[id.slice(0, 3)];
+        if (difference === undefined) assertSameStack(project, plan, output);
+        else assert.throws(() => assertSameStack(project, plan, output), difference);
       }
     });
 });

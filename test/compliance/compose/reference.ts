@@ -108,8 +108,8 @@ function comparable({ services, networks, secrets, configs, builds }: StackPlan)
     configs: configs.filter(isUsed),
     builds: builds.map(({ recipe }) => recipe).sort(byText),
   };
-  // Compose prints the default directory of a secret or config.
-  const text = JSON.stringify(stack).replaceAll(/"file":\{"name":"(\/run\/secrets)?\//g, '"file":{"name":"');
+  // Compose prints the default directory of a secret or config, and a mount's target without a trailing slash.
+  const text = JSON.stringify(stack).replaceAll(/"file":\{"name":"(\/run\/secrets)?\//g, '"file":{"name":"').replaceAll(/("target":"[^"]+)\/"/g, '$1"');
   return JSON.parse(text, (key, value: unknown) =>
     UNORDERED.has(key) && Array.isArray(value) ? value.toSorted(byText) : value,
   );

@@ -69,7 +69,7 @@ const BASE = {
   secrets: { k: { file: 'a.env' } },
   configs: { k: { file: 'a.env' } },
 };
-const FILES = { '/cwd/a.env': 'A="1"', '/cwd/other.yml': 'services: {o: {image: x}}' };
+const FILES = { '/cwd/a.env': 'A="1"', '/cwd/other.yml': 'services: {o: {image: x, volumes: [./d:/d]}}' };
 const SAMPLES: readonly unknown[] = [true, false, 3, 'word', '70s', '64m', '10.9.1.0/24', '10.9.0.9', 'a=b'];
 
 /** Keys that need no setting and no warning, with the reason. */
@@ -83,7 +83,7 @@ const SATISFIED: Readonly<Record<string, string>> = {
 function withValue(node: unknown, path: readonly string[], value: unknown, at = ''): unknown {
   const [key, ...rest] = path;
   if (key === undefined) return value;
-  const own = node ?? REQUIRED[at] ?? {};
+  const own = typeof node === 'object' && node !== null ? node : (REQUIRED[at] ?? {});
   const inner = withValue(Reflect.get(own, key), rest, value, at === '' ? key : `${at}.${key}`);
   return key === '0' ? [inner].filter((item) => item !== undefined) : { ...own, [key]: inner };
 }
@@ -103,8 +103,11 @@ test("every key of Compose's schema is known, and has an effect or is reported",
   assert.ok(all.length > 250, `only ${all.length} keys were found in the schema`);
   const silent: string[] = [];
   for (const { path, values } of all) {
-    const without = outcome(withValue(BASE, path, undefined));
-    const outcomes = (values.length > 0 ? values : SAMPLES).map((value) => outcome(withValue(BASE, path, value)));
+    // `required` only matters for a file that is missing.
+    const isOfFile = path.join('.') === 'services.k.env_file.0.required';
+    const base = isOfFile ? withValue(BASE, path.with(-1, 'path'), 'missing.env') : BASE;
+    const without = outcome(withValue(base, path, undefined));
+    const outcomes = (values.length > 0 ? values : SAMPLES).map((value) => outcome(withValue(base, path, value)));
     for (const one of outcomes) if (one instanceof SwarmdError) assert.doesNotMatch(one.message, /unknown key/);
     const accepted = outcomes.filter((one) => typeof one === 'string');
     // A warning about the key, or about a section that it is in.
