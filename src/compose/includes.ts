@@ -30,6 +30,7 @@ import { extendsKeys, includeKeys, rootKeys } from './service/keys.ts';
 import type { Lookup } from './substitute.ts';
 import { withVariableFiles, type Variables } from './variables.ts';
 import {
+  mapChildren,
   parseYamlDocuments,
   type MappingEntry,
   type MappingNode,
@@ -90,12 +91,11 @@ function withEntries(node: MappingNode, changes: Iterable<readonly [string, Mapp
 }
 
 function withServices(root: MappingNode, change: (service: YamlNode, name: string) => YamlNode): MappingNode {
-  const services = get(root, 'services');
-  if (services?.kind !== 'mapping') return root;
-  const done = [...services.entries].map(
-    ([name, { mark, value }]) => [name, { mark, value: change(value, name) }] as const,
-  );
-  return withEntries(root, [['services', { mark: services.mark, value: withEntries(services, done) }]]);
+  return mapChildren(root, (node, key) =>
+    key === 'services' && node.kind === 'mapping'
+      ? mapChildren(node, (one, name) => change(one, String(name)))
+      : node,
+  ) as MappingNode;
 }
 
 /** `others` caches the files that `extends` names, by path: many services extend those of one file. */
@@ -154,11 +154,9 @@ function extendedService(
 function withoutOverrides(node: YamlNode): YamlNode {
   const tag = node.tag === '!override' ? '' : node.tag;
   if (node.kind !== 'mapping') return { ...node, tag };
-  const kept = [...node.entries].filter(([, { value }]) => value.tag !== '!reset');
-  const entries = new Map(
-    kept.map(([key, { mark, value }]) => [key, { mark, value: withoutOverrides(value) }]),
+  return mapChildren({ ...node, tag }, (value) =>
+    value.tag === '!reset' ? undefined : withoutOverrides(value),
   );
-  return { ...node, tag, entries };
 }
 
 /** Another file, interpolated, without resolving its `extends`. */

@@ -3,7 +3,7 @@ import { composeError } from './compose-error.ts';
 import { substitute } from './substitute.ts';
 import type { Variables } from './variables.ts';
 import { warn, type Warnings } from './yaml/reader.ts';
-import type { MappingEntry, ScalarNode, YamlNode } from './yaml/tree.ts';
+import { mapChildren, type ScalarNode, type YamlNode } from './yaml/tree.ts';
 
 /** The tree with its variables replaced. Results are strings, which the readers also accept for numbers. */
 export function interpolateTree(root: YamlNode, variables: Variables, warnings: Warnings, at = ''): YamlNode {
@@ -25,27 +25,21 @@ export function interpolateTree(root: YamlNode, variables: Variables, warnings: 
     return { ...filled, former: { ...node, value: former.value.text, text: former.value.text } };
   };
   const visit = (node: YamlNode, path: string): YamlNode => {
-    if (node.kind === 'sequence') {
-      return { ...node, items: node.items.map((item, i) => visit(item, `${path}[${i}]`)) };
-    }
-    if (node.kind === 'mapping') {
-      const entries = new Map<string, MappingEntry>();
-      for (const [key, entry] of node.entries) {
-        const full = path === '' ? key : `${path}.${key}`;
-        const skip = path === '' && (key.startsWith('x-') || key === 'version');
-        entries.set(key, skip ? entry : { mark: entry.mark, value: visit(entry.value, full) });
-      }
-      return { ...node, entries };
-    }
-    if (typeof node.value !== 'string') return node;
-    if (node.value.includes('\uFFFD'))
+    if (node.kind !== 'scalar')
+      return mapChildren(node, (value, key) => {
+        if (value.kind === 'scalar' && !/[$\uFFFD]/.test(value.text)) return value;
+        if (typeof key === 'number') return visit(value, `${path}[${key}]`);
+        if (path !== '') return visit(value, `${path}.${key}`);
+        return key.startsWith('x-') || key === 'version' ? value : visit(value, key);
+      });
+    if (node.text.includes('\uFFFD'))
       warn(
         warnings,
         node.mark,
         path,
         'a character is not valid UTF-8 and was replaced; save the file as UTF-8',
       );
-    return node.value.includes('$') ? fill(node, node.value, path) : node;
+    return node.text.includes('$') ? fill(node, node.text, path) : node;
   };
   return visit(root, at);
 }

@@ -7,7 +7,14 @@
 import { containsError } from './collect-errors.ts';
 import { longDependsOn } from './service/depends-on.ts';
 import { podKeys } from './service/keys.ts';
-import type { MappingEntry, MappingNode, ScalarNode, SequenceNode, YamlNode } from './yaml/tree.ts';
+import {
+  mapChildren,
+  type MappingEntry,
+  type MappingNode,
+  type ScalarNode,
+  type SequenceNode,
+  type YamlNode,
+} from './yaml/tree.ts';
 
 type Rule = (base: YamlNode, override: YamlNode, path: readonly string[]) => YamlNode;
 
@@ -22,21 +29,25 @@ export function mergeObject(base: YamlNode, override: YamlNode, section: string,
 }
 
 /** Keys of a service that Compose takes as unset when they are '', as in `platform: ${PLATFORM:-}`. */
-const UNSET_WHEN_EMPTY = new Set(['platform', 'restart', 'runtime', 'ipc', 'pid', 'network_mode', 'isolation']);
+const UNSET_WHEN_EMPTY = new Set([
+  'platform',
+  'restart',
+  'runtime',
+  'ipc',
+  'pid',
+  'network_mode',
+  'isolation',
+]);
 
 /** Removes the keys and items that are tagged `!reset` or unset; call it after all files are merged. */
-export function dropUnset(node: YamlNode, path: readonly string[] = []): YamlNode {
+export function dropUnset(node: YamlNode, path: readonly (string | number)[] = []): YamlNode {
   if (node.kind === 'scalar') return node;
-  if (node.kind === 'sequence')
-    return { ...node, items: node.items.filter(({ tag }) => tag !== '!reset').map((item) => dropUnset(item)) };
-  const entries = new Map<string, MappingEntry>();
-  for (const [key, entry] of node.entries) {
-    const { mark, value } = entry;
-    const isUnset = path.length === 2 && path[0] === 'services' && textOf(value) === '' && UNSET_WHEN_EMPTY.has(key);
-    if (value.tag === '!reset' || isUnset) continue;
-    entries.set(key, value.kind === 'scalar' ? entry : { mark, value: dropUnset(value, [...path, key]) });
-  }
-  return { ...node, entries };
+  const isService = path.length === 2 && path[0] === 'services';
+  return mapChildren(node, (value, key) => {
+    if (value.tag === '!reset') return undefined;
+    if (value.kind !== 'scalar') return dropUnset(value, [...path, key]);
+    return isService && value.value === '' && UNSET_WHEN_EMPTY.has(String(key)) ? undefined : value;
+  });
 }
 
 function mergeNodes(base: YamlNode, override: YamlNode, path: readonly string[]): YamlNode {

@@ -11,7 +11,7 @@ import { listedFiles } from '../service/environment.ts';
 import { podKeys } from '../service/keys.ts';
 import { splitShellWords } from '../service/shell-words.ts';
 import { get, isNull, nullableMap, optional, scalarText, text, textList } from '../yaml/reader.ts';
-import type { MappingEntry, MappingNode, YamlNode } from '../yaml/tree.ts';
+import { mapChildren, type MappingNode, type YamlNode } from '../yaml/tree.ts';
 import { formerAssignments } from './variables.ts';
 
 type Difference = Omit<FormerValue, 'service' | 'container'>;
@@ -152,17 +152,7 @@ function formerWords(node: YamlNode): string | undefined {
 
 /** The node as 0.1.0 read it; the same object if nothing in it differs. */
 function asFormer(node: YamlNode): YamlNode {
-  if (node.kind === 'scalar') return node.former ?? node;
-  if (node.kind === 'sequence') {
-    const items = node.items.map(asFormer);
-    return items.every((item, i) => item === node.items[i]) ? node : { ...node, items };
-  }
-  let entries: Map<string, MappingEntry> | undefined;
-  for (const [key, { mark, value }] of node.entries) {
-    const former = asFormer(value);
-    if (former !== value) entries = (entries ?? new Map(node.entries)).set(key, { mark, value: former });
-  }
-  return entries === undefined ? node : { ...node, entries };
+  return node.kind === 'scalar' ? (node.former ?? node) : mapChildren(node, asFormer);
 }
 
 function originOf({ mark }: Pick<YamlNode, 'mark'>): string {

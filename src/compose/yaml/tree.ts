@@ -53,6 +53,27 @@ export interface MappingNode {
 
 export type YamlNode = ScalarNode | SequenceNode | MappingNode;
 
+/** The collection with `change` applied to its values; undefined removes one. It is copied only if one changes. */
+export function mapChildren(
+  node: SequenceNode | MappingNode,
+  change: (value: YamlNode, key: string | number) => YamlNode | undefined,
+): YamlNode {
+  if (node.kind === 'sequence') {
+    const items = node.items.map(change);
+    if (items.every((item, i) => item === node.items[i])) return node;
+    return { ...node, items: items.filter((item) => item !== undefined) };
+  }
+  let entries: Map<string, MappingEntry> | undefined;
+  for (const [key, { mark, value }] of node.entries) {
+    const changed = change(value, key);
+    if (changed === value) continue;
+    entries ??= new Map(node.entries);
+    if (changed === undefined) entries.delete(key);
+    else entries.set(key, { mark, value: changed });
+  }
+  return entries === undefined ? node : { ...node, entries };
+}
+
 /** Maximum number of nodes in one file, with aliases expanded. */
 export const YAML_NODES_MAX = 200_000;
 

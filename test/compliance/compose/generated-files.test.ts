@@ -90,7 +90,22 @@ const scalar = fc.oneof(
   fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }).map(String),
   joined(one('', '-', '+'), one('0', '0x', '0o', '0b', '1_', ''), one('1', '10', '101')),
   joined(one('0', '1', '12'), one('.'), one('', '0', '10', '5', '250')),
-  one('TRUE', 'False', 'yes', 'no', 'on', '~', 'null', '1e3', '12:30', '1234e567', '1.2.3', '"1.10"', "'010'", '089'),
+  one(
+    'TRUE',
+    'False',
+    'yes',
+    'no',
+    'on',
+    '~',
+    'null',
+    '1e3',
+    '12:30',
+    '1234e567',
+    '1.2.3',
+    '"1.10"',
+    "'010'",
+    '089',
+  ),
 );
 
 agreesOn(
@@ -101,7 +116,24 @@ agreesOn(
   }),
 );
 
-const words = one('a', 'b c', ' ', '#', ' #', '=', ':', 'é', '$$', '$SET.', '${A}', '${B:-d}', '$UNSET.', '\\n', '\\\\', '\\$');
+const words = one(
+  'a',
+  'b c',
+  ' ',
+  '#',
+  ' #',
+  '=',
+  ':',
+  'é',
+  '$$',
+  '$SET.',
+  '${A}',
+  '${B:-d}',
+  '$UNSET.',
+  '\\n',
+  '\\\\',
+  '\\$',
+);
 const envValue = fc.oneof(
   run(fc.oneof(words, one('a"', "a'")), 4),
   run(fc.oneof(words, one('\\"', "'", '\n', '\\t', '\\q')), 4).map((text) => `"${text}"`),
@@ -112,7 +144,13 @@ const envName = one('A', 'B', 'SET', 'a.b', 'c-d', 'exported');
 const envLine = fc.oneof(
   {
     weight: 6,
-    arbitrary: joined(one('', 'export ', '  '), envName, one('=', ' = ', ': '), envValue, one('', ' ', ' # note')),
+    arbitrary: joined(
+      one('', 'export ', '  '),
+      envName,
+      one('=', ' = ', ': '),
+      envValue,
+      one('', ' ', ' # note'),
+    ),
   },
   { weight: 1, arbitrary: one('', '# comment', 'SET', 'UNSET', 'export DOLLAR') },
 );
@@ -125,7 +163,12 @@ agreesOn(
     'compose.yml': services(
       pairs.map((_, i) => [`env_file: [${i}a.env, ${i}b.env]`, 'environment: {OWN: "${A-}", B: own}']),
     ),
-    ...Object.fromEntries(pairs.flatMap(([a, b], i) => [[`${i}a.env`, a], [`${i}b.env`, b]])),
+    ...Object.fromEntries(
+      pairs.flatMap(([a, b], i) => [
+        [`${i}a.env`, a],
+        [`${i}b.env`, b],
+      ]),
+    ),
   })),
 );
 
@@ -137,9 +180,25 @@ const port = (n: number): fc.Arbitrary<string> =>
     one(`${n}2`),
     one('', '/tcp', '/udp'),
   );
-const volume = joined(one('data', './d', '../e/', '/abs', '~/h', '.', '.hidden'), one(':/t'), one('', ':ro', ':rw', ':ro,z'));
+const volume = joined(
+  one('data', './d', '../e/', '/abs', '~/h', '.', '.hidden'),
+  one(':/t'),
+  one('', ':ro', ':rw', ':ro,z'),
+);
 const UNSET_WHEN_EMPTY = ['platform', 'restart', 'runtime', 'ipc', 'pid', 'network_mode', 'isolation'];
-const argument = one('a', '"b c"', "'d\\e'", 'f\\ g', '""', '"h\\"i"', '"j\\nk"', '#l', '$$(m n)', '--o=p', '"q"r');
+const argument = one(
+  'a',
+  '"b c"',
+  "'d\\e'",
+  'f\\ g',
+  '""',
+  '"h\\"i"',
+  '"j\\nk"',
+  '#l',
+  '$$(m n)',
+  '--o=p',
+  '"q"r',
+);
 
 agreesOn(
   'ports, volumes, durations, sizes and commands',
@@ -186,7 +245,9 @@ const MERGED: Readonly<Record<string, readonly string[]>> = {
 };
 const layer = (...tags: string[]): fc.Arbitrary<string[]> =>
   fc
-    .tuple(...Object.entries(MERGED).map(([key, values]) => joined(one(`${key}: `), one(...tags), one(...values))))
+    .tuple(
+      ...Object.entries(MERGED).map(([key, values]) => joined(one(`${key}: `), one(...tags), one(...values))),
+    )
     .chain((lines) => fc.subarray(lines.filter((line) => !line.endsWith('!override null'))));
 // `!override null` is left out: Compose reads it as the text "null".
 const tagged = layer('', '', '', '', '!override ', '!reset ');
@@ -194,7 +255,12 @@ const layers = some(fc.tuple(layer(''), tagged), 8).map((pairs) => ({
   lower: pairs.map(([lines]) => lines),
   upper: pairs.map(([, lines]) => lines),
 }));
-const ENV_FILES = { 'one.env': 'A=one\n', 'two.env': 'A=two\nD=4\n', 'sub/one.env': 'E=5\n', 'sub/two.env': 'F=6\n' };
+const ENV_FILES = {
+  'one.env': 'A=one\n',
+  'two.env': 'A=two\nD=4\n',
+  'sub/one.env': 'E=5\n',
+  'sub/two.env': 'F=6\n',
+};
 
 agreesOn(
   'merged files and documents',
@@ -209,7 +275,8 @@ agreesOn(
   'extends and include',
   fc.tuple(layers, fc.boolean()).map(([{ lower, upper }, isIncluded]): Files => {
     const sub = { ...ENV_FILES, 'sub/base.yml': services(lower) + DECLARED };
-    if (isIncluded) return { ...sub, 'compose.yml': 'include: [sub/base.yml]\n', 'override.yml': services(upper) };
+    if (isIncluded)
+      return { ...sub, 'compose.yml': 'include: [sub/base.yml]\n', 'override.yml': services(upper) };
     const extending = upper.map((lines, i) => [`extends: {file: sub/base.yml, service: s${i}}`, ...lines]);
     return { ...sub, 'compose.yml': services(extending, '') + DECLARED };
   }),

@@ -19,12 +19,18 @@ const REFUSED: Readonly<Record<string, RegExp>> = {
 const DIFFERENT: Readonly<Record<string, RegExp>> = {
   // Compose miscounts the braces in `${NODE_ID:-{{.Node.ID}}}`, and leaves one in the value.
   147: /NODE_ID=1000\}/,
+  // Compose adds a dependency on a service whose namespaces or volumes are shared; here the node orders their start.
+  '053': /- +service: 'stack_zot'/,
+  173: /- +service: 'stack_ngrok-echo'/,
 };
 
 const directory = dataPath('compose');
 const cases = readVectors<{ id: string; file: string; env: Record<string, string> }>('stack-deploy');
 
-describe('a public file that Compose accepts', { skip: directory === null || cases === null, concurrency: 2 }, () => {
+describe('a public file that Compose accepts', {
+  skip: directory === null || cases === null,
+  concurrency: 2,
+}, () => {
   for (const { id, file, env } of cases ?? [])
     it(`${id} is read alike, or refused for its listed reason`, async () => {
       const project: Project = { files: [`${directory}/${file}`], env };

@@ -41,7 +41,8 @@ export function composeConfig({ files, envFiles = [], env }: Project): Promise<s
 /** Loads the project's files, or `text` in their place. */
 export function loadProject({ files, envFiles = [], env }: Project, text?: string): StackPlan | SwarmdError {
   const all: Record<string, string | undefined> = { ...env, HOME, PATH: process.env['PATH'] };
-  const environment = (name: string): string | undefined => (Object.hasOwn(all, name) ? all[name] : undefined);
+  const environment = (name: string): string | undefined =>
+    Object.hasOwn(all, name) ? all[name] : undefined;
   const variables = withVariableFiles(
     { environment, formerEnvironment: environment },
     envFiles.map((file) => ({ file, content: readFileSync(file) })),
@@ -84,10 +85,16 @@ export function assertSameStack(project: Project, plan: StackPlan, output: strin
   const reference = loadProject(project, output);
   if (reference instanceof SwarmdError) assert.fail(`Compose's output is refused: ${reference.message}`);
   assert.deepEqual(comparable(plan), comparable(reference));
-  const { services } = JSON.parse(output.replaceAll('$$', '$')) as { services: Record<string, ReferenceService> };
+  const { services } = JSON.parse(output.replaceAll('$$', '$')) as {
+    services: Record<string, ReferenceService>;
+  };
   assert.equal(plan.services.length, Object.keys(services).length);
   for (const { name, task } of plan.services) {
-    const { environment = {}, labels = {}, command } = services[name.slice('stack_'.length)] ?? assert.fail(name);
+    const {
+      environment = {},
+      labels = {},
+      command,
+    } = services[name.slice('stack_'.length)] ?? assert.fail(name);
     const env = Object.entries(environment).map(([key, value]) => (value === null ? key : `${key}=${value}`));
     assert.deepEqual(task.container.env, env.filter((line) => !/^(constraint|affinity):/.test(line)).sort());
     assert.deepEqual(task.container.labels, { ...labels, [STACK_LABEL]: 'stack' });
@@ -109,7 +116,9 @@ function comparable({ services, networks, secrets, configs, builds }: StackPlan)
     builds: builds.map(({ recipe }) => recipe).sort(byText),
   };
   // Compose prints the default directory of a secret or config, and a mount's target without a trailing slash.
-  const text = JSON.stringify(stack).replaceAll(/"file":\{"name":"(\/run\/secrets)?\//g, '"file":{"name":"').replaceAll(/("target":"[^"]+)\/"/g, '$1"');
+  const text = JSON.stringify(stack)
+    .replaceAll(/"file":\{"name":"(\/run\/secrets)?\//g, '"file":{"name":"')
+    .replaceAll(/("target":"[^"]+)\/"/g, '$1"');
   return JSON.parse(text, (key, value: unknown) =>
     UNORDERED.has(key) && Array.isArray(value) ? value.toSorted(byText) : value,
   );

@@ -32,14 +32,21 @@ const root = embeddedSchema();
 
 function forms(schema: Schema): Schema[] {
   if (schema.$ref === undefined) return schema.oneOf?.flatMap(forms) ?? [schema];
-  return forms(schema.$ref.split('/').slice(1).reduce((node, key) => Reflect.get(node, key), root));
+  return forms(
+    schema.$ref
+      .split('/')
+      .slice(1)
+      .reduce((node, key) => Reflect.get(node, key), root),
+  );
 }
 
 /** Every key that has no keys below it, with the values of its `enum`. `k` is a user's name and `0` a list's item. */
 function leaves(schema: Schema, path: readonly string[]): { path: readonly string[]; values: unknown[] }[] {
   const below = forms(schema).flatMap(({ properties = {}, patternProperties = {}, items }) => [
     ...Object.entries(properties).flatMap(([key, inner]) => leaves(inner, [...path, key])),
-    ...Object.entries(patternProperties).flatMap(([key, inner]) => (key === '^x-' ? [] : leaves(inner, [...path, 'k']))),
+    ...Object.entries(patternProperties).flatMap(([key, inner]) =>
+      key === '^x-' ? [] : leaves(inner, [...path, 'k']),
+    ),
     ...(items === undefined ? [] : leaves(items, [...path, '0'])),
   ]);
   return below.length > 0 ? below : [{ path, values: forms(schema).flatMap((form) => form.enum ?? []) }];
@@ -59,7 +66,10 @@ const REQUIRED: Readonly<Record<string, object>> = {
   'services.k.ulimits.k': { soft: 1, hard: 9 },
   'services.k.volumes.0': { type: 'volume', source: 'k', target: '/t' },
   'services.k.deploy.resources.reservations.devices.0': { capabilities: ['gpu'] },
-  'services.k.deploy.resources.reservations.generic_resources.0.discrete_resource_spec': { kind: 'a', value: 1 },
+  'services.k.deploy.resources.reservations.generic_resources.0.discrete_resource_spec': {
+    kind: 'a',
+    value: 1,
+  },
   'networks.k.ipam.config.0': { subnet: '10.9.0.0/16' },
 };
 const BASE = {
@@ -107,13 +117,22 @@ test("every key of Compose's schema is known, and has an effect or is reported",
     const isOfFile = path.join('.') === 'services.k.env_file.0.required';
     const base = isOfFile ? withValue(BASE, path.with(-1, 'path'), 'missing.env') : BASE;
     const without = outcome(withValue(base, path, undefined));
-    const outcomes = (values.length > 0 ? values : SAMPLES).map((value) => outcome(withValue(base, path, value)));
-    for (const one of outcomes) if (one instanceof SwarmdError) assert.doesNotMatch(one.message, /unknown key/);
+    const outcomes = (values.length > 0 ? values : SAMPLES).map((value) =>
+      outcome(withValue(base, path, value)),
+    );
+    for (const one of outcomes)
+      if (one instanceof SwarmdError) assert.doesNotMatch(one.message, /unknown key/);
     const accepted = outcomes.filter((one) => typeof one === 'string');
     // A warning about the key, or about a section that it is in.
-    const keys = path.map((_, i) => path.slice(0, i + 1).join('.').replaceAll('.0', '[0]'));
+    const keys = path.map((_, i) =>
+      path
+        .slice(0, i + 1)
+        .join('.')
+        .replaceAll('.0', '[0]'),
+    );
     const isReported = (plan: string): boolean => keys.some((key) => plan.includes(`"key":"${key}"`));
-    if (accepted.length > 0 && accepted.every((plan) => plan === without && !isReported(plan))) silent.push(path.join('.'));
+    if (accepted.length > 0 && accepted.every((plan) => plan === without && !isReported(plan)))
+      silent.push(path.join('.'));
   }
   assert.deepEqual([...new Set(silent)].sort(), Object.keys(SATISFIED).sort());
 });

@@ -64,12 +64,15 @@ describe('a file of variables', () => {
     });
   });
 
-  it("that only 0.1.0 could read is still read, unless it requires a variable", () => {
+  it('that only 0.1.0 could read is still read, unless it requires a variable', () => {
     assert.deepEqual(read('A="x"\nB="y', 'compose-or-raw'), {
       A: '"x"',
       B: '"y',
       notes: ['line 2: unterminated quote; the whole file is read literally, including any quotes'],
     });
-    assert.equal(read('A=${B:?set it}', 'compose-or-raw'), 'line 1: required variable B is missing a value: set it');
+    assert.equal(
+      read('A=${B:?set it}', 'compose-or-raw'),
+      'line 1: required variable B is missing a value: set it',
+    );
   });
 });

@@ -8,7 +8,9 @@ import type { ContainerSpec } from '../../../src/model/spec.ts';
 import { load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
 
 function web(body: string, options?: LoadOptions): ContainerSpec {
-  return load(`services:\n  web:\n    image: x\n${body}\n`, options).services[0]?.task.container ?? assert.fail();
+  return (
+    load(`services:\n  web:\n    image: x\n${body}\n`, options).services[0]?.task.container ?? assert.fail()
+  );
 }
 
 describe('YAML', () => {
@@ -33,7 +35,9 @@ c"
   });
 
   it('keeps its line numbers after that, and with CR', () => {
-    assert.throws(() => web('    command: [\n    a\n    ]\r    usr: a'), { message: /^compose\.yml:7: unknown key/ });
+    assert.throws(() => web('    command: [\n    a\n    ]\r    usr: a'), {
+      message: /^compose\.yml:7: unknown key/,
+    });
     assert.throws(() => web('    command: [a\n    user: b'), { message: /^compose\.yml:5: not valid YAML/ });
   });
 
@@ -92,12 +96,15 @@ describe('the name of the stack', () => {
 
 describe('an included file', () => {
   const files = {
-    '/cwd/db/compose.yml': 'services: {db: {build: {target: t}, environment: [A], user: "${A:-none}"}}\nmodels: {a: b}',
+    '/cwd/db/compose.yml':
+      'services: {db: {build: {target: t}, environment: [A], user: "${A:-none}"}}\nmodels: {a: b}',
     '/cwd/db/.env': 'A=1',
   };
 
   it('has its .env only if the caller reads such files, and warns otherwise', () => {
-    const [unread, read] = [false, true].map((readsDotEnv) => load('include: [db/compose.yml]', { files, readsDotEnv }));
+    const [unread, read] = [false, true].map((readsDotEnv) =>
+      load('include: [db/compose.yml]', { files, readsDotEnv }),
+    );
     assert.deepEqual(
       unread?.warnings.map(({ message }) => message),
       ['/cwd/db/.env defines A but is not read; name it in `env_file`', 'models are not supported'],
@@ -109,16 +116,26 @@ describe('an included file', () => {
 
 describe('a key that no reader looks at', () => {
   it('is reported, also in a copy of its mapping', () => {
-    const root = tracked(mapping(parseYaml('f', 'a: {b: 1, c: 2, d: , x-e: 3}\nf: {g: 4}') ?? assert.fail(), ''));
+    const root = tracked(
+      mapping(parseYaml('f', 'a: {b: 1, c: 2, d: , x-e: 3}\nf: {g: 4}') ?? assert.fail(), ''),
+    );
     const a = mapping(get(root, 'a') ?? assert.fail(), 'a');
     get(withEntry(a, 'h', { mark: a.mark, value: a }), 'b');
     const warnings: Warnings = [];
     warnOfUnread(root, warnings);
-    assert.deepEqual(warnings.map(({ line, key }) => `${line} ${key}`), ['1 a.c', '2 f']);
+    assert.deepEqual(
+      warnings.map(({ line, key }) => `${line} ${key}`),
+      ['1 a.c', '2 f'],
+    );
   });
 
   it('is reported for a stack, unless it asks for what happens anyway', () => {
-    const { warnings } = load('services: {web: {image: x, expose: [80], healthcheck: {disable: true, retries: 2}}}');
-    assert.deepEqual(warnings.map(({ key }) => key), ['services.web.healthcheck.retries']);
+    const { warnings } = load(
+      'services: {web: {image: x, expose: [80], healthcheck: {disable: true, retries: 2}}}',
+    );
+    assert.deepEqual(
+      warnings.map(({ key }) => key),
+      ['services.web.healthcheck.retries'],
+    );
   });
 });

@@ -20,7 +20,8 @@ function inDirectory(t: TestContext, cli: TestCli) {
     assert.equal(result.exitCode, 0, result.stderr);
     return result;
   };
-  const services = () => (cli instanceof ManagedCli ? [...cli.node.log.store.all('service')] : cli.api.services);
+  const services = () =>
+    cli instanceof ManagedCli ? [...cli.node.log.store.all('service')] : cli.api.services;
   const container = (name: string): ContainerSpec =>
     services().find(({ spec }) => spec.name === name)?.spec.task.container ?? assert.fail(name);
   return { write, run, container };
@@ -65,10 +66,17 @@ services:
   for (const [i, [form]] of savedForms('').entries())
     it(`are read alike with ${form}`, async (t) => {
       const { write, run, container } = inDirectory(t, new TestCli());
-      write(Object.fromEntries(Object.entries(FILES).map(([name, text]) => [name, savedForms(text)[i]?.[1] ?? ''])));
+      write(
+        Object.fromEntries(
+          Object.entries(FILES).map(([name, text]) => [name, savedForms(text)[i]?.[1] ?? '']),
+        ),
+      );
       await run('stack deploy -c compose.yml --env-file variables s');
       const { image, readOnly, env, labels, args, privileges } = container('s_web');
-      assert.deepEqual([image, readOnly, env, labels['a'], args], ['web:1', true, ['A=é', 'B=2'], '1', ['a', 'b']]);
+      assert.deepEqual(
+        [image, readOnly, env, labels['a'], args],
+        ['web:1', true, ['A=é', 'B=2'], '1', ['a', 'b']],
+      );
       assert.deepEqual(JSON.parse(privileges?.seccomp?.profile ?? ''), { defaultAction: 'SCMP_ACT_ALLOW' });
       assert.equal(container('s_db').image, 'db');
       await run('package install package.yml --options options');
@@ -134,7 +142,10 @@ volumes: {data: {name: "\${COMPOSE_PROJECT_NAME:-app}_data"}}`,
       await run('stack deploy -c old.yml s');
       for (let i = 0; i < 3; i++) {
         const { stderr } = await run('stack deploy -c new.yml s');
-        assert.match(stderr, /warning: app\.env:1: s_web keeps its deployed value of PASS, .*write it without quotes/);
+        assert.match(
+          stderr,
+          /warning: app\.env:1: s_web keeps its deployed value of PASS, .*write it without quotes/,
+        );
         assert.doesNotMatch(stderr, /hunter2|s_fresh keeps/);
         const kept = 'ID=1234567890123456800 Log:Level=all Log=Level=all PASS="hunter2" PORT=81';
         assert.deepEqual(values('s_web'), [kept, "'ann'", 'echo', 'app_data']);
@@ -155,7 +166,10 @@ volumes: {data: {name: "\${COMPOSE_PROJECT_NAME:-app}_data"}}`,
       await run('package install package.yml --set TITLE="a" --set KEY="hunter2"');
       for (let i = 0; i < 2; i++) {
         const { stderr } = await run('package upgrade notes --options options');
-        assert.match(stderr, /options:1: notes keeps its deployed option TITLE.*options:2: secret notes\.KEY keeps/s);
+        assert.match(
+          stderr,
+          /options:1: notes keeps its deployed option TITLE.*options:2: secret notes\.KEY keeps/s,
+        );
         assert.doesNotMatch(stderr, /hunter2/);
         assert.deepEqual(state(), ['TITLE="a"', 'notes.KEY']);
       }
