@@ -31,6 +31,7 @@ interface SyntheticCase {
 
 const NOT_IN_A_CLUSTER = 'swarmd has no such kind of object';
 const SPECIFICATION = 'the Compose specification allows it';
+const BUILT = 'swarmd builds the image, docker needs its name';
 const HONOURED = 'swarmd honours the key or warns of it, docker refuses the whole file';
 
 /** Docker deploys these and swarmd refuses them. */
@@ -87,6 +88,20 @@ const acceptedHere: Readonly<Record<string, string>> = {
   '167-full-stack-fastapi-template-docker-compose': HONOURED,
   '223-moby-contrib-otel-compose': HONOURED,
   '177-container-training-efk-docker-compose': 'version 2 files hold nothing that cannot be read',
+  'environment ["A=$"]': 'for Compose, a $ that begins no variable is text',
+  'version [3]': 'the Compose specification has no versions',
+  '023-cli-e2e-compose-env-connhelper-ssh': BUILT,
+  '027-awesome-compose-nginx-golang-mysql-compose': BUILT,
+  '031-awesome-compose-nginx-golang-postgres-compose': BUILT,
+  '037-awesome-compose-react-rust-postgres-compose': BUILT,
+  '039-awesome-compose-nginx-nodejs-redis-compose': BUILT,
+  '041-awesome-compose-nginx-flask-mysql-compose': BUILT,
+  '043-awesome-compose-nginx-aspnet-mysql-compose': BUILT,
+  '045-awesome-compose-sparkjava-mysql-compose': BUILT,
+  '047-awesome-compose-nginx-wsgi-flask-compose': BUILT,
+  '173-container-training-webhooks-admission-compose': BUILT,
+  '179-container-training-dockercoins-docker-compose-logging': BUILT,
+  '215-docker-swarm-visualizer-docker-compose': BUILT,
 };
 
 const NO_SPREAD = 'what docker spreads over nothing is left out, with a warning';
@@ -104,6 +119,9 @@ const differentHere: Readonly<Record<string, string>> = {
   '175-container-training-compose-frr-route-reflector-docker-compose': OWN_NETWORK,
   'top network {front: {external: true, name: host}}':
     'the cluster has an object for each network of the nodes',
+  'merge secrets': 'Compose merges secrets by target, docker by source',
+  '147-promstack-docker-compose':
+    'docker ends a default at its first brace, and leaves the others in the value',
 };
 
 function attempt(work: () => StackPlan): StackPlan | SwarmdError {
@@ -217,10 +235,8 @@ function compare(name: string, result: DeployResult, work: () => StackPlan): voi
 
 /** Why public files do not load, by the start of their name. */
 const unloadable: readonly { readonly why: RegExp; readonly files: string }[] = [
-  // Their images are built from sources beside them.
-  { why: /has no `image`\. Build it/, files: '023 027 031 037 039 041 043 045 047 173 215' },
   // They are to be merged with another file.
-  { why: /has no `image`\./, files: '075 079 085 091 165 179' },
+  { why: /has no `image`\./, files: '075 079 085 091 165' },
   { why: /the network "elk" is not declared/, files: '067 069 071' },
   { why: /include\[0\]: no such file: /, files: '051' },
   { why: /configs\.prometheus\.file: no such file: /, files: '171' },
