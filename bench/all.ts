@@ -18,7 +18,7 @@ const benchmarks: readonly string[] = [
   'metrics',
   'pipeline',
   'requests',
-  'stacks',
+  'stacks/run',
   'large-overlay',
   'endpoints',
   'idle',

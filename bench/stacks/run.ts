@@ -3,16 +3,16 @@
  * a follower. The workers are simulated, in this process. Each service has one task, ten variables, a config and an
  * address on the stack's network, and every tenth publishes a port.
  *
- * `node bench/stacks.ts [--services 200,2000] [--nodes 20] [--runs 3]`. Every size gets a new cluster, and its first
+ * `node bench/stacks/run.ts [--services 200,2000] [--nodes 20] [--runs 3]`. Every size gets a new cluster, and its first
  * deployment is reported separately. Cleans up after itself.
  */
 import { parseArgs } from 'node:util';
-import { toDefinition } from '../src/compose/definition.ts';
-import type { StackTarget } from '../src/model/stack/api.ts';
-import { load } from '../test/support/fixtures/stack-files.ts';
-import { waitFor } from '../test/support/wait.ts';
-import { Deliveries, startManagers, startWorkers } from './lib/fleet.ts';
-import { msText, printHeading, printTable, ratioText, type Spread, spreadOf } from './lib/results.ts';
+import { toDefinition } from '../../src/compose/definition.ts';
+import type { StackTarget } from '../../src/model/stack/api.ts';
+import { load } from '../../test/support/fixtures/stack-files.ts';
+import { waitFor } from '../../test/support/wait.ts';
+import { Deliveries, startManagers, startWorkers } from '../lib/fleet.ts';
+import { msText, printHeading, printTable, ratioText, type Spread, spreadOf } from '../lib/results.ts';
 
 const { values } = parseArgs({
   options: {

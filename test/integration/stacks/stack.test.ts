@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import type { Daemon } from '../e2e/lib/daemon.ts';
-import { projectRoot } from '../../tools/imports/check.ts';
-import { swarmdCommand } from '../support/swarmd-command.ts';
-import { waitFor } from '../support/wait.ts';
-import { LocalCluster, publishedPort } from './lib/cluster.ts';
+import type { Daemon } from '../../e2e/lib/daemon.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
+import { swarmdCommand } from '../../support/swarmd-command.ts';
+import { waitFor } from '../../support/wait.ts';
+import { LocalCluster, publishedPort } from '../lib/cluster.ts';
 
 /** A pattern for the name by which the quickstart refers to the program under test. */
 const PROGRAM = RegExp.escape(process.env['SWARMD_TEST_BINARY'] || 'npx swarmd');

@@ -1,11 +1,11 @@
 /** A stack that exceeds a log entry, an RPC message and the usual request body, sent to a follower whose leader dies. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { STACK_REQUEST_BYTES_MAX } from '../../src/model/stack/limits.ts';
-import type { StackTarget } from '../../src/model/stack/api.ts';
-import { aServiceSpec } from '../support/fixtures/builders.ts';
-import { waitFor } from '../support/wait.ts';
-import { LocalCluster } from './lib/cluster.ts';
+import { STACK_REQUEST_BYTES_MAX } from '../../../src/model/stack/limits.ts';
+import type { StackTarget } from '../../../src/model/stack/api.ts';
+import { aServiceSpec } from '../../support/fixtures/builders.ts';
+import { waitFor } from '../../support/wait.ts';
+import { LocalCluster } from '../lib/cluster.ts';
 
 const SERVICES = 2_000;
 const CONFIGS = 40;
