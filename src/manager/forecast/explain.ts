@@ -16,6 +16,7 @@ import type { TaskId } from '../../model/ids.ts';
 import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
+import { newerTaskSetting } from '../../model/placement/worker-requirements.ts';
 import { taskStateRank } from '../../model/task-state.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
@@ -207,6 +208,16 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
           task.spec.runtime === 'docker'
             ? 'start a Docker Engine there, or use the process runtime for the service'
             : 'start the process runtime on the node',
+      };
+    case 'settings':
+      return {
+        reason: `has a swarmd that is too old for ${newerTaskSetting(task.spec)}`,
+        help: 'upgrade swarmd there',
+      };
+    case 'engine-runtime':
+      return {
+        reason: `has no engine runtime ${task.spec.engineRuntime}`,
+        help: "install it there, and add it to `runtimes` in the engine's daemon.json",
       };
     case 'resources':
       return shortOf(task, info);

@@ -61,3 +61,15 @@ test('a dry run puts tasks where their affinity and strategy want them', () => {
     assert.equal(store.byName('service', 'web'), undefined);
   }
 });
+
+test('a node reports the setting that it is too old for, and the engine runtime that it lacks', () => {
+  const service = makeService('web', { spec: { task: { ...makeTaskSpec({}), engineRuntime: 'nvidia' } } });
+  const [node] = explainService(withDb(service), service, NOW_MS).nodes;
+  assert.deepEqual(
+    node?.refusals.map(({ reason, help }) => `${reason}: ${help.split(',')[0]}`),
+    [
+      'has a swarmd that is too old for an engine runtime: upgrade swarmd there',
+      'has no engine runtime nvidia: install it there',
+    ],
+  );
+});

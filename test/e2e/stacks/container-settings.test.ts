@@ -6,9 +6,9 @@ import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { waitFor } from '../support/wait.ts';
-import { BUSYBOX_IMAGE } from './lib/images.ts';
-import { type OneHost, startOneHost } from './lib/one-host.ts';
+import { waitFor } from '../../support/wait.ts';
+import { BUSYBOX_IMAGE } from '../lib/images.ts';
+import { type OneHost, startOneHost } from '../lib/one-host.ts';
 
 /** Prints `ENTRYPOINT CMD` unless they are replaced. */
 const ECHO_IMAGE = 'swarmd-test/echo:1';
