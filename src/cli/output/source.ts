@@ -1,5 +1,5 @@
 /** Formats the state of a stack that follows a git repository. */
-import { problemText, refText, shortCommit } from '../../model/follow/source.ts';
+import { problemLines, problemText, refText, shortCommit } from '../../model/follow/source.ts';
 import { formatDuration } from '../../model/quantities.ts';
 import type { StackView } from '../../model/stack/api.ts';
 
@@ -8,12 +8,12 @@ export function sourceFacts(source: StackView['source']): readonly (readonly [st
   if (source === undefined) return [];
   const { spec, applied, problem, drift, state } = source;
   const each = (label: string, lines: readonly string[]): (readonly [string, string])[] =>
-    lines.map((line) => [label, line.trim()]);
+    lines.map((line) => [label, line]);
   return [
     ['Follows:', `${spec.url}, ${refText(spec)}, every ${formatDuration(spec.intervalMs)}`],
     ['Commit:', `${shortCommit(applied.id)} ${applied.subject}`],
     ['Sync state:', state],
-    ...each('Problem:', problem === undefined ? [] : problemText(problem).split('\n')),
+    ...each('Problem:', problem === undefined ? [] : problemLines(problem)),
     ...each('Drift:', drift),
     ...each('Warning:', applied.warnings),
   ];
@@ -25,9 +25,7 @@ export function sourceNotes({ id, source }: Pick<StackView, 'id' | 'source'>): s
   const { problem, drift, applied } = source;
   const more = drift.length > 1 ? ` (and ${drift.length - 1} more)` : '';
   return [
-    ...(problem === undefined
-      ? []
-      : [`Stack ${id} cannot follow its repository: ${problemText(problem).replace(/\s*\n\s*/g, ' ')}`]),
+    ...(problem === undefined ? [] : [`Stack ${id} cannot follow its repository: ${problemText(problem)}`]),
     ...(drift.length === 0
       ? []
       : [`Stack ${id} differs from commit ${shortCommit(applied.id)}: ${drift[0]}${more}`]),

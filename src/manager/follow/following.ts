@@ -6,6 +6,7 @@ import type { Clock } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { digestOf, tagOf } from '../../model/follow/auto-update.ts';
+import { problemText } from '../../model/follow/source.ts';
 import type { Service } from '../../model/objects.ts';
 import type { FollowContext } from '../api/context.ts';
 import type { Change } from '../state/actions.ts';
@@ -125,7 +126,7 @@ export class Following {
 
   #logChange({ id: stack, before, after }: Change & { readonly table: 'source' }): void {
     if (after?.problem !== undefined)
-      this.#log.warn('a stack cannot follow its repository', { stack, ...after.problem });
+      this.#log.warn('a stack cannot follow its repository', { stack, reason: problemText(after.problem) });
     else if (after !== null && after.applied.id !== before?.applied.id)
       this.#log.info('a stack is at a new commit', { stack, commit: after.applied.id });
   }

@@ -86,6 +86,12 @@ export function refText({ branch, tag }: Pick<SourceSpec, 'branch' | 'tag'>): st
   return branch === '' ? 'default branch' : `branch ${branch}`;
 }
 
-export function problemText({ commit, message }: SourceProblem): string {
-  return commit === '' ? message : `commit ${shortCommit(commit)} is not deployed: ${message}`;
+export function problemLines({ commit, message }: SourceProblem): string[] {
+  const text = commit === '' ? message : `commit ${shortCommit(commit)} is not deployed: ${message}`;
+  return text.split('\n').map((line) => line.trim());
+}
+
+/** The problem in one line, as errors of the API and log fields must be. */
+export function problemText(problem: SourceProblem): string {
+  return problemLines(problem).reduce((text, line) => `${text}${text.endsWith(':') ? '' : ';'} ${line}`);
 }

@@ -11,7 +11,6 @@ import { checkDependencies } from './dependencies.ts';
 import { checkSchedule } from './schedule.ts';
 import { checkTaskSpec } from './task.ts';
 import { checkShares } from './sharing.ts';
-import { pinsDigest } from '../placement/pull-policy.ts';
 
 /** Parses and validates untrusted input as a service spec. Network targets and file IDs may still be names. */
 export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
@@ -38,10 +37,8 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
 function checkAutoUpdate({ autoUpdate, task }: ServiceSpec, problems: Problems): void {
   if (autoUpdate === undefined) return;
   if (task.runtime !== 'docker') problems.push('autoUpdate: a process task has no image to update; omit it');
-  else if (!pinsDigest(task.container.pullPolicy))
-    problems.push(
-      `autoUpdate: it pins the image to a digest, which pull policy ${task.container.pullPolicy} does not; omit one of them`,
-    );
+  else if (task.container.pullPolicy === 'never')
+    problems.push('autoUpdate: with pull policy never, no node could get a new image; omit one of them');
   else if (/(?:^|\/)[^:/]*@/.test(task.container.image))
     problems.push('autoUpdate: the image has a digest but no tag to follow; name its tag');
 }

@@ -76,5 +76,6 @@ test('automatic updates need a tag', () => {
     failure(service(`image: web:1@sha256:${'a'.repeat(64)}\n    ${auto}`)),
     /^compose.yml:4: .*without a digest/,
   );
+  assert.match(failure(service(`{ image: web, pull_policy: never, ${auto} }`)), /pull policy never/);
   assert.match(failure(service(`{ runtime: process, command: run, ${auto} }`)), /x-auto-update/);
 });

@@ -76,7 +76,7 @@ function aLeader(t: TestContext, first: StackDefinition) {
       const commit = { id: commitId(remote.head), subject: 'Change' };
       const { definition } = remote;
       return definition === null
-        ? refuse({ reason: 'InvalidFiles', message: 'invalid', commit: commit.id } as const)
+        ? refuse({ reason: 'InvalidFiles', message: '2 errors:\n  one\n  two', commit: commit.id } as const)
         : ok({ commit, definition, warnings: [] });
     },
   };
@@ -112,7 +112,7 @@ function aLeader(t: TestContext, first: StackDefinition) {
 
 describe('a followed repository', () => {
   test('polls without news write nothing, and an invalid commit is loaded once', async (t) => {
-    const { log, remote, follow, pass, state } = aLeader(t, stackOf(web('a')));
+    const { log, remote, follow, pass, api, state } = aLeader(t, stackOf(web('a')));
     await follow();
     const written = log.batches.length;
     await pass(5);
@@ -120,6 +120,10 @@ describe('a followed repository', () => {
     Object.assign(remote, { head: 2, definition: null });
     await pass(5);
     assert.deepEqual([state(), remote.loads, log.batches.length], ['failed', 2, written + 1]);
+    await assert.rejects(api('source.sync', { stack: 'shop' }), {
+      code: 'COMPOSE',
+      message: 'commit 222222222222 is not deployed: 2 errors: one; two',
+    });
     remote.head = 1;
     await pass(1);
     assert.equal(state(), 'synced');
