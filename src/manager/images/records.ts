@@ -124,7 +124,7 @@ export function locateImage(view: StateView, digest: string): ImageLocation {
       'the cluster no longer has this image; build it again, or push it with "swarmd image push"';
     throw new SwarmdError('NOT_FOUND', message);
   }
-  const holders = nodesAmong(view, image.holders);
+  const holders = nodesAmong(view, rankedHolders(view, image.holders));
   return {
     sizeBytes: image.sizeBytes,
     sources: holders.filter(isNodeUp).flatMap(({ id, description, manager, rpcAddress }) => {

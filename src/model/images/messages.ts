@@ -37,7 +37,7 @@ export interface ImageSource {
 
 export interface ImageLocation {
   readonly sizeBytes: number;
-  /** The holders that are up. */
+  /** The holders that are up, managers first. */
   readonly sources: readonly ImageSource[];
   /** The host names of the others. */
   readonly down: readonly string[];

@@ -198,9 +198,9 @@ export class NodeImages {
     const work = async ({ signal: shared }: AbortController, report: OnProgress): Promise<void> => {
       const location = (await this.#call(LOCATE_METHOD, { digest }, shared)) as ImageLocation;
       const others = location.sources.filter(({ nodeId }) => nodeId !== this.#dependencies.nodeId);
-      // Start anywhere, so that the nodes of a deployment spread over the holders.
+      // Any holder first, to spread a deployment over them. Then managers: the ports of workers may all be closed.
       const first = Math.floor(Math.random() * others.length);
-      const sources = [...others.slice(first), ...others.slice(0, first)];
+      const sources = [...others.splice(first, 1), ...others];
       try {
         await this.#fetcher.fetch(digest, { ...location, sources }, shared, ({ hostname }, bytes) =>
           report(downloadText(`from ${hostname}`, bytes, location.sizeBytes)),

@@ -28,6 +28,7 @@ import {
   HEARTBEAT_PERIODS_MAX,
   keepaliveExtraSilenceMs,
 } from '../../../src/manager/dispatcher/core/heartbeat-period.ts';
+import { IMAGES_MAX, UNUSED_NAMED_MS, UNUSED_UNNAMED_MS } from '../../../src/manager/images/plan.ts';
 import { CALL_RETRY_MS, LEADER_WAIT_MS } from '../../../src/manager/leader-forwarder.ts';
 import { CHECKPOINT_BYTES_MAX } from '../../../src/manager/state-machine.ts';
 import { BATCH_ACTIONS_MAX, BATCH_BYTES_MAX } from '../../../src/manager/state/actions.ts';
@@ -71,6 +72,8 @@ import {
 } from '../../../src/pki/certificate-authority.ts';
 import { defaultLimits } from '../../../src/rpc/limits.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS } from '../../../src/worker/core/probes.ts';
+import { RESERVED_BYTES } from '../../../src/worker/images/store.ts';
+import { FETCH_SILENCE_MS } from '../../../src/worker/images/transfer.ts';
 import { PULL_SILENCE_MS } from '../../../src/worker/runtime/docker/image.ts';
 import { LOG_LINE_BYTES_MAX } from '../../../src/worker/runtime/log-lines.ts';
 import { PROCESS_LOG_BYTES_MAX } from '../../../src/worker/runtime/process/logs.ts';
@@ -161,6 +164,11 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'the removed dependants of a removed service': `${time(REMOVAL_WAIT_MS)} plus their stop grace period`,
     'a new task in an update': time(UPDATE_START_DEADLINE_MS),
     "a task's published ports to open": time(LISTEN_WAIT_MS),
+    'images in a cluster': count(IMAGES_MAX),
+    'disk space that images leave free': size(RESERVED_BYTES),
+    'an unused image that has a name': time(UNUSED_NAMED_MS),
+    'an unused image without a name': time(UNUSED_UNNAMED_MS),
+    'a holder that sends nothing': time(FETCH_SILENCE_MS),
     'an image pull without progress': time(PULL_SILENCE_MS),
     'an API call, for a leader': time(LEADER_WAIT_MS),
     'an API call whose leader was lost': time(CALL_RETRY_MS),
