@@ -21,7 +21,8 @@ export function encodeOnce(list: readonly unknown[]): void {
 
 /** Encodes a value of plain data (objects, arrays, strings, numbers, bytes). Throws what the encoder throws. */
 export function encodeValue(value: unknown): Uint8Array {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) {
+  // The entries of a byte array would be one pair for each byte.
+  if (typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value)) {
     const members = Object.entries(value);
     if (members.length < 16 && members.some(([, member]) => isShared(member))) return encodeMembers(members);
   }
