@@ -5,8 +5,11 @@ import type { ServiceSpec } from '../spec.ts';
 import type { ClusterImage } from './objects.ts';
 import { clusterDigest, clusterReference, imageName } from './reference.ts';
 
+/** What resolving needs to know of an image. */
+export type NamedImage = Pick<ClusterImage, 'id' | 'names' | 'platform'>;
+
 /** The image that has this name. A reference with a digest is no name. */
-export function imageNamed(images: Iterable<ClusterImage>, image: string): ClusterImage | undefined {
+export function imageNamed<T extends NamedImage>(images: Iterable<T>, image: string): T | undefined {
   if (image.includes('@') || imageReferenceProblem(image) !== null) return undefined;
   const name = imageName(image);
   for (const one of images) if (one.names.includes(name)) return one;
@@ -15,7 +18,7 @@ export function imageNamed(images: Iterable<ClusterImage>, image: string): Clust
 
 /** The exact reference and the platform for a name or a cluster reference; null for an image of a registry. */
 export function exactImage(
-  images: readonly ClusterImage[],
+  images: readonly NamedImage[],
   image: string,
 ): { readonly image: string; readonly platforms: readonly ClusterImage['platform'][] } | null {
   const digest = clusterDigest(image);
@@ -33,7 +36,7 @@ export function exactImage(
  */
 export function withExactImages(
   spec: ServiceSpec,
-  images: readonly ClusterImage[],
+  images: readonly NamedImage[],
   current?: ServiceSpec,
 ): ServiceSpec {
   const kept = current === undefined ? [] : containersOf(current.task).map(({ image }) => image);

@@ -213,6 +213,9 @@ it('a list that many messages carry is encoded once, and reads the same', () => 
 });
 
 it('bytes are encoded without being enumerated', () => {
-  const bytes = Object.defineProperty(Buffer.from('abc'), 'probe', { enumerable: true, get: () => assert.fail() });
+  const bytes = Object.defineProperty(Buffer.from('abc'), 'probe', {
+    enumerable: true,
+    get: () => assert.fail(),
+  });
   assert.deepEqual(decodeValue(encodeValue(bytes)), { ok: true, value: Buffer.from('abc') });
 });

@@ -75,11 +75,7 @@ export async function buildImages(
   const signal = cli.interrupt;
   const builds = inBuildOrder(plan.builds);
   await requireClusterImages(api, signal);
-  if (options.dryRun === true) {
-    for (const { image } of builds.keys())
-      printError(cli, `would build ${image}; a new image updates its services`);
-    return plan;
-  }
+  if (options.dryRun === true) return await previewBuilds(cli, api, plan);
   await runBuilds(cli, command, builds, options);
   const pushed = new Map<string, ImageView>();
   for (const build of builds.keys()) {
@@ -90,6 +86,18 @@ export async function buildImages(
   }
   const services = plan.services.map((spec) => withExactImages(spec, [...pushed.values()]));
   return { ...plan, services };
+}
+
+/** The plan with the images of the last builds. One that was never built gets a placeholder, so no registry is asked. */
+async function previewBuilds(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<StackPlan> {
+  const names = plan.builds.map(({ image }) => imageName(image));
+  printError(
+    cli,
+    `would build ${names.join(', ')}; an image that comes out different also updates its services`,
+  );
+  const unbuilt = { id: `sha256:${'0'.repeat(64)}`, names, platform: { os: '', architecture: '' } };
+  const images = [...(await listPushed(api, cli.interrupt)), unbuilt];
+  return { ...plan, services: plan.services.map((spec) => withExactImages(spec, images)) };
 }
 
 async function runBuilds(

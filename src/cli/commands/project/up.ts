@@ -4,7 +4,7 @@ import { helpGroups, type Run, type SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
-import { buildImages } from '../image/build.ts';
+import { buildImages, keepBuiltImages } from '../image/build.ts';
 import { prepareBinds } from '../stack/binds.ts';
 import { loadSources, PROFILE } from '../stack/compose-files.ts';
 import { deployOptionsOf, REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
@@ -53,7 +53,9 @@ async function up(cli: CliEnv, command: SwarmdCommand): Promise<number> {
     if (!prune) await warnOfOrphans(cli, api, loaded);
     if (!options.dryRun) await rejectRunningCompose(cli, endpoint, loaded.name);
     const placed = await keepWithData(cli, api, endpoint, loaded);
-    const plan = flags.build ? await buildImages(cli, command, api, placed, options) : placed;
+    const plan = flags.build
+      ? await buildImages(cli, command, api, placed, options)
+      : await keepBuiltImages(cli, api, placed);
     await prepareBinds(cli, api, plan, { isRemote: isRemote(endpoint), isDryRun: options.dryRun });
     return await deployStack(cli, api, plan, options);
   });
