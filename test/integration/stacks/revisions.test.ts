@@ -6,10 +6,10 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { commandOf, releaseTree } from '../support/release.ts';
-import { swarmdCommand } from '../support/swarmd-command.ts';
-import { waitFor } from '../support/wait.ts';
-import { LocalCluster, NODE_FLAGS, publishedPort, waitUntilReady } from './lib/cluster.ts';
+import { commandOf, releaseTree } from '../../support/release.ts';
+import { swarmdCommand } from '../../support/swarmd-command.ts';
+import { waitFor } from '../../support/wait.ts';
+import { LocalCluster, NODE_FLAGS, publishedPort, waitUntilReady } from '../lib/cluster.ts';
 
 const cluster = new LocalCluster();
 after(() => cluster.remove());
