@@ -14,6 +14,9 @@ import { substitute, type Lookup } from './substitute.ts';
  */
 export type EnvFormat = 'compose' | 'raw' | 'compose-or-raw';
 
+/** Maximum number of characters that variables add to one file; lines such as `A=$A$A` double a value. */
+export const ENV_EXPANSION_MAX = 1024 * 1024;
+
 export interface Assignment {
   readonly name: string;
   readonly value: string;
@@ -79,6 +82,7 @@ function parseStatements(text: string, known: Lookup, earlier: Lookup): Parsed<E
   const notes: string[] = [];
   const cursor: Cursor = { text, at: 0, line: 1 };
   let valueEndLine = 0;
+  let expanded = 0;
   while (cursor.at < text.length) {
     if (take(cursor, GAP) !== null) continue;
     const { line } = cursor;
@@ -98,6 +102,9 @@ function parseStatements(text: string, known: Lookup, earlier: Lookup): Parsed<E
       if (filled.value.unset.length > 0)
         notes.push(`line ${line}: ${name} uses a variable that is not set; ${LITERAL}`);
       value = filled.value.text;
+      expanded += Math.max(0, value.length - template.length);
+      if (expanded > ENV_EXPANSION_MAX)
+        return refuse(`line ${line}: variables expand to more than ${ENV_EXPANSION_MAX} characters`);
       valueEndLine = cursor.line;
     }
     if (value === undefined) continue;

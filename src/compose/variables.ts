@@ -28,13 +28,15 @@ export function withVariableFiles(outer: Variables, files: readonly VariablesFil
   const notes: string[] = [];
   for (const { file, content } of files) {
     const read = parseEnvFile(content, 'compose', outer.environment, (name) => values.get(name));
-    if (!read.ok) return refuse(`${file}: ${read.reason}`);
-    for (const { name, value } of read.value.assignments) {
-      values.set(name, value);
-      former.set(name, value);
-    }
-    for (const [name, value] of formerVariables(content, outer.formerEnvironment)) former.set(name, value);
-    notes.push(...read.value.notes.map((note) => `${file}: ${note}`));
+    const earlier = formerVariables(content, outer.formerEnvironment);
+    // A file that 0.1.0 deployed must still deploy, such as one with `DIR='C:\'`.
+    if (!read.ok && (earlier.size === 0 || read.missing !== undefined))
+      return refuse(`${file}: ${read.reason}`);
+    const pairs = read.ok ? read.value.assignments.map(({ name, value }) => [name, value] as const) : earlier;
+    for (const [name, value] of pairs) values.set(name, value);
+    for (const [name, value] of [...pairs, ...earlier]) former.set(name, value);
+    const own = read.ok ? read.value.notes : [`${read.reason}; the file is read as swarmd 0.1.0 read it`];
+    notes.push(...own.map((note) => `${file}: ${note}`));
   }
   return ok({
     environment: (name) => outer.environment(name) ?? values.get(name),

@@ -83,6 +83,8 @@ const acceptedHere: Readonly<Record<string, string>> = {
   'numeric keys': 'a key that looks like a number is a name',
   'bool key env': 'a key that looks like a boolean is a name',
   '001-example-voting-app-docker-compose-images': SPECIFICATION,
+  '053-compose-go-loader-testdata-extends-depends-on': SPECIFICATION,
+  '155-docs-espocrm-compose': SPECIFICATION,
   '157-docs-influxdb-compose': SPECIFICATION,
   '159-docs-bonita-compose': SPECIFICATION,
   '167-full-stack-fastapi-template-docker-compose': HONOURED,

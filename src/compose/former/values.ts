@@ -94,8 +94,11 @@ function differencesOf(
       field === 'env' ? container.env.map(splitVariable) : Object.entries(container.labels),
     );
     for (const [variable, reading] of former) {
-      // Compose ends a name at a colon. Any other name that is gone was a line of a multi-line value, maybe of a key.
-      if (present.get(variable) === reading.value || !(present.has(variable) || /^\w+:\S+$/.test(variable)))
+      // The last line of a multi-line key in base64 was taken for a name and its padding; a warning must not print it.
+      if (
+        present.get(variable) === reading.value ||
+        (!present.has(variable) && /^=?["']?\s*$/.test(reading.value))
+      )
         continue;
       found.push({ field, variable, ...reading });
     }

@@ -1,6 +1,6 @@
-/** How 0.1.0 read `NAME=value` files. The results only identify values that are already deployed (ADR 49). */
+/** How 0.1.0 read `NAME=value` files. It identifies values that are already deployed (ADR 49). */
 import { decodeText } from '../../base/text-file.ts';
-import { parseRawLines, type Assignment } from '../env-file.ts';
+import { ENV_EXPANSION_MAX, parseRawLines, type Assignment } from '../env-file.ts';
 import { substitute, type Lookup } from '../substitute.ts';
 
 /** The lines of an `env_file`, a `label_file` or a file of options, taken literally; none if 0.1.0 rejected it. */
@@ -26,7 +26,7 @@ export function formerVariables(content: Uint8Array, known: Lookup): ReadonlyMap
       double?.replace(/\\(.)/g, (_whole, character: string) => ESCAPES[character] ?? character) ??
       written.replace(/(^|\s)#.*$/, '').trimEnd();
     const filled = substitute(template, (other) => known(other) ?? variables.get(other), 'former');
-    if (!filled.ok) return new Map();
+    if (!filled.ok || filled.value.text.length > ENV_EXPANSION_MAX) return new Map();
     variables.set(name, filled.value.text);
   }
   return variables;

@@ -148,8 +148,16 @@ function parseEvents(
     const strict = isRewritten ? source : withStrictLayout(source);
     if (strict !== source) return parseEvents(file, strict, true);
     const mark = { file, line: (error.mark?.line ?? 0) + 1, column: (error.mark?.column ?? 0) + 1 };
-    throw composeError(mark, `not valid YAML: ${error.reason}`, { cause: error });
+    throw composeError(mark, `not valid YAML: ${error.reason}${likelyCause(source)}`, { cause: error });
   }
+}
+
+/** What text that was copied from a web page or a chat brings along; '' if there is no sign of that. */
+function likelyCause(source: string): string {
+  if (/^\s*```/.test(source)) return '; remove the ``` lines around the text';
+  const at = source.search(/:\u00A0|^[- ]*\u00A0/m);
+  if (at < 0) return '';
+  return `; line ${source.slice(0, at).split('\n').length} has a no-break space where YAML needs a plain one`;
 }
 
 function lineStartsOf(text: string): number[] {

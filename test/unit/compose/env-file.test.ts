@@ -47,6 +47,7 @@ describe('a file of variables', () => {
 
   it('is refused by line, without showing a password', () => {
     assert.equal(read('A="1\n2"\nhunter 2'), 'line 3 is not NAME=value');
+    assert.match(String(read(`A=a\n${'A=$A$A\n'.repeat(40)}`)), /^line 21: variables expand to more than/);
     assert.equal(read('PASS="hunter2'), 'line 1: unterminated quote');
     assert.equal(read('hunter 2=x', 'raw'), 'line 1: the variable name contains whitespace');
     assert.match(String(read('PASS=hunter${2')), /^line 1: malformed variable after "\$"; [^2]*$/);

@@ -41,6 +41,11 @@ c"
     assert.throws(() => web('    command: [a\n    user: b'), { message: /^compose\.yml:5: not valid YAML/ });
   });
 
+  it('names what was copied along from a web page', () => {
+    assert.throws(() => web('    user:\u00A0a\n    tty: true'), { message: /line 4 has a no-break space/ });
+    assert.throws(() => load('```yaml\nservices: {}\n```'), { message: /remove the ``` lines/ });
+  });
+
   it('may have several documents, which are merged and share anchors', () => {
     const { user, hostname } = web('    user: &u a\n---\n---\nservices: {web: {hostname: *u}}');
     assert.deepEqual([user, hostname], ['a', 'a']);

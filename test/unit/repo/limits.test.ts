@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { it } from 'node:test';
 import { STACK_NAME_MAX } from '../../../src/cli/commands/package/release.ts';
 import { PACKAGE_BYTES_MAX } from '../../../src/compose/package/package.ts';
+import { ENV_EXPANSION_MAX } from '../../../src/compose/env-file.ts';
 import { YAML_NODES_MAX, YAML_TEXT_MAX } from '../../../src/compose/yaml/tree.ts';
 import { RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';
 import { WAITING_CLIENTS_MAX } from '../../../src/dns/forwarder.ts';
@@ -131,6 +132,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'dependencies of a service': count(DEPENDENCIES_MAX),
     'restarts counted in a restart window': count(WINDOW_RESTARTS_MAX),
     'smallest subnet': `/${SUBNET_PREFIX_MAX}`,
+    'text that variables add to a file of variables': size(ENV_EXPANSION_MAX),
     'a compose file': `${size(YAML_TEXT_MAX)}, ${count(YAML_NODES_MAX)} YAML nodes with aliases expanded`,
     'services, networks, secrets and configs of a stack': count(STACK_OBJECTS_MAX),
     'a stack as JSON, with its secrets and configs in base64': size(STACK_REQUEST_BYTES_MAX),

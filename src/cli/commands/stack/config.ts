@@ -24,10 +24,11 @@ export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
     if (flags.composeFile.length === 0)
       throw new UsageError('specify at least one compose file with -c', fullName(self), 1);
     const { renderStack } = await import('../../../compose/render.ts');
-    const input = { ...(await readSources(cli, null, flags)), fallbackName: 'stack' };
+    // Any name will do for validation, but it must not appear in the output as COMPOSE_PROJECT_NAME.
+    const input = await readSources(cli, 'stack', flags);
     const warnings: StackWarning[] = [];
     if (flags.skipInterpolation !== true) warnings.push(...(await loadSources(cli, input, flags)).warnings);
-    const text = renderStack(input, flags.skipInterpolation !== true, warnings);
+    const text = renderStack({ ...input, stack: null }, flags.skipInterpolation !== true, warnings);
     for (const line of new Set(warnings.map(warningText))) printError(cli, `warning: ${line}`);
     printRaw(cli, text);
     return 0;

@@ -49,6 +49,7 @@ export async function applyStack(
   options: DeployOptions,
 ): Promise<Deployed | null> {
   const signal = cli.interrupt;
+  if (!options.prune) await warnOfDisabled(cli, api, plan);
   if (options.atomic || options.digest !== undefined)
     await requireStacks(api, options.atomic ? '--atomic' : '--plan', signal);
   else if (!(await storesStacks(api, signal)))
@@ -56,6 +57,18 @@ export async function applyStack(
   const existing = await api.call('service.list', { stack: plan.name }, { signal });
   const target = await targetOf(cli, api, plan, existing, options);
   return await applyTarget(cli, api, target, { services: plan.services, existing }, options);
+}
+
+/** A deployed service whose profile is not active no longer follows the files. */
+async function warnOfDisabled(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<void> {
+  if (plan.disabledServices.length === 0) return;
+  const disabled = new Set(plan.disabledServices);
+  for (const { spec } of await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt }))
+    if (disabled.has(spec.name))
+      printError(
+        cli,
+        `warning: ${spec.name} stays as it is, because none of its profiles is active; update it with --profile`,
+      );
 }
 
 /** What the managers need to plan the files, with the images resolved. `existing` are the stack's services. */

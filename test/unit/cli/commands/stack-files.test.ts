@@ -87,6 +87,26 @@ services:
     });
 });
 
+describe('stack config', () => {
+  it('still reads a file of variables that only 0.1.0 accepts', async (t) => {
+    const { write, run } = inDirectory(t, new TestCli());
+    write({ 'a.yml': 'services: {web: {image: x, user: $A}}', variables: "A='C:\\'" });
+    const { stdout, stderr } = await run('stack config -c a.yml --env-file variables');
+    assert.match(stdout, /user: '?C:\\/);
+    assert.match(
+      stderr,
+      /^warning: variables: line 1: unterminated quote; the file is read as swarmd 0\.1\.0/,
+    );
+  });
+
+  it("prints the file's name for COMPOSE_PROJECT_NAME, and warns if it has none", async (t) => {
+    const { write, run } = inDirectory(t, new TestCli());
+    write({ 'a.yml': 'services: {web: {image: x, user: $COMPOSE_PROJECT_NAME}}', 'b.yml': 'name: shop' });
+    assert.match((await run('stack config -c a.yml -c b.yml')).stdout, /user: shop/);
+    assert.match((await run('stack config -c a.yml')).stderr, /COMPOSE_PROJECT_NAME is not set/);
+  });
+});
+
 describe('an unread .env', () => {
   it('is a warning only where it would change a value', async (t) => {
     const { write, run } = inDirectory(t, new TestCli());
@@ -117,7 +137,7 @@ for (const [store, start] of [
         'old.yml': `services:
   web:
     image: x
-    environment: {PASS: '"hunter2"', ID: "1234567890123456800", "Log:Level": all, PORT: "80"}
+    environment: {PASS: '"hunter2"', ID: "1234567890123456800", "Log:Level": all, PORT: "80", c2VjcmV0: '="'}
     labels: {owner: "'ann'"}
     command: [echo]
     volumes: ["data:/d"]
@@ -132,7 +152,7 @@ volumes: {data: {name: app_data}}`,
     volumes: ["data:/d"]
   fresh: *web
 volumes: {data: {name: "\${COMPOSE_PROJECT_NAME:-app}_data"}}`,
-        'app.env': 'PASS="hunter2"\nLog:Level=all\nPORT="81"\n',
+        'app.env': 'PASS="hunter2"\nLog:Level=all\nPORT="81"\nKEY="a\nc2VjcmV0=="\n',
         labels: "owner='ann'",
       });
       const values = (name: string): unknown[] => {
@@ -146,11 +166,12 @@ volumes: {data: {name: "\${COMPOSE_PROJECT_NAME:-app}_data"}}`,
           stderr,
           /warning: app\.env:1: s_web keeps its deployed value of PASS, .*write it without quotes/,
         );
-        assert.doesNotMatch(stderr, /hunter2|s_fresh keeps/);
-        const kept = 'ID=1234567890123456800 Log:Level=all Log=Level=all PASS="hunter2" PORT=81';
+        assert.doesNotMatch(stderr, /hunter2|c2VjcmV0|s_fresh keeps/);
+        const kept =
+          'ID=1234567890123456800 KEY=a\nc2VjcmV0== Log:Level=all Log=Level=all PASS="hunter2" PORT=81';
         assert.deepEqual(values('s_web'), [kept, "'ann'", 'echo', 'app_data']);
       }
-      const fresh = 'ID=1234567890123456789 Log=Level=all PASS=hunter2 PORT=81';
+      const fresh = 'ID=1234567890123456789 KEY=a\nc2VjcmV0== Log=Level=all PASS=hunter2 PORT=81';
       assert.deepEqual(values('s_fresh'), [fresh, 'ann', 'echo #1', 's_data']);
       for (const line of ['PASS=hunter2', 'PASS="hunter2"']) {
         write({ 'app.env': line });
@@ -182,7 +203,7 @@ volumes: {data: {name: "\${COMPOSE_PROJECT_NAME:-app}_data"}}`,
       const { write, run, container } = inDirectory(t, await start(t));
       write({ 'compose.yml': 'services: {web: {image: x}, debug: {image: y, profiles: [debug]}}' });
       await run('stack deploy -c compose.yml --profile debug s');
-      await run('stack deploy -c compose.yml s');
+      assert.match((await run('stack deploy -c compose.yml s')).stderr, /s_debug stays as it is/);
       assert.equal(container('s_debug').image, 'y');
       assert.match((await run('stack deploy -c compose.yml --prune s')).stdout, /Removing service s_debug/);
     });
