@@ -145,6 +145,8 @@ test('property: generated specs come back as they are', () => {
         const { task, ...rest } = withContainer(base, changes);
         const spec = { ...rest, task: { ...task, resources: { ...task.resources, limits: limit } } };
         fc.pre(parseServiceSpec(spec).ok);
+        // A process has no entrypoint to clear, so no file gives it an empty one.
+        fc.pre(task.runtime === 'docker' || changes.command?.length !== 0);
         const configs = full.configs.map((one) =>
           one.templating ? one : { ...one, data: Buffer.from(content).toString('base64') },
         );
