@@ -4,11 +4,10 @@ import type { NodeId } from '../../model/ids.ts';
 import { LOCATE_METHOD, REGISTER_METHOD, REPORT_METHOD } from '../../model/images/messages.ts';
 import type { ImageView } from '../../model/images/objects.ts';
 import { parseLocateRequest, parseRegistration, parseReport } from '../../model/validation/images.ts';
-import type { RpcContext, RpcHandlers } from '../../rpc/types.ts';
+import type { PeerIdentity, RpcContext, RpcHandlers } from '../../rpc/types.ts';
 import { commitLatest } from '../api/commit.ts';
 import type { ApiContext } from '../api/context.ts';
 import type { LeaderForwarder } from '../leader-forwarder.ts';
-import type { BlockedNodes } from '../membership/errors.ts';
 import { holderChanges, inspectImage, locateImage, registration, released, untagging } from './records.ts';
 
 export async function untagImage(
@@ -23,7 +22,7 @@ export async function untagImage(
 }
 
 export interface ImageCallDependencies {
-  readonly blocked: BlockedNodes;
+  readonly blocked: { rejectIfBlocked(peer: PeerIdentity): void };
   readonly calls: LeaderForwarder;
   readonly raft: { readIndex(signal: AbortSignal): Promise<unknown> };
   api(): ApiContext;

@@ -40,6 +40,8 @@ export async function startEngineCluster(
     const { host } = engine;
     const address = `unix://${engine.socketPath}`;
     const daemon = new Daemon(host, 'node');
+    // Three engines and their nodes share the machine.
+    daemon.readyTimeoutMs = 90_000;
     const flags = ['--advertise-addr', host.address, '--engine-host', address];
     const [first] = nodes;
     if (first === undefined) await daemon.start('init', ...flags);
