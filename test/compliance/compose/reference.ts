@@ -113,7 +113,7 @@ function comparable({ services, networks, secrets, configs, builds }: StackPlan)
     networks,
     secrets: secrets.filter(isUsed),
     configs: configs.filter(isUsed),
-    builds: builds.map(({ recipe }) => recipe).sort(byText),
+    builds: Object.fromEntries(builds.map(({ key, recipe }) => [key, recipe])),
   };
   // Compose prints the default directory of a secret or config, and a mount's target without a trailing slash.
   const text = JSON.stringify(stack)
