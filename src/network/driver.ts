@@ -8,73 +8,26 @@
  * - Nothing that swarmd did not create is removed.
  */
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
-import type { Clock, Timer } from '../base/clock.ts';
-import type { Logger } from '../base/log.ts';
+import type { Timer } from '../base/clock.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
 import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import { AttachedContainers } from './attached-containers.ts';
-import type { CommandRunner } from './kernel/commands.ts';
-import type { KernelExecutor } from './kernel/executor.ts';
-import type { EngineNetwork, EngineNetworks } from './engine-networks.ts';
+import type { EngineNetwork } from './engine-networks.ts';
 import { HostFirewall } from './host-firewall.ts';
-import type { KernelView } from './kernel/view.ts';
 import type { KernelEvent, KernelMonitor } from './kernel/monitor.ts';
-import type { NftSession } from './kernel/nft/session.ts';
 import { DriftRepair } from './drift.ts';
 import { applySteps } from './steps.ts';
 import { observeNetworks, whilePending } from './observe.ts';
 import { desiredNetworks, networkMtu, planForwarding, planNetworks } from './plan/networks.ts';
-import { tunnelAddress } from './plan/family.ts';
 import { firewallNeeds } from './plan/iptables.ts';
 import { entryId } from './plan/operations.ts';
 import type { DesiredNetworks, NetworkStep, OverlaySettings } from './plan/types.ts';
-import type { NetworkCapabilities } from './capabilities.ts';
 import { ServiceRules } from './service-rules.ts';
 import { taskNetworking } from './task-networking.ts';
-import type { TunnelPeer, Wireguard } from './wireguard.ts';
-
-export interface OverlayOptions {
-  readonly nodeId: string;
-  /** This node's IPv4 data-path address. */
-  readonly address: string;
-  readonly capabilities: NetworkCapabilities;
-  /** Default {@link DATA_PATH_PORT}. */
-  readonly vxlanPort?: number;
-  /** Interval between periodic full checks. Default 10,000. */
-  readonly checkMs?: number;
-  /**
-   * A network prepared for a task is kept at least this long, even if it is not in the routing state. Default 60,000.
-   */
-  readonly preparedKeepMs?: number;
-  /** Whether tasks use the DNS server on their gateway. Default: true in overlay mode. */
-  readonly gatewayDns?: boolean;
-  /** Whether `kernel/iproute/bridges.ts` creates the bridges instead of an engine. Default false. */
-  readonly ownBridges?: boolean;
-  /** Whether queries to the gateways are redirected to the DNS server's bridge ports. Default false. */
-  readonly redirectsDns?: boolean;
-}
-
-export interface OverlayDependencies {
-  /** Null if the node creates no networks. */
-  readonly engine: EngineNetworks | null;
-  readonly commands: CommandRunner;
-  readonly executor: KernelExecutor;
-  readonly view: KernelView;
-  /** Null if WireGuard is unavailable; encrypted networks then fail. */
-  readonly wireguard: Wireguard | null;
-  /** Null disables service rules, whatever the capabilities. */
-  readonly nft: NftSession | null;
-  /** Starts a kernel monitor. If null, only the periodic check detects drift. */
-  readonly monitor: ((listener: (event: KernelEvent) => void) => KernelMonitor) | null;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /** Published ports, such as `tcp/80`, that another program has bound. Call `refresh` when they change. */
-  readonly foreignPorts?: () => ReadonlySet<string>;
-  /** Called after a pass that may have changed the node's addresses or whether virtual IPs work. */
-  readonly onChange?: () => void;
-}
+import { syncTunnel } from './tunnel.ts';
+import type { OverlayDependencies, OverlayOptions } from './overlay-options.ts';
 
 /** State of one network on the node. */
 export interface NetworkStatus {
@@ -317,7 +270,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     const applied = this.#applied;
     // Set before the work, so that a `reconcile` during this pass can reset it and force another full pass.
     this.#applied = desired;
-    await this.#syncTunnel();
+    await syncTunnel(this.#assignedNetworks(), this.#settings, this.#deps, this.#closing.signal);
     const forwardingSteps = applied === null ? null : planForwarding(applied, desired);
     const listing = forwardingSteps === null ? this.#deps.engine?.list(this.#closing.signal) : undefined;
     if (listing !== undefined && (await this.#routeUntil(listing))) {
@@ -386,27 +339,6 @@ export class OverlayNetworks implements TaskNetworkProvider {
   async #syncForwarding(desired: DesiredNetworks): Promise<void> {
     const forwardingSteps = this.#built === null ? null : planForwarding(this.#built, desired);
     if (forwardingSteps !== null && (await this.#apply(forwardingSteps)).size === 0) this.#built = desired;
-  }
-
-  /** Configures the WireGuard tunnel, before the encrypted networks that need it. */
-  async #syncTunnel(): Promise<void> {
-    const { wireguard, logger } = this.#deps;
-    const { signal } = this.#closing;
-    if (wireguard === null || signal.aborted) return;
-    const peers = new Map<string, TunnelPeer>();
-    const encrypted = [...this.#assignedNetworks()].filter((network) => network.encrypted === true);
-    for (const { nodeId, address, wireguardKey: key } of encrypted.flatMap((network) => network.peers)) {
-      if (key !== undefined) peers.set(nodeId, { address, key, tunnel: tunnelAddress(nodeId) });
-    }
-    try {
-      const { nodeId, pathMtu } = this.#settings;
-      const sorted = [...peers.values()].toSorted((a, b) => (a.tunnel < b.tunnel ? -1 : 1));
-      if (encrypted.length > 0) await wireguard.configure(tunnelAddress(nodeId), pathMtu, sorted, signal);
-      else await wireguard.remove(signal);
-    } catch (error) {
-      if (!signal.aborted)
-        logger.warn('failed to configure WireGuard; encrypted networks cannot reach other nodes', { error });
-    }
   }
 
   async #syncFirewall(check: boolean): Promise<void> {

@@ -7,7 +7,8 @@ import { defaultTaskSpec } from '../../../src/model/defaults.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
 import { type CommandRunner, systemCommands } from '../../../src/network/kernel/commands.ts';
-import { type OverlayOptions, OverlayNetworks } from '../../../src/network/driver.ts';
+import { OverlayNetworks } from '../../../src/network/driver.ts';
+import type { OverlayOptions } from '../../../src/network/overlay-options.ts';
 import type { KernelEvent } from '../../../src/network/kernel/monitor.ts';
 import type {
   EngineNetwork,
