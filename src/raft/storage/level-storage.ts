@@ -11,41 +11,21 @@
  *   LevelDB itself silently skips damaged parts of its journal.
  */
 import type { SwarmdError } from '../../base/errors.ts';
-import type { Entry, HardState, Snapshot } from '../core/types.ts';
-import {
-  entriesBefore,
-  entriesFrom,
-  entryIndexOf,
-  entryKey,
-  HARD_STATE_KEY,
-  META_KEY,
-  SNAPSHOT_KEY,
-} from './keys.ts';
-import {
-  eraseReplaced,
-  type LogDatabase,
-  openDatabase,
-  type Operation,
-  READ_AHEAD_BYTES,
-} from './level-database.ts';
+import type { HardState, Snapshot } from '../core/types.ts';
+import { entriesBefore, entryKey, HARD_STATE_KEY, META_KEY, SNAPSHOT_KEY } from './keys.ts';
+import { eraseReplaced, type LogDatabase, openDatabase, type Operation } from './level-database.ts';
 import { WriteWatermark, lossSince, readWatermark } from './write-watermark.ts';
 import {
-  decodeEntry,
-  decodeHardState,
-  decodeMeta,
-  decodeSnapshotRecord,
   encodeHardState,
   encodeMeta,
   encodeSnapshotRecord,
-  type HardStateRecord,
   type SnapshotRecord,
   STORAGE_FORMAT,
-  termProblem,
 } from './records.ts';
-import { entryRecord, decryptedEntry, reencryptedRecord } from './encrypted-entries.ts';
+import { entryRecord, reencryptedRecord } from './encrypted-entries.ts';
 import { type LogKeys, Sealer } from './encryption.ts';
 import { SnapshotFiles, type SnapshotStates } from '../snapshot/files.ts';
-import { damaged, openError, requireReadableFormat, storageError } from './storage-error.ts';
+import { damaged, openError, storageError } from './storage-error.ts';
 import {
   type LogBatch,
   type RaftStorage,
@@ -54,11 +34,11 @@ import {
   sizeOf,
   type StoredState,
 } from './interface.ts';
+import { LogReader } from './log-reader.ts';
 import { TermRuns } from './term-runs.ts';
 
 /** Keys deleted per batch, so that deletions do not delay log writes for long. */
 const DELETES_PER_BATCH = 500;
-const READ_AHEAD = 1000;
 /** Entries re-encrypted per batch. Appends wait during each batch. */
 const RESEALS_PER_BATCH = 100;
 
@@ -230,7 +210,8 @@ export class LevelStorage implements RaftStorage {
   }
 
   async #load(): Promise<StoredState> {
-    const memberId = await this.#loadOwner();
+    const reader = new LogReader(this.#directory, this.#db, this.#sealer);
+    const memberId = await this.#loadOwner(reader);
     const watermark = this.#watermark === null ? null : readWatermark(this.#directory);
     if (memberId === null) {
       const loss = lossSince(watermark, { writes: 0, lastIndex: 0 });
@@ -244,13 +225,16 @@ export class LevelStorage implements RaftStorage {
         snapshot: null,
       };
     }
-    const record = await this.#loadSnapshot();
-    const stored = await this.#loadHardState();
+    const record = await this.#loadSnapshot(reader);
+    const stored = await reader.hardState();
     const loss = lossSince(watermark, stored);
     if (loss !== null) throw damaged(this.#directory, loss);
     const compactedIndex = record?.compactedIndex ?? 0;
     const compactedTerm = record?.compactedTerm ?? 0;
-    const entries = await this.#loadEntries(compactedIndex, compactedTerm, stored.lastIndex);
+    const { entries, beyond } = await reader.entries(compactedIndex, compactedTerm, stored.lastIndex);
+    this.#terms.set(compactedIndex, compactedTerm);
+    for (const { index, term } of entries) this.#terms.set(index, term);
+    await this.#remove(beyond.map(entryKey));
     const { hardState } = stored;
     const lastIndex = compactedIndex + entries.length;
     if (hardState.commit > lastIndex)
@@ -269,83 +253,20 @@ export class LevelStorage implements RaftStorage {
     };
   }
 
-  async #loadOwner(): Promise<number | null> {
-    const bytes = await this.#get(META_KEY);
-    if (bytes === null) {
-      const keys = this.#db.keys({ limit: 1 });
-      const anything = await keys.nextv(1);
-      await keys.close();
-      if (anything.length > 0) throw damaged(this.#directory, 'the record of its owner is missing');
-      return null;
-    }
-    const meta = decodeMeta(bytes);
-    if (meta === null) throw damaged(this.#directory, 'the record of its owner is damaged');
-    requireReadableFormat(this.#directory, meta.version);
+  async #loadOwner(reader: LogReader): Promise<number | null> {
+    const meta = await reader.owner();
+    if (meta === null) return null;
     if (meta.version < STORAGE_FORMAT)
       await this.#write([{ type: 'put', key: META_KEY, value: encodeMeta(meta.memberId) }]);
     return meta.memberId;
   }
 
-  async #loadSnapshot(): Promise<SnapshotRecord | null> {
-    const bytes = await this.#get(SNAPSHOT_KEY);
-    if (bytes === null) return null;
-    const record = decodeSnapshotRecord(bytes);
-    if (record === null) throw damaged(this.#directory, 'the snapshot record is damaged');
+  async #loadSnapshot(reader: LogReader): Promise<SnapshotRecord | null> {
+    const record = await reader.snapshot();
+    if (record === null) return null;
     this.#snapshot = record;
     this.#nextSnapshotId = record.id + 1;
     return record;
-  }
-
-  async #loadHardState(): Promise<HardStateRecord> {
-    const bytes = await this.#get(HARD_STATE_KEY);
-    const stored = bytes === null ? null : decodeHardState(bytes);
-    if (stored === null) throw damaged(this.#directory, 'the record of term and vote is missing or damaged');
-    return stored;
-  }
-
-  async #loadEntries(compactedIndex: number, compactedTerm: number, lastIndex: number): Promise<Entry[]> {
-    const entries: Entry[] = [];
-    const beyond: number[] = [];
-    let term = compactedTerm;
-    this.#terms.set(compactedIndex, compactedTerm);
-    const iterator = this.#db.iterator({
-      ...entriesFrom(compactedIndex + 1),
-      highWaterMarkBytes: READ_AHEAD_BYTES,
-    } as object);
-    try {
-      for (;;) {
-        const page = await iterator.nextv(READ_AHEAD);
-        if (page.length === 0) break;
-        for (const [key, value] of page) {
-          const index = entryIndexOf(key);
-          if (index === null) throw damaged(this.#directory, 'a key of the log is damaged');
-          if (index > lastIndex) {
-            // Never acknowledged: the record of the last index is written in the same batch.
-            beyond.push(index);
-            continue;
-          }
-          const expected = compactedIndex + entries.length + 1;
-          if (index !== expected) throw damaged(this.#directory, `entry ${expected} is missing`);
-          const stored = decodeEntry(index, value);
-          if (stored === null) throw damaged(this.#directory, `entry ${index} fails its checksum`);
-          const { previousTerm } = stored;
-          const entry = stored.isSealed ? decryptedEntry(this.#sealer, stored.entry) : stored.entry;
-          if (entry === null)
-            throw damaged(this.#directory, `entry ${index} cannot be decrypted with any key`);
-          const problem = termProblem(entry, previousTerm, term);
-          if (problem !== null) throw damaged(this.#directory, problem);
-          term = entry.term;
-          this.#terms.set(index, term);
-          entries.push(entry);
-        }
-      }
-    } finally {
-      await iterator.close();
-    }
-    const found = compactedIndex + entries.length;
-    if (found < lastIndex) throw damaged(this.#directory, `entry ${found + 1} is missing`);
-    await this.#remove(beyond.map(entryKey));
-    return entries;
   }
 
   async #readState(id: number, chunk: number, into?: Uint8Array): Promise<Uint8Array | null> {
@@ -354,10 +275,6 @@ export class LevelStorage implements RaftStorage {
     } catch (error) {
       throw storageError(this.#directory, 'read', error);
     }
-  }
-
-  async #get(key: Uint8Array): Promise<Uint8Array | null> {
-    return (await this.#db.get(key)) ?? null;
   }
 
   #snapshotAt(index: number, term: number): SnapshotRecord | null {
@@ -394,7 +311,7 @@ export class LevelStorage implements RaftStorage {
       const operations: Operation[] = [];
       for (let index = first; index < end; index++) {
         const key = entryKey(index);
-        const value = reencryptedRecord(this.#sealer, index, (await this.#get(key)) ?? new Uint8Array());
+        const value = reencryptedRecord(this.#sealer, index, (await this.#db.get(key)) ?? new Uint8Array());
         if (value === null) throw damaged(this.#directory, `entry ${index} cannot be re-encrypted`);
         if (value !== 'same') operations.push({ type: 'put', key, value });
       }
