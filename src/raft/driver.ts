@@ -13,10 +13,9 @@
  */
 import { assert, assertNever } from '../base/assert.ts';
 import type { Timer } from '../base/clock.ts';
-import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
+import { errorMessage, type SwarmdError, toSwarmdError } from '../base/errors.ts';
 import { Applier } from './applier.ts';
 import { decodeFrame, receiverOf, senderOf, type SnapshotChunk } from './transport/codec.ts';
-import { Waiters } from './waiters.ts';
 import { soleVoter } from './core/membership.ts';
 import { RaftCore, type Ready } from './core/node.ts';
 import { APPEND_THREAD, APPLY_THREAD, type Message, NOBODY } from './core/types.ts';
@@ -26,22 +25,17 @@ import type { MemberTable } from './members.ts';
 import type {
   DriverStatus,
   FromDriver,
-  MembershipCall,
   NotCommitted,
   RefusedFrames,
   ToDriver,
 } from './transport/thread-messages.ts';
+import { driverStatus, isNews } from './driver-status.ts';
+import { MembershipCalls, stopping } from './membership-calls.ts';
 import { logNotes } from './core-log.ts';
 import { coreConfig, type ResolvedOptions, resolveOptions } from './options.ts';
 import { logFailed, Proposals } from './proposals.ts';
 import { noLeader, Reads } from './reads.ts';
-import {
-  addMember,
-  type MembershipControl,
-  transferWhenRemoved,
-  removeMember,
-  transferLeadership,
-} from './reconfiguration.ts';
+import { transferWhenRemoved } from './reconfiguration.ts';
 import { FastFailover } from './fast-failover.ts';
 import { SnapshotReceiver, SnapshotSender } from './snapshot/transfer.ts';
 import { prepareStorage, type Started } from './startup.ts';
@@ -63,14 +57,11 @@ export class RaftDriver {
   readonly #writer: LogWriter;
   readonly #proposals: Proposals;
   readonly #reads: Reads;
-  /** Membership calls in progress, by id. */
-  readonly #calls = new Map<number, AbortController>();
-  readonly #conditions = new Waiters();
   readonly #applier: Applier;
   readonly #messages: MessageSender;
   readonly #snapshotSender: SnapshotSender;
   readonly #snapshotReceiver: SnapshotReceiver;
-  readonly #control: MembershipControl;
+  readonly #calls: MembershipCalls;
   readonly #failover: FastFailover;
   readonly #defer: (run: () => void) => void;
   #phase: 'running' | 'stopping' | 'stopped' | 'failed' = 'running';
@@ -150,7 +141,15 @@ export class RaftDriver {
     });
     this.#snapshotReceiver = new SnapshotReceiver(memberId, sendTo);
     this.#messages = new MessageSender(this.#core.state, members, deps.transport, this.#snapshotSender);
-    this.#control = this.#createControl();
+    this.#calls = new MembershipCalls(options.promotionLagEntries, {
+      core: this.#core,
+      members,
+      proposals: this.#proposals,
+      isRunning: () => this.#phase === 'running',
+      wake: () => this.#wake(),
+      guard: (run) => this.#guard(run),
+      emit: (message) => deps.emit(message),
+    });
     this.#failover = new FastFailover(this.#core, deps, () => this.#guard(() => this.#core.campaign()));
     this.#status = this.#computeStatus();
   }
@@ -183,9 +182,9 @@ export class RaftDriver {
         if (this.#core.state.leader !== 0) return this.#reads.enqueue(message.id);
         return this.#deps.emit({ kind: 'read-failed', ids: [message.id], error: noLeader('read') });
       case 'call':
-        return void this.#call(message.id, message.call);
+        return void this.#calls.run(message.id, message.call);
       case 'cancel':
-        return this.#calls.get(message.id)?.abort(new SwarmdError('CANCELLED', 'the caller gave up'));
+        return this.#calls.cancel(message.id);
       case 'frame':
         return this.#onFrame(message.frame);
       case 'uninvited':
@@ -223,23 +222,6 @@ export class RaftDriver {
     this.#deps.emit({ kind: 'not-committed', ids, outcome });
   }
 
-  async #call(id: number, call: MembershipCall): Promise<void> {
-    const controller = new AbortController();
-    this.#calls.set(id, controller);
-    const { signal } = controller;
-    let error: Error | null = null;
-    try {
-      if (call.kind === 'add')
-        await addMember(this.#control, call.member, this.#options.promotionLagEntries, signal);
-      else if (call.kind === 'remove') await removeMember(this.#control, call.memberId, signal);
-      else await transferLeadership(this.#control, call.to, signal);
-    } catch (caught) {
-      error = caught instanceof Error ? caught : toSwarmdError(caught);
-    }
-    this.#calls.delete(id);
-    this.#deps.emit({ kind: 'called', id, error });
-  }
-
   /** Counts and drops frames that are malformed, from a force-removed member, or addressed to another member. */
   #onFrame(data: Uint8Array): void {
     const frame = decodeFrame(data);
@@ -271,7 +253,7 @@ export class RaftDriver {
     this.#proposals.refuseQueued('stopping', null);
     this.#proposals.abandon('the node is stopping');
     this.#failReads(noLeader('read'));
-    this.#conditions.rejectAll(stopping());
+    this.#calls.conditions.rejectAll(stopping());
     try {
       await this.#writer.idle();
       await this.#applier.idle();
@@ -323,10 +305,10 @@ export class RaftDriver {
       if (context !== null) this.#core.readIndex(context);
     }
     if (this.#core.hasReady()) this.#handle(this.#core.ready());
-    transferWhenRemoved(this.#control);
+    transferWhenRemoved(this.#calls.control);
     logNotes(this.#deps.log, this.#core.takeNotes());
     this.#publish();
-    this.#conditions.poll();
+    this.#calls.conditions.poll();
     this.#applier.snapshotIfDue();
     const { log, membership } = this.#core.state;
     if (this.#core.hasReady() || this.#proposals.queued > 0) {
@@ -426,32 +408,13 @@ export class RaftDriver {
   // Status.
 
   #computeStatus(): DriverStatus {
-    const { role, term, leader, isLearner, log } = this.#core.state;
-    const shown = role === 'pre-candidate' ? 'candidate' : role;
-    return {
-      role: shown === 'follower' && isLearner ? 'learner' : shown,
-      term,
-      leaderId: leader === 0 ? null : leader,
-      memberId: this.#options.memberId,
-      commitIndex: log.committed,
-      members: this.#members.list,
-      expelled: this.#members.expelled,
-      reach: this.#members.reach,
-      refusedFrames: this.#refusedFrames,
-    };
+    return driverStatus(this.#core.state, this.#options.memberId, this.#members, this.#refusedFrames);
   }
 
   #publish(): void {
     const previous = this.#status;
     const status = this.#computeStatus();
-    const changed =
-      status.role !== previous.role ||
-      status.term !== previous.term ||
-      status.leaderId !== previous.leaderId ||
-      status.members !== previous.members ||
-      status.reach !== previous.reach ||
-      status.refusedFrames !== previous.refusedFrames;
-    if (!changed) return;
+    if (!isNews(previous, status)) return;
     this.#status = status;
     if (previous.role === 'leader' && (status.role !== 'leader' || status.term !== previous.term)) {
       this.#proposals.abandon('leadership was lost while the change was in flight');
@@ -466,31 +429,6 @@ export class RaftDriver {
     if (ids.length > 0) this.#deps.emit({ kind: 'read-failed', ids, error });
   }
 
-  #createControl(): MembershipControl {
-    const { state } = this.#core;
-    return {
-      adding: new Set(),
-      state,
-      members: this.#members,
-      assertRunning: () => {
-        if (this.#phase !== 'running') throw stopping();
-      },
-      until: (check, signal) => {
-        const done = this.#conditions.until(check, signal);
-        this.#wake();
-        return done;
-      },
-      refusal: (change) => this.#core.configChangeRefusal(change),
-      propose: (change) => {
-        if (this.#core.proposeConfigChange(change) === 'dropped') return null;
-        const outcome = this.#proposals.track(state.log.lastIndex(), state.term);
-        this.#wake();
-        return outcome;
-      },
-      transfer: (to: number) => this.#guard(() => this.#core.transferLeadership(to)),
-    };
-  }
-
   #fail(error: unknown): void {
     if (this.#phase === 'failed' || this.#phase === 'stopped') return;
     assert(this.#phase === 'running' || this.#phase === 'stopping', 'a node fails while it lives');
@@ -501,11 +439,7 @@ export class RaftDriver {
     this.#proposals.abandon(logFailed(error));
     this.#failReads(noLeader('read'));
     const fatal = error instanceof Error ? error : toSwarmdError(error);
-    this.#conditions.rejectAll(fatal);
+    this.#calls.conditions.rejectAll(fatal);
     this.#deps.emit({ kind: 'fatal', error: fatal });
   }
-}
-
-function stopping(): SwarmdError {
-  return new SwarmdError('CANCELLED', 'the node is stopping');
 }
