@@ -15,13 +15,7 @@ import { idleTimeoutMs } from '../../model/session/liveness.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../model/objects.ts';
-import type {
-  HeartbeatResponse,
-  ManagerPeer,
-  SessionMessage,
-  SessionRequest,
-} from '../../model/session/messages.ts';
-import { encodeOnce } from '../../rpc/message-pack.ts';
+import type { HeartbeatResponse, ManagerPeer, SessionRequest } from '../../model/session/messages.ts';
 import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
 import { rejectDuplicate } from '../membership/node-claims.ts';
@@ -31,13 +25,13 @@ import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf
 import { nextHeartbeat } from './core/heartbeat-period.ts';
 import { DispatcherCore } from './core/sessions.ts';
 import { StallTimer } from './stall-timer.ts';
-import { managerPeers, sharingParts } from './core/assignments.ts';
+import { managerPeers } from './core/assignments.ts';
 import { type ListenProbe, probeManagers } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
 import { BroadcastPace } from './core/broadcasts.ts';
 import { StatusBatcher } from './status-batcher.ts';
 import { KeepaliveResponder } from './keepalives.ts';
-import { Throttle } from './throttle.ts';
+import { type OpenSession, SessionWriter } from './session-writer.ts';
 import { parseReports, parseSessionRequest, sessionIdOf, withdrawalOf } from './requests.ts';
 
 export interface DispatcherDependencies {
@@ -54,32 +48,6 @@ export interface DispatcherDependencies {
   readonly isListening?: ListenProbe;
 }
 
-type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
-
-interface OpenSession {
-  readonly id: string;
-  readonly nodeId: NodeId;
-  readonly connection: RpcConnection;
-  readonly queue: SessionMessage[];
-  /** Aborts when the session ends. If the reason is a SwarmdError, it is sent to the worker. */
-  readonly over: AbortController;
-  wake: (() => void) | null;
-  /** The token that authorizes the node's next keepalive connection; null if none is on offer. */
-  keepaliveToken: string | null;
-  keepalive: KeepaliveConnection | null;
-}
-
-/** Limit on messages queued for a slow worker. Beyond it the session ends and the worker opens a new one. */
-const SESSION_QUEUE_MAX = 10_000;
-/** A worker that reads no message for this long loses its session. */
-const SESSION_STALL_MS = 30_000;
-/** Large messages written per event loop iteration: about 20 ms of work, where writing to all nodes takes seconds. */
-const LARGE_MESSAGES_PER_ITERATION = 64;
-
-function isLarge(message: SessionMessage): boolean {
-  return message.kind === 'assignments' && message.put.length + message.remove.length > 32;
-}
-
 /** Worker sessions of one term of leadership. */
 export class DispatcherServer {
   readonly #dependencies: DispatcherDependencies;
@@ -89,7 +57,7 @@ export class DispatcherServer {
   readonly #timer: StallTimer;
   #flushPlanned = false;
   readonly #pace = new BroadcastPace();
-  readonly #largeMessages = new Throttle(LARGE_MESSAGES_PER_ITERATION);
+  readonly #writer: SessionWriter;
   readonly #keepalives: KeepaliveResponder;
   /** Set while a broadcast is being delayed. */
   #broadcastTimer: Timer | null = null;
@@ -104,6 +72,17 @@ export class DispatcherServer {
     const { heartbeatMs } = cluster?.spec ?? defaultClusterSpec;
     this.#reports = new StatusBatcher(dependencies.proposer, this.#abort.signal);
     this.#nodes = new NodeWrites(store, dependencies.proposer);
+    this.#writer = new SessionWriter({
+      clock,
+      log: dependencies.log,
+      onDrained: ({ nodeId }) => {
+        // Send the changes that accumulated while the worker was busy.
+        if (this.#core.acceptsAgain(nodeId)) this.#flushSoon();
+      },
+      onSlow: (session) => {
+        if (this.#sessions.get(session.nodeId) === session) this.#sessions.delete(session.nodeId);
+      },
+    });
     this.#keepalives = new KeepaliveResponder(clock, (nodeId, nowMs) =>
       this.#core.keepaliveReceived(nodeId, nowMs),
     );
@@ -155,12 +134,12 @@ export class DispatcherServer {
     const session = this.#sessions.get(after.id);
     if (session === undefined || (before !== null && isDeepStrictEqual(roleOf(before), roleOf(after))))
       return;
-    this.#send(session, roleOf(after));
+    this.#writer.send(session, roleOf(after));
   }
 
   #sendTrust(before: Cluster | null, after: Cluster | null): void {
     if (after === null || (before !== null && isDeepStrictEqual(trustOf(before), trustOf(after)))) return;
-    for (const session of this.#sessions.values()) this.#send(session, trustOf(after));
+    for (const session of this.#sessions.values()) this.#writer.send(session, trustOf(after));
   }
 
   #sendPeers(): void {
@@ -168,7 +147,7 @@ export class DispatcherServer {
     this.#peers = managerPeers(this.#dependencies.store);
     if (JSON.stringify(this.#peers) === before) return;
     for (const session of this.#sessions.values())
-      this.#send(session, { kind: 'managers', managers: this.#peers });
+      this.#writer.send(session, { kind: 'managers', managers: this.#peers });
   }
 
   #flushSoon(): void {
@@ -197,7 +176,7 @@ export class DispatcherServer {
     if (context.signal.aborted) leave();
     session.over.signal.addEventListener('abort', () => session.wake?.(), { once: true });
     try {
-      await this.#pump(session, stream);
+      await this.#writer.pump(session, stream);
     } finally {
       leave();
       context.signal.removeEventListener('abort', leave);
@@ -231,46 +210,21 @@ export class DispatcherServer {
     };
     this.#sessions.set(nodeId, session);
     this.#peers = managerPeers(store);
-    this.#send(session, {
+    this.#writer.send(session, {
       kind: 'welcome',
       sessionId: session.id,
       heartbeatMs: this.#core.heartbeatMs,
       managers: this.#peers,
     });
-    this.#send(session, roleOf(node));
+    this.#writer.send(session, roleOf(node));
     const [cluster] = store.all('cluster');
-    if (cluster !== undefined) this.#send(session, trustOf(cluster));
+    if (cluster !== undefined) this.#writer.send(session, trustOf(cluster));
     for (const message of this.#core.open(store, node, session.id, clock.monotonicMs(), request.takesPeers))
-      this.#sendSet(session, message);
+      this.#writer.sendSet(session, message);
     this.#flushSoon();
     this.#arm();
     log.info('session opened', { node: nodeId, hostname: node.description.hostname });
     return session;
-  }
-
-  /** Writes queued messages as fast as the worker reads them. Throws the error that ended the session, if any. */
-  async #pump(session: OpenSession, stream: RpcStream): Promise<void> {
-    const { signal } = session.over;
-    const { clock } = this.#dependencies;
-    while (!signal.aborted) {
-      const message = session.queue.shift();
-      if (message === undefined) {
-        // Send the changes that accumulated while the worker was busy.
-        if (this.#core.acceptsAgain(session.nodeId)) this.#flushSoon();
-        await new Promise<void>((resolve) => (session.wake = resolve));
-        continue;
-      }
-      if (isLarge(message)) await this.#largeMessages.pass();
-      const stall = clock.setTimer(SESSION_STALL_MS, () => this.#endSlow(session));
-      try {
-        await stream.write(message, signal);
-      } catch (error) {
-        if (!signal.aborted) throw error;
-      } finally {
-        stall.cancel();
-      }
-    }
-    if (signal.reason instanceof SwarmdError) throw signal.reason;
   }
 
   heartbeat(params: unknown, context: RpcContext): HeartbeatResponse {
@@ -413,38 +367,13 @@ export class DispatcherServer {
     for (const { nodeId, sessionId, messages } of sets) {
       const session = this.#sessions.get(nodeId);
       if (session === undefined || session.id !== sessionId) continue;
-      for (const message of messages) this.#sendSet(session, message);
+      for (const message of messages) this.#writer.sendSet(session, message);
     }
     if (broadcast) this.#pace.recordBroadcast(nowMs, sets.length, isUrgent);
     this.#broadcastTimer?.cancel();
     this.#broadcastTimer = this.#core.isBehind
       ? clock.setTimer(this.#pace.nextMs(this.#core.isUrgent) - nowMs, () => this.#flushSoon())
       : null;
-  }
-
-  /** Lists shared between nodes are encoded once, and so are parts shared between tasks. */
-  #sendSet(session: OpenSession, message: AssignmentMessage): void {
-    const sent = sharingParts(message);
-    if (sent === message && message.put.length > 0) encodeOnce(message.put);
-    if (message.remove.length > 0) encodeOnce(message.remove);
-    this.#send(session, sent);
-  }
-
-  #send(session: OpenSession, message: SessionMessage): void {
-    if (session.queue.length >= SESSION_QUEUE_MAX) {
-      this.#endSlow(session);
-      return;
-    }
-    session.queue.push(message);
-    session.wake?.();
-  }
-
-  #endSlow(session: OpenSession): void {
-    this.#dependencies.log.warn('session ended: the worker is too slow', { node: session.nodeId });
-    const error = new SwarmdError('RESOURCE_EXHAUSTED', 'the worker is too slow; open a new session');
-    if (this.#sessions.get(session.nodeId) === session) this.#sessions.delete(session.nodeId);
-    session.queue.length = 0;
-    session.over.abort(error);
   }
 
   #end(nodeId: NodeId | undefined, reason: SwarmdError | null): void {
