@@ -18,16 +18,10 @@ import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../mode
 import { warningNote } from '../../../model/status/texts.ts';
 import { ApiMounts } from './api-mounts.ts';
 import { containerAddress, DockerChannels } from './channels.ts';
-import {
-  containerCreateOptions,
-  type ContainerPlan,
-  type NetworkJoin,
-  networkJoins,
-  NODE_LABEL,
-  TASK_LABEL,
-} from './container-options.ts';
-import { DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
-import { engineError, engineOutage, statusOf } from './errors.ts';
+import { containerCreateOptions, networkJoins, NODE_LABEL, TASK_LABEL } from './container-options.ts';
+import { DockerContainers, PARTIAL } from './containers.ts';
+import { DockerEngine } from './engine.ts';
+import { engineError, engineOutage } from './errors.ts';
 import { DockerExits } from './exits.ts';
 import { GarbageCollector, type KeepTimes } from './garbage-collector.ts';
 import { DockerImages } from './image.ts';
@@ -78,7 +72,6 @@ export interface DockerRuntimeDependencies {
 
 /** Concurrent inspections in `list`. */
 const INSPECT_CONCURRENCY = 8;
-const PARTIAL = '.partial';
 /** Poll interval while a container is being removed. */
 const REMOVAL_POLL_MS = 100;
 /**
@@ -93,6 +86,7 @@ export class DockerRuntime implements Runtime {
   readonly #options: DockerRuntimeOptions;
   readonly #clock: Clock;
   readonly #engine: DockerEngine;
+  readonly #containers: DockerContainers;
   readonly #exits: DockerExits;
   readonly #liveness: DockerLiveness;
   readonly #images: DockerImages;
@@ -125,6 +119,7 @@ export class DockerRuntime implements Runtime {
       },
       onDisconnected: () => this.#liveness.scheduleCheck(),
     });
+    this.#containers = new DockerContainers(this.#engine);
     const isConnected = (): boolean => this.#engine.factsNow !== null;
     this.#liveness = new DockerLiveness({ clock: this.#clock, isConnected, hasProcess });
     this.#exits = new DockerExits(this.#engine, options.dataDir && eventLogPath(options.dataDir));
@@ -164,7 +159,7 @@ export class DockerRuntime implements Runtime {
 
   async collectGarbage(needs: Needs, signal: AbortSignal): Promise<void> {
     await this.#files.keepOnly(async () => {
-      const found = await this.#search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
+      const found = await this.#containers.search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
       // A container that is being created is not listed yet, but its task is assigned.
       return [...found.map(({ Labels }) => Labels[TASK_LABEL] ?? ''), ...needs.tasks];
     }, signal);
@@ -189,13 +184,13 @@ export class DockerRuntime implements Runtime {
 
   /** Cleans up after a failed create, since `remove` is never called for a task without a container. */
   async #dropUnusedFiles(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    if (this.#files.has(taskId) && (await this.#find(taskId, signal)) === null)
+    if (this.#files.has(taskId) && (await this.#containers.find(taskId, signal)) === null)
       await this.#files.remove(taskId, signal);
   }
 
   async #create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     this.#requireVersion(task);
-    const found = await this.#find(task.id, signal);
+    const found = await this.#containers.find(task.id, signal);
     if (found !== null && !found.partial) return;
     // A remapped user cannot access the data directory, which holds the socket for tasks.
     const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
@@ -205,7 +200,7 @@ export class DockerRuntime implements Runtime {
       type === 'volume' && source !== '' ? [source] : [],
     );
     await this.#trackGarbage(task, 'volume', named);
-    if (found !== null) await this.#delete(found.id, signal);
+    if (found !== null) await this.#containers.delete(found.id, signal);
     const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
     const plan = await this.#files.mount({
       taskId: task.id,
@@ -216,17 +211,20 @@ export class DockerRuntime implements Runtime {
     const simple = plan.furtherNetworks.length === 0;
     let id: string;
     try {
-      id = await this.#createContainer(plan, simple ? plan.name : plan.name + PARTIAL, task.id, signal);
+      const created = await this.#containers.create(plan, simple ? plan.name : plan.name + PARTIAL, signal);
+      id = created.id;
+      // The engine warns of limits that the host cannot enforce; show them in the task's status.
+      this.#addNotes(task.id, created.warnings);
     } catch (error) {
       if (this.#apiMounts?.disableAfter(error) !== true) throw error;
       return await this.#create(task, setup, signal);
     }
     this.#addNotes(task.id, warnings.map(warningNote));
     try {
-      if (!simple) await this.#complete(id, plan, signal);
+      if (!simple) await this.#containers.complete(id, plan, signal);
     } catch (error) {
       // If this fails too, the next attempt finds the partial container and removes it.
-      await this.#delete(id, AbortSignal.timeout(5_000)).catch(() => {});
+      await this.#containers.delete(id, AbortSignal.timeout(5_000)).catch(() => {});
       throw error;
     }
     this.#ids.set(task.id, id);
@@ -252,12 +250,7 @@ export class DockerRuntime implements Runtime {
       );
     }
     await this.#files.require(taskId, found.id, signal);
-    const work = (abortSignal: AbortSignal): Promise<unknown> =>
-      this.#container(found.id)
-        .start({ abortSignal } as object)
-        // 304: already running.
-        .catch((error: unknown) => (statusOf(error) === 304 ? null : Promise.reject(error as Error)));
-    await this.#engine.call(`start the container of task ${taskId}`, signal, work, ENGINE_SLOW_CALL_MS);
+    await this.#containers.start(taskId, found.id, signal);
   }
 
   async join(
@@ -269,34 +262,26 @@ export class DockerRuntime implements Runtime {
     const { Id: id, NetworkSettings: now } = await this.#required(taskId, signal);
     for (const one of networkJoins(networking)) {
       if (names.includes(one.network) && !Object.hasOwn(now.Networks, one.network))
-        await this.#connect(id, one, signal);
+        await this.#containers.connect(id, one, signal);
     }
   }
 
   async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
     const found = await this.#known(taskId, signal);
     if (found === null) return;
-    const info = await this.#inspect(found.id, signal);
+    const info = await this.#containers.inspect(found.id, signal);
     if (info === null || !isUp(info)) return;
     this.#exits.stopping(taskId);
     const graceMs = ((info.Config as { StopTimeout?: number }).StopTimeout ?? 10) * 1_000;
-    const work = (abortSignal: AbortSignal): Promise<unknown> =>
-      this.#container(found.id)
-        .stop({ abortSignal } as object)
-        // 304: already stopped; 404: already removed.
-        .catch((error: unknown) =>
-          [304, 404].includes(statusOf(error) ?? 0) ? null : Promise.reject(error as Error),
-        );
-    const limitMs = graceMs + ENGINE_SLOW_CALL_MS;
-    await this.#engine.call(`stop the container of task ${taskId}`, signal, work, limitMs);
+    await this.#containers.stop(taskId, found.id, graceMs, signal);
   }
 
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
     // Removal is asynchronous, and a crash may have left more than one container.
-    let found = await this.#find(taskId, signal);
+    let found = await this.#containers.find(taskId, signal);
     while (found !== null) {
-      await this.#delete(found.id, signal);
-      found = await this.#find(taskId, signal);
+      await this.#containers.delete(found.id, signal);
+      found = await this.#containers.find(taskId, signal);
       if (found !== null) await sleep(this.#clock, REMOVAL_POLL_MS, signal);
     }
     await this.#files.remove(taskId, signal);
@@ -315,12 +300,12 @@ export class DockerRuntime implements Runtime {
   async #currentState(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
     const known = this.#ids.get(taskId);
     if (known !== undefined) {
-      const info = await this.#inspect(known, signal);
+      const info = await this.#containers.inspect(known, signal);
       if (info !== null) return await this.#stateOf(taskId, info, signal);
       this.#ids.delete(taskId);
     }
-    const found = await this.#find(taskId, signal);
-    const info = found === null || found.partial ? null : await this.#inspect(found.id, signal);
+    const found = await this.#containers.find(taskId, signal);
+    const info = found === null || found.partial ? null : await this.#containers.inspect(found.id, signal);
     if (info === null) return this.#exits.pruned(taskId);
     this.#ids.set(taskId, info.Id);
     await this.#apiMounts?.adopt(info, (stopSignal) => this.stop(taskId, stopSignal));
@@ -343,7 +328,7 @@ export class DockerRuntime implements Runtime {
   async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {
     // Fail fast: the engine connection is already retrying.
     if (this.#engine.isDown) throw engineOutage(this.#engine.host, 'it does not answer');
-    const found = await this.#search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
+    const found = await this.#containers.search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
     const ids = found.flatMap(({ Labels }) => parseId<TaskId>(Labels[TASK_LABEL] ?? '') ?? []);
     const states: RuntimeTaskState[] = [];
     for (let i = 0; i < ids.length; i += INSPECT_CONCURRENCY) {
@@ -402,7 +387,7 @@ export class DockerRuntime implements Runtime {
 
   async addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress> {
     const info = await this.#required(taskId, signal);
-    return containerAddress(await networkOwner(info, (id) => this.#inspect(id, signal)), port);
+    return containerAddress(await networkOwner(info, (id) => this.#containers.inspect(id, signal)), port);
   }
 
   async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
@@ -412,7 +397,7 @@ export class DockerRuntime implements Runtime {
 
   async #required(taskId: TaskId, signal: AbortSignal): Promise<Dockerode.ContainerInspectInfo> {
     const found = await this.#known(taskId, signal);
-    const info = found === null ? null : await this.#inspect(found.id, signal);
+    const info = found === null ? null : await this.#containers.inspect(found.id, signal);
     if (info !== null) return info;
     throw new SwarmdError('NOT_FOUND', `task ${taskId} has no container on this node`);
   }
@@ -432,90 +417,13 @@ export class DockerRuntime implements Runtime {
     for (const listener of this.#listeners) listener(taskId);
   }
 
-  #container(id: string): Dockerode.Container {
-    return this.#engine.changes.getContainer(id);
-  }
-
-  async #createContainer(
-    plan: ContainerPlan,
-    name: string,
-    taskId: TaskId,
-    signal: AbortSignal,
-  ): Promise<string> {
-    const { Id, Warnings } = await this.#engine.post<{ Id: string; Warnings: readonly string[] | null }>(
-      `create container ${plan.name}`,
-      signal,
-      { path: '/containers/create', query: { name }, body: plan.body },
-      ENGINE_SLOW_CALL_MS,
-    );
-    // The engine warns of limits that the host cannot enforce; show them in the task's status.
-    this.#addNotes(taskId, Warnings ?? []);
-    return Id;
-  }
-
   #addNotes(taskId: TaskId, notes: readonly string[]): void {
     if (notes.length > 0) this.#notes.set(taskId, new Set([...(this.#notes.get(taskId) ?? []), ...notes]));
-  }
-
-  async #connect(id: string, { network, endpoint }: NetworkJoin, signal: AbortSignal): Promise<void> {
-    const work = (abortSignal: AbortSignal): Promise<unknown> =>
-      this.#engine.changes.getNetwork(network).connect({
-        Container: id,
-        EndpointConfig: endpoint,
-        abortSignal,
-      } as Dockerode.NetworkConnectOptions);
-    const what = `connect container ${id.slice(0, 12)} to network ${network}`;
-    await this.#engine.call(what, signal, work, ENGINE_SLOW_CALL_MS);
-  }
-
-  /** Connects the remaining networks, then gives the container its final name. */
-  async #complete(id: string, plan: ContainerPlan, signal: AbortSignal): Promise<void> {
-    for (const one of plan.furtherNetworks) await this.#connect(id, one, signal);
-    const work = (abortSignal: AbortSignal): Promise<unknown> =>
-      this.#container(id).rename({ name: plan.name, abortSignal });
-    await this.#engine.call(`name container ${plan.name}`, signal, work);
-  }
-
-  async #delete(id: string, signal: AbortSignal): Promise<void> {
-    const work = (abortSignal: AbortSignal): Promise<unknown> =>
-      this.#container(id)
-        .remove({ force: true, v: true, abortSignal } as object)
-        // 404: already removed; 409: removal in progress.
-        .catch((error: unknown) =>
-          [404, 409].includes(statusOf(error) ?? 0) ? null : Promise.reject(error as Error),
-        );
-    await this.#engine.call(`remove container ${id.slice(0, 12)}`, signal, work, ENGINE_SLOW_CALL_MS);
   }
 
   /** A task's container, from the cache if possible. */
   async #known(taskId: TaskId, signal: AbortSignal): Promise<{ id: string; partial: boolean } | null> {
     const id = this.#ids.get(taskId);
-    return id === undefined ? this.#find(taskId, signal) : { id, partial: false };
-  }
-
-  /** Looks up a task's container by label. */
-  async #find(taskId: TaskId, signal: AbortSignal): Promise<{ id: string; partial: boolean } | null> {
-    const [found] = await this.#search([`${TASK_LABEL}=${taskId}`], signal);
-    if (found === undefined) return null;
-    return { id: found.Id, partial: found.Names.some((name) => name.endsWith(PARTIAL)) };
-  }
-
-  #search(labels: readonly string[], signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {
-    const work = (abortSignal: AbortSignal): Promise<Dockerode.ContainerInfo[]> =>
-      this.#engine.reads.listContainers({
-        all: true,
-        filters: JSON.stringify({ label: [TASK_LABEL, ...labels] }),
-        abortSignal,
-      } as Dockerode.ContainerListOptions);
-    return this.#engine.call('list containers', signal, work);
-  }
-
-  async #inspect(id: string, signal: AbortSignal): Promise<Dockerode.ContainerInspectInfo | null> {
-    const work = (abortSignal: AbortSignal): Promise<Dockerode.ContainerInspectInfo | null> =>
-      this.#engine.reads
-        .getContainer(id)
-        .inspect({ abortSignal } as object)
-        .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error)));
-    return this.#engine.call(`inspect container ${id.slice(0, 12)}`, signal, work);
+    return id === undefined ? this.#containers.find(taskId, signal) : { id, partial: false };
   }
 }

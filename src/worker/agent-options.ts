@@ -1,0 +1,52 @@
+/** The options and dependencies of the worker agent (agent.ts). */
+import type { Clock } from '../base/clock.ts';
+import type { Logger } from '../base/log.ts';
+import type { Random } from '../base/random.ts';
+import type { NodeDescription } from '../model/objects.ts';
+import type { ManagerPeer } from '../model/session/messages.ts';
+import type { RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
+import type { ManagerLink } from './connection/manager-link.ts';
+import type { TaskSockets } from './tasks/listening-sockets.ts';
+import type { RoutingState, Runtime, TaskNetworkProvider } from './types.ts';
+import type { WorkerStore } from './store.ts';
+
+export interface AgentOptions {
+  readonly nodeId: string;
+  readonly dataDir: string;
+  /** Address at which other nodes reach this one, without a port. If empty, the manager uses the source address. */
+  readonly nodeAddress: string;
+  /** `host:port` of this node's RPC server. Without it the node cannot be promoted to manager. */
+  readonly rpcAddress?: string;
+  readonly hostname: string;
+  /** `host:port` of managers to try in addition to the stored ones. On a manager, includes its own address. */
+  readonly initialManagers: readonly string[];
+}
+
+export interface AgentDependencies {
+  readonly runtimes: readonly Runtime[];
+  readonly networks: TaskNetworkProvider;
+  connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
+  /** Opens a keepalive connection to a manager. If omitted, only RPC heartbeats are used. */
+  openKeepalive?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+  /** The node's current description. Polled every `DESCRIBE_INTERVAL_MS`; it must not hang. */
+  describe(): Promise<NodeDescription>;
+  /**
+   * Called after each change of networks, services or endpoints; the last state stays in force while disconnected.
+   * Resolves once no new connection is routed by an older state. Must not reject.
+   */
+  onRouting(state: RoutingState): Promise<void>;
+  onManagers(peers: readonly ManagerPeer[]): void;
+  /** The node's desired role. Called for each new session and on every change. */
+  onRole?(role: 'manager' | 'worker', raftId: number): void;
+  /** The trusted roots, and the root that should have issued this node's certificate, in PEM. */
+  onTrust?(rootsPem: string, signingRootPem: string): void;
+  /** Detects when tasks listen on their ports. If omitted, a task is ready as soon as it has started. */
+  readonly sockets?: TaskSockets;
+  /** Defaults to a store in the data directory; the simulator injects its own. */
+  readonly store?: WorkerStore;
+  /** Lets the simulator inject the link of an earlier release. */
+  readonly Link?: typeof ManagerLink;
+}

@@ -1,0 +1,112 @@
+/** The engine's calls on task containers. A call whose goal is already reached succeeds. */
+import type Dockerode from 'dockerode';
+import type { TaskId } from '../../../model/ids.ts';
+import { type ContainerPlan, type NetworkJoin, TASK_LABEL } from './container-options.ts';
+import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
+import { statusOf } from './errors.ts';
+
+/** The suffix of the name of a container whose creation is incomplete. */
+export const PARTIAL = '.partial';
+
+export class DockerContainers {
+  readonly #engine: DockerEngine;
+
+  constructor(engine: DockerEngine) {
+    this.#engine = engine;
+  }
+
+  async create(
+    plan: ContainerPlan,
+    name: string,
+    signal: AbortSignal,
+  ): Promise<{ id: string; warnings: readonly string[] }> {
+    const { Id, Warnings } = await this.#engine.post<{ Id: string; Warnings: readonly string[] | null }>(
+      `create container ${plan.name}`,
+      signal,
+      { path: '/containers/create', query: { name }, body: plan.body },
+      ENGINE_SLOW_CALL_MS,
+    );
+    return { id: Id, warnings: Warnings ?? [] };
+  }
+
+  async start(taskId: TaskId, id: string, signal: AbortSignal): Promise<void> {
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#container(id)
+        .start({ abortSignal } as object)
+        // 304: already running.
+        .catch((error: unknown) => (statusOf(error) === 304 ? null : Promise.reject(error as Error)));
+    await this.#engine.call(`start the container of task ${taskId}`, signal, work, ENGINE_SLOW_CALL_MS);
+  }
+
+  async stop(taskId: TaskId, id: string, graceMs: number, signal: AbortSignal): Promise<void> {
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#container(id)
+        .stop({ abortSignal } as object)
+        // 304: already stopped; 404: already removed.
+        .catch((error: unknown) =>
+          [304, 404].includes(statusOf(error) ?? 0) ? null : Promise.reject(error as Error),
+        );
+    const limitMs = graceMs + ENGINE_SLOW_CALL_MS;
+    await this.#engine.call(`stop the container of task ${taskId}`, signal, work, limitMs);
+  }
+
+  async connect(id: string, { network, endpoint }: NetworkJoin, signal: AbortSignal): Promise<void> {
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#engine.changes.getNetwork(network).connect({
+        Container: id,
+        EndpointConfig: endpoint,
+        abortSignal,
+      } as Dockerode.NetworkConnectOptions);
+    const what = `connect container ${id.slice(0, 12)} to network ${network}`;
+    await this.#engine.call(what, signal, work, ENGINE_SLOW_CALL_MS);
+  }
+
+  /** Connects the remaining networks, then gives the container its final name. */
+  async complete(id: string, plan: ContainerPlan, signal: AbortSignal): Promise<void> {
+    for (const one of plan.furtherNetworks) await this.connect(id, one, signal);
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#container(id).rename({ name: plan.name, abortSignal });
+    await this.#engine.call(`name container ${plan.name}`, signal, work);
+  }
+
+  async delete(id: string, signal: AbortSignal): Promise<void> {
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#container(id)
+        .remove({ force: true, v: true, abortSignal } as object)
+        // 404: already removed; 409: removal in progress.
+        .catch((error: unknown) =>
+          [404, 409].includes(statusOf(error) ?? 0) ? null : Promise.reject(error as Error),
+        );
+    await this.#engine.call(`remove container ${id.slice(0, 12)}`, signal, work, ENGINE_SLOW_CALL_MS);
+  }
+
+  /** Looks up a task's container by label. */
+  async find(taskId: TaskId, signal: AbortSignal): Promise<{ id: string; partial: boolean } | null> {
+    const [found] = await this.search([`${TASK_LABEL}=${taskId}`], signal);
+    if (found === undefined) return null;
+    return { id: found.Id, partial: found.Names.some((name) => name.endsWith(PARTIAL)) };
+  }
+
+  search(labels: readonly string[], signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {
+    const work = (abortSignal: AbortSignal): Promise<Dockerode.ContainerInfo[]> =>
+      this.#engine.reads.listContainers({
+        all: true,
+        filters: JSON.stringify({ label: [TASK_LABEL, ...labels] }),
+        abortSignal,
+      } as Dockerode.ContainerListOptions);
+    return this.#engine.call('list containers', signal, work);
+  }
+
+  async inspect(id: string, signal: AbortSignal): Promise<Dockerode.ContainerInspectInfo | null> {
+    const work = (abortSignal: AbortSignal): Promise<Dockerode.ContainerInspectInfo | null> =>
+      this.#engine.reads
+        .getContainer(id)
+        .inspect({ abortSignal } as object)
+        .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error)));
+    return this.#engine.call(`inspect container ${id.slice(0, 12)}`, signal, work);
+  }
+
+  #container(id: string): Dockerode.Container {
+    return this.#engine.changes.getContainer(id);
+  }
+}
