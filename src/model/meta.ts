@@ -6,3 +6,5 @@ export interface Meta {
   readonly createdAt: number;
   readonly updatedAt: number;
 }
+
+export type Labels = Readonly<Record<string, string>>;

@@ -4,11 +4,14 @@
  * - Specs are read-only plain JSON. In storage, an absent optional field is omitted, never `undefined`.
  * - Durations are in milliseconds (fractions allowed), memory is in bytes, and CPU is in billionths of a core.
  */
-import type { ConfigId, NetworkId, SecretId } from './ids.ts';
+import type { NetworkId } from './ids.ts';
+import type { ContainerSpec } from './container-spec.ts';
+import type { Labels } from './meta.ts';
 import type { ServiceDependency } from './stack/dependencies.ts';
 import type { Share } from './placement/sharing.ts';
 
-export type Labels = Readonly<Record<string, string>>;
+export type * from './container-spec.ts';
+export type { Labels } from './meta.ts';
 
 /** Name and labels, common to all specs. */
 export interface Annotations {
@@ -27,192 +30,6 @@ export interface DockerEcho {
 
 /** How a task runs: as a container, or as a host process in its own session. */
 export type RuntimeKind = 'docker' | 'process';
-
-export interface Mount {
-  readonly type: 'bind' | 'volume' | 'tmpfs' | 'image';
-  /** Host path (bind), volume name (volume; absent: anonymous), image reference (image), absent for tmpfs. */
-  readonly source?: string;
-  /** Absolute path inside the task. */
-  readonly target: string;
-  readonly readOnly: boolean;
-  readonly bindPropagation?: 'private' | 'rprivate' | 'shared' | 'rshared' | 'slave' | 'rslave';
-  /** Only for type bind. */
-  readonly bind?: {
-    /** Create the host path if it is missing. */
-    readonly createMountpoint?: boolean;
-    readonly nonRecursive?: boolean;
-    readonly readOnlyNonRecursive?: boolean;
-    readonly readOnlyForceRecursive?: boolean;
-  };
-  readonly consistency?: string;
-  readonly volume?: {
-    readonly noCopy?: boolean;
-    readonly labels?: Labels;
-    readonly driver?: string;
-    readonly driverOptions?: Labels;
-    /** A directory inside the volume. Needs engine 26 or later. */
-    readonly subpath?: string;
-  };
-  readonly tmpfs?: { readonly sizeBytes?: number; readonly mode?: number };
-}
-
-export interface HealthCheck {
-  /** `['NONE']`, `['CMD', ...argv]` or `['CMD-SHELL', command]`; empty: the image's own. */
-  readonly test: readonly string[];
-  readonly intervalMs?: number;
-  readonly timeoutMs?: number;
-  readonly startPeriodMs?: number;
-  /** The interval during the start period. Needs engine 25 or later. */
-  readonly startIntervalMs?: number;
-  readonly retries?: number;
-}
-
-/** A check that the worker runs itself, independently of the engine's health check. */
-export type ProbeAction =
-  | {
-      readonly kind: 'http';
-      readonly port: number;
-      /** Default `/`. */
-      readonly path?: string;
-      readonly scheme?: 'http' | 'https';
-      readonly headers?: Labels;
-      /** The inclusive range of status codes that mean success. Default 200 to 399. */
-      readonly statusMin?: number;
-      readonly statusMax?: number;
-    }
-  | { readonly kind: 'tcp'; readonly port: number }
-  | { readonly kind: 'exec'; readonly command: readonly string[] };
-
-/** A periodic check. The defaults are those of Kubernetes: 10 s interval, 1 s timeout, 3 failures, 1 success. */
-export interface Probe {
-  readonly action: ProbeAction;
-  readonly initialDelayMs?: number;
-  readonly intervalMs?: number;
-  readonly timeoutMs?: number;
-  readonly failureThreshold?: number;
-  readonly successThreshold?: number;
-}
-
-/**
- * The startup probe delays the other two; readiness gates routing and updates; a failed liveness probe restarts the
- * task.
- */
-export interface Probes {
-  readonly startup?: Probe;
-  readonly readiness?: Probe;
-  readonly liveness?: Probe;
-}
-
-/** Security settings of a container. Absent members: the engine's defaults. */
-export interface Privileges {
-  readonly noNewPrivileges?: boolean;
-  /** `custom` carries the profile's JSON text. */
-  readonly seccomp?: { readonly mode: 'default' | 'unconfined' | 'custom'; readonly profile?: string };
-  readonly appArmor?: 'default' | 'disabled';
-  readonly seLinux?: {
-    readonly disable?: boolean;
-    readonly user?: string;
-    readonly role?: string;
-    readonly type?: string;
-    readonly level?: string;
-  };
-  /** Windows only: one of a config's id, a file or a registry value. */
-  readonly credentialSpec?: { readonly config?: string; readonly file?: string; readonly registry?: string };
-}
-
-/** A device of the node given to the container. */
-export interface DeviceMapping {
-  readonly source: string;
-  readonly target: string;
-  /** A combination of `r`, `w` and `m`. Default `rwm`. */
-  readonly permissions: string;
-}
-
-/** A request to an engine's device driver, such as for GPUs. */
-export interface DeviceRequest {
-  readonly driver: string;
-  /** -1 for all devices. Ignored if `deviceIds` is set. */
-  readonly count: number;
-  readonly deviceIds: readonly string[];
-  /** An OR of ANDs: the driver must have all capabilities of at least one list. */
-  readonly capabilities: readonly (readonly string[])[];
-  readonly options: Labels;
-}
-
-/** A file or directory that is fetched for a process task and unpacked into its working directory. */
-export interface Artifact {
-  /** `file:///path` or a path on the node, `http(s)://` address, or `config:NAME`. */
-  readonly source: string;
-  /** A path in the task's directory; its root by default. */
-  readonly target?: string;
-  /** Hex digest the file must have. */
-  readonly sha256?: string;
-  /** Tar archives (also gz) are unpacked unless this is false. */
-  readonly unpack?: boolean;
-}
-
-/** A secret or config delivered to a task as a file. */
-export interface FileReference<Id extends SecretId | ConfigId> {
-  readonly id: Id;
-  readonly name: string;
-  readonly file: { readonly name: string; readonly uid: string; readonly gid: string; readonly mode: number };
-}
-
-export interface ContainerSpec {
-  /** Image reference. Empty for the process runtime. */
-  readonly image: string;
-  /** Replaces the image's entrypoint; an empty list clears it. */
-  readonly command?: readonly string[];
-  /** Arguments (compose `command`). The process runtime runs `command ++ args`. */
-  readonly args?: readonly string[];
-  /** Without `args`, the image's entrypoint gets no arguments, instead of the image's default ones. */
-  readonly clearArgs?: boolean;
-  /** When a node pulls the image: `always`, `missing`, `never`, `daily`, `weekly` or `every_12h` (pull-policy.ts). */
-  readonly pullPolicy?: string;
-  /** `NAME=value` entries; `NAME` alone unsets. */
-  readonly env: readonly string[];
-  readonly labels: Labels;
-  readonly hostname?: string;
-  readonly user?: string;
-  readonly groups?: readonly string[];
-  readonly dir?: string;
-  readonly tty?: boolean;
-  readonly openStdin?: boolean;
-  readonly readOnly?: boolean;
-  readonly init?: boolean;
-  readonly stopSignal?: string;
-  /** Time from the stop signal to SIGKILL. Default 10,000. */
-  readonly stopGraceMs: number;
-  readonly healthCheck?: HealthCheck;
-  /** `IP host [alias...]` lines. */
-  readonly hosts?: readonly string[];
-  readonly dns?: {
-    readonly nameservers: readonly string[];
-    readonly search: readonly string[];
-    readonly options: readonly string[];
-  };
-  readonly mounts: readonly Mount[];
-  readonly secrets: readonly FileReference<SecretId>[];
-  readonly configs: readonly FileReference<ConfigId>[];
-  readonly capabilityAdd?: readonly string[];
-  readonly capabilityDrop?: readonly string[];
-  readonly sysctls?: Labels;
-  readonly ulimits?: readonly { readonly name: string; readonly soft: number; readonly hard: number }[];
-  readonly privileged?: boolean;
-  readonly privileges?: Privileges;
-  readonly isolation?: 'default' | 'process' | 'hyperv';
-  /** -1000 .. 1000 */
-  readonly oomScoreAdj?: number;
-  /** Size of /dev/shm. */
-  readonly shmSizeBytes?: number;
-  readonly devices?: readonly DeviceMapping[];
-  readonly deviceRequests?: readonly DeviceRequest[];
-  readonly ipc?: 'none' | 'private' | 'shareable' | 'host';
-  readonly pid?: 'host';
-  readonly probes?: Probes;
-  /** Process runtime only. */
-  readonly artifacts?: readonly Artifact[];
-}
 
 export interface ResourceAmount {
   /** Billionths of a core. */
