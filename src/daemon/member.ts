@@ -4,7 +4,6 @@
  * Invariant: a member whose log can no longer be written reports that once, and never serves a state that may not be
  * durable.
  */
-import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -37,22 +36,20 @@ import type { ConsensusSettings } from './consensus/messages.ts';
 import { ConsensusThread } from './consensus/thread.ts';
 import { withImageLookup } from './follow/engine-lookup.ts';
 import { GitRepositories } from './follow/repositories.ts';
+import { Autolock } from './identity/autolock.ts';
+import { ChangeQueue } from './identity/change-queue.ts';
+import { IdentityStore } from './identity/identity-store.ts';
+import { RootTrust } from './identity/root-trust.ts';
 import { withIdentityCalls } from './identity/duplicates.ts';
-import {
-  type Credentials,
-  removeIdentity,
-  type Identity,
-  type StoredIdentity,
-  writeIdentity,
-} from './identity/identity.ts';
-import { type KeyLock, logKeysOf, UNLOCKED } from './identity/key-file.ts';
+import { type Credentials, removeIdentity } from './identity/identity.ts';
+import { logKeysOf, UNLOCKED } from './identity/key-file.ts';
 import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
 import { memberImages, withImageCalls } from './member-images.ts';
 import { memberMetrics, memberInfo } from './member-view.ts';
 import { leaveRaftCluster, type Membership } from './membership.ts';
 import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
 import { rootDigest } from '../pki/join-token.ts';
-import { authorityOf, CertificateRenewal } from './identity/renewal.ts';
+import { CertificateRenewal } from './identity/renewal.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
 import { WorkerAssembly } from './worker-assembly.ts';
 
@@ -62,8 +59,6 @@ interface OpenHandlers extends RpcHandlers {
   readonly streams: Record<string, RpcHandlers['streams'][string]>;
   readonly notifications: Record<string, RpcHandlers['notifications'][string]>;
 }
-
-const LOG_KEY_BYTES = 32;
 
 const clock = systemClock();
 const random = systemRandom();
@@ -93,17 +88,10 @@ export class Member {
   readonly #renewal: CertificateRenewal;
   readonly #counters = createRpcCounters();
   readonly #handlers: OpenHandlers = { calls: {}, streams: {}, notifications: {} };
-  #identity: Identity;
-  #credentials: Credentials;
-  #lock: KeyLock;
-  /** The last unlock key seen in the cluster's state. */
-  #desiredUnlockKey: string | null;
-  #saving: Promise<void> = Promise.resolve();
-  #authority: { readonly of: Credentials; readonly digest: string | null } | null = null;
-  /** Digest of the signing root that the leader last announced. */
-  #trusted = '';
-  /** The queue that serializes changes of role, trust and lock. */
-  #roleChange: Promise<void> = Promise.resolve();
+  readonly #stored: IdentityStore;
+  readonly #autolock: Autolock;
+  readonly #trust: RootTrust;
+  readonly #changes = new ChangeQueue();
   #managers: readonly ManagerPeer[] = [];
   #server: RpcServer | null = null;
   #manager: Manager | null = null;
@@ -125,13 +113,14 @@ export class Member {
     this.#log = log;
     this.nodeId = identity.nodeId;
     this.clusterId = identity.clusterId;
-    this.#identity = identity;
     this.advertised = formatAddress(identity.advertise.host, identity.advertise.port);
-    this.#credentials = membership.credentials;
-    this.#lock = membership.lock ?? UNLOCKED;
-    this.#desiredUnlockKey = this.#lock.unlockKey;
+    this.#stored = new IdentityStore(options.dataDir, {
+      identity,
+      credentials: membership.credentials,
+      lock: membership.lock ?? UNLOCKED,
+    });
     this.#pool = new ConnectionPool({
-      credentials: () => ({ kind: 'node', ...this.#credentials, expectRole: 'manager' }),
+      credentials: () => ({ kind: 'node', ...this.#stored.credentials, expectRole: 'manager' }),
       // The leader calls back on these connections, to reach nodes whose sessions this manager relays.
       handlers: this.#handlers,
       clock,
@@ -142,37 +131,40 @@ export class Member {
       clock,
       random,
       log,
-      current: () => this.#credentials,
+      current: () => this.#stored.credentials,
       replace: (credentials) => this.#replace(credentials),
       managers: this.#addresses,
       connect: this.#connectToManager,
+    });
+    const shared = {
+      stored: this.#stored,
+      changes: this.#changes,
+      log,
+      isStopping: () => this.#stopping !== null,
+    };
+    this.#autolock = new Autolock({
+      ...shared,
+      manager: () => this.#manager,
+      setLogKeys: (keys) => this.#consensus?.setKeys(keys),
+    });
+    this.#trust = new RootTrust({
+      ...shared,
+      renewal: this.#renewal,
+      replace: (credentials) => this.#replace(credentials),
     });
     this.images = memberImages(options, {
       nodeId: this.nodeId,
       clock,
       log,
-      credentials: () => this.#credentials,
+      credentials: () => this.#stored.credentials,
       managers: this.#addresses,
       connectToManager: this.#connectToManager,
     });
     this.#handlers.streams[READ_METHOD] = this.images.serve.bind(this.images);
   }
 
-  /** Writes a change to the identity files, after earlier ones. It takes effect in memory only once it is durable. */
-  #save(change: Partial<StoredIdentity>): Promise<void> {
-    const saved = this.#saving.then(async () => {
-      const next = { identity: this.#identity, credentials: this.#credentials, lock: this.#lock, ...change };
-      await writeIdentity(this.#options.dataDir, next.identity, next.credentials, next.lock);
-      this.#identity = next.identity;
-      this.#credentials = next.credentials;
-      this.#lock = next.lock;
-    });
-    this.#saving = saved.catch(() => {});
-    return saved;
-  }
-
   async #replace(credentials: Credentials): Promise<void> {
-    await this.#save({ credentials });
+    await this.#stored.save({ credentials });
     this.#server?.setCredentials(credentials);
     this.#consensus?.setCredentials(credentials);
     // Connections opened with the old certificate may present an outdated role.
@@ -192,7 +184,7 @@ export class Member {
       counters: this.#counters,
     });
     if (identity.role === 'manager') await this.#startManager(this.#membership.start);
-    if (isNew || isMoved === true) await this.#save({});
+    if (isNew || isMoved === true) await this.#stored.save({});
     const environment = { path: process.env['PATH'] ?? '', hostname: hostname() };
     this.#worker = await WorkerAssembly.create(
       this.#options,
@@ -221,8 +213,12 @@ export class Member {
           this.#managers = peers;
         },
         onRole: (role, raftId) => this.#onRole(role, raftId),
-        onTrust: (rootsPem, signingRootPem) => this.#onTrust(rootsPem, rootDigest(signingRootPem)),
-        certificateAuthority: () => this.#certificateAuthority(),
+        onTrust: (rootsPem, signingRootPem) => {
+          const authority = rootDigest(signingRootPem);
+          this.#dependencies.onTrust?.(rootsPem);
+          this.#trust.follow(rootsPem, authority);
+        },
+        certificateAuthority: () => this.#trust.certificateAuthority(),
       },
       environment,
     );
@@ -240,20 +236,20 @@ export class Member {
 
   /** {@link advertised} without the port. */
   get advertisedHost(): string {
-    return this.#identity.advertise.host;
+    return this.#stored.identity.advertise.host;
   }
 
   /** Null if the keys are not locked. */
   get unlockKey(): string | null {
-    return this.#lock.unlockKey;
+    return this.#stored.lock.unlockKey;
   }
 
   get role(): 'manager' | 'worker' {
-    return this.#identity.role;
+    return this.#stored.identity.role;
   }
 
   async #startManager(start: Membership['start']): Promise<void> {
-    const { raftId, nodeId } = this.#identity;
+    const { raftId, nodeId } = this.#stored.identity;
     const self = { id: raftId, nodeId, address: this.advertised, voter: true };
     this.#manager = await Manager.open(
       { dataDir: this.#options.dataDir, self, start },
@@ -270,10 +266,10 @@ export class Member {
     );
     const manager = this.#manager;
     manager.stateMachine.subscribe((changes) => {
-      if (changes?.some(({ table }) => table === 'cluster') !== false) this.#followLock(manager);
+      if (changes?.some(({ table }) => table === 'cluster') !== false) this.#autolock.follow(manager);
       if (changes !== null) this.#dependencies.events.publish(eventsOf(changes, clock.nowMs()));
     });
-    this.#followLock(manager);
+    this.#autolock.follow(manager);
     const own = this.#manager.handlers();
     Object.assign(this.#handlers.calls, own.calls, {
       [ENDPOINT_METHOD]: (_params: unknown, { connection }: RpcContext) =>
@@ -281,23 +277,23 @@ export class Member {
     });
     Object.assign(this.#handlers.streams, own.streams);
     Object.assign(this.#handlers.notifications, own.notifications);
-    if (this.#identity.raftStart === undefined) return;
-    const { raftStart: _done, ...identity } = this.#identity;
-    await this.#save({ identity });
+    if (this.#stored.identity.raftStart === undefined) return;
+    const { raftStart: _done, ...identity } = this.#stored.identity;
+    await this.#stored.save({ identity });
   }
 
   async #openConsensus(
     options: ConsensusSettings['options'],
     events: RaftNodeEvents,
   ): Promise<ConsensusThread['node']> {
-    const { host, port } = this.#identity.listen;
+    const { host, port } = this.#stored.identity.listen;
     const settings = {
       directory: join(this.#options.dataDir, 'raft'),
       options,
       host,
       ports: port === defaultPort ? [CONSENSUS_PORT, 0] : [0],
-      credentials: this.#credentials,
-      keys: logKeysOf(this.#lock),
+      credentials: this.#stored.credentials,
+      keys: logKeysOf(this.#stored.lock),
     };
     this.#consensus = await ConsensusThread.open(settings, events, this.#log);
     return this.#consensus.node;
@@ -311,99 +307,32 @@ export class Member {
     throw new SwarmdError('UNAVAILABLE', 'Raft is not running on this node yet; try again');
   }
 
-  /** Applies a change of the cluster's autolock setting or unlock key to the key file and the log. */
-  #followLock(manager: Manager): void {
-    const [cluster] = manager.stateMachine.store.all('cluster');
-    if (cluster === undefined || (cluster.unlockKey ?? null) === this.#desiredUnlockKey) return;
-    this.#desiredUnlockKey = cluster.unlockKey ?? null;
-    // A starting manager replays old states, and those must not unlock its keys.
-    void manager.untilCurrent().then((isCurrent) => {
-      if (isCurrent) this.#setLock(manager);
-    });
-  }
-
-  #setLock(manager: Manager): void {
-    this.#roleChange = this.#roleChange
-      .then(async () => {
-        const [cluster] = manager.stateMachine.store.all('cluster');
-        const unlockKey = cluster?.unlockKey ?? null;
-        if (this.#stopping !== null || this.#manager !== manager || unlockKey === this.#lock.unlockKey)
-          return;
-        const { logKeys } = this.#lock;
-        // A key that was stored unencrypted on this disk protects nothing, so add a new one.
-        const fresh = this.#lock.unlockKey === null ? [randomBytes(LOG_KEY_BYTES).toString('base64')] : [];
-        await this.#save({ lock: { unlockKey, logKeys: [...fresh, ...logKeys] } });
-        this.#consensus?.setKeys(logKeysOf(this.#lock));
-        this.#log.info(unlockKey === null ? 'the keys are no longer locked' : 'the keys are locked');
-      })
-      .catch((error: unknown) => {
-        this.#desiredUnlockKey = this.#lock.unlockKey;
-        this.#log.error('failed to apply the autolock setting to the keys', { error: errorMessage(error) });
-      });
-  }
-
   /** Applies a promotion or demotion. Every new session repeats the role, which retries a failed change. */
   #onRole(role: 'manager' | 'worker', raftId: number): void {
-    this.#roleChange = this.#roleChange
-      .then(async () => {
+    this.#changes.add(
+      async () => {
         if (this.#stopping !== null || role === this.role) return;
         this.#log.info('the role of this node is changing', { to: role });
         await this.#renewal.renewAs({ role });
         await (role === 'manager' ? this.#promote(raftId) : this.#demote());
         this.#log.info('the role of this node changed', { to: role });
-      })
-      .catch((error: unknown) => {
+      },
+      (error) => {
         if (this.#stopping !== null) return;
         this.#log.error('the role of this node could not be changed; restart the daemon to try again', {
           to: role,
           error: errorMessage(error),
         });
-      });
-  }
-
-  #certificateAuthority(): string | null {
-    // Cached, because parsing certificates costs more than the rest of the description, which is built every second.
-    if (this.#authority?.of !== this.#credentials) {
-      this.#authority = { of: this.#credentials, digest: authorityOf(this.#credentials) };
-    }
-    return this.#authority.digest;
-  }
-
-  /** Stores the cluster's trusted roots, and renews the certificate until it comes from the current signing root. */
-  #onTrust(rootsPem: string, authority: string): void {
-    this.#trusted = authority;
-    this.#dependencies.onTrust?.(rootsPem);
-    this.#roleChange = this.#roleChange
-      .then(async () => {
-        if (this.#stopping !== null) return;
-        if (rootsPem !== this.#credentials.rootPem) {
-          await this.#replace({ ...this.#credentials, rootPem: rootsPem });
-        }
-        await this.#renewFrom(authority);
-      })
-      .catch((error: unknown) => {
-        this.#log.warn('the new root certificate could not be stored; the next session tries again', {
-          error: errorMessage(error),
-        });
-      });
-  }
-
-  async #renewFrom(authority: string): Promise<void> {
-    while (this.#trusted === authority && this.#certificateAuthority() !== authority) {
-      try {
-        await this.#renewal.renewAs({ authority });
-        this.#log.info('the certificate of this node comes from the new root');
-      } catch (error) {
-        if (this.#stopping !== null) return;
-        this.#log.warn('no certificate of the new root yet', { error: errorMessage(error) });
-      }
-    }
+      },
+    );
   }
 
   async #promote(raftId: number): Promise<void> {
     // A log left from an earlier time as a manager belongs to another Raft member.
     await rm(join(this.#options.dataDir, 'raft'), { recursive: true, force: true });
-    await this.#save({ identity: { ...this.#identity, role: 'manager', raftId, raftStart: 'join' } });
+    await this.#stored.save({
+      identity: { ...this.#stored.identity, role: 'manager', raftId, raftStart: 'join' },
+    });
     await this.#startManager({ kind: 'join' });
   }
 
@@ -417,9 +346,9 @@ export class Member {
     this.#consensus = null;
     const managers = this.#managers.map((peer) => peer.address);
     // Only managers are locked.
-    this.#desiredUnlockKey = null;
-    await this.#save({
-      identity: { ...this.#identity, role: 'worker', raftId: 0, managers },
+    this.#autolock.reset();
+    await this.#stored.save({
+      identity: { ...this.#stored.identity, role: 'worker', raftId: 0, managers },
       lock: UNLOCKED,
     });
     await rm(join(this.#options.dataDir, 'raft'), { recursive: true, force: true });
@@ -427,7 +356,7 @@ export class Member {
 
   /** A manager's worker tries its own manager first, which knows the leader. */
   #ownManagerFirst(): Membership['identity'] {
-    const identity = this.#identity;
+    const identity = this.#stored.identity;
     if (identity.role !== 'manager') return identity;
     return { ...identity, managers: [...new Set([this.advertised, ...identity.managers])] };
   }
@@ -435,7 +364,7 @@ export class Member {
   async #connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection> {
     const target = parseAddress(address);
     if (!target.ok) throw new SwarmdError('INVALID_ARGUMENT', target.reason);
-    const credentials = { kind: 'node', ...this.#credentials, expectRole: 'manager' } as const;
+    const credentials = { kind: 'node', ...this.#stored.credentials, expectRole: 'manager' } as const;
     return await connect({ ...target.value, credentials, handlers, clock, log: this.#log, signal });
   }
 
@@ -477,8 +406,8 @@ export class Member {
       options: this.#options,
       log: this.#log,
       consensusPort: this.#consensus?.port ?? null,
-      identity: this.#identity,
-      credentials: this.#credentials,
+      identity: this.#stored.identity,
+      credentials: this.#stored.credentials,
       advertised: this.advertised,
       managers: this.#managers,
       counters: this.#counters,
@@ -509,7 +438,7 @@ export class Member {
   async #stop(options: StopOptions): Promise<void> {
     const steps: [string, () => Promise<void> | undefined][] = [
       ['renewal', () => this.#renewal.stop()],
-      ['role change', () => this.#roleChange],
+      ['role change', () => this.#changes.settled],
       ['worker', () => this.#worker?.stop(options)],
       ['images', () => this.images.stop()],
       ['manager', () => this.#manager?.stop()],
