@@ -18,10 +18,8 @@ const text = readSources(
   '.ci/*',
 );
 
-/** Comments and imports do not count, so that neither a longer explanation nor a longer path forces a split. */
 function linesOf(file: SourceFile): number {
-  const code = file.text.replaceAll(/^import [^;]*;\n|^ *(\/\/|\/?\*).*\n/gm, '');
-  return code.trimEnd().split('\n').length;
+  return file.text.split('\n').length - (file.text.endsWith('\n') ? 1 : 0);
 }
 
 /** `path:line: text` of each line of `files` that `pattern` finds. */
@@ -57,7 +55,7 @@ test('a row that lacks a column does not count as documentation', () => {
   assert.deepEqual(documentedCodes('| `NOT_FOUND` | It is not there. | Look again. | 1 |'), ['NOT_FOUND']);
 });
 
-test(`no source file has more than ${LINES_MAX} lines of code`, () => {
+test(`no source file has more than ${LINES_MAX} lines`, () => {
   const long = readSources('{bin,src}/**/*.ts').filter((file) => linesOf(file) > LINES_MAX);
   assert.deepEqual(
     long.map((file) => `${file.path}: ${linesOf(file)} lines`),
