@@ -7,12 +7,12 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { waitFor } from '../support/wait.ts';
-import { Daemon } from './lib/daemon.ts';
-import { Engine } from './lib/engine.ts';
-import { makeTestBed, type TestBed } from './lib/hosts.ts';
-import { makePostgresImage } from './lib/postgres-image.ts';
-import type { ExecResult } from './lib/processes.ts';
+import { waitFor } from '../../support/wait.ts';
+import { Daemon } from '../lib/daemon.ts';
+import { Engine } from '../lib/engine.ts';
+import { makeTestBed, type TestBed } from '../lib/hosts.ts';
+import { makePostgresImage } from '../lib/postgres-image.ts';
+import type { ExecResult } from '../lib/processes.ts';
 
 const POSTGRES = 'debian/postgresql:15';
 const PASSWORD = 'correct horse';
