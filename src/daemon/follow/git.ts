@@ -182,6 +182,9 @@ export class Git {
       'fetch.unpackLimit=1',
       'pack.threads=1',
       'gc.auto=0',
+      // These end a stalled transfer even if the daemon was killed, and its timeout with it.
+      'http.lowSpeedLimit=1',
+      'http.lowSpeedTime=120',
       'maintenance.auto=false',
       // Only for this host, so that a redirect does not take the password elsewhere.
       ...(credentials?.kind === 'password'
