@@ -56,6 +56,12 @@ await worker.start(
   `${managerHost.address}:2377`,
 );
 
+await waitFor('the worker to offer its engine', async () =>
+  (await manager.call('node.list', {})).some(
+    ({ status, description }) => status.state === 'ready' && description.engineVersion !== '',
+  ),
+);
+
 /** Moves the tag to a new image, and returns its digest. */
 async function push(script: string): Promise<string> {
   const config = { command: ['/bin/sh', '-c', script], environment: { PATH: '/bin' } };

@@ -171,7 +171,7 @@ test('a force-push and a deleted branch deploy nothing', async () => {
 test('a new leader goes on, and does not repeat a commit that --atomic rolled back', async () => {
   await manager.run(...FOLLOW, '--atomic', '--detach');
   await leader.kill();
-  const id = repository.commit('Break the command', files('5', '', '"false"'));
+  const id = repository.commit('Break the command', files('5', '', '/no/such/program'));
   await sourceWhere(
     'the rollback',
     (source) => source.applied.id === id && source.state === 'rolled-back',
