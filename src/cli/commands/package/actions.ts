@@ -29,7 +29,7 @@ import {
   printLine,
   printList,
 } from '../../output/format.ts';
-import { asConfigRevision, removeOldestConfigs } from './config-revisions.ts';
+import { asConfigRevision, copyToConfig } from './config-revisions.ts';
 import { type Installation, type Release, type Revision, STACK_NAME_MAX, storedRelease } from './release.ts';
 import { listInstallations, readRevision } from './revisions.ts';
 import { fetchPackage } from './source.ts';
@@ -259,7 +259,7 @@ async function deploy(
     ? apply()
     : asConfigRevision(api, installation, release, call.signal, apply));
   if (deployed !== null && deployed.revision !== null)
-    await removeOldestConfigs(api, installation.revisions, deployed.revision, call.signal);
+    await copyToConfig(api, installation, release, deployed.revision, call.signal);
   const code = await waitForStack(cli, api, deployed, options);
   if (code === 0 && !options.quiet && !options.dryRun)
     printLine(

@@ -1,8 +1,9 @@
 /**
  * Revisions of packages as 0.1.0 stores them: each is a config `STACK.revision.N` with the package and its options.
- * They are still read, and are written only while the managers do not store stacks.
+ * They are written while the managers do not store stacks. A package that has some also gets a copy of each later
+ * revision, or else the command line of 0.1.0 would upgrade from outdated options and undo the newer ones.
  *
- * Invariant: a revision is written before it is deployed, under a unique name, so only one concurrent writer succeeds.
+ * Invariant: a revision that is no copy is written before it is deployed, under a unique name, so only one concurrent writer succeeds.
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
@@ -21,6 +22,7 @@ const LABELS = {
   name: 'swarmd.package',
   version: 'swarmd.package.version',
   number: 'swarmd.package.revision',
+  copyOf: 'swarmd.package.copy-of',
 } as const;
 
 /** The revisions of `stack`, or of all stacks if it is null, oldest first. */
@@ -37,6 +39,7 @@ export async function listConfigRevisions(
       name: labels[LABELS.name] ?? '',
       version: labels[LABELS.version] ?? '',
       at: meta.createdAt,
+      ...(labels[LABELS.copyOf] === undefined ? {} : { stackRevision: Number(labels[LABELS.copyOf]) }),
     }))
     .filter(({ number }) => Number.isInteger(number))
     .sort((a, b) => a.number - b.number);
@@ -71,6 +74,7 @@ async function writeRevision(
   number: number,
   release: Release,
   signal: AbortSignal,
+  copyOf?: number,
 ): Promise<string> {
   const { file, text, name, version, values } = storedRelease(release);
   const spec = {
@@ -80,6 +84,7 @@ async function writeRevision(
       [LABELS.name]: name,
       [LABELS.version]: version,
       [LABELS.number]: String(number),
+      ...(copyOf === undefined ? {} : { [LABELS.copyOf]: String(copyOf) }),
     },
     data: Buffer.from(JSON.stringify({ format: REVISION_FORMAT, file, text, values })).toString('base64'),
   };
@@ -95,6 +100,12 @@ async function writeRevision(
   }
 }
 
+function isCurrent({ from, values }: Release, current: Release | undefined): boolean {
+  return (
+    current?.from.text === from.text && deepEqual(storedRelease(current).values, Object.fromEntries(values))
+  );
+}
+
 /**
  * Records `release` as the next revision, unless it equals the current one, and runs `work`. The revision is removed
  * again if the deployment is rejected.
@@ -106,11 +117,7 @@ export async function asConfigRevision<T>(
   signal: AbortSignal,
   work: () => Promise<T>,
 ): Promise<T> {
-  if (
-    current?.from.text === release.from.text &&
-    deepEqual(storedRelease(current).values, Object.fromEntries(release.values))
-  )
-    return await work();
+  if (isCurrent(release, current)) return await work();
   const number = (revisions.at(-1)?.number ?? 0) + 1;
   const id = await writeRevision(api, stack, number, release, signal);
   const done = await work().catch(async (error: unknown) => {
@@ -121,8 +128,22 @@ export async function asConfigRevision<T>(
   return done;
 }
 
+/** Copies the stack's new revision to a config, if earlier revisions of the package are configs. */
+export async function copyToConfig(
+  api: ApiConnection,
+  { stack, revisions, current }: Installation,
+  release: Release,
+  stackRevision: number,
+  signal: AbortSignal,
+): Promise<void> {
+  if (isCurrent(release, current) || revisions.every(({ configId }) => configId === undefined)) return;
+  const number = (revisions.at(-1)?.number ?? 0) + 1;
+  await writeRevision(api, stack, number, release, signal, stackRevision);
+  await removeOldestConfigs(api, revisions, number, signal);
+}
+
 /** Removes the configs of those of `revisions` that the revision `latest` has pushed out of the history. */
-export async function removeOldestConfigs(
+async function removeOldestConfigs(
   api: ApiConnection,
   revisions: readonly Revision[],
   latest: number,

@@ -15,6 +15,8 @@ export interface Revision {
   readonly at: number;
   /** Set if a config stores the revision, and not the stack. */
   readonly configId?: string;
+  /** Its number in the stack's history. A config has one only if it is a copy. */
+  readonly stackRevision?: number;
 }
 
 /** A package and the option values that the user set. */

@@ -1,4 +1,4 @@
-/** The history of installed packages: the revisions of their stacks that name a package, after those in configs. */
+/** The history of installed packages: the revisions of their stacks that name a package, and those in configs. */
 import { SwarmdError } from '../../../base/errors.ts';
 import { readPackage } from '../../../compose/package/package.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
@@ -20,12 +20,30 @@ export async function listInstallations(
   const stackRevisions = new Map(stacks.map(({ id, revision }) => [id, revision]));
   const installations = new Map<string, Installation>();
   for (const [stack, all] of Map.groupBy([...histories.flat(), ...inConfigs], (one) => one.stack)) {
-    const revisions = [...new Map(all.map((one) => [one.number, one])).values()]
-      .sort((a, b) => a.number - b.number)
-      .slice(-REVISIONS_MAX);
+    const revisions = inOrder(all).slice(-REVISIONS_MAX);
     installations.set(stack, { stack, revisions, stackRevision: stackRevisions.get(stack) ?? 0 });
   }
   return installations;
+}
+
+/**
+ * Merges one stack's revisions of both kinds by time, without those that have a copy. The command line of 0.1.0 numbers
+ * its configs without seeing the stack's revisions, so a number is raised if it does not follow the one before.
+ */
+function inOrder(all: readonly Revision[]): Revision[] {
+  const configs = all.filter(({ configId }) => configId !== undefined);
+  const copied = new Set(configs.map(({ stackRevision }) => stackRevision));
+  // Revisions before the first config have lost their copies to the limit of the history.
+  const since = configs[0]?.at ?? -Infinity;
+  const own = all.filter(
+    ({ configId, number, at }) => configId === undefined && !copied.has(number) && at >= since,
+  );
+  const merged: Revision[] = [];
+  for (;;) {
+    const next = ((own[0]?.at ?? Infinity) <= (configs[0]?.at ?? Infinity) ? own : configs).shift();
+    if (next === undefined) return merged;
+    merged.push({ ...next, number: Math.max(next.number, (merged.at(-1)?.number ?? 0) + 1) });
+  }
 }
 
 async function packageRevisions(api: ApiConnection, stack: string, signal: AbortSignal): Promise<Revision[]> {
@@ -33,7 +51,7 @@ async function packageRevisions(api: ApiConnection, stack: string, signal: Abort
     const history = await api.call('stack.history', { stack }, { signal });
     // An adopted revision only repeats the package of the one before it.
     return history.flatMap(({ number, at, cause, package: from }) =>
-      from === undefined || cause === 'adopted' ? [] : { ...from, stack, number, at },
+      from === undefined || cause === 'adopted' ? [] : { ...from, stack, number, at, stackRevision: number },
     );
   } catch (error) {
     // The stack was removed after it was listed.
@@ -44,11 +62,11 @@ async function packageRevisions(api: ApiConnection, stack: string, signal: Abort
 
 export async function readRevision(
   api: ApiConnection,
-  { stack, number, configId }: Revision,
+  { stack, number, configId, stackRevision = number }: Revision,
   signal: AbortSignal,
 ): Promise<Release> {
   if (configId !== undefined) return await readConfigRevision(api, configId, signal);
-  const { definition } = await api.call('stack.revision', { stack, revision: number }, { signal });
+  const { definition } = await api.call('stack.revision', { stack, revision: stackRevision }, { signal });
   if (definition.package === undefined)
     throw new SwarmdError('NOT_FOUND', `revision ${number} of ${stack} is not a package`);
   const { file, text, values } = definition.package;

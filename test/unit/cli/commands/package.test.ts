@@ -211,8 +211,33 @@ test('revisions in configs are continued by the stack, and removed once they are
   await does('rollback db 3');
   await does('upgrade db --set USER=bob');
   assert.equal(await numbers(), '3 4 5 6 7 8 9 10 11 12');
-  assert.equal(cli.node.log.store.count('config'), 8);
+  assert.equal(cli.node.log.store.count('config'), 10);
   assert.deepEqual(running(), { image: 'db:1', env: 'OWNER=bob', replicas: 3, password });
+});
+
+test('a command line that knows only configs shares the history, and neither undoes the other', async (t) => {
+  const { cli, does, running } = await setUp(t, true);
+  await does('install - --set USER=ann');
+  const steps = [
+    [false, 'SIZE=2'],
+    [true, 'USER=bob'],
+    [true, 'USER=cy'],
+    [true, 'USER=di'],
+    [false, 'SIZE=3'],
+    [true, 'SIZE=4'],
+  ] as const;
+  for (const [isOlder, option] of steps) {
+    cli.hidesLevel = isOlder;
+    await does(`upgrade db --set ${option}`);
+  }
+  const history = (): Promise<string> => does('history db --format {{.Revision}}:{{.Options}}');
+  const older = await history();
+  assert.match(older, /^3:USER=bob,SIZE=2$.*^6:USER=di,SIZE=3\n7:USER=di,SIZE=4\n$/ms);
+  cli.hidesLevel = false;
+  assert.equal(await history(), older);
+  assert.equal((await cli.run('stack', 'rollback', 'db', '--to', '2', '--detach')).exitCode, 0);
+  await does('upgrade db --set SIZE=5');
+  assert.deepEqual([running().env, running().replicas], ['OWNER=ann', 5]);
 });
 
 test('plain HTTP requires the digest of the package', async (t) => {
