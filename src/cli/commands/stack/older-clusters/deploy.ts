@@ -71,7 +71,13 @@ export async function deployCallByCall(
   plan: StackPlan,
   options: DeployOptions,
 ): Promise<Deployed | null> {
-  const { services, warnings } = omitNewerSettings(plan.services, await clusterLevel(api, cli.interrupt));
+  const deployed = await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt });
+  const { services, warnings, problems } = omitNewerSettings(
+    plan.services,
+    await clusterLevel(api, cli.interrupt),
+    deployed.map(({ spec }) => spec),
+  );
+  if (problems.length > 0) throw undeployable(plan.name, problems);
   for (const warning of warnings) printError(cli, `warning: ${warning}`);
   const job = { cli, api, options };
   for (let retries = 0; ; retries++) {
