@@ -92,7 +92,8 @@ export function readNetworkMode(
 ): NetworkAttachmentConfig[] | null {
   const mode = optional(service, path, 'network_mode', text);
   if (mode === undefined) return null;
-  if (isSharedMode(mode)) return [];
+  // sharing.ts replaces the networks, unless it has to ignore the mode.
+  if (isSharedMode(mode)) return null;
   const mark = service.entries.get('network_mode')?.mark ?? service.mark;
   const at = `${path}.network_mode`;
   if (predefinedNetwork(mode) === null) {

@@ -2,6 +2,7 @@
  * Reads `network_mode`, `ipc` and `pid: service:NAME`, and `volumes_from` (ADR 48). They relate services to each other,
  * so they are read after all services are.
  */
+import { ok, refuse, type Result } from '../../base/result.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import {
   needsRunning,
@@ -59,11 +60,10 @@ export function containerNameOf({ key, node }: ReadService): string | undefined 
 /** Adds the shares to the specs of the sharers, and what they need to the specs of their providers. */
 export function linkSharingServices(services: readonly ReadService[], context: LoadContext): void {
   const byKey = new Map(services.map((service) => [service.key, service]));
-  const links: Links = new Map(services.map((service) => [service, readLinks(service, byKey)]));
+  const links: Links = new Map(services.map((service) => [service, readLinks(service, byKey, context)]));
   for (const sharer of providersFirst(links)) {
     const own = links.get(sharer) ?? [];
     if (own.length === 0) continue;
-    for (const link of own) checkLink(sharer, link);
     if (own.length > SHARES_MAX)
       throw composeError(
         sharer.node.mark,
@@ -94,14 +94,21 @@ function isGlobal({ spec }: ReadService): boolean {
   return spec.mode.kind === 'global' || spec.mode.kind === 'global-job';
 }
 
-function readLinks({ key, node }: ReadService, byKey: ReadonlyMap<string, ReadService>): Link[] {
+function readLinks(
+  sharer: ReadService,
+  byKey: ReadonlyMap<string, ReadService>,
+  context: LoadContext,
+): Link[] {
+  const { key, node } = sharer;
   const links: Link[] = [];
   for (const kind of ['network', 'ipc', 'pid'] as const) {
     const value = get(node, namespaceKeys[kind]);
     const path = `services.${key}.${namespaceKeys[kind]}`;
     if (value === undefined || !isSharedMode(text(value, path))) continue;
-    const provider = findProvider(text(value, path), byKey, value.mark, path);
-    links.push({ kind, readOnly: false, provider, mark: value.mark, path });
+    const provider = findProvider(sharer, text(value, path), byKey, value.mark, path);
+    // Compose accepts such a file, and so did 0.1.0.
+    if (!provider.ok) warn(context.warnings, value.mark, path, `ignored: ${provider.reason}`);
+    else links.push({ kind, readOnly: false, provider: provider.value, mark: value.mark, path });
   }
   const list = get(node, 'volumes_from');
   for (const [item, path] of list === undefined ? [] : itemsOf(list, `services.${key}.volumes_from`)) {
@@ -109,7 +116,9 @@ function readLinks({ key, node }: ReadService, byKey: ReadonlyMap<string, ReadSe
       /^((?:container:|service:)?[^:]*)(?::(.*))?$/s.exec(text(item, path)) ?? [];
     if (mode !== 'ro' && mode !== 'rw')
       throw composeError(item.mark, `${path}: invalid mode "${mode}"; must be ro or rw`);
-    const provider = findProvider(name, byKey, item.mark, path);
+    const found = findProvider(sharer, name, byKey, item.mark, path);
+    if (!found.ok) throw composeError(item.mark, `${path}: ${found.reason}`);
+    const provider = found.value;
     if (links.some((link) => link.kind === 'volumes' && link.provider === provider))
       throw composeError(item.mark, `${path}: "${provider.key}" is listed twice`);
     links.push({ kind: 'volumes', readOnly: mode === 'ro', provider, mark: item.mark, path });
@@ -117,27 +126,33 @@ function readLinks({ key, node }: ReadService, byKey: ReadonlyMap<string, ReadSe
   return links;
 }
 
+/** The service that `reference` names, or why a cluster cannot share with it. Throws for an unknown service. */
 function findProvider(
+  sharer: ReadService,
   reference: string,
   byKey: ReadonlyMap<string, ReadService>,
   mark: Mark,
   path: string,
-): ReadService {
+): Result<ReadService> {
   const name = reference.replace(/^(service|container):/, '');
-  if (reference.startsWith('container:')) {
-    const named = byKey.values().find((service) => containerNameOf(service) === name);
-    if (named !== undefined) return named;
+  const isContainer = reference.startsWith('container:');
+  const provider = isContainer
+    ? byKey.values().find((service) => containerNameOf(service) === name)
+    : byKey.get(name);
+  if (provider === undefined && isContainer)
+    return refuse(
+      `no service of this file has \`container_name: ${name}\`, and a task cannot share with a container outside its stack; add it as a service`,
+    );
+  if (provider === undefined)
     throw composeError(
       mark,
-      `${path}: no service of this file has \`container_name: ${name}\`, and a task cannot share with a container outside its stack; add it as a service`,
+      `${path}: the service "${name}" is not in this file.${didYouMean(name, byKey.keys())}`,
     );
-  }
-  const service = byKey.get(name);
-  if (service !== undefined) return service;
-  throw composeError(
-    mark,
-    `${path}: the service "${name}" is not in this file.${didYouMean(name, byKey.keys())}`,
-  );
+  const process = [sharer, provider].find(({ spec }) => spec.task.runtime !== 'docker');
+  if (process !== undefined) return refuse(`only containers can share, and "${process.key}" is a process`);
+  if (isGlobal(sharer) && !isGlobal(provider))
+    return refuse(`a global service needs "${provider.key}" on every node; make both global, or neither`);
+  return ok(provider);
 }
 
 /** Orders the services so that each follows its providers. Throws on a cycle. */
@@ -159,18 +174,6 @@ function providersFirst(links: Links): ReadonlySet<ReadService> {
   };
   for (const service of links.keys()) visit(service);
   return ordered;
-}
-
-function checkLink(sharer: ReadService, { provider, mark, path }: Link): void {
-  const process = [sharer, provider].find(({ spec }) => spec.task.runtime !== 'docker');
-  if (process !== undefined)
-    throw composeError(mark, `${path}: only containers can share, and "${process.key}" is a process`);
-  if (isGlobal(sharer) && !isGlobal(provider)) {
-    throw composeError(
-      mark,
-      `${path}: a global service needs "${provider.key}" on every node; make both global, or neither`,
-    );
-  }
 }
 
 /** A global sharer runs where its provider does. */

@@ -73,7 +73,6 @@ describe('shared namespaces and volumes', () => {
       'network_mode: "service:vpm"',
       /:3: services\.app\.network_mode: the service "vpm" is not in this file\. Did you mean "vpn"/,
     ],
-    ['network_mode: "container:x"', /:3: .* no service of this file has `container_name: x`/],
     ['volumes_from: ["container:x:ro"]', /:3: .* no service of this file has `container_name: x`/],
     ['volumes_from: ["vpn:rx"]', /:3: services\.app\.volumes_from\[0\]: invalid mode "rx"/],
     ['volumes_from: [vpn, "vpn:ro"]', /:3: .*"vpn" is listed twice/],
@@ -84,9 +83,26 @@ describe('shared namespaces and volumes', () => {
     ],
     ['network_mode: "service:vpn", networks: [default]', /:3: services\.app\.networks: .*move `networks`/],
     ['ipc: "service:vpn"', /:3: .*"vpn" has `ipc: private`; make it `shareable`/],
-    ['pid: "service:vpn", deploy: {mode: global}', /:3: .*make both global, or neither/],
+    ['volumes_from: [vpn], deploy: {mode: global}', /:3: .*make both global, or neither/],
   ] as const) {
     it(`rejects ${keys}`, () => assert.throws(() => stack({ vpn: 'ipc: private', app: keys }), error));
+  }
+
+  for (const [key, others, warning] of [
+    [
+      'network_mode: "container:x"',
+      'ports: ["80:80"]',
+      /^ignored: no service of this file has `container_name: x`/,
+    ],
+    ['ipc: "container:x"', '', /^ignored: no service of this file has/],
+    ['pid: "service:vpn"', 'deploy: {mode: global}', /^ignored: .*make both global, or neither/],
+    ['network_mode: "service:vpn"', 'deploy: {mode: global}', /^ignored: .*make both global, or neither/],
+  ] as const) {
+    it(`ignores ${key} with a warning where a cluster cannot share, as 0.1.0 did`, () => {
+      const plan = stack({ vpn: '', app: `${key}, ${others}` });
+      assert.deepEqual(plan.services, stack({ vpn: '', app: others }).services);
+      assert.match(warningsOf(plan), warning);
+    });
   }
 
   it('rejects a cycle over several keys', () => {
@@ -105,8 +121,9 @@ describe('shared namespaces and volumes', () => {
 
   it('an older cluster gets the specs that the file has without these keys', () => {
     const plan = stack({ app: 'network_mode: "service:vpn", pid: "service:vpn"', vpn: '' });
-    const { services, warnings } = omitNewerSettings(plan.services);
-    assert.deepEqual(services, stack({ app: '', vpn: '' }).services);
+    const deployed = stack({ app: '', vpn: '' }).services;
+    const { services, warnings } = omitNewerSettings(plan.services, 2, deployed);
+    assert.deepEqual(services, deployed);
     assert.match(warnings.join('\n'), /s_app: network_mode: service is ignored/);
   });
 });
