@@ -29,15 +29,7 @@ export function mergeObject(base: YamlNode, override: YamlNode, section: string,
 }
 
 /** Keys of a service that Compose takes as unset when they are '', as in `platform: ${PLATFORM:-}`. */
-const UNSET_WHEN_EMPTY = new Set([
-  'platform',
-  'restart',
-  'runtime',
-  'ipc',
-  'pid',
-  'network_mode',
-  'isolation',
-]);
+const UNSET_WHEN_EMPTY = new Set(['platform', 'runtime', 'ipc', 'pid', 'network_mode', 'isolation']);
 
 /** Removes the keys and items that are tagged `!reset` or unset; call it after all files are merged. */
 export function dropUnset(node: YamlNode, path: readonly (string | number)[] = []): YamlNode {

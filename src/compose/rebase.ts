@@ -22,6 +22,17 @@ const shortVolume: Change = (node, base) => {
   return { ...node, text: value, value, wasRelative: true };
 };
 
+/** `change` for the source of a bind. 0.1.0 rebased only `.`, `..` and paths below them, and its reading is kept as `former`. */
+function bindSource(change: Change): Change {
+  return (node, base) => {
+    const rebased = change(node, base);
+    if (node.kind !== 'scalar' || rebased.kind !== 'scalar') return rebased;
+    const written = node.former ?? node;
+    const wasRebased = written.kind === 'scalar' && /^\.{1,2}([/:]|$)/.test(written.text);
+    return { ...rebased, former: wasRebased ? change(written, base) : written };
+  };
+}
+
 const profile: Change = (node, base) => {
   const match =
     node.kind === 'scalar' ? /^(seccomp[:=])(?!unconfined$|builtin$|\/)(.+)$/.exec(node.text) : null;
@@ -58,7 +69,9 @@ function values(change: Change): Change {
 
 const longVolume: Change = (node, base) => {
   const type = node.kind === 'mapping' ? node.entries.get('type')?.value : undefined;
-  return type?.kind === 'scalar' && type.text === 'bind' ? members({ source: file })(node, base) : node;
+  return type?.kind === 'scalar' && type.text === 'bind'
+    ? members({ source: bindSource(file) })(node, base)
+    : node;
 };
 const buildContext: Change = (node, base) =>
   node.kind === 'scalar' && !isRemoteContext(node.text) ? file(node, base) : node;
@@ -81,7 +94,9 @@ const containerPaths = {
   env_file: each(envFile),
   label_file: each(file),
   security_opt: each(profile),
-  volumes: each((node, base) => (node.kind === 'mapping' ? longVolume(node, base) : shortVolume(node, base))),
+  volumes: each((node, base) =>
+    node.kind === 'mapping' ? longVolume(node, base) : bindSource(shortVolume)(node, base),
+  ),
 };
 const podContainers = values(members(containerPaths));
 const service = members({

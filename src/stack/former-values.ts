@@ -128,7 +128,7 @@ function warningOf({ service, container, field = 'env', variable, origin }: Form
     labels: [`label ${variable}`, `${PLAINLY}, or under \`labels\``],
     command: [variable, 'write it as a list of quoted strings'],
     args: [variable, 'write it as a list of quoted strings'],
-    mounts: [`volume at ${variable}`, "write the volume's name without variables"],
+    mounts: [`volume at ${variable}`, 'write its name or absolute path without variables'],
   } as const;
   const [what, advice] = texts[field];
   const owner = container === undefined ? service : `${service} (${container})`;

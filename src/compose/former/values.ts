@@ -7,10 +7,12 @@ import { podContainers } from '../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
 import type { FormerPayload, FormerValue } from '../../model/stack/definition.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
+import { absolutePath } from '../paths.ts';
 import { listedFiles } from '../service/environment.ts';
 import { podKeys } from '../service/keys.ts';
 import { splitShellWords } from '../service/shell-words.ts';
-import { get, isNull, nullableMap, optional, scalarText, text, textList } from '../yaml/reader.ts';
+import { parseVolumeShort } from '../service/volume-syntax.ts';
+import { get, isNull, itemsOf, nullableMap, optional, scalarText, text, textList } from '../yaml/reader.ts';
 import { mapChildren, type MappingNode, type YamlNode } from '../yaml/tree.ts';
 import { formerAssignments } from './variables.ts';
 
@@ -67,7 +69,8 @@ function formerVolumes(root: MappingNode): ReadonlyMap<string, Reading> {
   const section = get(root, 'volumes');
   const volumes = new Map<string, Reading>();
   for (const { value } of section?.kind === 'mapping' ? section.entries.values() : []) {
-    const name = value.kind === 'mapping' ? get(value, 'name') : undefined;
+    if (value.kind !== 'mapping') continue;
+    const name = get(value, 'name') ?? get(child(value, 'external') ?? value, 'name');
     if (name?.kind === 'scalar' && name.former?.kind === 'scalar')
       volumes.set(scalarText(name), { value: scalarText(name.former), origin: originOf(name) });
   }
@@ -109,11 +112,36 @@ function differencesOf(
     if (written !== undefined && value !== undefined && value !== JSON.stringify(container[field] ?? []))
       found.push({ field, variable, value, origin: originOf(written) });
   }
+  const binds = formerBinds(node, context);
   for (const { type, source = '', target } of container.mounts) {
-    const reading = type === 'volume' ? volumes.get(source) : undefined;
-    if (reading !== undefined) found.push({ field: 'mounts', variable: target, ...reading });
+    const reading = type === 'volume' ? volumes.get(source) : type === 'bind' ? binds.get(target) : undefined;
+    if (reading !== undefined && reading.value !== source)
+      found.push({ field: 'mounts', variable: target, ...reading });
   }
   return found;
+}
+
+/** The former sources of the mounts that may have been read differently, as host paths, by target. */
+function formerBinds(service: MappingNode, context: LoadContext): ReadonlyMap<string, Reading> {
+  const binds = new Map<string, Reading>();
+  for (const [item] of optional(service, '', 'volumes', itemsOf) ?? []) {
+    const former = asFormer(item);
+    if (former === item) continue;
+    const { source, target } = endsOf(former);
+    if (source !== undefined && target !== undefined)
+      binds.set(target, { value: absolutePath(context, source), origin: originOf(item) });
+  }
+  return binds;
+}
+
+function endsOf(mount: YamlNode): {
+  readonly source?: string | undefined;
+  readonly target?: string | undefined;
+} {
+  if (mount.kind === 'mapping')
+    return { source: optional(mount, '', 'source', text), target: optional(mount, '', 'target', text) };
+  const short = parseVolumeShort(text(mount, ''));
+  return short.ok ? short.value : {};
 }
 
 const COMMAND_KEYS = [

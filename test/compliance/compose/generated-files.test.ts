@@ -185,7 +185,8 @@ const volume = joined(
   one(':/t'),
   one('', ':ro', ':rw', ':ro,z'),
 );
-const UNSET_WHEN_EMPTY = ['platform', 'restart', 'runtime', 'ipc', 'pid', 'network_mode', 'isolation'];
+/** Without `restart`: Compose omits an empty one too, but its default is `no` and a service's is `always`. */
+const UNSET_WHEN_EMPTY = ['platform', 'runtime', 'ipc', 'pid', 'network_mode', 'isolation'];
 const argument = one(
   'a',
   '"b c"',
