@@ -10,6 +10,7 @@ export function toDefinition(plan: StackPlan): StackDefinition {
   return {
     name,
     services,
+    ...(plan.disabledServices.length === 0 ? {} : { disabledServices: plan.disabledServices }),
     networks,
     secrets,
     configs,

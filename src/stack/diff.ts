@@ -141,9 +141,12 @@ export function planServices(
   return { changes, problems };
 }
 
-/** Services of the stack that the definition no longer has. */
+/** Services of the stack that the definition no longer has, not even as disabled. */
 export function servicesToPrune(definition: StackDefinition, existing: readonly Service[]): Service[] {
-  const names = new Set(definition.services.map((spec) => spec.name));
+  const names = new Set([
+    ...definition.services.map((spec) => spec.name),
+    ...(definition.disabledServices ?? []),
+  ]);
   return existing.filter(
     (service) =>
       service.spec.labels[STACK_LABEL] === definition.name &&

@@ -23,7 +23,7 @@ export interface FormerValue {
   readonly field?: 'env' | 'labels' | 'command' | 'args' | 'mounts';
   /** The name of the variable or label, the compose key of a command, or the target of a volume. */
   readonly variable: string;
-  /** The value that earlier releases deployed: a command as a JSON list, a volume by its name. */
+  /** The value that earlier releases deployed: a command as a JSON list, a volume by its name or host path. */
   readonly value: string;
   /** Where it is written: `app.env:3`. */
   readonly origin: string;
@@ -42,6 +42,8 @@ export interface FormerPayload {
 export interface StackDefinition {
   readonly name: string;
   readonly services: readonly ServiceSpec[];
+  /** Names of services that the files have but do not deploy, for their profiles. Pruning leaves them as they are. */
+  readonly disabledServices?: readonly string[];
   readonly networks: readonly NetworkSpec[];
   readonly secrets: readonly SecretSpec[];
   readonly configs: readonly ConfigSpec[];

@@ -34,6 +34,7 @@ export const stackDefinitionSchema = object<StackDefinition>({
       'use up to 63 letters, digits, "-", "_" and ".", starting with a letter or digit',
     ),
   services: list(serviceSpecSchema).default([]),
+  disabledServices: list(text).optional(),
   networks: list(networkSpecSchema).default([]),
   secrets: list(secretSpecSchema).default([]),
   configs: list(configSpecSchema).default([]),

@@ -94,6 +94,11 @@ describe('planning a deploy', () => {
     );
   });
 
+  it('does not prune a service that is only disabled by its profiles', () => {
+    const plan = load('services: {web: {image: nginx, profiles: [a]}, db: {image: db, profiles: [b]}}');
+    assert.deepEqual(servicesToPrune(plan, deployed(TEXT).services), []);
+  });
+
   it('refuses a foreign network or service, and missing external objects', () => {
     const api = deployed(TEXT);
     const plain = (name: string): void => {

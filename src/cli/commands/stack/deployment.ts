@@ -49,7 +49,7 @@ export async function applyStack(
   options: DeployOptions,
 ): Promise<Deployed | null> {
   const signal = cli.interrupt;
-  if (!options.prune) await warnOfDisabled(cli, api, plan);
+  await warnOfDisabled(cli, api, plan);
   if (options.atomic || options.digest !== undefined)
     await requireStacks(api, options.atomic ? '--atomic' : '--plan', signal);
   else if (!(await storesStacks(api, signal)))

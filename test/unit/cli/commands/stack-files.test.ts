@@ -199,12 +199,13 @@ volumes: {data: {name: "\${COMPOSE_PROJECT_NAME:-app}_data"}}`,
       assert.deepEqual(state(), ['TITLE=a', 'notes.KEY.v2']);
     });
 
-    it('includes a service whose profile is not active, unless it is pruned', async (t) => {
+    it('includes a service whose profile is not active, even with --prune', async (t) => {
       const { write, run, container } = inDirectory(t, await start(t));
       write({ 'compose.yml': 'services: {web: {image: x}, debug: {image: y, profiles: [debug]}}' });
       await run('stack deploy -c compose.yml --profile debug s');
-      assert.match((await run('stack deploy -c compose.yml s')).stderr, /s_debug stays as it is/);
+      const { stdout, stderr } = await run('stack deploy -c compose.yml --prune s');
+      assert.match(stderr, /s_debug stays as it is/);
+      assert.doesNotMatch(stdout, /Removing/);
       assert.equal(container('s_debug').image, 'y');
-      assert.match((await run('stack deploy -c compose.yml --prune s')).stdout, /Removing service s_debug/);
     });
   });
