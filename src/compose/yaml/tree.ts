@@ -306,11 +306,20 @@ function composeMapping(composer: Composer, event: yaml.MappingEvent): MappingNo
         `the key "${key.text}" is given twice; it is already on line ${previous.mark.line}`,
       );
     }
-    entries.set(key.text, { mark, value });
+    const isText = TEXT_KEYS.has(key.text) && value.kind !== 'scalar';
+    entries.set(key.text, { mark, value: isText ? mapChildren(value, asWritten) : value });
   }
   composer.index++;
   for (const merged of merges) mergeInto(entries, merged);
   return { kind: 'mapping', entries, tag: tagOf(composer, event), mark: markAt(composer, offsetOf(event)) };
+}
+
+/** Keys whose entries are passed on as text, so that `1.10` and `0123` must not be read as numbers. */
+const TEXT_KEYS: ReadonlySet<string> = new Set(['environment', 'labels', 'args', 'command', 'entrypoint']);
+
+function asWritten(node: YamlNode): YamlNode {
+  if (node.kind !== 'scalar' || node.value === null || typeof node.value === 'boolean') return node;
+  return String(node.value) === node.text ? node : { ...node, value: node.text, former: node.former ?? node };
 }
 
 function isMergeKey(event: yaml.Event | undefined, key: ScalarNode): boolean {

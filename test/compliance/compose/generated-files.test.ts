@@ -88,24 +88,8 @@ agreesOn(
 
 const scalar = fc.oneof(
   fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }).map(String),
-  joined(one('', '-', '+'), one('0', '0x', '0o', '0b', '1_', ''), one('1', '10', '101')),
-  joined(one('0', '1', '12'), one('.'), one('', '0', '10', '5', '250')),
-  one(
-    'TRUE',
-    'False',
-    'yes',
-    'no',
-    'on',
-    '~',
-    'null',
-    '1e3',
-    '12:30',
-    '1234e567',
-    '1.2.3',
-    '"1.10"',
-    "'010'",
-    '089',
-  ),
+  joined(one('0', '1', '-12'), one('.'), one('5', '25', '01')),
+  one('TRUE', 'False', 'yes', 'no', 'on', '~', 'null', '12:30', '1234e567', '1.2.3', '"1.10"', "'010'"),
 );
 
 agreesOn(

@@ -51,6 +51,36 @@ c"
     assert.deepEqual([user, hostname], ['a', 'a']);
   });
 
+  it('passes numbers on as they are written, and still reads them as numbers elsewhere', () => {
+    const forms = [
+      '1.10',
+      '0123',
+      '089',
+      '+49',
+      '1e3',
+      '1_000',
+      '0x1F',
+      '0xFFFFFFFFFFFFFFFF',
+      '.5',
+      '-0',
+      '1.',
+    ];
+    const values = forms.map((form, i) => `V${i.toString(16)}: ${form}`).join(', ');
+    const container = web(
+      `    x-values: &values {${values}}\n    environment: *values\n    labels: {<<: *values}\n    command: [${forms.join(', ')}]\n    oom_score_adj: 0x10`,
+    );
+    assert.deepEqual(
+      container.env.map((entry) => entry.slice(3)),
+      forms,
+    );
+    assert.deepEqual(
+      forms.map((_, i) => container.labels[`V${i.toString(16)}`]),
+      forms,
+    );
+    assert.deepEqual(container.args, forms);
+    assert.equal(container.oomScoreAdj, 16);
+  });
+
   it('keeps every digit, and a $ that begins no variable', () => {
     assert.deepEqual(web('    environment: {A: 1234567890123456789, B: "^/(a|b)($|/)", C: TRUE}').env, [
       'A=1234567890123456789',

@@ -137,7 +137,7 @@ for (const [store, start] of [
         'old.yml': `services:
   web:
     image: x
-    environment: {PASS: '"hunter2"', ID: "1234567890123456800", "Log:Level": all, PORT: "80", c2VjcmV0: '="'}
+    environment: {PASS: '"hunter2"', ID: "1234567890123456800", "Log:Level": all, PORT: "80", V: "1.1", c2VjcmV0: '="'}
     labels: {owner: "'ann'"}
     command: [echo]
     volumes: ["data:/d"]
@@ -147,7 +147,7 @@ volumes: {data: {name: app_data}}`,
     image: x
     env_file: app.env
     label_file: labels
-    environment: {ID: 1234567890123456789}
+    environment: {ID: 1234567890123456789, V: 1.10}
     command: "echo #1"
     volumes: ["data:/d"]
   fresh: *web
@@ -168,10 +168,10 @@ volumes: {data: {name: "\${COMPOSE_PROJECT_NAME:-app}_data"}}`,
         );
         assert.doesNotMatch(stderr, /hunter2|c2VjcmV0|s_fresh keeps/);
         const kept =
-          'ID=1234567890123456800 KEY=a\nc2VjcmV0== Log:Level=all Log=Level=all PASS="hunter2" PORT=81';
+          'ID=1234567890123456800 KEY=a\nc2VjcmV0== Log:Level=all Log=Level=all PASS="hunter2" PORT=81 V=1.1';
         assert.deepEqual(values('s_web'), [kept, "'ann'", 'echo', 'app_data']);
       }
-      const fresh = 'ID=1234567890123456789 KEY=a\nc2VjcmV0== Log=Level=all PASS=hunter2 PORT=81';
+      const fresh = 'ID=1234567890123456789 KEY=a\nc2VjcmV0== Log=Level=all PASS=hunter2 PORT=81 V=1.10';
       assert.deepEqual(values('s_fresh'), [fresh, 'ann', 'echo #1', 's_data']);
       for (const line of ['PASS=hunter2', 'PASS="hunter2"']) {
         write({ 'app.env': line });
