@@ -292,7 +292,7 @@ export const mutations: readonly Mutation[] = [
   ),
   inDisks(
     'redisraft-43',
-    'storage/level-storage.ts',
+    'storage/log-reader.ts',
     'if (index !== expected) throw damaged(this.#directory, `entry ${expected} is missing`);',
     '',
   ),
