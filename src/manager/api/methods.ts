@@ -3,7 +3,6 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
 import type { PortConfig } from '../../model/spec.ts';
-import { untagImage } from '../images/calls.ts';
 import { inspectImage, listImages } from '../images/records.ts';
 import type { Claims } from '../keyed-lock.ts';
 import type { Outcome } from '../state/actions.ts';
@@ -41,6 +40,7 @@ import {
   updateService,
 } from './services.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../follow/sources.ts';
+import { untagImage } from '../images/untag.ts';
 import { applyStack, planStack, removeStack } from '../stacks/methods.ts';
 import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
 import { taskStats } from './stats.ts';

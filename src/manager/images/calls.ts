@@ -2,24 +2,12 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { LOCATE_METHOD, REGISTER_METHOD, REPORT_METHOD } from '../../model/images/messages.ts';
-import type { ImageView } from '../../model/images/objects.ts';
 import { parseLocateRequest, parseRegistration, parseReport } from '../../model/validation/images.ts';
 import type { PeerIdentity, RpcContext, RpcHandlers } from '../../rpc/types.ts';
 import { commitLatest } from '../api/commit.ts';
 import type { ApiContext } from '../api/context.ts';
 import type { LeaderForwarder } from '../leader-forwarder.ts';
-import { holderChanges, inspectImage, locateImage, registration, released, untagging } from './records.ts';
-
-export async function untagImage(
-  context: ApiContext,
-  { ref }: { readonly ref: string },
-  signal: AbortSignal,
-): Promise<ImageView | null> {
-  const { view } = context;
-  const { id } = untagging(view, ref);
-  await commitLatest(context, () => [untagging(view, ref).action], signal);
-  return view.get('image', id) === undefined ? null : inspectImage(view, id);
-}
+import { holderChanges, inspectImage, locateImage, registration, released } from './records.ts';
 
 export interface ImageCallDependencies {
   readonly blocked: { rejectIfBlocked(peer: PeerIdentity): void };
