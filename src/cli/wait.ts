@@ -4,6 +4,7 @@ import { sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ServiceView } from '../model/api.ts';
 import type { ClusterNode, Task, UpdateStatus } from '../model/objects.ts';
+import { isJob } from '../model/placement/service-mode.ts';
 import { waitingFor } from '../model/status/conditions.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
 import { humanDuration, printError, printLine, printRaw, styled } from './output/format.ts';
@@ -144,7 +145,7 @@ export async function waitForService(
       deadline ??= new ProgressDeadline(tasks);
       const failure = deadline.check(service, tasks, view.done, now);
       if (failure !== null) {
-        const what = isJob(service) ? 'does not succeed' : 'does not come up';
+        const what = isJob(service.spec) ? 'does not succeed' : 'does not come up';
         return { ...failure, kind: 'failing', message: `service ${name} ${what}: ${failure.message}` };
       }
       if (options.timeoutMs !== null && now - startedAt > options.timeoutMs) {
@@ -181,13 +182,9 @@ class StabilityWindow {
   }
 }
 
-function isJob({ spec: { mode } }: ServiceView): boolean {
-  return mode.kind === 'replicated-job' || mode.kind === 'global-job';
-}
-
 /** How long running tasks are monitored before they count as stable. Completed jobs need no monitoring. */
 function monitorMs(service: ServiceView): number {
-  return isJob(service) || service.runsOnce === true ? 0 : Math.max(0, service.spec.update.monitorMs);
+  return isJob(service.spec) || service.runsOnce === true ? 0 : Math.max(0, service.spec.update.monitorMs);
 }
 
 /**

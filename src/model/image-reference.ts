@@ -50,9 +50,14 @@ export function registryOf(image: string): string {
   return domain === '' || domain === 'index.docker.io' ? 'docker.io' : domain;
 }
 
+/** `nginx:1` for `nginx:1@sha256:...`. */
+export function withoutDigest(image: string): string {
+  return image.replace(/@.*$/, '');
+}
+
 /** The name without tag and digest, in full: `docker.io/library/nginx` for `nginx:1`. */
 export function repositoryOf(image: string): string {
-  const { path } = splitDomain(image.replace(/@.*$/, '').replace(/:[^:/]*$/, ''));
+  const { path } = splitDomain(withoutDigest(image).replace(/:[^:/]*$/, ''));
   const registry = registryOf(image);
   return registry === 'docker.io' && !path.includes('/')
     ? `docker.io/library/${path}`

@@ -52,7 +52,8 @@ function membersOf(value: unknown, field: string | undefined): ReadonlyMap<strin
   return new Map((value as Members[]).map(({ name, ...rest }) => [String(name), rest]));
 }
 
-function splitVariable(entry: string): [string, string | null] {
+/** The name and value of `NAME=value`. The value of `NAME` alone is null. */
+export function splitVariable(entry: string): [string, string | null] {
   const at = entry.indexOf('=');
   return at < 0 ? [entry, null] : [entry.slice(0, at), entry.slice(at + 1)];
 }

@@ -28,7 +28,7 @@ export interface StackFile {
 type ExistingFiles = Readonly<Record<`${FileKind}s`, readonly FileObject[]>>;
 
 /** The name without its version suffix, and the number in that suffix. */
-function splitVersion(name: string): { readonly stem: string; readonly number: number } {
+export function splitVersion(name: string): { readonly stem: string; readonly number: number } {
   const [, stem = name, digits = '1'] = /^(.*)\.v([1-9]\d{0,8})$/.exec(name) ?? [];
   return { stem, number: Number(digits) };
 }

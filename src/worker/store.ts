@@ -12,6 +12,7 @@
 import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { isObject } from '../base/is-object.ts';
 import type { Logger } from '../base/log.ts';
 import { isNewerDataError, rejectNewerFormat } from '../base/stored-format.ts';
 import { isId, type TaskId } from '../model/ids.ts';
@@ -53,7 +54,7 @@ export function encodeWorkerFile(content: object): string {
 export function decodeWorkerFile(path: string, text: string): unknown {
   const document: unknown = JSON.parse(text);
   rejectNewerFormat(path, document, WORKER_FORMAT);
-  if (!isRecord(document)) return document;
+  if (!isObject(document)) return document;
   const { format: _format, ...content } = document;
   return content;
 }
@@ -203,17 +204,13 @@ export class WorkerStore {
   }
 }
 
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
 function isStoredTask(value: unknown): value is StoredTask {
-  if (!isRecord(value) || !isRecord(value['task']) || !isRecord(value['status'])) return false;
+  if (!isObject(value) || !isObject(value['task']) || !isObject(value['status'])) return false;
   const { task, status } = value as { task: Record<string, unknown>; status: Record<string, unknown> };
   return (
     typeof task['id'] === 'string' &&
     isId(task['id']) &&
-    isRecord(task['spec']) &&
+    isObject(task['spec']) &&
     isTaskState(status['state'])
   );
 }
@@ -222,17 +219,17 @@ function isManagerList(value: unknown): value is ManagerPeer[] {
   return (
     Array.isArray(value) &&
     value.every(
-      (peer) => isRecord(peer) && typeof peer['address'] === 'string' && typeof peer['nodeId'] === 'string',
+      (peer) => isObject(peer) && typeof peer['address'] === 'string' && typeof peer['nodeId'] === 'string',
     )
   );
 }
 
 function isStoredRouting(value: unknown): value is StoredRouting {
   return (
-    isRecord(value) &&
+    isObject(value) &&
     ['networks', 'services', 'endpoints'].every((key) => {
       const list = value[key];
-      return Array.isArray(list) && list.every((item) => isRecord(item));
+      return Array.isArray(list) && list.every((item) => isObject(item));
     })
   );
 }

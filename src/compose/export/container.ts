@@ -12,6 +12,7 @@ import type {
   Probe,
 } from '../../model/spec.ts';
 import type { ConfigId, SecretId } from '../../model/ids.ts';
+import { splitVariable } from '../../stack/fields.ts';
 import type { Declarations } from './declarations.ts';
 import { bytes, duration, type Keys, section, some, unless, without } from './values.ts';
 
@@ -23,7 +24,7 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
     pull_policy: spec.pullPolicy,
     entrypoint: spec.command,
     command: some(spec.args) ?? (spec.clearArgs === true ? [] : undefined),
-    environment: section(Object.fromEntries(spec.env.map(variable))),
+    environment: section(Object.fromEntries(spec.env.map(splitVariable))),
     labels: without(spec.labels, STACK_LABEL),
     hostname: spec.hostname,
     user: spec.user,
@@ -65,11 +66,6 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
       Object.fromEntries(Object.entries(probes).map(([kind, probe]) => [kind, probeKeys(probe as Probe)])),
     'x-artifacts': spec.artifacts?.map((artifact) => artifactKeys(artifact, declared)),
   };
-}
-
-function variable(entry: string): [string, string | null] {
-  const equals = entry.indexOf('=');
-  return equals < 0 ? [entry, null] : [entry.slice(0, equals), entry.slice(equals + 1)];
 }
 
 function hostEntries(line: string): string[] {

@@ -3,6 +3,7 @@ import { Buffer } from 'node:buffer';
 import { ENCRYPTED_OPTION } from '../../model/defaults.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigSpec, Mount, NetworkSpec } from '../../model/spec.ts';
+import { splitVersion } from '../../stack/file-versions.ts';
 import type { ExportedStack } from './running-stack.ts';
 import { type Keys, section, unless, without } from './values.ts';
 
@@ -75,7 +76,7 @@ export class Declarations {
     this.#configs = new Section(name);
     this.#ownNetworks = new Map(networks.map((spec) => [spec.name, spec]));
     this.#ownConfigs = new Map(configs.map((spec) => [spec.name, spec]));
-    this.#versions = Map.groupBy(configs, (spec) => withoutVersion(spec.name));
+    this.#versions = Map.groupBy(configs, (spec) => splitVersion(spec.name).stem);
   }
 
   /** The key of a service of the stack. */
@@ -122,7 +123,7 @@ export class Declarations {
       return this.#configs.external(name);
     }
     // Deploying finds the version that has this content.
-    const stem = withoutVersion(name);
+    const stem = splitVersion(name).stem;
     const isSoleVersion = stem.startsWith(`${this.stack}_`) && this.#versions.get(stem)?.length === 1;
     if (isSoleVersion) this.unversioned.set(name, stem);
     return this.#configs.own(isSoleVersion ? stem : name, {
@@ -142,10 +143,6 @@ export class Declarations {
       configs: this.#configs.keys,
     };
   }
-}
-
-function withoutVersion(name: string): string {
-  return name.replace(/\.v[1-9]\d{0,8}$/, '');
 }
 
 function networkKeys(spec: NetworkSpec): Keys {

@@ -7,6 +7,7 @@
 import * as yaml from 'js-yaml';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SwarmdError } from '../../base/errors.ts';
+import { isObject } from '../../base/is-object.ts';
 import { refuse } from '../../base/result.ts';
 import { STACK_IMAGE_LABEL } from '../../model/objects.ts';
 import { containersOf, mapContainers } from '../../model/pod.ts';
@@ -107,11 +108,7 @@ function comparable(spec: ServiceSpec, unversioned: ReadonlyMap<string, string>)
 
 function differingPaths(a: unknown, b: unknown, path: string): string[] {
   if (deepEqual(a, b)) return [];
-  if (!isMapping(a) || !isMapping(b)) return [path];
+  if (!isObject(a) || !isObject(b)) return [path];
   const keys = new Set([...Object.keys(a), ...Object.keys(b)]);
   return [...keys].flatMap((key) => differingPaths(a[key], b[key], path === '' ? key : `${path}.${key}`));
-}
-
-function isMapping(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -1,4 +1,5 @@
 /** Writes a service spec as a compose service. */
+import { withoutDigest } from '../../model/image-reference.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import { STACK_IMAGE_LABEL } from '../../model/objects.ts';
 import type { Share } from '../../model/placement/sharing.ts';
@@ -47,7 +48,7 @@ export function serviceKeys(spec: ServiceSpec, declared: Declarations, relations
 
 /** The image of a service that follows a tag, without the digest that it has reached. */
 export function followedTag({ task, labels }: ServiceSpec): string {
-  const [tag = ''] = task.container.image.split('@');
+  const tag = withoutDigest(task.container.image);
   const written = labels[STACK_IMAGE_LABEL];
   // Docker's CLI adds `:latest` to the image, but not to the label.
   return `${written}:latest` === tag ? (written ?? tag) : tag;

@@ -4,6 +4,7 @@
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import {
   needsRunning,
   networkOwner,
@@ -88,10 +89,6 @@ export function linkSharingServices(services: readonly ReadService[], context: L
 
 function setTask(service: ReadService, change: Partial<ServiceSpec['task']>): void {
   service.spec = { ...service.spec, task: { ...service.spec.task, ...change } };
-}
-
-function isGlobal({ spec }: ReadService): boolean {
-  return spec.mode.kind === 'global' || spec.mode.kind === 'global-job';
 }
 
 function readLinks(

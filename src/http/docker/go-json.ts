@@ -5,6 +5,7 @@
  * - Field names match case-insensitively.
  * - The first type mismatch fails the request.
  */
+import { isObject } from '../../base/is-object.ts';
 import { DockerError } from './errors.ts';
 
 /** A value's position for error messages: its enclosing struct and its field path. */
@@ -109,7 +110,7 @@ export function map<T>(item: Decoder<T>): Decoder<Readonly<Record<string, T>>> {
   return {
     type: `map[string]${item.type}`,
     read(value, at) {
-      if (!isRecord(value)) throw mismatch(kindOf(value), this.type, at);
+      if (!isObject(value)) throw mismatch(kindOf(value), this.type, at);
       // Built from entries: a key such as __proto__ must become a plain member.
       return Object.fromEntries(
         Object.entries(value)
@@ -137,7 +138,7 @@ export function struct<F extends Fields>(
   return {
     type,
     read(value, at) {
-      if (!isRecord(value)) throw mismatch(kindOf(value), type, at);
+      if (!isObject(value)) throw mismatch(kindOf(value), type, at);
       const members: [string, unknown][] = [];
       for (const [key, member] of Object.entries(value)) {
         const name = Object.hasOwn(fields, key) ? key : byLowerCase.get(key.toLowerCase());
@@ -149,10 +150,6 @@ export function struct<F extends Fields>(
       return Object.fromEntries(members) as Members<F>;
     },
   };
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Decodes parsed JSON; null counts as `{}`. */

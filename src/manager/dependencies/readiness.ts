@@ -1,13 +1,14 @@
 /** Decides whether one service, by its own tasks and update, meets the condition of a dependency. */
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
+import { isGlobal, isJob } from '../../model/placement/service-mode.ts';
 import type { DependencyCondition } from '../../model/stack/dependencies.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { restartCause } from '../orchestrator/restart.ts';
-import { byCreation, isActive, isGlobal, isJob, isUp, slotKey } from '../orchestrator/slots.ts';
+import { byCreation, isActive, isUp, slotKey } from '../orchestrator/slots.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 

@@ -1,11 +1,11 @@
 /** Restarts a service after an update of a dependency that has `restart`. */
 import { hash } from 'node:crypto';
 import type { Service } from '../../model/objects.ts';
+import { isJob } from '../../model/placement/service-mode.ts';
 import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { type DependencyStatus, withDependencyStatus } from '../../model/status/dependency-status.ts';
 import { taskEndpoint } from '../../model/task-currency.ts';
 import { withRun } from '../orchestrator/schedules.ts';
-import { isJob } from '../orchestrator/slots.ts';
 import { canonicalText } from '../state/digest.ts';
 import type { StateView } from '../state/view.ts';
 

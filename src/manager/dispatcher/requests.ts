@@ -7,6 +7,7 @@
 import * as z from 'zod';
 import { SwarmdError } from '../../base/errors.ts';
 import { BASE_FEATURE_LEVEL } from '../../base/feature-level.ts';
+import { isObject } from '../../base/is-object.ts';
 import type { NodeId, TaskId } from '../../model/ids.ts';
 import type {
   ContainerStatus,
@@ -17,7 +18,7 @@ import type {
 } from '../../model/objects.ts';
 import { type TaskState, taskStateOwner } from '../../model/task-state.ts';
 import type { SessionRequest } from '../../model/session/messages.ts';
-import { isObject, openObject } from '../../model/validation/schema.ts';
+import { openObject } from '../../model/validation/schema.ts';
 import type { Action } from '../state/actions.ts';
 
 /** Characters kept of a status message or error; the task's logs have the rest. */

@@ -5,10 +5,10 @@ import {
   type PinnedImage,
   pinnedImageOf,
   shortDigest,
-  tagOf,
   withPinnedImage,
 } from '../../model/follow/auto-update.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
+import { withoutDigest } from '../../model/image-reference.ts';
 import { type Service, STACK_LABEL } from '../../model/objects.ts';
 import type { FollowContext } from '../api/context.ts';
 import { stackAction } from '../stacks/deployment.ts';
@@ -25,7 +25,7 @@ export async function updateImage(
   services: readonly [Service, ...Service[]],
   signal: AbortSignal,
 ): Promise<Result<PinnedImage>> {
-  const image = tagOf(services[0].spec.task.container.image);
+  const image = withoutDigest(services[0].spec.task.container.image);
   const query = { image, registryAuth: storedAuth(context.view, services[0].id, image), keepsLocal: false };
   const lookup = await lookUpImage(
     context,
@@ -100,7 +100,7 @@ function revisionActions(
       (spec) =>
         images.has(spec.name) &&
         spec.autoUpdate !== undefined &&
-        tagOf(spec.task.container.image) === tagOf(pinned.image),
+        withoutDigest(spec.task.container.image) === withoutDigest(pinned.image),
     ),
   );
   if (following.size === 0) return [];
@@ -116,7 +116,7 @@ function revisionActions(
   };
   const { name: _name, ...content } = snapshot;
   const number = current.number + 1;
-  const note = `${tagOf(pinned.image)} moved to ${shortDigest(digestOf(pinned.image))}`;
+  const note = `${withoutDigest(pinned.image)} moved to ${shortDigest(digestOf(pinned.image))}`;
   return [
     stackAction(stack, { ...stack, revision: number }),
     ...addRevisions(view, name, [{ number, cause: 'auto-update', note, snapshot: content }], [], () =>

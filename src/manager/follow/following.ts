@@ -5,8 +5,9 @@
 import type { Clock } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { digestOf, tagOf } from '../../model/follow/auto-update.ts';
+import { digestOf } from '../../model/follow/auto-update.ts';
 import { problemText } from '../../model/follow/source.ts';
+import { withoutDigest } from '../../model/image-reference.ts';
 import type { Service } from '../../model/objects.ts';
 import type { FollowContext } from '../api/context.ts';
 import type { Change } from '../state/actions.ts';
@@ -85,7 +86,7 @@ export class Following {
     const { view } = this.#context;
     const groups = Map.groupBy(this.#servicesOf(this.#services), ({ id, spec }) => {
       const { image } = spec.task.container;
-      return `${tagOf(image)} ${storedAuth(view, id, image) ?? ''}`;
+      return `${withoutDigest(image)} ${storedAuth(view, id, image) ?? ''}`;
     });
     this.#groups = new Map(Array.from(groups, ([key, services]) => [key, services.map(({ id }) => id)]));
     const shortest = (services: readonly Service[]): number =>

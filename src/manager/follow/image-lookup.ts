@@ -1,9 +1,8 @@
 /** Resolves an image for the leader, through the engine of a node: a manager need not have one. */
 import { errorMessage } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
-import { tagOf } from '../../model/follow/auto-update.ts';
 import type { ServiceId } from '../../model/ids.ts';
-import { imageReferenceProblem } from '../../model/image-reference.ts';
+import { imageReferenceProblem, withoutDigest } from '../../model/image-reference.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../model/images/reference.ts';
 import { RESOLVE_TIMEOUT_MS, type ResolvedImage } from '../../registry/resolve-image.ts';
 import type { FollowContext } from '../api/context.ts';
@@ -37,7 +36,9 @@ export async function lookUpImage(
     const options = { signal, timeoutMs: RESOLVE_TIMEOUT_MS };
     const found = (await connection.call(RESOLVE_IMAGE_METHOD, query, options)) as ResolvedImage;
     // A worker may choose the digest, but never another repository.
-    const isSame = tagOf(found.image) === tagOf(query.image) && imageReferenceProblem(found.image) === null;
+    const isSame =
+      withoutDigest(found.image) === withoutDigest(query.image) &&
+      imageReferenceProblem(found.image) === null;
     return isSame ? ok(found) : refuse(`node ${nodeId} returned another image`);
   } catch (error) {
     signal.throwIfAborted();

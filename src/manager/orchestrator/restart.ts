@@ -13,6 +13,7 @@
 import { STOP_WAIT_MS, WINDOW_RESTARTS_MAX } from '../../model/defaults.ts';
 import { sharesLocalVolume } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, RestartHistory, Service, Task } from '../../model/objects.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
@@ -29,7 +30,7 @@ import {
 } from './plan-builder.ts';
 import { fenceMs, isFenced, lostSince } from './fencing.ts';
 import { isDrained, isLost } from './node-fit.ts';
-import { isGlobal, isStopped } from './slots.ts';
+import { isStopped } from './slots.ts';
 import { newTask } from './task-factory.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import { runsOnce } from '../state/dependency-index.ts';

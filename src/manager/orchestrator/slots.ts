@@ -5,7 +5,7 @@
  */
 import type { NodeId } from '../../model/ids.ts';
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -58,15 +58,6 @@ export function byCreation(a: Task, b: Task): number {
 /** Whether the update or rollback that `status` describes created the task. */
 export function isCreatedByUpdate(service: Service, status: UpdateStatus, task: Task): boolean {
   return task.specVersion === service.specVersion && task.update?.startedAt === status.startedAt;
-}
-
-/** Whether tasks of the service belong to nodes instead of slots. */
-export function isGlobal(service: Service): boolean {
-  return service.spec.mode.kind === 'global' || service.spec.mode.kind === 'global-job';
-}
-
-export function isJob({ mode }: ServiceSpec): boolean {
-  return mode.kind === 'replicated-job' || mode.kind === 'global-job';
 }
 
 /** The key of the slot a task belongs to. */

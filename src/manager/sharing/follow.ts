@@ -3,6 +3,7 @@
  * mounts. Such a replacement is no restart: it has no delay, and needs no permission from the restart policy.
  */
 import type { Service, Task } from '../../model/objects.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import {
   createTask,
@@ -13,7 +14,7 @@ import {
   raiseDesired,
 } from '../orchestrator/plan-builder.ts';
 import { runningState } from '../orchestrator/restart.ts';
-import { isGlobal, slotsOf } from '../orchestrator/slots.ts';
+import { slotsOf } from '../orchestrator/slots.ts';
 import { newTask } from '../orchestrator/task-factory.ts';
 import { emptyPlan, type Plan, type PlanContext } from '../state/planner.ts';
 import { sharerIndex } from '../state/sharer-index.ts';

@@ -6,9 +6,10 @@
  */
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import { needsRunning, providerNames } from '../../model/placement/sharing.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { byCreation, isGlobal, isOccupied, slotsOf } from '../orchestrator/slots.ts';
+import { byCreation, isOccupied, slotsOf } from '../orchestrator/slots.ts';
 import { countsAsLoad } from '../scheduler/node-info.ts';
 import { type SharerIndex, sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';

@@ -7,10 +7,10 @@
  *   because its node is paused or restarting.
  */
 import type { Task } from '../../model/objects.ts';
+import { isJob } from '../../model/placement/service-mode.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
 import { AWAITS_PLACE_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../model/status/texts.ts';
 import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
-import { isJob } from '../orchestrator/slots.ts';
 import { preparePipeline } from '../scheduler/filters.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
 import type { Placer } from '../scheduler/scheduler.ts';

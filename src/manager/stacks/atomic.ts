@@ -4,10 +4,11 @@
  * fails only at the deadline, or when that dependency has failed.
  */
 import { isNodeUp, type Service, type Task } from '../../model/objects.ts';
+import { isJob } from '../../model/placement/service-mode.ts';
 import type { AtomicDeployment } from '../../model/stack/objects.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
-import { byCreation, isActive, isJob, isUp, slotKey } from '../orchestrator/slots.ts';
+import { byCreation, isActive, isUp, slotKey } from '../orchestrator/slots.ts';
 import { runsOnce } from '../state/dependency-index.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';

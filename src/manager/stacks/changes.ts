@@ -2,6 +2,7 @@
 import { createHmac } from 'node:crypto';
 import { assertDefined } from '../../base/assert.ts';
 import type { Service, Task } from '../../model/objects.ts';
+import { isJob } from '../../model/placement/service-mode.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ObjectChange, StackTarget } from '../../model/stack/api.ts';
 import { payloadFields, serviceFields } from '../../stack/fields.ts';
@@ -9,7 +10,6 @@ import { fileIdsOf, fileKinds, type StackFile } from '../../stack/file-versions.
 import type { DeploymentPlan } from '../../stack/plan.ts';
 import { unresolveSpec } from '../../stack/resolve.ts';
 import { restartedAfter } from '../dependencies/restarts.ts';
-import { isJob } from '../orchestrator/slots.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 import { deployedSettings, namedSpec } from './snapshot.ts';

@@ -5,6 +5,7 @@
  */
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, TableName, Task } from '../../model/objects.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
@@ -27,11 +28,6 @@ function isRelevant(before: Task, after: Task): boolean {
 function movesOnNetworks(before: Task | null, after: Task | null): boolean {
   if ((before?.networks.length ?? 0) + (after?.networks.length ?? 0) === 0) return false;
   return before?.nodeId !== after?.nodeId || before?.status.state !== after?.status.state;
-}
-
-/** Whether a change to any node may affect the service. */
-function isGlobal({ spec }: Service): boolean {
-  return spec.mode.kind === 'global' || spec.mode.kind === 'global-job';
 }
 
 /** Whether the task has released its node's resources. */

@@ -8,11 +8,11 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { withRejectedDigest } from '../../model/follow/auto-update.ts';
 import type { Service } from '../../model/objects.ts';
+import { isJob } from '../../model/placement/service-mode.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { updateFailureText } from '../../model/status/texts.ts';
 import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
-import { isJob } from '../orchestrator/slots.ts';
 
 /** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies differ. */
 function rerun(service: Service, spec: ServiceSpec, nowMs: number): Service {

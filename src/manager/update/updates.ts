@@ -13,6 +13,7 @@ import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
 import { updateFailureText } from '../../model/status/texts.ts';
 import { assertDefined } from '../../base/assert.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import {
   eachService,
@@ -23,7 +24,7 @@ import {
   type PlanBuilder,
 } from '../orchestrator/plan-builder.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
-import { isActive, isGlobal, isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
+import { isActive, isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
 import { runsOnce } from '../state/dependency-index.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';

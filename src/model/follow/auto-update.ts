@@ -3,6 +3,7 @@
  * Invariant: a digest that was rolled back is recorded in the same write as the rollback, so no leader tries it again.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
+import { withoutDigest } from '../image-reference.ts';
 import type { Service } from '../objects.ts';
 import { mapContainers } from '../pod.ts';
 import type { Placement, ServiceSpec } from '../spec.ts';
@@ -22,14 +23,9 @@ export interface PinnedImage {
   readonly platforms: Placement['platforms'];
 }
 
-/** The reference without its digest. */
-export function tagOf(image: string): string {
-  return image.replace(/@.*$/, '');
-}
-
 /** The digest of a reference; '' if it has none. */
 export function digestOf(image: string): string {
-  return image.slice(tagOf(image).length + 1);
+  return image.slice(withoutDigest(image).length + 1);
 }
 
 /** The first 12 hexadecimal digits of a digest. */
@@ -44,7 +40,7 @@ export function pinnedImageOf({ task }: ServiceSpec): PinnedImage {
 /** The spec with this image in every container that has its tag, so that a pod never mixes two versions of it. */
 export function withPinnedImage(spec: ServiceSpec, { image, platforms }: PinnedImage): ServiceSpec {
   const task = mapContainers(spec.task, (one) =>
-    tagOf(one.image) === tagOf(image) ? { ...one, image } : one,
+    withoutDigest(one.image) === withoutDigest(image) ? { ...one, image } : one,
   );
   return { ...spec, task: { ...task, placement: { ...task.placement, platforms } } };
 }
@@ -52,7 +48,7 @@ export function withPinnedImage(spec: ServiceSpec, { image, platforms }: PinnedI
 /** The spec without what automatic updates change, for comparisons that must not see them. */
 export function withoutAutoUpdates(spec: ServiceSpec): ServiceSpec {
   if (spec.autoUpdate === undefined) return spec;
-  return withPinnedImage(spec, { image: tagOf(spec.task.container.image), platforms: [] });
+  return withPinnedImage(spec, { image: withoutDigest(spec.task.container.image), platforms: [] });
 }
 
 /**
@@ -62,7 +58,7 @@ export function withoutAutoUpdates(spec: ServiceSpec): ServiceSpec {
 export function keepAutoUpdatedImage(spec: ServiceSpec, current: Service): ServiceSpec {
   const running = pinnedImageOf(current.spec);
   const { image } = spec.task.container;
-  if (spec.autoUpdate === undefined || tagOf(image) !== tagOf(running.image)) return spec;
+  if (spec.autoUpdate === undefined || withoutDigest(image) !== withoutDigest(running.image)) return spec;
   const kept = withPinnedImage(spec, running);
   const isRejected = current.autoUpdateStatus?.rejected.includes(digestOf(image)) === true;
   if (digestOf(image) !== '') return isRejected && deepEqual(kept.task, current.spec.task) ? kept : spec;

@@ -2,7 +2,7 @@
  * References to cluster images: `swarmd.internal/NAME:TAG@DIGEST`. The digest is that of the image's config, which is
  * the same in every image store and names the digests of all layers. The name is only for people.
  */
-import { registryOf, repositoryOf } from '../image-reference.ts';
+import { registryOf, repositoryOf, withoutDigest } from '../image-reference.ts';
 import { containersOf } from '../pod.ts';
 import type { TaskSpec } from '../spec.ts';
 
@@ -23,7 +23,7 @@ export function hexOf(digest: string): string {
 
 /** The one spelling of an image's name: `app:latest` for `app` and `docker.io/library/app`. */
 export function imageName(image: string): string {
-  const tag = /:([^:/]+)$/.exec(image.replace(/@.*$/, ''))?.[1] ?? 'latest';
+  const tag = /:([^:/]+)$/.exec(withoutDigest(image))?.[1] ?? 'latest';
   return `${repositoryOf(image).replace(/^docker\.io\/(library\/)?/, '')}:${tag}`;
 }
 
@@ -46,7 +46,7 @@ export function clusterDigest(image: string): string | null {
 
 /** A cluster reference as it is shown: `app:1`. */
 export function shownName(reference: string): string {
-  return reference.slice(CLUSTER_IMAGE_PREFIX.length).replace(/@.*$/, '');
+  return withoutDigest(reference.slice(CLUSTER_IMAGE_PREFIX.length));
 }
 
 /** The name by which an engine knows the image. Engines find only registries' digests, so the digest becomes the tag. */

@@ -6,6 +6,7 @@
  */
 import * as z from 'zod';
 import { SwarmdError } from '../../base/errors.ts';
+import { isObject } from '../../base/is-object.ts';
 import type { ApiMethod, ApiParams } from '../api.ts';
 import {
   clusterSpecSchema,
@@ -14,7 +15,6 @@ import {
   nodeSpecSchema,
   secretSpecSchema,
 } from './objects.ts';
-import { isObject } from './schema.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import { sourceSpecSchema } from './source.ts';
 import { stackDefinitionSchema } from './stack.ts';

@@ -6,6 +6,7 @@
  * - Loading zod is slow, so short CLI commands, the API client and the data plane must not import this file.
  */
 import * as z from 'zod';
+import { isObject } from '../../base/is-object.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 
 /** Validation errors, each as `path: what is wrong and how to fix it`. */
@@ -50,11 +51,6 @@ export function parse<T>(schema: z.ZodType<T>, value: unknown): Parsed<T> {
     if (error instanceof RangeError) return refuse('too many invalid values');
     throw error;
   }
-}
-
-/** Whether `value` is an object other than an array. */
-export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Copies only what has an undefined member, which nothing from JSON does. */

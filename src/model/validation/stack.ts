@@ -1,5 +1,6 @@
 /** Parses and validates the definition of a stack. */
 import * as z from 'zod';
+import { isObject } from '../../base/is-object.ts';
 import { ok, refuse } from '../../base/result.ts';
 import { predefinedNetwork } from '../network/predefined-networks.ts';
 import { STACK_LABEL } from '../objects.ts';
@@ -20,7 +21,7 @@ import {
   parseSecretSpec,
   secretSpecSchema,
 } from './objects.ts';
-import { isObject, list, object, parse, type Parsed, record, text } from './schema.ts';
+import { list, object, parse, type Parsed, record, text } from './schema.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import { parseServiceSpec } from './service.ts';
 

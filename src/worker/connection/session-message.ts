@@ -1,10 +1,11 @@
 /** Validates the messages that a manager sends on a session. Fields that a newer version adds are accepted. */
 import * as z from 'zod';
+import { isObject } from '../../base/is-object.ts';
 import { ok, type Result, refuse } from '../../base/result.ts';
 import { readTask, type SparseTask } from '../../model/shared-parts.ts';
 import type { ManagerPeer, SessionMessage } from '../../model/session/messages.ts';
 import type { NodeId } from '../../model/ids.ts';
-import { isObject, parse } from '../../model/validation/schema.ts';
+import { parse } from '../../model/validation/schema.ts';
 
 const managers: z.ZodType<ManagerPeer[]> = z.array(
   z.looseObject({ nodeId: z.string() as z.ZodType<string> as z.ZodType<NodeId>, address: z.string() }),

@@ -3,12 +3,11 @@ import { ok, refuse, type Result } from '../../../base/result.ts';
 import {
   digestOf,
   shortDigest,
-  tagOf,
   type PinnedImage,
   withPinnedImage,
 } from '../../../model/follow/auto-update.ts';
 import type { NodeId, ServiceId } from '../../../model/ids.ts';
-import { registryOf } from '../../../model/image-reference.ts';
+import { registryOf, withoutDigest } from '../../../model/image-reference.ts';
 import { clusterReference, shownName } from '../../../model/images/reference.ts';
 import { type ClusterNode, type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { platformMatches } from '../../../model/placement/platform.ts';
@@ -47,7 +46,9 @@ export function lookupNodes(
 export function pushedImage(view: StateView, reference: string): Result<PinnedImage> {
   if (digestOf(reference) !== '') return ok({ image: reference, platforms: [] });
   for (const { id, names, platform } of view.all('image')) {
-    const image = names.map((name) => clusterReference(name, id)).find((one) => tagOf(one) === reference);
+    const image = names
+      .map((name) => clusterReference(name, id))
+      .find((one) => withoutDigest(one) === reference);
     if (image !== undefined) return ok({ image, platforms: [platform] });
   }
   return refuse(`no image named ${shownName(reference)} was pushed to the cluster`);

@@ -10,6 +10,7 @@ import {
 } from '../../../model/follow/source.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 import type { StackRevision } from '../../../model/stack/objects.ts';
+import { canonicalText } from '../../state/digest.ts';
 
 /** `poll`: the leader's own check. `sync`: a user's, which retries a failed commit. `force`: deploys whatever is there. */
 export type SyncMode = 'poll' | 'sync' | 'force';
@@ -55,14 +56,9 @@ export function definitionDigest({
   configs,
   external,
 }: StackDefinition): string {
-  const digestOf = (object: unknown): string => hash('sha256', JSON.stringify(object, withSortedKeys));
+  const digestOf = (object: unknown): string => hash('sha256', canonicalText(object));
   const lists = [services, networks, secrets, configs, external.networks, external.secrets, external.configs];
   return digestOf(lists.map((objects) => objects.map(digestOf).sort()));
-}
-
-function withSortedKeys(_key: string, value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /** Equal for revisions that differ only in what the cluster changes by itself: digests, scaled counts and restarts. */

@@ -1,0 +1,12 @@
+/** The two questions that a service's mode answers. */
+import type { ServiceSpec } from '../spec.ts';
+
+/** Whether the service has one task per node, instead of numbered slots. */
+export function isGlobal({ spec: { mode } }: { readonly spec: ServiceSpec }): boolean {
+  return mode.kind === 'global' || mode.kind === 'global-job';
+}
+
+/** Whether the service's tasks run to completion. */
+export function isJob({ mode }: ServiceSpec): boolean {
+  return mode.kind === 'replicated-job' || mode.kind === 'global-job';
+}
