@@ -1,7 +1,6 @@
 /** Errors about compose files. Each names the file and line. */
 import { escapeValue } from '../base/control-characters.ts';
 import { SwarmdError } from '../base/errors.ts';
-import { didYouMean } from '../base/nearest-name.ts';
 
 interface MarkLike {
   readonly file: string;
@@ -38,5 +37,3 @@ export function composeError(
 export function missingVariables({ details }: SwarmdError): readonly string[] {
   return (details['missingVariables'] ?? []) as readonly string[];
 }
-
-export { didYouMean };

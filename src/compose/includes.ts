@@ -6,8 +6,9 @@
  * - An object that is declared here, or was included earlier, is merged over an included one of the same name.
  */
 import { dirname, join } from 'node:path/posix';
+import { didYouMean } from '../base/nearest-name.ts';
 import { decodeText } from '../base/text-file.ts';
-import { composeError, didYouMean } from './compose-error.ts';
+import { composeError } from './compose-error.ts';
 import { isErrorSite, containsError, withoutErrorSites, type CollectedErrors } from './collect-errors.ts';
 import { interpolateTree } from './interpolate.ts';
 import type { ReadFile } from './load-context.ts';

@@ -10,7 +10,7 @@ import type { FieldChange } from '../model/stack/api.ts';
 import type { FileKind } from './file-versions.ts';
 
 /** The longest text of a config that a change carries. */
-export const CONFIG_TEXT_MAX = 4_096;
+const CONFIG_TEXT_MAX = 4_096;
 
 const CREDENTIAL_WORD =
   /passw|passphrase|(?<!by|com)pass(?![a-z])|masterauth|secret|token|credential|apikey|accesskey|privatekey|authorization|(?<![a-z])(?:pwd?|keys?|salt|auth|dsn|cookie)(?![a-z])/i;

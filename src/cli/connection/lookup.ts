@@ -1,9 +1,9 @@
 /** Resolves the names of cluster objects to ids. */
 import { SwarmdError } from '../../base/errors.ts';
+import { didYouMean } from '../../base/nearest-name.ts';
 import type { NodeView } from '../../model/api.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { Config, Network, Secret } from '../../model/objects.ts';
-import { didYouMean } from '../../compose/compose-error.ts';
 import type { IdsByName } from '../../stack/resolve.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 

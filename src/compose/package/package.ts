@@ -5,7 +5,8 @@
  */
 import { escapeValue } from '../../base/control-characters.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import { composeError, didYouMean } from '../compose-error.ts';
+import { didYouMean } from '../../base/nearest-name.ts';
+import { composeError } from '../compose-error.ts';
 import {
   bool,
   checkKeys,

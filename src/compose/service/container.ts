@@ -1,11 +1,12 @@
 /** Reads the container spec of a compose service. */
+import { didYouMean } from '../../base/nearest-name.ts';
 import { defaultContainerSpec } from '../../model/defaults.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigId, SecretId } from '../../model/ids.ts';
 import type { ContainerSpec, FileReference, HealthCheck, RuntimeKind } from '../../model/spec.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
 import { effectiveCapabilities } from './capabilities.ts';
-import { composeError, didYouMean } from '../compose-error.ts';
+import { composeError } from '../compose-error.ts';
 import type { Declared, LoadContext, NamedObject } from '../load-context.ts';
 import { readPullPolicy } from './engine.ts';
 import { readEnvironment, readLabels } from './environment.ts';

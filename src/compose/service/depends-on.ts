@@ -1,10 +1,11 @@
 /** Reads `depends_on`, and the dependencies that `links` implies, for all services of a stack. */
 import { assertDefined } from '../../base/assert.ts';
+import { didYouMean } from '../../base/nearest-name.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ServiceDependency } from '../../model/stack/dependencies.ts';
 import { cycleText, findCycle } from '../../model/stack/dependency-cycle.ts';
 import { containsError } from '../collect-errors.ts';
-import { composeError, didYouMean } from '../compose-error.ts';
+import { composeError } from '../compose-error.ts';
 import type { LoadContext } from '../load-context.ts';
 import {
   bool,

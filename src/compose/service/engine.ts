@@ -1,8 +1,9 @@
 /** Reads a service's low-level container settings: devices, privileges, namespaces and swap. */
+import { didYouMean } from '../../base/nearest-name.ts';
 import { decodeText } from '../../base/text-file.ts';
 import { isPullPolicy, PULL_POLICIES } from '../../model/placement/pull-policy.ts';
 import type { ContainerSpec, DeviceMapping, DeviceRequest, Privileges, TaskSpec } from '../../model/spec.ts';
-import { composeError, didYouMean } from '../compose-error.ts';
+import { composeError } from '../compose-error.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import { absolutePath } from '../paths.ts';
 import {

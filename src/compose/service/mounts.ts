@@ -1,8 +1,9 @@
 /** Converts a service's `volumes` and `tmpfs` to mounts. */
 import { deepEqual } from '../../base/deep-equal.ts';
+import { didYouMean } from '../../base/nearest-name.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { Mount } from '../../model/spec.ts';
-import { composeError, didYouMean } from '../compose-error.ts';
+import { composeError } from '../compose-error.ts';
 import type { Declared, LoadContext, StackBind } from '../load-context.ts';
 import { absolutePath } from '../paths.ts';
 import {

@@ -1,8 +1,9 @@
 /** Reads a service's `networks` and `network_mode`. */
+import { didYouMean } from '../../base/nearest-name.ts';
 import type { NetworkId } from '../../model/ids.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { NetworkAttachmentConfig, PortConfig, RuntimeKind } from '../../model/spec.ts';
-import { composeError, didYouMean } from '../compose-error.ts';
+import { composeError } from '../compose-error.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import {
   checkKeys,

@@ -1,6 +1,7 @@
 /** Reads the extensions `x-probes` and `x-artifacts` of a service. */
+import { didYouMean } from '../../base/nearest-name.ts';
 import type { Artifact, Probe, ProbeAction, Probes } from '../../model/spec.ts';
-import { composeError, didYouMean } from '../compose-error.ts';
+import { composeError } from '../compose-error.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import { absolutePath } from '../paths.ts';
 import {

@@ -3,6 +3,7 @@
  * so they are read after all services are.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
+import { didYouMean } from '../../base/nearest-name.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
 import {
@@ -13,7 +14,7 @@ import {
   SHARES_MAX,
 } from '../../model/placement/sharing.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { composeError, didYouMean } from '../compose-error.ts';
+import { composeError } from '../compose-error.ts';
 import type { LoadContext } from '../load-context.ts';
 import { get, itemsOf, optional, text, warn } from '../yaml/reader.ts';
 import type { MappingNode, Mark } from '../yaml/tree.ts';

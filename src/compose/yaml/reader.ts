@@ -4,9 +4,9 @@
  * They accept every notation of the Compose specification: numbers and booleans as strings (interpolation always yields
  * strings), and lists of `NAME=value` for mappings.
  */
-import { nearestName } from '../../base/nearest-name.ts';
+import { nearestName, didYouMean } from '../../base/nearest-name.ts';
 import type { Result } from '../../base/result.ts';
-import { composeError, didYouMean } from '../compose-error.ts';
+import { composeError } from '../compose-error.ts';
 import { extensionWarning } from '../extension-keys.ts';
 import { containsError } from '../collect-errors.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../../model/quantities.ts';
@@ -92,7 +92,7 @@ export function checkKeys(mapping: MappingNode, path: string, table: KeyTable, w
 }
 
 /** Marks a subtree as read: nothing in it needs a warning. */
-export function markRead(node: YamlNode): void {
+function markRead(node: YamlNode): void {
   if (node.kind === 'sequence') node.items.forEach(markRead);
   if (node.kind === 'mapping') for (const { value } of node.entries.values()) markRead(value);
 }

@@ -16,7 +16,7 @@ import { reportedLevel } from '../state/feature-levels.ts';
 import { earlier } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 
-export const COPIES = 2;
+const COPIES = 2;
 /** Holders in a record. More would make a deployment to every node rewrite it once for each. */
 export const HOLDERS_MAX = 8;
 export const IMAGES_MAX = 2_000;

@@ -14,7 +14,7 @@ import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
-export const CRASHES_MAX = 3;
+const CRASHES_MAX = 3;
 
 export type Verdict =
   | { readonly kind: 'succeeded' }

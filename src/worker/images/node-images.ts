@@ -37,7 +37,7 @@ import type { ImageStore } from './store.ts';
 import { type FetcherDependencies, ImageFetcher, sendBlob } from './transfer.ts';
 
 /** How often a node that has images checks its files and reports. */
-export const REPORT_INTERVAL_MS = 60_000;
+const REPORT_INTERVAL_MS = 60_000;
 const CALL_TIMEOUT_MS = 30_000;
 
 export interface NodeImagesDependencies extends FetcherDependencies {

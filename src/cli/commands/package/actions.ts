@@ -1,7 +1,7 @@
 /** Handlers of the `package` commands. */
 import { SwarmdError } from '../../../base/errors.ts';
+import { didYouMean } from '../../../base/nearest-name.ts';
 import { systemRandom } from '../../../base/random.ts';
-import { didYouMean } from '../../../compose/compose-error.ts';
 import {
   type FormerOptions,
   type GivenOptions,

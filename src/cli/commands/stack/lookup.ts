@@ -1,6 +1,6 @@
 /** Looks up a stack by the label of its services and tasks, which works at every feature level. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { didYouMean } from '../../../compose/compose-error.ts';
+import { didYouMean } from '../../../base/nearest-name.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
