@@ -20,7 +20,6 @@ import { listPushed } from './commands/image/pushed.ts';
 import { endpointOf, withApi } from './connection/host.ts';
 import { printError } from './output/format.ts';
 
-export { resolveModes } from '../model/image-origin.ts';
 export type { ResolvedImage, ResolveMode };
 
 /** Resolves `image`. If the registry lookup fails, prints a warning and returns it unchanged. */

@@ -5,7 +5,7 @@
  * Invariant: every error names the file, line and key, and a setting that a cluster cannot honor produces a warning.
  */
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
-import type { FormerPayload, FormerValue } from '../model/stack/definition.ts';
+import type { FormerPayload, FormerValue, StackDefinition } from '../model/stack/definition.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { predefinedNetwork } from '../model/network/predefined-networks.ts';
 import { parseConfigSpec, parseNetworkSpec, parseSecretSpec } from '../model/validation/objects.ts';
@@ -77,9 +77,8 @@ export interface LoadStackInput {
 }
 
 /** The objects of a stack. Until `resolveSpec`, network targets are names, and secret and config ids are empty. */
-export interface StackPlan {
-  readonly name: string;
-  readonly services: readonly ServiceSpec[];
+export interface StackPlan
+  extends Pick<StackDefinition, 'name' | 'services' | 'secrets' | 'configs' | 'external'> {
   /** Names of the services that are omitted because none of their profiles is active. */
   readonly disabledServices: readonly string[];
   /** The bind mounts of all services. */
@@ -89,14 +88,6 @@ export interface StackPlan {
   readonly builds: readonly ServiceBuild[];
   /** The networks to create. */
   readonly networks: readonly NetworkSpec[];
-  readonly secrets: readonly SecretSpec[];
-  readonly configs: readonly ConfigSpec[];
-  /** Names of objects that must exist already. */
-  readonly external: {
-    readonly networks: readonly string[];
-    readonly secrets: readonly string[];
-    readonly configs: readonly string[];
-  };
   /** Where the files declare secrets and configs (`compose.yml:12: configs.app`), by their names in the cluster. */
   readonly declaredAt: {
     readonly secrets: ReadonlyMap<string, string>;

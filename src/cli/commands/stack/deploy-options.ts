@@ -1,4 +1,5 @@
 /** The flags that all commands which deploy a stack share, and the options that they stand for. */
+import { resolveModes } from '../../../model/image-origin.ts';
 import type { Service } from '../../../model/objects.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -8,7 +9,7 @@ import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withConnectionFlags } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import { unwrap } from '../../flags/values.ts';
-import { pinStack, type ResolveMode, resolveModes } from '../../image-digest.ts';
+import { pinStack, type ResolveMode } from '../../image-digest.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 
 export interface DeployOptions {
