@@ -1,8 +1,9 @@
 /** The fields of the spec types, read from their source, by path: `mounts.bind.nonRecursive`. */
 import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 
-const SPEC = fileURLToPath(new URL('../../src/model/spec.ts', import.meta.url));
+const SOURCES = ['container-spec.ts', 'spec.ts'].map(
+  (name) => new URL(`../../src/model/${name}`, import.meta.url),
+);
 
 /** Where the members of a type stand in a task's spec. */
 const prefixes: Readonly<Record<string, string>> = {
@@ -20,7 +21,7 @@ const prefixes: Readonly<Record<string, string>> = {
 export function taskFields(): string[] {
   const fields: string[] = [];
   let path: string[] = [];
-  for (const line of readFileSync(SPEC, 'utf8').split('\n')) {
+  for (const line of SOURCES.flatMap((source) => readFileSync(source, 'utf8').split('\n'))) {
     const type = /^export interface (\w+)/.exec(line)?.[1];
     const start = type === undefined ? undefined : prefixes[type];
     if (/^\S/.test(line)) path = start === undefined ? [] : [start];
