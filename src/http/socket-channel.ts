@@ -79,7 +79,10 @@ export function errorFrom(value: unknown): SwarmdError {
   };
   if (!isErrorCode(code) || typeof message !== 'string')
     return new SwarmdError('INTERNAL', 'the daemon sent a malformed error');
-  return new SwarmdError(code, escapeValue(message), { details: (details ?? {}) as Record<string, unknown> });
+  const known = (details ?? {}) as Record<string, unknown>;
+  // Only a list of problems has lines of its own.
+  const lines = typeof known['problems'] === 'number' ? message.split('\n  ') : [message];
+  return new SwarmdError(code, lines.map(escapeValue).join('\n  '), { details: known });
 }
 
 /** One end of a channel on a socket. Owns the socket. */

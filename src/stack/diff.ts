@@ -160,5 +160,7 @@ export function undeployable(stack: string, problems: readonly string[]): Swarmd
   const lines = problems.slice(0, PROBLEMS_MAX).map(escapeValue);
   if (problems.length > PROBLEMS_MAX) lines.push('and more');
   const list = lines.length === 1 ? ` ${lines[0]}` : `\n  ${lines.join('\n  ')}`;
-  return new SwarmdError('FAILED_PRECONDITION', `stack ${stack} cannot be deployed:${list}`);
+  return new SwarmdError('FAILED_PRECONDITION', `stack ${stack} cannot be deployed:${list}`, {
+    details: { problems: problems.length },
+  });
 }

@@ -304,3 +304,13 @@ test('on a terminal, services that are not up are redrawn below those that are',
   }
   assert.deepEqual(screen.toSorted(), ['shop_a: running', 'shop_b: running']);
 });
+
+test('several problems that the managers find are printed one per line', async (t) => {
+  const { refuses } = commandsOf(await ManagedCli.start(t));
+  const file =
+    'services: {web: {image: x, secrets: [a, b]}}\nsecrets: {a: {external: true}, b: {external: true}}';
+  assert.match(
+    await refuses('stack deploy -c - shop', file),
+    /cannot be deployed:\n {2}.*secret not found: a .*\n {2}.*secret not found: b .*\n$/,
+  );
+});
