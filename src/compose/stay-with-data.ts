@@ -1,5 +1,6 @@
 /** Keeps services with their data, as they are under Compose, where there is only one machine. */
 import type { ServiceSpec } from '../model/spec.ts';
+import { type ConstraintNode, parseConstraint } from '../model/placement/constraint.ts';
 import { localVolumeSources } from '../model/placement/local-volumes.ts';
 import type { StackPlan } from './load-stack.ts';
 
@@ -17,6 +18,21 @@ export function stayWithData(plan: StackPlan, nodeId: string): StackPlan {
     return { ...spec, task: { ...spec.task, placement } };
   });
   return { ...plan, services };
+}
+
+/** An error for each service whose relative binds are on `node`, while one of its constraints excludes that node. */
+export function bindConflicts({ services, relativeBinds }: StackPlan, node: ConstraintNode): string[] {
+  const binds = Map.groupBy(relativeBinds, ({ service }) => service);
+  return services.flatMap(({ name, task }) => {
+    const [bind] = binds.get(name) ?? [];
+    if (bind === undefined) return [];
+    const unmet = task.placement.constraints.find((text) => {
+      const constraint = parseConstraint(text);
+      return constraint.ok && !constraint.value.holds(node);
+    });
+    if (unmet === undefined) return [];
+    return `${bind.origin}: ${bind.source} is on this node (${node.description.hostname}), which the constraint ${unmet} excludes. Use a config, a named volume or an absolute path on the nodes, or change the constraint`;
+  });
 }
 
 function needsVolumeAffinity({ mode, task }: ServiceSpec): boolean {

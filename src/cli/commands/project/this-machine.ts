@@ -19,12 +19,17 @@ export async function keepWithData(
       `${first.origin}: ${first.source} is on this machine, but the cluster is reached at ${endpoint.host}. Use a config, a named volume or an absolute path on the nodes, or run "swarmd up" on a manager`,
     );
   }
+  const { nodeId } = await api.call('info', {}, { signal: cli.interrupt });
+  const { bindConflicts, stayWithData } = await import('../../../compose/stay-with-data.ts');
+  if (first !== undefined) {
+    const node = await api.call('node.inspect', { ref: nodeId }, { signal: cli.interrupt });
+    const conflicts = bindConflicts(plan, node);
+    if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
+  }
   for (const [service, binds] of Map.groupBy(plan.relativeBinds, (bind) => bind.service)) {
     const sources = [...new Set(binds.map(({ source }) => source))].join(', ');
     printError(cli, `note: ${service} mounts ${sources}, so it stays on this node`);
   }
-  const { nodeId } = await api.call('info', {}, { signal: cli.interrupt });
-  const { stayWithData } = await import('../../../compose/stay-with-data.ts');
   return stayWithData(plan, nodeId);
 }
 
