@@ -25,6 +25,8 @@ import type { MappingNode, Mark, YamlNode } from './yaml/tree.ts';
 /** A declared network: its name in the cluster and, unless external, what to create. */
 export interface DeclaredNetwork extends NamedObject {
   readonly spec?: NetworkSpec;
+  /** Where it is declared, such as `compose.yml:12: networks.back`. */
+  readonly place: string;
 }
 
 /** A declared secret or config and, unless external, what to create. */
@@ -34,6 +36,11 @@ export interface DeclaredPayload extends NamedObject {
   readonly place: string;
   /** Whether the file sets `name`, which others may rely on. */
   readonly isNamed: boolean;
+}
+
+/** The place of a declaration, as errors quote it. */
+export function placeOf({ file, line }: Mark, path: string): string {
+  return `${file}:${line}: ${path}`;
 }
 
 function readSection<T>(
@@ -92,9 +99,9 @@ const DRIVERS = {
 
 /** Top-level `networks`. */
 export function readNetworks(root: MappingNode, context: LoadContext): Map<string, DeclaredNetwork> {
-  return readSection(root, 'networks', (key, node, path) => {
+  return readSection(root, 'networks', (key, node, path, mark) => {
     checkKeys(node, path, networkKeys, context.warnings);
-    const naming = readNaming(key, node, path, context);
+    const naming = { ...readNaming(key, node, path, context), place: placeOf(mark, path) };
     if (naming.external) {
       warnOfExternalKeys(node, path, context);
       return naming;
@@ -203,7 +210,7 @@ export function readPayloads(
     checkKeys(node, path, payloadKeys, context.warnings);
     const naming = {
       ...readNaming(key, node, path, context),
-      place: `${mark.file}:${mark.line}: ${path}`,
+      place: placeOf(mark, path),
       isNamed: get(node, 'name') !== undefined,
     };
     if (naming.external) {

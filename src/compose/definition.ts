@@ -4,7 +4,7 @@ import type { StackPlan } from './load-stack.ts';
 
 export function toDefinition(plan: StackPlan): StackDefinition {
   const { name, services, networks, secrets, configs, external, declaredAt, versioned } = plan;
-  const origins = (['secret', 'config'] as const).flatMap((kind) =>
+  const origins = (['service', 'network', 'secret', 'config'] as const).flatMap((kind) =>
     Array.from(declaredAt[`${kind}s`], ([object, place]) => [`${kind}/${object}`, place] as const),
   );
   return {

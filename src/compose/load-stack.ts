@@ -5,7 +5,7 @@
  * Invariant: every error names the file, line and key, and a setting that a cluster cannot honor produces a warning.
  */
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
-import type { FormerPayload, FormerValue, StackDefinition } from '../model/stack/definition.ts';
+import type { FormerPayload, FormerValue, StackDefinition, StackObjectKind } from '../model/stack/definition.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { predefinedNetwork } from '../model/network/predefined-networks.ts';
 import { parseConfigSpec, parseNetworkSpec, parseSecretSpec } from '../model/validation/objects.ts';
@@ -17,7 +17,9 @@ import {
   readNetworks,
   readPayloads,
   readVolumes,
+  type DeclaredNetwork,
   type DeclaredPayload,
+  placeOf,
 } from './declarations.ts';
 import { readCollectingErrors, type CollectedErrors } from './collect-errors.ts';
 import type { Declared, LoadContext, NamedObject, ReadFile, StackBind } from './load-context.ts';
@@ -88,11 +90,8 @@ export interface StackPlan
   readonly builds: readonly ServiceBuild[];
   /** The networks to create. */
   readonly networks: readonly NetworkSpec[];
-  /** Where the files declare secrets and configs (`compose.yml:12: configs.app`), by their names in the cluster. */
-  readonly declaredAt: {
-    readonly secrets: ReadonlyMap<string, string>;
-    readonly configs: ReadonlyMap<string, string>;
-  };
+  /** Where the files declare each object (`compose.yml:12: configs.app`), by its name in the cluster. */
+  readonly declaredAt: Readonly<Record<`${StackObjectKind}s`, ReadonlyMap<string, string>>>;
   /** Names of the secrets and configs that get a new version when their content changes (file-versions.ts). */
   readonly versioned: { readonly secrets: ReadonlySet<string>; readonly configs: ReadonlySet<string> };
   /** Values that 0.1.0 read differently; a deployed service keeps them (stack/former-values.ts). */
@@ -149,7 +148,7 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
   const declared: Declared = { networks, volumes: readVolumes(root, context), secrets, configs };
   const fallback = networks.get('default')?.spec ?? defaultNetwork(stack);
   const fallbackName = networks.get('default')?.name ?? fallback.name;
-  const { services, binds } = readServices(root, context, declared, fallbackName);
+  const { services, binds, places } = readServices(root, context, declared, fallbackName);
   const used = new Set(
     services.flatMap((service) => service.task.networks.map((network) => network.target as string)),
   );
@@ -184,7 +183,12 @@ function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: War
       secrets: externalNames(secrets),
       configs: externalNames(configs),
     },
-    declaredAt: { secrets: placesOf(secrets), configs: placesOf(configs) },
+    declaredAt: {
+      services: places,
+      networks: placesOf(networks),
+      secrets: placesOf(secrets),
+      configs: placesOf(configs),
+    },
     versioned: { secrets: unnamed(secrets), configs: unnamed(configs).difference(artifactConfigs(services)) },
     warnings,
   };
@@ -200,8 +204,10 @@ function checkPayloads(
     if (spec !== undefined) checkSpec(parse(spec), root, [section, key]);
 }
 
-function placesOf(payloads: ReadonlyMap<string, DeclaredPayload>): ReadonlyMap<string, string> {
-  return new Map([...payloads.values()].map(({ name, place }) => [name, place]));
+function placesOf(
+  objects: ReadonlyMap<string, DeclaredNetwork | DeclaredPayload>,
+): ReadonlyMap<string, string> {
+  return new Map([...objects.values()].map(({ name, place }) => [name, place]));
 }
 
 function unnamed(payloads: ReadonlyMap<string, DeclaredPayload>): ReadonlySet<string> {
@@ -294,7 +300,7 @@ function readServices(
   context: LoadContext,
   declared: Declared,
   defaultNetworkName: string,
-): Pick<StackPlan, 'services' | 'binds'> {
+): Pick<StackPlan, 'services' | 'binds'> & { readonly places: ReadonlyMap<string, string> } {
   const node = get(root, 'services');
   if (node === undefined) {
     throw composeError(root.mark, '`services` is missing or empty; a stack needs at least one service');
@@ -335,5 +341,8 @@ function readServices(
   linkSharingServices(read, context);
   const specs = withDependencies(read, context);
   const named = withNamesAtOwners(withExtraNames(specs, mapping(node, 'services'), context));
-  return { services: named.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0)), binds };
+  const places = new Map(
+    read.map(({ key, node, spec }) => [spec.name, placeOf(node.mark, `services.${key}`)]),
+  );
+  return { services: named.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0)), binds, places };
 }

@@ -67,7 +67,12 @@ export function planPrerequisites(definition: StackDefinition, existing: Existin
     if (isPredefinedNetwork(found.spec, spec)) return false;
     if (found.spec.labels[STACK_LABEL] !== definition.name) {
       problems.push(
-        `network with name ${spec.name} already exists but does not belong to this stack; declare it \`external: true\``,
+        located(
+          definition,
+          'network',
+          spec.name,
+          `network with name ${spec.name} already exists but does not belong to this stack; declare it \`external: true\``,
+        ),
       );
     } else if (!sameNetwork(found.spec, spec)) {
       notes.push(
@@ -107,9 +112,12 @@ export function planServices(
   const byName = new Map(existing.filter((one) => !one.pendingDelete).map((one) => [one.spec.name, one]));
   for (const named of definition.services) {
     if (problems.length > PROBLEMS_MAX) break;
+    const report = (problem: string): void => {
+      problems.push(located(definition, 'service', named.name, problem));
+    };
     const resolved = resolveSpec(named, ids);
     if (!resolved.ok) {
-      problems.push(resolved.reason);
+      report(resolved.reason);
       continue;
     }
     const found = byName.get(named.name);
@@ -118,14 +126,12 @@ export function planServices(
       continue;
     }
     if (found.spec.labels[STACK_LABEL] !== definition.name) {
-      problems.push(
-        `service ${named.name} already exists but does not belong to this stack; rename one of them`,
-      );
+      report(`service ${named.name} already exists but does not belong to this stack; rename one of them`);
       continue;
     }
     const [was, is] = [found.spec.mode.kind, named.mode.kind];
     if (was !== is) {
-      problems.push(
+      report(
         `service mode change is not allowed: the mode of service ${named.name} cannot change from ${was} to ${is}; remove it first: swarmd service rm ${named.name}`,
       );
       continue;

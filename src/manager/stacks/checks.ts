@@ -21,12 +21,14 @@ export function conflictsOf(view: StateView, plan: DeploymentPlan, networks: rea
   ];
 }
 
-function ingressUses(view: StateView, { services }: DeploymentPlan): string[] {
+function ingressUses(view: StateView, { definition, services }: DeploymentPlan): string[] {
   return services.flatMap(({ spec }) =>
     spec.task.networks
       .flatMap(({ target }) => view.get('network', target) ?? [])
       .filter((network) => network.spec.ingress)
-      .map((network) => ingressByNameText(spec.name, network.spec.name)),
+      .map((network) =>
+        located(definition, 'service', spec.name, ingressByNameText(spec.name, network.spec.name)),
+      ),
   );
 }
 

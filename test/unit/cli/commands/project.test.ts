@@ -125,6 +125,33 @@ test('a relative bind is refused for a remote daemon', async (t) => {
   assert.equal(await services(), '');
 });
 
+test('a relative bind is refused if a constraint excludes this node', async (t) => {
+  const on = (host: string): string =>
+    `services:\n  web: {image: x, volumes: ["./d:/d"], deploy: {placement: {constraints: [node.hostname==${host}]}}}`;
+  const { root, write, up, refused, services } = await project(t, { 'compose.yaml': on('other') });
+  assert.match(
+    await refused(),
+    /compose\.yaml:2: services\.web\.volumes\[0\]: .* this node \(vm\), which the constraint node\.hostname==other excludes/,
+  );
+  assert.equal(existsSync(join(root, 'd')), false);
+  assert.equal(await services(), '');
+  write('compose.yaml', on('vm'));
+  await up();
+});
+
+test('conflicts with the cluster name the file and the line', async (t) => {
+  const file = (service: string, network: string): string =>
+    `services:\n  web: {image: x, networks: [back], ${service}}\nnetworks:\n  back: {${network}}`;
+  const subnet = 'ipam: {config: [{subnet: 10.9.0.0/24}]}';
+  const { write, up, refused } = await project(t, { 'compose.yaml': file('ports: ["80:80"]', subnet) });
+  await up('-p', 'first');
+  const output = await refused();
+  assert.match(output, /compose\.yaml:2: services\.web: .*80.*first_web/);
+  assert.match(output, /compose\.yaml:4: networks\.back: .*10\.9\.0\.0/);
+  write('compose.yaml', file('', 'external: true'));
+  assert.match(await refused(), /compose\.yaml:4: networks\.back: .*swarmd network create back/);
+});
+
 test('up refuses while Compose runs the same project', async (t) => {
   const { cli, refused, services } = await project(t, { 'compose.yaml': WEB });
   cli.askEngine = (path) => ({
