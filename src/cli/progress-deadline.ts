@@ -31,7 +31,7 @@ export class ProgressDeadline {
 
   /** `tasks` are the service's tasks when the wait begins. */
   constructor(tasks: readonly Task[]) {
-    this.#endedBefore = new Set(tasks.filter(hasFailed).map((task) => task.id));
+    this.#endedBefore = new Set(tasks.filter(endedEarly).map((task) => task.id));
   }
 
   /** Returns why further waiting is pointless, or null. `done` is the number of tasks that have converged. */
@@ -61,6 +61,10 @@ export class ProgressDeadline {
           abandoned,
           `task ${abandoned.id.slice(0, 12)} ${abandoned.status.state} and is not started again: ${abandoned.status.error}`,
         );
+      if (failing?.status.state === 'complete')
+        return {
+          message: `${SLOT_FAILURES_MAX} tasks in a row ended, the last one (${failing.id.slice(0, 12)}) with exit code 0. To run it only once, set restart: "no" or --restart-condition none`,
+        };
       if (failing !== undefined) {
         return taskProblem(
           failing,
@@ -75,7 +79,9 @@ export class ProgressDeadline {
   #countFailures(service: ServiceView, own: readonly Task[]): Task | undefined {
     let last: Task | undefined;
     for (const task of own) {
-      if (!hasFailed(task) || this.#endedBefore.has(task.id)) continue;
+      if (!endedEarly(task) || this.#endedBefore.has(task.id)) continue;
+      // A task that completes for good is marked so a moment later.
+      if (!hasFailed(task) && !restartsCompleted(service)) continue;
       const slot = slotOf(service, task);
       const failed = this.#failures.get(slot) ?? new Set();
       this.#failures.set(slot, failed);
@@ -101,6 +107,16 @@ export class ProgressDeadline {
 
 function hasFailed({ status: { state } }: Task): boolean {
   return isTerminalState(state) && state !== 'complete' && state !== 'shutdown';
+}
+
+/** Whether the task failed, or exited with 0 although its service is meant to keep running. */
+function endedEarly(task: Task): boolean {
+  const { status, finished, jobIteration } = task;
+  return hasFailed(task) || (status.state === 'complete' && finished !== true && jobIteration === undefined);
+}
+
+function restartsCompleted({ spec, runsOnce }: ServiceView): boolean {
+  return spec.task.restart.condition === 'any' && runsOnce !== true;
 }
 
 /** Whether the task has the service's current spec and, for a job, belongs to its current run. */

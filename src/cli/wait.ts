@@ -36,6 +36,8 @@ export interface WaitOptions {
   readonly read?: (ref: string) => Promise<ServiceState>;
   /** Sees each poll. */
   readonly onPoll?: (result: PollResult) => void;
+  /** The services that the same command has given up on. A service that requires one is not waited for. */
+  readonly givenUp?: ReadonlySet<string>;
 }
 
 export type WaitOutcome =
@@ -43,6 +45,8 @@ export type WaitOutcome =
   | { readonly kind: 'converged'; readonly isScheduled?: true }
   /** `failing`: its tasks keep failing or cannot be scheduled. */
   | (Problem & { readonly kind: 'rolled-back' | 'paused' | 'rollback-paused' | 'timeout' | 'failing' })
+  /** It waits for a dependency whose own outcome has the cause. */
+  | (Problem & { readonly kind: 'blocked' })
   | { readonly kind: 'interrupted' };
 
 /** Exit code of an outcome. */
@@ -142,6 +146,8 @@ export async function waitForService(
         }
         screen.show(view, `verify: waiting ${humanDuration(left + 999)} to see that the tasks are stable`);
       }
+      const blocker = blockerAmong(service, options.givenUp);
+      if (blocker !== null) return { kind: 'blocked', message: `service ${name} waits for ${blocker}` };
       deadline ??= new ProgressDeadline(tasks);
       const failure = deadline.check(service, tasks, view.done, now);
       if (failure !== null) {
@@ -164,6 +170,13 @@ export async function waitForService(
     screen.detach();
     return { kind: 'interrupted' };
   }
+}
+
+/** The required dependency that the service waits for, if it is one of `names`. */
+function blockerAmong({ spec, dependencyStatus }: ServiceView, names?: ReadonlySet<string>): string | null {
+  const awaited = dependencyStatus?.wait?.service;
+  if (awaited === undefined || names?.has(awaited) !== true) return null;
+  return spec.dependsOn?.some(({ service, required }) => required && service === awaited) ? awaited : null;
 }
 
 /** Measures how long a service has been converged with the same running tasks. */
@@ -289,10 +302,10 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
   return exitCode;
 }
 
-function outcomeText(outcome: WaitOutcome, runsOnce: boolean): string {
+function outcomeText(outcome: WaitOutcome, hasCompleted: boolean): string {
   if (outcome.kind !== 'converged') return outcome.kind === 'rollback-paused' ? 'paused' : outcome.kind;
   if (outcome.isScheduled === true) return 'scheduled';
-  return runsOnce ? 'completed' : 'running';
+  return hasCompleted ? 'completed' : 'running';
 }
 
 /** One line on a service that is not done yet. */
@@ -317,13 +330,15 @@ export async function waitForServices(
   optionsOf: (ref: string) => WaitOptions,
 ): Promise<readonly ServiceOutcome[]> {
   const progress = new StackProgress(cli);
+  const givenUp = new Set<string>();
   return Promise.all(
     refs.map(async (ref) => {
       const options = optionsOf(ref);
-      let runsOnce = false;
+      let hasCompleted = false;
       const onPoll = (result: PollResult): void => {
-        const { service } = result;
-        runsOnce = service.runsOnce === true;
+        const { service, tasks, view } = result;
+        // Once it has converged, a service whose tasks do not run has completed them.
+        hasCompleted = view.desired > 0 && !tasks.some(({ status }) => status.state === 'running');
         if (!options.quiet)
           progress.update(ref, pendingText(result), service.dependencyStatus?.wait !== undefined);
       };
@@ -332,8 +347,10 @@ export async function waitForServices(
           ...options,
           quiet: true,
           onPoll,
+          givenUp,
         });
-        if (!options.quiet) progress.finish(ref, outcomeText(outcome, runsOnce));
+        if (outcome.kind !== 'converged' && outcome.kind !== 'interrupted') givenUp.add(ref);
+        if (!options.quiet) progress.finish(ref, outcomeText(outcome, hasCompleted));
         const isNameless =
           outcome.kind === 'rolled-back' || outcome.kind === 'paused' || outcome.kind === 'rollback-paused';
         const named = isNameless ? { ...outcome, message: `service ${ref}: ${outcome.message}` } : outcome;

@@ -90,6 +90,51 @@ describe('waiting for a service that does not come up', () => {
     assert.match(stderr, /shop_web does not come up: 5 tasks in a row ended/);
   });
 
+  it('ends when tasks keep exiting with 0, and says how to run them once', async () => {
+    const { exitCode, stderr } = await waitWhile((cli, service) => {
+      const exit = (): void => {
+        cli.api.meddlers.set('node.list', exit);
+        cli.api.addTask(service, { desiredState: 'shutdown', status: status('complete') });
+      };
+      exit();
+    }, '--timeout', '1m');
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /5 tasks in a row ended, .* with exit code 0\. .*restart: "no"/);
+  });
+
+  it('gives up on the dependants of a failing service with it, and reports the cause once', async () => {
+    const cli = new TestCli();
+    cli.stdin = 'services: {db: {image: x}, api: {image: x}, web: {image: x}, seed: {image: x}}';
+    const awaited: Record<string, string> = { shop_api: 'shop_db', shop_web: 'shop_api' };
+    cli.api.settle = (service) => {
+      const { name } = service.spec;
+      const dependency = awaited[name];
+      if (name === 'shop_db') fail(cli, service, { finished: true });
+      else if (dependency === undefined)
+        cli.api.addTask(service, { status: status('complete'), desiredState: 'shutdown', finished: true });
+      else
+        cli.api.put({
+          ...service,
+          spec: {
+            ...service.spec,
+            dependsOn: [{ service: dependency, condition: 'started', required: true, restart: false }],
+          },
+          dependencyStatus: { wait: { state: 'waiting', service: dependency, message: 'waiting', problem: '' } },
+        });
+    };
+    const { exitCode, stdout, stderr } = await cli.run(
+      ...['stack', 'deploy', '--resolve-image', 'never', '--detach=false', '-c', '-', 'shop'],
+    );
+    assert.equal(exitCode, 1);
+    assert.match(stdout, /^shop_web: blocked$/m);
+    assert.match(stdout, /^shop_seed: completed$/m);
+    assert.deepEqual(stderr.match(/^Error: .{30}/gm), [
+      'Error: service shop_db does not come ',
+      'Error: these services still wait for ',
+    ]);
+    assert.match(stderr, /dependencies: shop_api, shop_web\n$/);
+  });
+
   it('reports no old rollback of a service that is as the stack wants it', async () => {
     const cli = new TestCli();
     cli.stdin = 'services: {web: {image: busybox}}';

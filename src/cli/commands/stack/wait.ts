@@ -97,7 +97,12 @@ function stackReader(
 function report(cli: CliEnv, stack: string, results: readonly ServiceOutcome[], strict: boolean): number {
   const ended = results.filter(({ outcome }) => outcome.kind !== 'interrupted');
   if (ended.length < results.length) reportInterruption(cli, stack);
-  return Math.max(0, ...ended.map(({ ref, outcome }) => reportOutcome(cli, outcome, strict, ref)));
+  const blocked = ended.filter(({ outcome }) => outcome.kind === 'blocked').map(({ ref }) => ref);
+  const causes = ended.filter(({ outcome }) => outcome.kind !== 'blocked');
+  const exitCodes = causes.map(({ ref, outcome }) => reportOutcome(cli, outcome, strict, ref));
+  if (blocked.length === 0) return Math.max(0, ...exitCodes);
+  printError(cli, `Error: these services still wait for their dependencies: ${blocked.join(', ')}`);
+  return 1;
 }
 
 function reportInterruption(cli: CliEnv, stack: string): void {
