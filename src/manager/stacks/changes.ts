@@ -36,7 +36,7 @@ export function describeChanges(
     const { name } = change.spec;
     if (change.kind === 'create') return { kind: 'service', name, action: 'create', fields: [] };
     const { id, spec } = change.existing;
-    const all = restarting.has(name) ? { restarts: runningTasks(view, change.existing, () => true) } : null;
+    const all = restarting.has(name) ? { restarts: taskNames(view, change.existing, isRunning) } : null;
     if (change.kind === 'unchanged') return { kind: 'service', name, action: 'keep', id, fields: [], ...all };
     const fields = serviceFields(namedSpec(view, spec), withNamesOf(named.get(name), change.spec));
     return {
@@ -88,21 +88,28 @@ function prerequisiteChanges(plan: DeploymentPlan): ObjectChange[] {
 
 export function serviceRemoval(view: StateView, service: Service): ObjectChange {
   const { id, spec } = service;
-  const restarts = runningTasks(view, service, () => true);
+  const restarts = taskNames(view, service, isRunning);
   return { kind: 'service', name: spec.name, action: 'remove', id, fields: [], restarts };
 }
 
+/** The tasks that an update replaces, including those that had ended and now run again, such as a migration. */
 function restartsOf(view: StateView, before: Service, after: Service): string[] {
-  if (!isJob(after.spec)) return runningTasks(view, before, dirtyCheck(view, after));
-  return runningTasks(view, before, () => after.jobIteration !== before.jobIteration);
+  if (isJob(after.spec)) {
+    if (after.jobIteration === before.jobIteration) return [];
+    return taskNames(view, before, (task) => isRunning(task) || task.jobIteration === before.jobIteration);
+  }
+  const [wasDirty, isDirty] = [dirtyCheck(view, before), dirtyCheck(view, after)];
+  const hasEnded = (task: Task): boolean =>
+    task.finished === true && task.desiredState !== 'remove' && !wasDirty(task);
+  return taskNames(view, before, (task) => (isRunning(task) || hasEnded(task)) && isDirty(task));
 }
 
-function runningTasks(view: StateView, { id, spec }: Service, isAffected: (task: Task) => boolean): string[] {
+function isRunning({ status, desiredState }: Task): boolean {
+  return status.state === 'running' && !['shutdown', 'remove'].includes(desiredState);
+}
+
+function taskNames(view: StateView, { id, spec }: Service, isAffected: (task: Task) => boolean): string[] {
   const names = [...view.tasksOfService(id)]
-    .filter(
-      ({ status, desiredState }) =>
-        status.state === 'running' && !['shutdown', 'remove'].includes(desiredState),
-    )
     .filter(isAffected)
     .map(({ slot, nodeId }) => `${spec.name}.${spec.mode.kind.startsWith('global') ? nodeId : slot}`);
   return [...new Set(names)].sort();

@@ -31,7 +31,7 @@ export interface ObjectChange {
   /** Absent for an object that a plan has yet to create. */
   readonly id?: string;
   readonly fields: readonly FieldChange[];
-  /** Services only: the running tasks (`shop_web.2`) that the deployment replaces or stops, also after a dependency's update. */
+  /** Services only: the tasks (`shop_web.2`) that the deployment replaces, stops or runs again, also after a dependency's update. */
   readonly restarts?: readonly string[];
 }
 

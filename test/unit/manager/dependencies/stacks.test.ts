@@ -38,6 +38,24 @@ it('an atomic deployment lasts while a migration runs', async () => {
   assert.equal(cluster.store.get('stack', 'shop')?.atomic?.state, 'watching');
 });
 
+it('a plan lists a completed migration or job only if it would run again', async () => {
+  const cluster = new StackCluster();
+  const text = (variable: string, label = 'a'): string => `
+services:
+  web: {image: web, depends_on: {migrate: {condition: service_completed_successfully}}}
+  migrate: {image: once, environment: {V: ${variable}}, deploy: {labels: {l: ${label}}}}
+  job: {image: once, environment: {V: ${variable}}, deploy: {mode: replicated-job}}`;
+  const restarts = async (file: string): Promise<string[]> =>
+    (await cluster.call('stack.plan', target(file))).changes.flatMap((change) => change.restarts ?? []);
+  await cluster.elect();
+  for (const variable of ['one', 'two']) {
+    await cluster.apply(target(text(variable)));
+    await cluster.run(10);
+  }
+  assert.deepEqual(await restarts(text('three')), ['shop_job.0', 'shop_migrate.1']);
+  assert.deepEqual(await restarts(text('two', 'b')), []);
+});
+
 it('the network of a removed stack lasts until its services have stopped', async () => {
   const cluster = await deployed();
   await cluster.call('stack.remove', { stack: 'shop' });
