@@ -5,7 +5,12 @@
  * Invariant: every error names the file, line and key, and a setting that a cluster cannot honor produces a warning.
  */
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
-import type { FormerPayload, FormerValue, StackDefinition, StackObjectKind } from '../model/stack/definition.ts';
+import type {
+  FormerPayload,
+  FormerValue,
+  StackDefinition,
+  StackObjectKind,
+} from '../model/stack/definition.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { predefinedNetwork } from '../model/network/predefined-networks.ts';
 import { parseConfigSpec, parseNetworkSpec, parseSecretSpec } from '../model/validation/objects.ts';

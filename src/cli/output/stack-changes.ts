@@ -86,6 +86,8 @@ const ITEM_TEXTS: Readonly<Record<string, (item: never) => string>> = {
 function valueText(path: readonly string[], value: unknown, isShort: boolean): string {
   const field = path.at(-1) ?? '';
   if (value === undefined) return '(not set)';
+  if (isShort && field === 'image' && typeof value === 'string' && !USER_KEYED.has(path.at(-2) ?? ''))
+    return value.replace(/(@sha256:[0-9a-f]{12})[0-9a-f]{52}$/, '$1');
   if (typeof value === 'string') return /^[^\s"(]\S*$/.test(value) ? value : JSON.stringify(value);
   if (typeof value === 'number' && !USER_KEYED.has(path.at(-2) ?? '')) {
     if (field.endsWith('Ms')) return formatDuration(value);

@@ -91,13 +91,17 @@ describe('waiting for a service that does not come up', () => {
   });
 
   it('ends when tasks keep exiting with 0, and says how to run them once', async () => {
-    const { exitCode, stderr } = await waitWhile((cli, service) => {
-      const exit = (): void => {
-        cli.api.meddlers.set('node.list', exit);
-        cli.api.addTask(service, { desiredState: 'shutdown', status: status('complete') });
-      };
-      exit();
-    }, '--timeout', '1m');
+    const { exitCode, stderr } = await waitWhile(
+      (cli, service) => {
+        const exit = (): void => {
+          cli.api.meddlers.set('node.list', exit);
+          cli.api.addTask(service, { desiredState: 'shutdown', status: status('complete') });
+        };
+        exit();
+      },
+      '--timeout',
+      '1m',
+    );
     assert.equal(exitCode, 1);
     assert.match(stderr, /5 tasks in a row ended, .* with exit code 0\. .*restart: "no"/);
   });
@@ -119,7 +123,9 @@ describe('waiting for a service that does not come up', () => {
             ...service.spec,
             dependsOn: [{ service: dependency, condition: 'started', required: true, restart: false }],
           },
-          dependencyStatus: { wait: { state: 'waiting', service: dependency, message: 'waiting', problem: '' } },
+          dependencyStatus: {
+            wait: { state: 'waiting', service: dependency, message: 'waiting', problem: '' },
+          },
         });
     };
     const { exitCode, stdout, stderr } = await cli.run(

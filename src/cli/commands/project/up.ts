@@ -27,7 +27,7 @@ export function registerUp(program: SwarmdCommand, run: Run): void {
     .flag('--build', 'build the images (default; --no-build keeps those that are deployed)', true)
     .flag('--remove-orphans', 'remove services that are no longer in the file')
     .flag('--atomic', 'roll the whole stack back if a service fails or is not up in time')
-    .flag('--dry-run', 'build, and show the difference; nothing is deployed')
+    .flag('--dry-run', 'show the difference; nothing is built or deployed')
     .flag('--wait', 'wait for all services (default; --no-wait returns once the stack is applied)', true)
     .flag('-d, --detach', 'has no effect: the command never attaches to the logs')
     .value('--timeout <duration>', 'how long to wait', TIMEOUT)

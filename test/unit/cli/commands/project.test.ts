@@ -152,6 +152,14 @@ test('conflicts with the cluster name the file and the line', async (t) => {
   assert.match(await refused(), /compose\.yaml:4: networks\.back: .*swarmd network create back/);
 });
 
+test('the difference abbreviates the digests of images', async (t) => {
+  const pinned = (digit: string): string => `services: {web: {image: "x:1@sha256:${digit.repeat(64)}"}}`;
+  const { write, up } = await project(t, { 'compose.yaml': pinned('a') });
+  await up();
+  write('compose.yaml', pinned('b'));
+  assert.match(await up('--dry-run'), /^ {4}image: x:1@sha256:a{12} -> x:1@sha256:b{12}$/m);
+});
+
 test('up refuses while Compose runs the same project', async (t) => {
   const { cli, refused, services } = await project(t, { 'compose.yaml': WEB });
   cli.askEngine = (path) => ({
