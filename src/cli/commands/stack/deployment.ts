@@ -62,6 +62,8 @@ export async function applyStack(
 /** A deployed service whose profile is not active no longer follows the files. */
 async function warnOfDisabled(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<void> {
   if (plan.disabledServices.length === 0) return;
+  if (plan.services.length === 0)
+    printError(cli, 'warning: no service is deployed, because all have profiles; choose some with --profile');
   const disabled = new Set(plan.disabledServices);
   for (const { spec } of await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt }))
     if (disabled.has(spec.name))

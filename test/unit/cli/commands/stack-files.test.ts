@@ -199,6 +199,12 @@ volumes: {data: {name: "\${COMPOSE_PROJECT_NAME:-app}_data"}}`,
       assert.deepEqual(state(), ['TITLE=a', 'notes.KEY.v2']);
     });
 
+    it('is not left in silence when every service has a profile', async (t) => {
+      const { write, run } = inDirectory(t, await start(t));
+      write({ 'compose.yml': 'services: {debug: {image: y, profiles: [debug]}}' });
+      assert.match((await run('stack deploy -c compose.yml s')).stderr, /no service is deployed.*--profile/);
+    });
+
     it('includes a service whose profile is not active, even with --prune', async (t) => {
       const { write, run, container } = inDirectory(t, await start(t));
       write({ 'compose.yml': 'services: {web: {image: x}, debug: {image: y, profiles: [debug]}}' });
