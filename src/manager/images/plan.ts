@@ -1,7 +1,7 @@
 /**
  * Plans the copies and the lifetime of cluster images.
  * Invariants:
- * - An image that a service, its previous spec, an unfinished task or a stack revision names is never released.
+ * - An image that a service, its previous or released spec, an unfinished task or a revision names is never released.
  * - Copies are made until {@link COPIES} are on nodes that are up and not drained, and one is on a manager: every node
  *   can reach the managers, while a worker's port may be closed.
  */
@@ -10,6 +10,7 @@ import type { ClusterImage } from '../../model/images/objects.ts';
 import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../model/images/reference.ts';
 import { type ClusterNode, isNodeUp } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
+import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
@@ -35,11 +36,12 @@ export function imageUsers(view: StateView): Map<string, Set<string>> {
     digestsBySpec.set(spec, digests);
     for (const digest of digests) users.set(digest, (users.get(digest) ?? new Set<string>()).add(user));
   };
-  for (const { id, spec, previousSpec, specVersion, updateStatus } of view.all('service')) {
-    add(spec.task, spec.name);
+  for (const service of view.all('service')) {
+    const { id, spec, previousSpec, specVersion, updateStatus, dependencyStatus } = service;
+    for (const task of taskSpecsInUse(service)) add(task, spec.name);
     if (previousSpec !== undefined) add(previousSpec.task, spec.name);
-    if (updateStatus === undefined) continue;
-    // After a paused update, tasks may run a spec that is older still.
+    if ((updateStatus ?? dependencyStatus?.hold) === undefined) continue;
+    // After a paused or held update, tasks may run a spec that is older still.
     for (const task of view.tasksOfService(id))
       if (task.specVersion !== specVersion && !isTerminalState(task.status.state)) add(task.spec, spec.name);
   }

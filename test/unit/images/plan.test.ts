@@ -144,6 +144,9 @@ describe('lifetime', () => {
   });
 
   const paused = { state: 'paused', startedAt: 0, message: '' } as const;
+  const heldAfter = (released: typeof task) => ({
+    hold: { released: { specVersion: 2, task: released, endpoint: makeService('svc').spec.endpoint } },
+  });
   const users: Record<string, World> = {
     service: { services: [makeService('svc', { spec: { task } })] },
     'previous spec': {
@@ -155,6 +158,13 @@ describe('lifetime', () => {
           spec: { task: makeTaskSpec({ sidecars: [{ name: 's', container: task.container }] }) },
         }),
       ],
+    },
+    'spec that repairs use during a hold': {
+      services: [makeService('svc', { specVersion: 3, dependencyStatus: heldAfter(task) })],
+    },
+    'task that is older than a held update': {
+      services: [makeService('svc', { specVersion: 3, dependencyStatus: heldAfter(makeTaskSpec()) })],
+      tasks: [makeTask('t', { spec: task, status: { state: 'running' } })],
     },
     'task of an older spec': {
       services: [makeService('svc', { specVersion: 3, updateStatus: paused })],
