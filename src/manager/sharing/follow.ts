@@ -17,7 +17,7 @@ import { runningState } from '../orchestrator/restart.ts';
 import { slotsOf } from '../orchestrator/slots.ts';
 import { newTask } from '../orchestrator/task-factory.ts';
 import { emptyPlan, type Plan, type PlanContext } from '../state/planner.ts';
-import { sharerIndex } from '../state/sharer-index.ts';
+import { groupSpec, sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { Groups, isLive, usableTask } from './groups.ts';
 
@@ -28,7 +28,7 @@ export function planFollowing(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
   const sharers = new Set<Service>();
   for (const service of eachService(builder, view)) {
-    if (service.spec.task.shares !== undefined && !service.pendingDelete) sharers.add(service);
+    if (groupSpec(service).shares !== undefined && !service.pendingDelete) sharers.add(service);
     for (const sharer of index.sharersOf(service.spec.name)) sharers.add(sharer);
   }
   // A whole chain is replaced in one plan, so that its end does not hold the group on its old node.

@@ -11,6 +11,7 @@ import { localVolumes } from '../../model/placement/local-volumes.ts';
 import { claimFits, resourceClaim, takeClaim } from '../../model/placement/resource-claims.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
+import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import { filterPhrases, unschedulableText } from '../../model/status/texts.ts';
 import { isDrained, isLost } from '../orchestrator/node-fit.ts';
 import { nodesText, type Pipeline, preparePipeline } from '../scheduler/filters.ts';
@@ -90,6 +91,7 @@ function homeOf(view: StateView, { current }: Member): NodeInfo | undefined {
 function nextTask({ service, slot, current }: Member, waiting: Task): Task {
   if (current?.status.state === 'pending') return current;
   const { spec } = service;
+  const template = releasedTemplate(service);
   return {
     id: '' as TaskId,
     meta: waiting.meta,
@@ -97,12 +99,12 @@ function nextTask({ service, slot, current }: Member, waiting: Task): Task {
     serviceAnnotations: { name: spec.name, labels: spec.labels },
     slot,
     nodeId: '',
-    spec: spec.task,
-    specVersion: service.specVersion,
+    spec: template.task,
+    specVersion: template.specVersion,
     status: waiting.status,
     desiredState: 'running',
     networks: [],
-    endpointPorts: spec.endpoint.ports,
+    endpointPorts: template.endpoint.ports,
   };
 }
 

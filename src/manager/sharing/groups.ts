@@ -11,7 +11,7 @@ import { needsRunning, providerNames } from '../../model/placement/sharing.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { byCreation, isOccupied, slotsOf } from '../orchestrator/slots.ts';
 import { countsAsLoad } from '../scheduler/node-info.ts';
-import { type SharerIndex, sharerIndex } from '../state/sharer-index.ts';
+import { groupSpec, type SharerIndex, sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 
 /** One slot of a service. */
@@ -106,7 +106,7 @@ export class Groups {
   }
 
   #providersOf({ service, slot }: Member): Member[] {
-    return providerNames(service.spec.task).flatMap((name) => {
+    return providerNames(groupSpec(service)).flatMap((name) => {
       const provider = this.#view.byName('service', name);
       return provider === undefined || isGlobal(provider) ? [] : (this.#pair(service, slot, provider) ?? []);
     });
@@ -118,7 +118,7 @@ export class Groups {
     if (byProvider === undefined) {
       const all = this.#index
         .sharersOf(service.spec.name)
-        .filter((one) => !isGlobal(one) && providerNames(one.spec.task).includes(service.spec.name))
+        .filter((one) => !isGlobal(one) && providerNames(groupSpec(one)).includes(service.spec.name))
         .flatMap((one) => [...this.#membersOf(one).values()]);
       byProvider = Map.groupBy(all, (one) => this.#pair(one.service, one.slot, service));
       this.#sharers.set(service.id, byProvider);

@@ -2,8 +2,15 @@
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
+import type { TaskSpec } from '../../model/spec.ts';
+import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
+
+/** The spec that decides a service's group: the one that its new tasks get, so a held update has no effect yet. */
+export function groupSpec(service: Service): TaskSpec {
+  return releasedTemplate(service).task;
+}
 
 /** Obtain with `view.derived(sharerIndex)`. */
 export class SharerIndex implements Follower {
@@ -28,8 +35,8 @@ export class SharerIndex implements Follower {
   }
 
   /** Whether the service is a provider or a sharer. */
-  includes({ spec }: Service): boolean {
-    return spec.task.shares !== undefined || this.#isProvider(spec.name);
+  includes(service: Service): boolean {
+    return groupSpec(service).shares !== undefined || this.#isProvider(service.spec.name);
   }
 
   /** Whether the task is placed with its group. Tasks that have their node already do not choose one. */
@@ -42,7 +49,7 @@ export class SharerIndex implements Follower {
   #isProvider(name: string): boolean {
     for (const id of this.#byProvider.get(name) ?? []) {
       const sharer = this.#view.get('service', id);
-      if (sharer?.pendingDelete === false && providerNames(sharer.spec.task).includes(name)) return true;
+      if (sharer?.pendingDelete === false && providerNames(groupSpec(sharer)).includes(name)) return true;
     }
     return false;
   }
@@ -67,9 +74,10 @@ export class SharerIndex implements Follower {
   }
 }
 
-function providersOf({ spec, previousSpec }: Service): readonly string[] {
-  if (spec.task.shares === undefined && previousSpec?.task.shares === undefined) return [];
-  return [...providerNames(spec.task), ...providerNames(previousSpec?.task ?? {})];
+function providersOf(service: Service): readonly string[] {
+  const [current, previous] = [groupSpec(service), service.previousSpec?.task];
+  if (current.shares === undefined && previous?.shares === undefined) return [];
+  return [...providerNames(current), ...providerNames(previous ?? {})];
 }
 
 /** Factory for `view.derived`. */
