@@ -16,7 +16,7 @@ import { commitPrepared } from '../stacks/methods.ts';
 import { addRevisions, definitionOf, revisionOf } from '../stacks/revisions.ts';
 import type { Action } from '../state/actions.ts';
 import { startUpdate } from '../update/start.ts';
-import { decideAutoUpdate, storedAuth } from './core/auto-update.ts';
+import { decideAutoUpdate, storedAuth, waitingDependants } from './core/auto-update.ts';
 import { lookUpImage } from './image-lookup.ts';
 
 /** @param services they have the same tag and the same credentials. */
@@ -54,15 +54,14 @@ function actionsOf(
   const { view } = context;
   const actions: Action[] = [];
   const updated: Service[] = [];
-  for (const [id, image] of images) {
+  const following = [...images].flatMap(([id, image]) => {
     const service = view.get('service', id);
-    if (
-      service?.spec.autoUpdate === undefined ||
-      service.pendingDelete ||
-      service.spec.task.container.image !== image
-    )
-      continue;
-    const step = decideAutoUpdate(view, service, found);
+    const follows = service?.spec.autoUpdate !== undefined && !service.pendingDelete;
+    return follows && service.spec.task.container.image === image ? [service] : [];
+  });
+  const waiting = waitingDependants(view, following, found);
+  for (const service of following) {
+    const step = decideAutoUpdate(view, service, found, waiting);
     const status = service.autoUpdateStatus ?? { rejected: [], problem: '' };
     let object: Service;
     if (step.kind === 'update') {

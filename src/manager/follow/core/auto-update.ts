@@ -12,6 +12,8 @@ import { clusterReference, shownName } from '../../../model/images/reference.ts'
 import { type ClusterNode, type Service, STACK_LABEL } from '../../../model/objects.ts';
 import { platformMatches } from '../../../model/placement/platform.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
+import { isJob } from '../../orchestrator/slots.ts';
+import { runsOnce } from '../../state/dependency-index.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -65,25 +67,51 @@ export type AutoUpdateStep =
   /** `problem` is empty if the service is up to date. */
   | { readonly kind: 'stay'; readonly problem: string };
 
-/** What to do with a service, given the lookup of its tag. */
+/** Whether another update now would make an unproven version the target of a rollback, or interrupt a migration. */
+function isChanging(view: StateView, service: Service): boolean {
+  const { id, spec, updateStatus } = service;
+  if (updateStatus?.state === 'updating' || updateStatus?.state === 'rollback_started') return true;
+  if (view.get('stack', spec.labels[STACK_LABEL] ?? '')?.atomic?.state === 'watching') return true;
+  const completes = spec.schedule === undefined && (isJob(spec) || runsOnce(view, service));
+  return completes && [...view.tasksOfService(id)].some(({ status }) => status.state === 'running');
+}
+
+/** The names of the services of one lookup that must wait, because one that they depend on gets its result later. */
+export function waitingDependants(
+  view: StateView,
+  services: readonly Service[],
+  found: Result<PinnedImage>,
+): ReadonlySet<string> {
+  if (!found.ok) return new Set();
+  const dependants = new Map<string, string[]>();
+  for (const { spec } of services)
+    for (const { service } of spec.dependsOn ?? []) dependants.getOrInsert(service, []).push(spec.name);
+  const isBehind = (service: Service): boolean =>
+    digestOf(service.spec.task.container.image) !== digestOf(found.value.image) && isChanging(view, service);
+  const waiting = new Set(services.filter(isBehind).flatMap(({ spec }) => dependants.get(spec.name) ?? []));
+  for (const name of waiting) for (const next of dependants.get(name) ?? []) waiting.add(next);
+  return waiting;
+}
+
+/**
+ * What to do with a service, given the lookup of its tag.
+ * @param waiting see {@link waitingDependants}.
+ */
 export function decideAutoUpdate(
-  view: Pick<StateView, 'get'>,
+  view: StateView,
   service: Service,
   found: Result<PinnedImage>,
+  waiting: ReadonlySet<string> = new Set(),
 ): AutoUpdateStep {
   const stay = (problem: string): AutoUpdateStep => ({ kind: 'stay', problem });
   if (!found.ok) return stay(`the lookup of its tag failed: ${found.reason}`);
-  const { spec, updateStatus, autoUpdateStatus } = service;
+  const { spec, autoUpdateStatus } = service;
   const digest = digestOf(found.value.image);
   if (digest === digestOf(spec.task.container.image)) return stay('');
   if (autoUpdateStatus?.rejected.includes(digest) === true)
     return stay(`its tag is at ${shortDigest(digest)}, which was rolled back`);
-  // Another update now would make a version that is not proven yet the target of a rollback.
-  const isChanging =
-    updateStatus?.state === 'updating' ||
-    updateStatus?.state === 'rollback_started' ||
-    view.get('stack', spec.labels[STACK_LABEL] ?? '')?.atomic?.state === 'watching';
-  if (isChanging) return stay(`${shortDigest(digest)} waits for the update in progress`);
+  if (isChanging(view, service) || waiting.has(spec.name))
+    return stay(`${shortDigest(digest)} waits for the update in progress`);
   const platforms = narrowed(spec.task.placement.platforms, found.value.platforms);
   if (platforms === null) return stay(`${shortDigest(digest)} has no image for the service's platforms`);
   return { kind: 'update', spec: withPinnedImage(spec, { ...found.value, platforms }) };

@@ -213,6 +213,29 @@ describe('automatic updates', () => {
     assert.deepEqual([imageOf(service('a')), registry.lookups], [`swarmd.internal/web:1@${digest(4)}`, 0]);
   });
 
+  for (const mode of [
+    { kind: 'replicated', replicas: 1 },
+    { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 },
+  ] as const) {
+    test(`a running ${mode.kind} migration is not interrupted, and its dependant does not overtake it`, async (t) => {
+      const dependsOn = [
+        { service: 'shop_m', condition: 'completed', required: true, restart: false },
+      ] as const;
+      const stack = stackOf(web('a', { ...auto, dependsOn }), web('m', { ...auto, mode }));
+      const { log, registry, follow, pass, service } = aLeader(t, stack);
+      await follow();
+      const object = aTask('t', service('m').id, 'running');
+      log.apply([{ kind: 'create', table: 'task', object }]);
+      const digests = (): string[] => ['a', 'm'].map((name) => imageOf(service(name)).slice(-1));
+      registry.digest = digest(2);
+      await pass(1);
+      assert.deepEqual(digests(), ['1', '1']);
+      log.apply([{ kind: 'delete', table: 'task', id: object.id, expect: null }]);
+      await pass(1);
+      assert.deepEqual(digests(), ['2', '2']);
+    });
+  }
+
   test('a failing lookup is reported once and backs off', async (t) => {
     const { log, registry, follow, pass, service } = aLeader(t, stackOf(web('a', auto)));
     await follow();
