@@ -19,6 +19,7 @@ import {
   type SourceProblem,
   type SourceSpec,
 } from '../../model/follow/source.ts';
+import type { ServiceId } from '../../model/ids.ts';
 import { registryOf } from '../../model/image-reference.ts';
 import type { StackChanges } from '../../model/stack/api.ts';
 import { parseSourceSpec } from '../../model/validation/source.ts';
@@ -241,6 +242,10 @@ async function prepare(
   const { view } = context;
   const existing = objectsOf(view, stack).services;
   const auths = new Map(Object.entries(registryAuth));
+  const holdersByRegistry = new Map<string, ServiceId[]>();
+  for (const { id } of existing)
+    for (const registry of Object.keys(view.get('credential', id)?.auths ?? {}))
+      holdersByRegistry.getOrInsert(registry, []).push(id);
   const warnings = [...loaded.warnings];
   const lookups = new Semaphore(LOOKUPS_MAX);
   const services = await pinServices(
@@ -249,7 +254,7 @@ async function prepare(
     { existing, pushed: [...view.all('image')] },
     async (image) => {
       if (image === '') return { image };
-      const holders = existing.map(({ id }) => id).filter((id) => storedAuth(view, id, image) !== null);
+      const holders = holdersByRegistry.get(registryOf(image)) ?? [];
       const auth =
         auths.get(registryOf(image)) ??
         (holders[0] === undefined ? null : storedAuth(view, holders[0], image));
