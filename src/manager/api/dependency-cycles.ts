@@ -1,6 +1,7 @@
 /** Rejects changes after which services would wait for each other. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import { prerequisitesOf } from '../../model/stack/dependencies.ts';
 import { cycleText, findCycle } from '../../model/stack/dependency-cycle.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -11,9 +12,8 @@ import type { StateView } from '../state/view.ts';
 export function requireNoCycle(view: StateView, specs: readonly ServiceSpec[]): void {
   const changed = new Map(specs.map((spec) => [spec.name, spec]));
   const cycle = findCycle(changed.keys(), (name) => {
-    const { dependsOn = [], task } = changed.get(name) ?? view.byName('service', name)?.spec ?? {};
-    // A task also waits for the services that it shares with.
-    return [...dependsOn, ...(task?.shares ?? [])].map(({ service }) => service);
+    const spec = changed.get(name) ?? view.byName('service', name)?.spec;
+    return spec === undefined ? [] : prerequisitesOf(spec);
   });
   if (cycle === null) return;
   throw new SwarmdError(

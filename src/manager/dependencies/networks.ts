@@ -3,6 +3,9 @@
  * can still reach their dependencies.
  */
 import type { Network, Service } from '../../model/objects.ts';
+import { providerNames } from '../../model/placement/sharing.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { prerequisitesOf } from '../../model/stack/dependencies.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import type { Action } from '../state/actions.ts';
 import { emptyPlan, type Plan, type PlanContext } from '../state/planner.ts';
@@ -16,7 +19,11 @@ function networksOf(services: readonly Service[]): Set<string> {
 
 /** The ids of the networks that must outlast the ordered removal of `services`. */
 export function networksOfDependants(services: readonly Service[]): ReadonlySet<string> {
-  return networksOf(services.filter(({ spec }) => spec.dependsOn !== undefined));
+  // A sharer reaches others through the networks of its provider.
+  const providers = new Set(services.flatMap(({ spec }) => providerNames(spec.task)));
+  return networksOf(
+    services.filter(({ spec }) => prerequisitesOf(spec).length > 0 || providers.has(spec.name)),
+  );
 }
 
 /** The action that leaves the deletion of a network to {@link planNetworkRemoval}. */
@@ -29,6 +36,19 @@ export function deferRemoval(network: Network): Action {
   };
 }
 
+/** The actions that keep the networks of `specs` whose deletion is deferred. They conflict with a deletion in flight. */
+export function cancelRemovals(view: StateView, specs: readonly ServiceSpec[]): Action[] {
+  const ids = new Set(specs.flatMap(({ task }) => task.networks.map(({ target }) => target)));
+  return [...ids].flatMap((id) => {
+    const network = view.get('network', id);
+    return network?.pendingDelete === true ? [cancelRemoval(network)] : [];
+  });
+}
+
+function cancelRemoval({ pendingDelete: _mark, ...object }: Network): Action {
+  return { kind: 'update', table: 'network', object, expect: object.meta.version };
+}
+
 /** A network that has got a new user meanwhile, as when its stack is deployed again, stays for good. */
 export function planNetworkRemoval(view: StateView, { scope }: PlanContext): Plan {
   if (scope?.allocation === false) return emptyPlan;
@@ -39,10 +59,10 @@ export function planNetworkRemoval(view: StateView, { scope }: PlanContext): Pla
   const used = networksOf(services.filter(({ pendingDelete }) => !pendingDelete));
   for (const { containers = [] } of view.all('node'))
     for (const { networkId } of containers) used.add(networkId);
-  const actions = leaving.flatMap(({ pendingDelete: _mark, ...object }): Action[] => {
-    const expect = object.meta.version;
-    if (used.has(object.id)) return [{ kind: 'update', table: 'network', object, expect }];
-    return stopping.has(object.id) ? [] : [{ kind: 'delete', table: 'network', id: object.id, expect }];
+  const actions = leaving.flatMap((network): Action[] => {
+    const { id, meta } = network;
+    if (used.has(id)) return [cancelRemoval(network)];
+    return stopping.has(id) ? [] : [{ kind: 'delete', table: 'network', id, expect: meta.version }];
   });
   return { ...emptyPlan, actions };
 }

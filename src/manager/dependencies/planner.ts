@@ -81,7 +81,9 @@ function nextState(survey: Survey, service: Service): Service {
   return caughtUp();
 }
 
-function isUpdateOpen({ updateStatus, spec }: Service): boolean {
+function isUpdateOpen({ updateStatus, spec, specVersion, dependencyStatus }: Service): boolean {
+  // A restart that failed is tried again after the dependency's next update, which may be the fix.
+  if (updateStatus?.state === 'paused' && dependencyStatus?.restartVersion === specVersion) return false;
   const isUpdated = spec.mode.kind === 'replicated' || spec.mode.kind === 'global';
   return isUpdated && updateStatus !== undefined && updateStatus.completedAt === undefined;
 }

@@ -1,5 +1,5 @@
 /**
- * Orders the removal of services that are removed together: dependants stop first.
+ * Orders the removal of services that are removed together: dependants and sharers stop first.
  * Invariant: the wait is bounded, and a task on a lost node does not count.
  */
 import type { Service } from '../../model/objects.ts';

@@ -1,6 +1,7 @@
 /** An incrementally maintained reverse index of the dependencies between services, and of the tasks that they hold. */
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
+import { prerequisitesOf } from '../../model/stack/dependencies.ts';
 import { awaitsDependency } from '../../model/status/texts.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
@@ -28,7 +29,7 @@ export class DependencyIndex implements Follower {
   readonly watchers = new Groups<ServiceId>();
   /** The services that need this one to complete. */
   readonly needCompletion = new Groups<ServiceId>();
-  /** The dependants that are being removed. */
+  /** The dependants and sharers that are being removed. */
   readonly removedDependants = new Groups<ServiceId>();
   /** The services that had this name and are being removed. */
   readonly removed = new Groups<ServiceId>();
@@ -54,14 +55,14 @@ export class DependencyIndex implements Follower {
   *affectedBy({ spec, pendingDelete }: Service): Generator<ServiceId> {
     yield* this.watchers.get(spec.name);
     if (!pendingDelete) yield* this.removed.get(spec.name);
-    else for (const { service } of spec.dependsOn ?? []) yield* this.removed.get(service);
+    else for (const name of prerequisitesOf(spec)) yield* this.removed.get(name);
   }
 
   #indexService({ id, spec, pendingDelete, dependencyStatus }: Service, isMember: boolean): void {
     const { dependsOn = [] } = spec;
     if (pendingDelete) {
       this.removed.set(spec.name, id, isMember);
-      for (const { service } of dependsOn) this.removedDependants.set(service, id, isMember);
+      for (const name of prerequisitesOf(spec)) this.removedDependants.set(name, id, isMember);
       return;
     }
     const { hold, wait } = dependencyStatus ?? {};

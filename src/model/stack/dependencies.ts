@@ -1,4 +1,5 @@
 /** Dependencies between services: what a service waits for before it starts or is updated. */
+import { providerNames, type Share } from '../placement/sharing.ts';
 
 export const dependencyConditions = ['started', 'healthy', 'completed'] as const;
 
@@ -16,6 +17,14 @@ export interface ServiceDependency {
   readonly required: boolean;
   /** The dependant is restarted after each update of the dependency. */
   readonly restart: boolean;
+}
+
+/** The names of the services that start before this one and stop after it: its dependencies and its providers. */
+export function prerequisitesOf(spec: {
+  readonly dependsOn?: readonly ServiceDependency[];
+  readonly task: { readonly shares?: readonly Share[] };
+}): string[] {
+  return [...(spec.dependsOn ?? []).map(({ service }) => service), ...providerNames(spec.task)];
 }
 
 /** The cluster feature level that dependencies need. */

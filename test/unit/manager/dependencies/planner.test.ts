@@ -345,7 +345,7 @@ describe('restart', () => {
     assert.deepEqual([cluster.tasks('web').length, cluster.wait('web')], [1, undefined]);
   });
 
-  it('pauses when it fails, instead of returning to an older spec', () => {
+  it('pauses when it fails, instead of returning to an older spec, until the next update', () => {
     const cluster = linked();
     cluster.updateImage('v2', 'web');
     cluster.advance(MINUTE_MS);
@@ -354,6 +354,10 @@ describe('restart', () => {
     cluster.advance(MINUTE_MS);
     const { updateStatus, spec } = cluster.service('web');
     assert.deepEqual([updateStatus?.state, spec.task.container.image], ['paused', 'v2']);
+    cluster.fate = () => 'run';
+    cluster.updateImage('v3', 'db');
+    cluster.advance(MINUTE_MS);
+    assert.equal(cluster.service('web').updateStatus?.state, 'completed');
   });
 });
 
