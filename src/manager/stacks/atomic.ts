@@ -1,17 +1,21 @@
 /**
  * Decides whether an atomic deployment has succeeded or failed, from the state alone, so that any leader can.
- * Invariants: only the services that the deployment changed count. One that waits, for a node or for a dependency,
- * fails only at the deadline, or when that dependency has failed.
+ * Invariants: only the services that the deployment changed or restarts count. One that waits, for a node or for a
+ * dependency, fails only at the deadline, or when that dependency has failed.
  */
 import { isNodeUp, type Service, type Task } from '../../model/objects.ts';
 import { isJob } from '../../model/placement/service-mode.ts';
+import { providerNames } from '../../model/placement/sharing.ts';
 import type { AtomicDeployment } from '../../model/stack/objects.ts';
+import { runSameTasks } from '../../model/task-currency.ts';
+import { owesRestart } from '../dependencies/restarts.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { byCreation, isActive, isUp, slotKey } from '../orchestrator/slots.ts';
 import { runsOnce } from '../state/dependency-index.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
+import { revisionOf, servicesOf } from './revisions.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
 const CRASHES_MAX = 3;
@@ -28,15 +32,11 @@ export function atomicVerdict(
   atomic: AtomicDeployment,
   nowMs: number,
 ): Verdict {
-  const unchanged = new Set(view.get('revision', `${stack}/${atomic.previous}`)?.services);
-  const changed = (view.get('revision', `${stack}/${atomic.revision}`)?.services ?? [])
-    .filter((id) => !unchanged.has(id))
-    .flatMap((id) => view.byName('service', view.get('part', id)?.spec.name ?? '') ?? []);
   let wakeAt = Infinity;
   const late: Service[] = [];
-  for (const service of changed) {
+  for (const [service, since] of watchedServices(view, stack, atomic)) {
     const tasks = currentTasks(view, service);
-    const failure = failureOf(service, tasks);
+    const failure = failureOf(service, tasks, since);
     if (failure !== null) return { kind: 'failed', message: `service ${service.spec.name}: ${failure}` };
     if (!isReady(view, service, tasks)) late.push(service);
     else wakeAt = Math.min(wakeAt, monitoredUntil(service, tasks, nowMs));
@@ -48,6 +48,36 @@ export function atomicVerdict(
   if (late.length > 0 && nowMs >= atomic.deadline) return { kind: 'failed', message: lateText(view, late) };
   if (late.length > 0) wakeAt = Math.min(wakeAt, atomic.deadline);
   return wakeAt === Infinity ? { kind: 'succeeded' } : { kind: 'waiting', wakeAt };
+}
+
+/** The services that count, each with the time from which its failures do. */
+function watchedServices(view: StateView, stack: string, atomic: AtomicDeployment): Map<Service, number> {
+  const revision = revisionOf(view, stack, atomic.revision);
+  const before = new Map(
+    servicesOf(view, revisionOf(view, stack, atomic.previous)).map((spec) => [spec.name, spec]),
+  );
+  const since = new Map<string, number>();
+  const replaced = new Set<string>();
+  const followers = new Map<string, string[]>();
+  for (const spec of servicesOf(view, revision)) {
+    const old = before.get(spec.name);
+    // Revisions share the parts that did not change.
+    if (old !== spec) since.set(spec.name, 0);
+    if (old !== spec && (old === undefined || !runSameTasks(old, spec))) replaced.add(spec.name);
+    const restartsAfter = (spec.dependsOn ?? []).flatMap(({ service, restart }) => (restart ? service : []));
+    for (const name of [...restartsAfter, ...providerNames(spec.task)])
+      followers.getOrInsert(name, []).push(spec.name);
+  }
+  for (const name of replaced) for (const next of followers.get(name) ?? []) replaced.add(next);
+  for (const name of replaced) since.getOrInsert(name, revision?.meta.createdAt ?? 0);
+  const watched = new Map<Service, number>();
+  for (const [name, from] of since) {
+    const service = view.byName('service', name);
+    // An update that was paused before is not this deployment's to judge, and holds back a restart.
+    const { state = '', startedAt = from } = service?.updateStatus ?? {};
+    if (service !== undefined && !(state.endsWith('paused') && startedAt < from)) watched.set(service, from);
+  }
+  return watched;
 }
 
 /** The tasks that have the service's spec, oldest first. */
@@ -69,14 +99,15 @@ function reasonOf(task: Task | undefined): string {
   return text === '' ? '' : `: ${text}`;
 }
 
-function failureOf(service: Service, all: readonly Task[]): string | null {
+function failureOf(service: Service, all: readonly Task[], since: number): string | null {
   // A scheduled job has nothing to start until its next run.
   if (service.spec.schedule !== undefined) return null;
-  const { state, message } = service.updateStatus ?? {};
+  const { state, message, startedAt = 0 } = service.updateStatus ?? {};
   if (state === 'paused') return `${message}${reasonOf(all.findLast(hasFailed))}`;
-  if (state?.startsWith('rollback') === true) return 'its update was rolled back';
+  if (state?.startsWith('rollback') === true && startedAt >= since) return 'its update was rolled back';
   const ends = new Map<string, number>();
-  for (const task of all.filter(({ specVersion }) => specVersion === service.specVersion)) {
+  for (const task of all) {
+    if (task.specVersion !== service.specVersion || task.meta.createdAt < since) continue;
     if (hasFailed(task) && task.finished === true)
       return `a task failed and is not restarted${reasonOf(task)}`;
     const isRestarted =
@@ -93,6 +124,7 @@ function failureOf(service: Service, all: readonly Task[]): string | null {
 function isReady(view: StateView, service: Service, tasks: readonly Task[]): boolean {
   const { mode, schedule } = service.spec;
   if (schedule !== undefined) return true;
+  if (owesRestart(view, service)) return false;
   const mustComplete = isJob(service.spec) || runsOnce(view, service);
   const isDone = (task: Task): boolean =>
     task.status.state === 'complete'

@@ -13,6 +13,7 @@ import { newId, type NetworkId, type ServiceId } from '../../model/ids.ts';
 import type { Network, Service } from '../../model/objects.ts';
 import type { StackChanges, StackTarget } from '../../model/stack/api.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
+import { REVISIONS_MAX } from '../../model/stack/limits.ts';
 import type { Stack, StoredRevision } from '../../model/stack/objects.ts';
 import { undeployable } from '../../stack/diff.ts';
 import { type StackFile, unusedFiles } from '../../stack/file-versions.ts';
@@ -21,6 +22,7 @@ import { rejectionError } from '../api/commit.ts';
 import { credentialActions } from '../api/credentials.ts';
 import { requireNoCycle } from '../api/dependency-cycles.ts';
 import { removal, serviceOf } from '../api/services.ts';
+import { cancelRemovals } from '../dependencies/networks.ts';
 import type { DraftStore } from '../forecast/forecast.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
@@ -119,15 +121,27 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
         return id === undefined ? change : { ...change, id };
       }),
     }),
-    actions: () =>
-      withRevisions(
-        context,
-        request,
-        plan,
-        pruned,
-        objectActions(view, request, plan, { networks, written, pruned }),
-      ),
+    actions: () => {
+      const changes = objectActions(view, request, plan, { networks, written, pruned });
+      return withRenewals(view, request, plan, withRevisions(context, request, plan, pruned, changes));
+    },
   };
+}
+
+/** Adds the new registry credentials of the services that stay as they are. Those alone make no revision. */
+function withRenewals(
+  view: StateView,
+  { stack: name, registryAuth = {} }: DeploymentRequest,
+  plan: DeploymentPlan,
+  actions: readonly Action[],
+): Action[] {
+  const auths = new Map(Object.entries(registryAuth));
+  const renewals = plan.services.flatMap((one) =>
+    one.kind === 'unchanged' ? credentialActions(view, one.existing, auths.get(one.spec.name) ?? null) : [],
+  );
+  const stack = view.get('stack', name);
+  const needsSubject = actions.length === 0 && renewals.length > 0 && stack !== undefined;
+  return [...(needsSubject ? [stackAction(stack, stack)] : actions), ...renewals];
 }
 
 function followWarnings(view: StateView, { stack, isFromSource }: DeploymentRequest): string[] {
@@ -205,6 +219,10 @@ function objectActions(
   });
   return [
     ...networks.map((object) => ({ kind: 'create', table: 'network', object }) as const),
+    ...cancelRemovals(
+      view,
+      Array.from(written.values(), ({ spec }) => spec),
+    ),
     ...(['secret', 'config'] as const).flatMap((table) =>
       plan[`${table}s`].map(
         (one) => ({ kind: 'create', table, object: { ...one, meta: UNSTORED } }) as Action,
@@ -342,5 +360,14 @@ function atomicOf(
   if (failure !== undefined && earlier !== undefined)
     return { ...earlier, state: 'rolled-back', message: failure };
   if (atomicTimeoutMs === undefined) return undefined;
-  return { ...revisions, state: 'watching', deadline: context.nowMs() + atomicTimeoutMs, message: '' };
+  // An undecided deployment is not worth returning to, as long as the revision before it is kept.
+  const inherits = earlier?.state === 'watching' && revisions.revision - earlier.previous < REVISIONS_MAX;
+  const previous = inherits ? earlier.previous : revisions.previous;
+  return {
+    ...revisions,
+    previous,
+    state: 'watching',
+    deadline: context.nowMs() + atomicTimeoutMs,
+    message: '',
+  };
 }

@@ -1,5 +1,5 @@
 /** The API methods that plan, apply and remove stacks. Callers of those that write hold the lock on everything. */
-import { SwarmdError } from '../../base/errors.ts';
+import { type ErrorCode, SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import type { StackChanges, StackTarget } from '../../model/stack/api.ts';
 import { STACKS_LEVEL } from '../../stack/older-clusters.ts';
@@ -16,6 +16,8 @@ import { findStack } from './views.ts';
 
 /** Attempts of a change whose services other writers keep changing. */
 const ATTEMPTS_MAX = 10;
+/** The errors of a commit whose objects were changed or deleted after it was prepared. */
+const RACES: ReadonlySet<ErrorCode> = new Set(['CONFLICT', 'NOT_FOUND']);
 
 export function requireLevel(view: StateView): void {
   const refusal = levelRefusal(view, { name: 'a stack with revisions', level: STACKS_LEVEL });
@@ -112,7 +114,7 @@ export async function commitPrepared<T extends object>(
       await commitWhole(context, actions, signal);
       return result();
     } catch (error) {
-      if (isLast || !(error instanceof SwarmdError) || error.code !== 'CONFLICT') throw error;
+      if (isLast || !(error instanceof SwarmdError) || !RACES.has(error.code)) throw error;
       return null;
     }
   };

@@ -112,7 +112,8 @@ export function inspectRevision(view: StateView, stack: string, number: number):
 /** The result of a call that is repeated with its idempotency key: what the revision of that entry changed. */
 export function repeatedResult(view: StateView, { objectId: stack, index }: Outcome): StackChanges {
   const made = revisionsOf(view, stack).findLast(({ meta }) => meta.version === index);
-  const result = { stack, revision: made?.number ?? 0, digest: '', changes: [], warnings: [] };
+  const revision = made?.number ?? view.get('stack', stack)?.revision ?? 0;
+  const result = { stack, revision, digest: '', changes: [], warnings: [] };
   if (made === undefined) return result;
   const earlier = made.cause === 'adopted' ? made : revisionOf(view, stack, made.number - 1);
   const before = new Map(servicesOf(view, earlier).map((spec) => [spec.name, spec]));

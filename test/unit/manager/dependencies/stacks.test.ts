@@ -78,3 +78,15 @@ it('that network stays if the stack is deployed again meanwhile', async () => {
     ['shop_default'],
   );
 });
+
+it('a deployment that races with the deletion of that network creates it again', async () => {
+  const cluster = await deployed();
+  await cluster.call('stack.remove', { stack: 'shop' });
+  cluster.log.before = async () => {
+    cluster.log.before = async () => {};
+    await cluster.run(2);
+  };
+  await cluster.apply(target(shop('web')));
+  const [attachment] = cluster.service('shop_web').spec.task.networks;
+  assert.equal(cluster.store.get('network', attachment?.target ?? '')?.spec.name, 'shop_default');
+});

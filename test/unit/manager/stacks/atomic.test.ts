@@ -111,3 +111,37 @@ it('a newer deployment ends the watch', async () => {
   await cluster.run(3);
   assert.deepEqual([atomicOf(cluster), images(cluster)], [undefined, ['crash', 'web:2']]);
 });
+
+for (const link of ['depends_on: {db: {restart: true}}', 'volumes_from: [db]']) {
+  const linked = (db: string): string => `services: {web: {image: web, ${link}}, db: {image: ${db}}}`;
+
+  it(`watches an unchanged service that it restarts through ${link}`, async () => {
+    const cluster = await deployed(linked('db'));
+    await cluster.run(1);
+    await cluster.apply(target(linked('db2')), ATOMIC);
+    cluster.crashes = ({ spec, meta }) => spec.container.image === 'web' && meta.createdAt > 2_900;
+    await cluster.run(25);
+    assert.deepEqual([atomicOf(cluster)?.state, images(cluster)], ['rolled-back', ['db', 'web']]);
+    assert.match(atomicOf(cluster)?.message ?? '', /^service shop_web: /);
+    cluster.crashes = () => false;
+    await cluster.apply(target(linked('db3')), ATOMIC);
+    await cluster.run(25);
+    assert.equal(atomicOf(cluster)?.state, 'succeeded');
+  });
+
+  it(`ignores that service, with ${link}, if the change replaces no task`, async () => {
+    const cluster = await deployed(linked('db'));
+    cluster.crashes = ({ spec }) => spec.container.image === 'web';
+    await cluster.apply(target(linked('db, deploy: {labels: {a: b}}')), ATOMIC);
+    await cluster.run(1);
+    assert.equal(atomicOf(cluster)?.state, 'succeeded');
+  });
+}
+
+it('one that supersedes an undecided one returns to the revision before both', async () => {
+  const cluster = await deployed();
+  await cluster.apply(target(next('{image: stuck}')), ATOMIC);
+  await cluster.apply(target(next('{image: crash}')), ATOMIC);
+  await cluster.run(3);
+  assert.deepEqual([atomicOf(cluster)?.state, images(cluster)], ['rolled-back', ['db', 'web:1']]);
+});

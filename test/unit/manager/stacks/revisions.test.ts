@@ -272,3 +272,15 @@ describe('removal', () => {
     );
   });
 });
+
+it('a deployment renews the registry credentials of a service that it keeps, and adds no revision', async () => {
+  const cluster = new StackCluster();
+  const same = target('services: {web: {image: web}}');
+  const auth = btoa('{"username":"u","password":"new"}');
+  await cluster.apply(same, { registryAuth: { shop_web: btoa('{"username":"u","password":"old"}') } });
+  const service = cluster.service('shop_web');
+  const renew = () => cluster.apply(same, { registryAuth: { shop_web: auth }, once: 'key-of-this-renewal' });
+  assert.deepEqual([(await renew()).revision, (await renew()).revision], [1, 1]);
+  assert.deepEqual(cluster.store.get('credential', service.id)?.auths, { 'docker.io': auth });
+  assert.deepEqual([cluster.service('shop_web'), await cluster.history()], [service, ['1 deploy']]);
+});
