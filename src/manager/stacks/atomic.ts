@@ -8,6 +8,7 @@ import { isJob } from '../../model/placement/service-mode.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
 import type { AtomicDeployment } from '../../model/stack/objects.ts';
 import { runSameTasks } from '../../model/task-currency.ts';
+import { readinessOf } from '../dependencies/readiness.ts';
 import { owesRestart } from '../dependencies/restarts.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
@@ -38,7 +39,7 @@ export function atomicVerdict(
     const tasks = currentTasks(view, service);
     const failure = failureOf(service, tasks, since);
     if (failure !== null) return { kind: 'failed', message: `service ${service.spec.name}: ${failure}` };
-    if (!isReady(view, service, tasks)) late.push(service);
+    if (!isReady(view, service, tasks, nowMs)) late.push(service);
     else wakeAt = Math.min(wakeAt, monitoredUntil(service, tasks, nowMs));
   }
   // After the loop, so that a dependency that is part of the deployment is named for its own failure.
@@ -121,15 +122,15 @@ function failureOf(service: Service, all: readonly Task[], since: number): strin
 }
 
 /** Whether every slot has a task that is up, or that has completed for good. */
-function isReady(view: StateView, service: Service, tasks: readonly Task[]): boolean {
+function isReady(view: StateView, service: Service, tasks: readonly Task[], nowMs: number): boolean {
   const { mode, schedule } = service.spec;
   if (schedule !== undefined) return true;
   if (owesRestart(view, service)) return false;
-  const mustComplete = isJob(service.spec) || runsOnce(view, service);
+  if (runsOnce(view, service)) return readinessOf(view, service, 'completed', nowMs).state === 'ready';
   const isDone = (task: Task): boolean =>
     task.status.state === 'complete'
       ? isJob(service.spec) || task.finished === true
-      : !mustComplete && isActive(task) && isUp(task);
+      : !isJob(service.spec) && isActive(task) && isUp(task);
   const done = new Set(tasks.filter(isDone).map((task) => slotKey(service, task)));
   if (mode.kind === 'replicated') return done.size >= mode.replicas;
   if (mode.kind === 'replicated-job') return done.size >= mode.totalCompletions;

@@ -10,6 +10,7 @@
  * 5. No update begins or continues while dependencies hold the service.
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
+import { needsRunning } from '../../model/placement/sharing.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
 import { updateFailureText } from '../../model/status/texts.ts';
 import { assertDefined } from '../../base/assert.ts';
@@ -27,6 +28,7 @@ import { nodeVerdict } from '../orchestrator/global.ts';
 import { isActive, isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
 import { runsOnce } from '../state/dependency-index.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
+import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck, isDirtySlot } from './dirty.ts';
 import { readProgress, type UpdateProgress } from './progress.ts';
@@ -140,7 +142,7 @@ function runUpdate(
     clearing.actions.flatMap((one) => (one.kind === 'patch-task' ? [one.id as string] : [])),
   );
   const tasks = view.tasksOfService(service.id);
-  const progress = readProgress(builder, service, status, config, tasks, ending, runsOnce(view, service));
+  const progress = readProgress(builder, service, status, config, tasks, ending, mayComplete(view, service));
   const stopped = failureAction(builder, service, status, config, progress);
   if (stopped?.updateStatus?.state === 'rollback_started') {
     // The rollback starts at once, and its plan writes the service.
@@ -156,6 +158,15 @@ function runUpdate(
   const started = startSlots(builder, service, status, config, progress, work);
   const next = progress.busy + started === 0 ? completion(builder, status, config, progress) : status;
   if (next !== service.updateStatus) updateService(builder, { ...service, updateStatus: next });
+}
+
+/** Whether exit code 0 is no failure: of a migration, or of a data container, which is not restarted then. */
+function mayComplete(view: StateView, service: Service): boolean {
+  if (runsOnce(view, service)) return true;
+  const { name, task } = service.spec;
+  if (task.restart.condition === 'any') return false;
+  const sharers = view.derived(sharerIndex).sharersOf(name);
+  return sharers.length > 0 && !sharers.some(({ spec }) => needsRunning(spec.task, name));
 }
 
 /** The service as paused or rolled back if the failure ratio is exceeded; otherwise null. */

@@ -145,3 +145,28 @@ it('one that supersedes an undecided one returns to the revision before both', a
   await cluster.run(3);
   assert.deepEqual([atomicOf(cluster)?.state, images(cluster)], ['rolled-back', ['db', 'web:1']]);
 });
+
+it('the update of a data container succeeds although it exits', async () => {
+  const text = (data: string): string =>
+    `services: {web: {image: web, volumes_from: [data]}, data: {image: ${data}}}`;
+  const cluster = await deployed(text('once1'));
+  await cluster.apply(target(text('once2')), ATOMIC);
+  await cluster.run(10);
+  assert.deepEqual(
+    [atomicOf(cluster)?.state, cluster.service('shop_data').updateStatus?.state],
+    ['succeeded', 'completed'],
+  );
+});
+
+it('the earlier run of a migration does not count when its spec returns', async () => {
+  const text = (job: string, db = 'db'): string =>
+    `services: {web: {image: web, depends_on: {job: {condition: service_completed_successfully}}}, job: {image: ${job}, depends_on: [db]}, db: {image: ${db}}}`;
+  const cluster = await deployed(text('once1'));
+  await cluster.run(2);
+  await cluster.apply(target(text('once2')));
+  await cluster.run(10);
+  await cluster.apply(target(text('once2', 'stuck')));
+  await cluster.apply(target(text('once1', 'stuck')), ATOMIC);
+  await cluster.run(2);
+  assert.equal(atomicOf(cluster)?.state, 'watching');
+});
