@@ -117,7 +117,7 @@ export function pullError(image: string, text: string): SwarmdError {
   ) {
     return new SwarmdError(
       'PERMISSION_DENIED',
-      `image ${image} does not exist or may not be pulled by this node (${text}); check its name, or log in to its registry on every node`,
+      `image ${image} does not exist or may not be pulled by this node (${text}); check its name, or log in to its registry and deploy with --with-registry-auth`,
     );
   }
   if (has('manifest unknown', 'not found', 'does not exist', 'no matching manifest', 'manifest for')) {
