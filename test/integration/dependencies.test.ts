@@ -81,7 +81,10 @@ describe('depends_on', () => {
   test('a failed migration holds the update, and a killed task returns with the old release', async () => {
     const failed = await deploy('2', 'exit 3', '--detach=false');
     assert.equal(failed.code, 1);
-    assert.match(failed.stderr, /^Error: service app_migrate.*exit \(3\)[^]*^Error: .*dependencies: app_web$/m);
+    assert.match(
+      failed.stderr,
+      /^Error: service app_migrate.*exit \(3\)[^]*^Error: .*dependencies: app_web$/m,
+    );
     assert.match(
       await manager.run('service', 'ps', 'app_web'),
       /Running .*update held: dependency app_migrate/,

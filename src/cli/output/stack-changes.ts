@@ -2,6 +2,7 @@
 import { escapeValue } from '../../base/control-characters.ts';
 import { composeKeyAt, keyOf } from '../../compose/field-names.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
+import type { Platform } from '../../model/objects.ts';
 import { formatDuration } from '../../model/quantities.ts';
 import type { Mount, NetworkAttachmentConfig, PortConfig } from '../../model/spec.ts';
 import type { FieldChange, ObjectChange, StackChanges } from '../../model/stack/api.ts';
@@ -79,6 +80,7 @@ const ITEM_TEXTS: Readonly<Record<string, (item: never) => string>> = {
   },
   mounts: ({ type, source = type, target, readOnly }: Mount) => `${source}:${target}${readOnly ? ':ro' : ''}`,
   networks: ({ target }: NetworkAttachmentConfig) => target,
+  platforms: ({ os, architecture }: Platform) => `${os}/${architecture}`,
   secrets: ({ name }: { readonly name: string }) => name,
   configs: ({ name }: { readonly name: string }) => name,
 };

@@ -20,11 +20,19 @@ export async function keepWithData(
     );
   }
   const { nodeId } = await api.call('info', {}, { signal: cli.interrupt });
-  const { bindConflicts, stayWithData } = await import('../../../compose/stay-with-data.ts');
+  const { bindConflicts, leavingTheirData, stayWithData } = await import(
+    '../../../compose/stay-with-data.ts'
+  );
   if (first !== undefined) {
     const node = await api.call('node.inspect', { ref: nodeId }, { signal: cli.interrupt });
     const conflicts = bindConflicts(plan, node);
     if (conflicts.length > 0) throw new SwarmdError('COMPOSE', conflicts.join('\n'));
+    const deployed = await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt });
+    for (const name of leavingTheirData(plan, deployed, nodeId))
+      printError(
+        cli,
+        `warning: ${name} moves here from another node; the files in its relative binds do not move with it`,
+      );
   }
   for (const [service, binds] of Map.groupBy(plan.relativeBinds, (bind) => bind.service)) {
     const sources = [...new Set(binds.map(({ source }) => source))].join(', ');

@@ -139,6 +139,14 @@ test('a relative bind is refused if a constraint excludes this node', async (t) 
   await up();
 });
 
+test('up warns when a service leaves the node that has its relative binds', async (t) => {
+  const { run, up } = await project(t, { 'compose.yaml': WITH_DATA });
+  await up();
+  assert.doesNotMatch(await up(), /moves here/);
+  await run(0, 'service', 'update', '-d', '--constraint-add', `node.id==${'a'.repeat(25)}`, 'myappv2_web');
+  assert.match(await up(), /^warning: myappv2_web moves here from another node;/m);
+});
+
 test('conflicts with the cluster name the file and the line', async (t) => {
   const file = (service: string, network: string): string =>
     `services:\n  web: {image: x, networks: [back], ${service}}\nnetworks:\n  back: {${network}}`;
@@ -152,12 +160,14 @@ test('conflicts with the cluster name the file and the line', async (t) => {
   assert.match(await refused(), /compose\.yaml:4: networks\.back: .*swarmd network create back/);
 });
 
-test('the difference abbreviates the digests of images', async (t) => {
+test('the difference abbreviates digests and platforms', async (t) => {
   const pinned = (digit: string): string => `services: {web: {image: "x:1@sha256:${digit.repeat(64)}"}}`;
   const { write, up } = await project(t, { 'compose.yaml': pinned('a') });
   await up();
-  write('compose.yaml', pinned('b'));
-  assert.match(await up('--dry-run'), /^ {4}image: x:1@sha256:a{12} -> x:1@sha256:b{12}$/m);
+  write('compose.yaml', pinned('b').replace('}}', ', platform: linux/arm64}}'));
+  const difference = await up('--dry-run');
+  assert.match(difference, /^ {4}image: x:1@sha256:a{12} -> x:1@sha256:b{12}$/m);
+  assert.match(difference, /: \[\] -> \[linux\/arm64\]$/m);
 });
 
 test('up refuses while Compose runs the same project', async (t) => {
