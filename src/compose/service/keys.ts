@@ -135,7 +135,6 @@ const OF_TASK = [
   'depends_on',
   'logging',
   'platform',
-  'profiles',
   'mem_reservation',
 ];
 
@@ -144,7 +143,8 @@ export const podContainerKeys: KeyTable = {
   ...serviceKeys,
   known: [
     ...serviceKeys.known.filter(
-      (key) => !['deploy', 'build', 'container_name', 'links', 'volumes_from', ...OF_TASK].includes(key),
+      (key) =>
+        !['deploy', 'build', 'container_name', 'links', 'profiles', 'volumes_from', ...OF_TASK].includes(key),
     ),
     'sidecar',
   ],
@@ -153,6 +153,7 @@ export const podContainerKeys: KeyTable = {
     build: 'only services are built; name the image of a service that has a `build`',
     container_name: 'set it on the service',
     links: 'set it on the service',
+    profiles: 'set it on the service',
   },
   refused: {
     ...Object.fromEntries(OF_TASK.map((key) => [key, 'it belongs to the whole task; set it on the service'])),
