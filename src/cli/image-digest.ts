@@ -15,9 +15,9 @@ import {
   resolveWith,
 } from '../registry/resolve-image.ts';
 import type { SwarmdCommand } from './command.ts';
-import type { CliEnv } from './context.ts';
+import type { ApiConnection, CliEnv } from './context.ts';
 import { listPushed } from './commands/image/pushed.ts';
-import { endpointOf, withApi } from './connection/host.ts';
+import { endpointOf } from './connection/host.ts';
 import { printError } from './output/format.ts';
 
 export type { ResolvedImage, ResolveMode };
@@ -26,10 +26,11 @@ export type { ResolvedImage, ResolveMode };
 export async function resolveImage(
   cli: CliEnv,
   command: SwarmdCommand,
+  api: ApiConnection,
   image: string,
   registryAuth?: string,
 ): Promise<ResolvedImage> {
-  const pushed = image === '' ? [] : await withApi(command, cli, (api) => listPushed(api, cli.interrupt));
+  const pushed = image === '' ? [] : await listPushed(api, cli.interrupt);
   const found = exactImage(pushed, image) ?? (await queryRegistry(cli, command, image, registryAuth));
   if (found !== null) return found;
   printError(
@@ -57,6 +58,7 @@ export function withImage(spec: ServiceSpec, resolved: ResolvedImage, before?: S
 export async function pinStack(
   cli: CliEnv,
   command: SwarmdCommand,
+  api: ApiConnection,
   mode: ResolveMode,
   services: readonly ServiceSpec[],
   existing: readonly Service[],
@@ -72,7 +74,7 @@ export async function pinStack(
     );
     return { image };
   };
-  const pushed = await withApi(command, cli, (api) => listPushed(api, cli.interrupt));
+  const pushed = await listPushed(api, cli.interrupt);
   return await pinServices(mode, services, { existing, pushed }, query);
 }
 

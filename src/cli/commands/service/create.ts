@@ -66,7 +66,7 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
         ? spec
         : withImage(
             spec,
-            await resolveImage(cli, command, spec.task.container.image, credentials.registryAuth),
+            await resolveImage(cli, command, api, spec.task.container.image, credentials.registryAuth),
           );
     const params = { spec: named, ...credentials };
     const service = await api.call('service.create', params, { signal: cli.interrupt });

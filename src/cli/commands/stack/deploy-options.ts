@@ -7,7 +7,7 @@ import type { StackChanges } from '../../../model/stack/api.ts';
 import type { StackPackage } from '../../../model/stack/definition.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withConnectionFlags } from '../../connection/host.ts';
-import type { CliEnv } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { unwrap } from '../../flags/values.ts';
 import { pinStack, type ResolveMode } from '../../image-digest.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
@@ -26,6 +26,7 @@ export interface DeployOptions {
   readonly withRegistryAuth: boolean;
   /** Resolves the images of `services`, given the stack's services that exist. */
   readonly withImages: (
+    api: ApiConnection,
     services: readonly ServiceSpec[],
     existing: readonly Service[],
   ) => Promise<readonly ServiceSpec[]>;
@@ -53,7 +54,7 @@ export const plainDeployOptions: DeployOptions = {
   atomic: false,
   timeoutMs: unwrap('timeout', parseDurationMs(TIMEOUT)),
   withRegistryAuth: false,
-  withImages: (services) => Promise.resolve(services),
+  withImages: (_api, services) => Promise.resolve(services),
 };
 
 export const PLAN_FLAG = [
@@ -124,8 +125,8 @@ export function deployOptionsOf(cli: CliEnv, command: SwarmdCommand): DeployOpti
     atomic,
     timeoutMs: unwrap('timeout', parseDurationMs(flags.timeout ?? TIMEOUT)),
     withRegistryAuth,
-    withImages: (services, existing) =>
-      pinStack(cli, command, flags.resolveImage ?? 'always', services, existing, authOf),
+    withImages: (api, services, existing) =>
+      pinStack(cli, command, api, flags.resolveImage ?? 'always', services, existing, authOf),
     digest: flags.plan,
   };
 }

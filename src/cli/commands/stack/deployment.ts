@@ -83,7 +83,7 @@ export async function targetOf(
 ): Promise<StackTarget> {
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, existing);
-  const services = await withImages(plan.services, existing);
+  const services = await withImages(api, plan.services, existing);
   const definition = {
     ...toDefinition({ ...plan, services }),
     ...(from === undefined ? {} : { package: from }),

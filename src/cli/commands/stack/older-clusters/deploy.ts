@@ -111,7 +111,7 @@ async function compare({ cli, api, options }: Job, requested: StackDefinition): 
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, services);
   return {
-    definition: { ...plan, services: await options.withImages(plan.services, services) },
+    definition: { ...plan, services: await options.withImages(api, plan.services, services) },
     existing: services,
     needed,
     pruned: options.prune ? servicesToPrune(plan, services) : [],
