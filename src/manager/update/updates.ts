@@ -25,7 +25,7 @@ import {
   type PlanBuilder,
 } from '../orchestrator/plan-builder.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
-import { isActive, isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
+import { byCreation, isActive, isOccupied, slotKey, slotsOf, type Slot } from '../orchestrator/slots.ts';
 import { runsOnce } from '../state/dependency-index.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
@@ -160,13 +160,27 @@ function runUpdate(
   if (next !== service.updateStatus) updateService(builder, { ...service, updateStatus: next });
 }
 
-/** Whether exit code 0 is no failure: of a migration, or of a data container, which is not restarted then. */
+/**
+ * Whether exit code 0 is no failure: of a migration, a data container, or a service that had completed before the update.
+ * A server that suddenly exits with 0 must still stop its update.
+ */
 function mayComplete(view: StateView, service: Service): boolean {
   if (runsOnce(view, service)) return true;
   const { name, task } = service.spec;
   if (task.restart.condition === 'any') return false;
   const sharers = view.derived(sharerIndex).sharersOf(name);
-  return sharers.length > 0 && !sharers.some(({ spec }) => needsRunning(spec.task, name));
+  if (sharers.length > 0) return !sharers.some(({ spec }) => needsRunning(spec.task, name));
+  return completedBefore(view, service);
+}
+
+/** Whether the newest task of the previous spec in every slot exited with code 0, and was not restarted. */
+function completedBefore(view: StateView, service: Service): boolean {
+  const previous = [...view.tasksOfService(service.id)].filter(
+    ({ specVersion }) => specVersion === service.previousSpecVersion,
+  );
+  const newest = new Map(previous.sort(byCreation).map((task) => [slotKey(service, task), task]));
+  const hasCompleted = ({ finished, status }: Task): boolean => finished === true && status.state === 'complete';
+  return newest.size > 0 && newest.values().every(hasCompleted);
 }
 
 /** The service as paused or rolled back if the failure ratio is exceeded; otherwise null. */

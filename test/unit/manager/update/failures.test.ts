@@ -60,6 +60,24 @@ for (const fate of ['rejected', 'failed', 'complete'] as const) {
   });
 }
 
+test('exit code 0 is no failure of a service that had completed before, but is one of a server', () => {
+  for (const [before, state] of [
+    ['complete', 'completed'],
+    ['run', 'paused'],
+  ] as const) {
+    const cluster = new FakeCluster({ nodes: 1 });
+    cluster.fate = () => before;
+    const task = makeTaskSpec({ restart: { ...defaultRestartPolicy, condition: 'none' } });
+    cluster.create({ mode: { kind: 'replicated', replicas: 2 }, task });
+    cluster.settle();
+    cluster.fate = () => 'complete';
+    cluster.updateImage('next');
+    cluster.settle();
+    cluster.advance(60_000);
+    assert.equal(cluster.service().updateStatus?.state, state);
+  }
+});
+
 test('a task that dies within the monitor time is a failure, and one that dies later is not', () => {
   for (const [afterMs, state] of [
     [5_000, 'paused'],
