@@ -179,7 +179,8 @@ function completedBefore(view: StateView, service: Service): boolean {
     ({ specVersion }) => specVersion === service.previousSpecVersion,
   );
   const newest = new Map(previous.sort(byCreation).map((task) => [slotKey(service, task), task]));
-  const hasCompleted = ({ finished, status }: Task): boolean => finished === true && status.state === 'complete';
+  const hasCompleted = ({ finished, status }: Task): boolean =>
+    finished === true && status.state === 'complete';
   return newest.size > 0 && newest.values().every(hasCompleted);
 }
 
