@@ -1,5 +1,4 @@
 /** `stack export`. */
-import { exportStack } from '../../../compose/export/export-stack.ts';
 import { type ExportedStack, runningStack } from '../../../compose/export/running-stack.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
@@ -19,6 +18,7 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
     const revision = new FlagReader(self.opts()).count('revision');
     return withApi(self, cli, async (api) => {
       const signal = cli.interrupt;
+      const { exportStack } = await import('../../../compose/export/export-stack.ts');
       const { text, warnings } = exportStack(
         revision === undefined
           ? await fetchRunningStack(cli, api, stack)
