@@ -80,6 +80,8 @@ export class FakeApi implements ApiClient {
   readonly #random = seededRandom(1);
   #version = 10;
   nowMs = 1_800_000_000_000;
+  /** Null, as in responses of 0.1.0. The fake has no stack methods, so it must stay below 3. */
+  featureLevel: 2 | null = null;
 
   constructor() {
     this.addNode('alpha');
@@ -103,6 +105,7 @@ export class FakeApi implements ApiClient {
       spec: this.clusterSpec,
       nodes: this.nodes.length,
       managers: 1,
+      ...(this.featureLevel === null ? {} : { featureLevel: this.featureLevel }),
       rootCertificatePem: '-----BEGIN CERTIFICATE-----\n',
     };
   }

@@ -46,6 +46,7 @@ test('--api-access stays through updates until it is turned off', async () => {
 
 test('a deploy reads x-api-access, and warns about the services without a user', async () => {
   const cli = new TestCli();
+  cli.api.featureLevel = 2;
   cli.stdin = `services:
   a: { runtime: process, command: sleep 9, x-api-access: true }
   b: { runtime: process, command: sleep 9, user: app, x-api-access: false }

@@ -67,11 +67,11 @@ describe('privileges and namespaces', () => {
 
   it('unsupported options produce warnings', () => {
     const plan = load(
-      'services: {web: {image: x, pid: other, ipc: other, security_opt: ["systempaths=unconfined"], privileged: true}}',
+      'services: {web: {image: x, pid: other, ipc: other, security_opt: ["systempaths=unconfined"], uts: host}}',
     );
     assert.deepEqual(
       plan.warnings.map(({ key }) => key).sort(),
-      ['ipc', 'pid', 'privileged', 'security_opt[0]'].map((key) => `services.web.${key}`),
+      ['ipc', 'pid', 'security_opt[0]', 'uts'].map((key) => `services.web.${key}`),
     );
   });
 

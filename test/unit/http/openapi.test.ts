@@ -37,6 +37,7 @@ describe("swarmd's own API: its description", () => {
       'node.unlock',
       'node.doctor',
       'cluster.snapshot',
+      'image.push',
       'service.logs',
       'task.channel',
     ];

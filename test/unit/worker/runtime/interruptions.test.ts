@@ -82,7 +82,12 @@ test('only a success outlives its pruned container', () => {
 
 test('a container that is being pruned before its start has not succeeded', () => {
   const State = { Status: 'removing', ExitCode: 0, Error: '', StartedAt: '0001-01-01T00:00:00Z' };
-  const info = { State, Config: {}, NetworkSettings: {} } as unknown as Dockerode.ContainerInspectInfo;
+  const info = {
+    State,
+    Config: {},
+    NetworkSettings: {},
+    Mounts: [],
+  } as unknown as Dockerode.ContainerInspectInfo;
   assert.equal(taskState(TASK, info).phase, 'created');
 });
 
