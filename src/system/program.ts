@@ -56,7 +56,11 @@ export function installedBuild(): string {
 }
 
 /** Modules that run as threads, relative to `src/` and without extension. Each is an entry point of the bundle. */
-export const threadModules = ['daemon/consensus/worker', 'system/remount-thread'] as const;
+export const threadModules = [
+  'daemon/consensus/worker',
+  'daemon/follow/load-thread',
+  'system/remount-thread',
+] as const;
 
 /** Starts a thread that runs one of {@link threadModules}. */
 export function startThread(module: (typeof threadModules)[number], options: WorkerOptions): Worker {

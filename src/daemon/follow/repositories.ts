@@ -84,11 +84,15 @@ export class GitRepositories implements Repositories {
     const env = {
       ...localGitEnvironment(directory),
       LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] ?? '',
-      NODE_OPTIONS: `--max-old-space-size=${heapMiB}`,
       NODE_DISABLE_COMPILE_CACHE: '1',
     };
     const { code, exceeded, stdout, stderr } = await runLimited(
-      { argv: [...program, 'load-commit'], cwd: directory, env, input: JSON.stringify(request) },
+      {
+        argv: [...program, 'load-commit', String(heapMiB)],
+        cwd: directory,
+        env,
+        input: JSON.stringify(request),
+      },
       { timeoutMs: limits.loadMs, outputBytes: limits.definitionBytes, fileBytes: limits.fetchBytes },
       signal,
     );

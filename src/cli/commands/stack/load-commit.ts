@@ -1,5 +1,6 @@
 /** `load-commit`: the hidden command in which the leader loads a followed repository's files, apart from its own process. */
-import type { LoadRequest } from '../../../daemon/follow/load-commit.ts';
+import { once } from 'node:events';
+import { startThread } from '../../../system/program.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 
 export function registerLoadCommit(program: SwarmdCommand, run: Run): void {
@@ -7,11 +8,13 @@ export function registerLoadCommit(program: SwarmdCommand, run: Run): void {
   command
     .description('load the compose files of a fetched commit, for the leader')
     .throwUsageErrors()
-    .run(run, async () => {
-      const { loadCommit } = await import('../../../daemon/follow/load-commit.ts');
-      const { commitReader } = await import('../../../daemon/follow/commit-files.ts');
-      const request = JSON.parse(Buffer.from(await run.cli.readStdin()).toString('utf8')) as LoadRequest;
-      run.cli.openStdio().output.write(JSON.stringify(loadCommit(request, commitReader(request.commit))));
+    .argument('<heap>', 'limit in MiB')
+    .run(run, async ([heap]) => {
+      const workerData: unknown = JSON.parse(Buffer.from(await run.cli.readStdin()).toString('utf8'));
+      const resourceLimits = { maxOldGenerationSizeMb: Number(heap) };
+      const thread = startThread('daemon/follow/load-thread', { workerData, resourceLimits });
+      const [result] = (await once(thread, 'message')) as [string];
+      run.cli.openStdio().output.write(result);
       return 0;
     });
 }
