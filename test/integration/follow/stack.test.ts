@@ -17,6 +17,9 @@ const cluster = new LocalCluster();
 const leader = await cluster.init();
 const manager = await cluster.join('m2', leader, 'manager');
 const third = await cluster.join('m3', leader, 'manager');
+// The leader is killed later, and could not stop a task of its own.
+const { nodeId } = await leader.call('info', {});
+await manager.run('node', 'update', '--availability', 'drain', nodeId);
 const repository = new TestRepository(join(cluster.place.directory, 'shop'));
 const server = await repository.serve(`deploy:${PASSWORD}`);
 after(async () => {
