@@ -74,10 +74,15 @@ test('a daemon of 0.1.0 still takes stacks and packages, and the new commands sa
     stderr,
   );
   assert.match(stderr, /old_web: depends_on is ignored until/);
-  const newer = { ports: [`127.0.0.1:${await publishedPort()}:80`], 'x-api-access': true };
-  const bound = await manager.cli(deploy('bound', { web: sleeps(1, { ...newer, deploy: { replicas: 0 } }) }));
-  assert.equal(bound.code, 0, bound.stderr);
-  assert.match(bound.stderr, /published on all addresses.*\n.*x-api-access is ignored/);
+  const idle = (keys: object) => ({ web: sleeps(1, { ...keys, deploy: { replicas: 0 } }) });
+  const bound = await manager.cli(
+    deploy('bound', idle({ ports: [`127.0.0.1:${await publishedPort()}:80`] })),
+  );
+  assert.equal(bound.code, 1, bound.stderr);
+  assert.match(bound.stderr, /would be published on all addresses; upgrade all managers first/);
+  const access = await manager.cli(deploy('access', idle({ 'x-api-access': true })));
+  assert.equal(access.code, 0, access.stderr);
+  assert.match(access.stderr, /x-api-access is ignored/);
   await manager.run('package', 'upgrade', 'db', '--set', 'SIZE=3');
   assert.match(
     (await manager.cli(['stack', 'history', 'old'])).stderr,
