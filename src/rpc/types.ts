@@ -69,7 +69,10 @@ export interface KeepaliveConnection {
  * connection is lost. Leaving the loop early destroys the stream.
  */
 export interface RpcStream extends AsyncIterable<unknown> {
-  /** Sends one message, waiting for credit; rejects with the stream's error, or CANCELLED by `signal`. */
+  /**
+   * Sends one message, waiting for credit; rejects with the stream's error, or CANCELLED by `signal`. The message is
+   * copied at once, so the caller may reuse its memory.
+   */
   write(message: unknown, signal?: AbortSignal): Promise<void>;
   /** Half-closes the stream; the peer's iteration finishes after the messages already written. */
   end(): void;

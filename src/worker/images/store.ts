@@ -7,8 +7,8 @@
  * - No layer is deleted while an image is being written.
  */
 import { createHash, hash, randomUUID } from 'node:crypto';
-import { createReadStream, createWriteStream } from 'node:fs';
-import { mkdir, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
+import { createWriteStream } from 'node:fs';
+import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
@@ -117,21 +117,30 @@ export class ImageStore {
     return sizes.reduce((sum, size) => sum + size, 0);
   }
 
-  /** Yields a config or a layer. A damaged one is deleted, and CORRUPT is thrown in place of its last chunk. */
-  async *read(blob: string, chunkBytes = IO_BYTES): AsyncGenerator<Buffer> {
+  /**
+   * Yields a config or a layer. A damaged one is deleted, and CORRUPT is thrown in place of its last chunk.
+   * @param buffer gives the memory for each chunk. A reader that is done with a chunk when it asks for the next may
+   *   give the same every time.
+   */
+  async *read(blob: string, buffer = (): Buffer => Buffer.allocUnsafe(IO_BYTES)): AsyncGenerator<Buffer> {
     const sum = createHash('sha256');
-    let held: Buffer | null = null;
+    let chunk: Buffer;
     try {
-      for await (const chunk of createReadStream(this.#pathOf(blob), { highWaterMark: chunkBytes })) {
-        sum.update(chunk as Buffer);
-        if (held !== null) yield held;
-        held = chunk as Buffer;
+      await using file = await open(this.#pathOf(blob));
+      let { size: left } = await file.stat();
+      for (;;) {
+        const read = await file.read(buffer());
+        chunk = read.buffer.subarray(0, read.bytesRead);
+        sum.update(chunk);
+        left -= chunk.length;
+        if (left <= 0 || chunk.length === 0) break;
+        yield chunk;
       }
     } catch (error) {
       throw await this.#lost(blob, error);
     }
     if (sum.digest('hex') !== hexOf(blob)) throw await this.#discard(blob, 'damaged');
-    if (held !== null) yield held;
+    if (chunk.length > 0) yield chunk;
   }
 
   /** Runs `work`, which may call {@link receive}, {@link addConfig} and {@link addLayer}. */

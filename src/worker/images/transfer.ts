@@ -30,7 +30,9 @@ export async function sendBlob(
 ): Promise<void> {
   if (!store.isWhole(image) || (blob !== image && store.config(image)?.layers.includes(blob) !== true))
     throw new SwarmdError('NOT_FOUND', 'it has no copy');
-  for await (const chunk of store.read(blob, MESSAGE_BYTES)) await stream.write(chunk);
+  // A write encodes its message at once. New buffers would cost a full garbage collection every few dozen megabytes.
+  const buffer = Buffer.allocUnsafe(MESSAGE_BYTES);
+  for await (const chunk of store.read(blob, () => buffer)) await stream.write(chunk);
 }
 
 export interface FetcherDependencies {
