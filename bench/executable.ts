@@ -13,7 +13,7 @@ import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { execChecked } from '../test/e2e/lib/processes.ts';
 import { projectRoot } from '../tools/imports/check.ts';
 import { waitFor } from '../test/support/wait.ts';
-import { canRunEngine, type EngineBed, enginePid, openEngineBed } from './lib/bed.ts';
+import { buildExecutable, canRunEngine, type EngineBed, enginePid, openEngineBed } from './lib/bed.ts';
 import { memoryOf, msText, print, printHeading, printTable, spreadOf, spreadText } from './lib/results.ts';
 import { initSwarm, leaveSwarm } from './lib/swarm-mode.ts';
 
@@ -105,10 +105,7 @@ async function main(options: Options): Promise<void> {
   if (!canRunEngine('nothing is measured')) return;
   const bed = await openEngineBed();
   try {
-    const build = [join(projectRoot, 'tools/dist/main.ts'), '--arch', process.arch, '--only', 'binary'];
-    const binary = (
-      await execChecked([process.execPath, ...build, '--out', bed.place.directory], { timeoutMs: 300_000 })
-    ).trim();
+    const binary = await buildExecutable(bed.place.directory);
     print(
       `size: ${(statSync(binary).size / 2 ** 20).toFixed(1)} MiB, of which Node is ${(statSync(process.execPath).size / 2 ** 20).toFixed(1)}`,
     );

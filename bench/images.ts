@@ -3,8 +3,8 @@
  * and `docker pull` through a registry on the first node.
  *
  * `node bench/images.ts [--megabytes 200] [--runs 3]`. Both ways end when a container of the image runs on both nodes.
- * Every run has new content, of which half compresses well. The second row adds one small layer to the image. Needs
- * root, an engine, the `docker` command and `docker-registry`.
+ * Every run has new content, of which half compresses well. The second row adds one small layer to the image. Builds
+ * the executable first. Needs root, an engine, the `docker` command and `docker-registry`.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -15,6 +15,7 @@ import { type EngineNode, startEngineCluster } from '../test/e2e/lib/engine-clus
 import { makeTestBed } from '../test/e2e/lib/hosts.ts';
 import { missingFor, thisMachine } from '../test/support/needs.ts';
 import { waitFor } from '../test/support/wait.ts';
+import { buildExecutable } from './lib/bed.ts';
 import { msText, print, printHeading, printTable, ratioText, spreadOf } from './lib/results.ts';
 
 const LAYERS = 4;
@@ -57,10 +58,11 @@ async function measure(megabytes: number, runs: number): Promise<void> {
   try {
     const registry = `${bed.hosts[0]?.address}:5000`;
     const engineConfig = { 'insecure-registries': [registry] };
+    const command = [await buildExecutable(bed.hosts[0]?.directory ?? '')];
     const roles = ['manager', 'worker', 'worker'] as const;
     const nodes = await startEngineCluster(
       bed.hosts,
-      roles.map((role) => ({ role, engineConfig })),
+      roles.map((role) => ({ role, engineConfig, command })),
     );
     const [source, ...targets] = nodes as [EngineNode, ...EngineNode[]];
     const config = join(source.host.directory, 'registry.yml');

@@ -9,7 +9,9 @@ import { Daemon, type Place, plainPlace } from '../../test/e2e/lib/daemon.ts';
 import { Engine } from '../../test/e2e/lib/engine.ts';
 import { makeTestBed } from '../../test/e2e/lib/hosts.ts';
 import { makeBusyboxImage } from '../../test/e2e/lib/images.ts';
+import { execChecked } from '../../test/e2e/lib/processes.ts';
 import { missingFor, thisMachine } from '../../test/support/needs.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { print } from './results.ts';
 
 /** An environment to measure in. */
@@ -135,4 +137,10 @@ export function forgetCompiledCode(bed: BenchBed): void {
 export function enginePid(engine: Engine, which: 'dockerd' | 'containerd'): number {
   const file = which === 'dockerd' ? 'engine/pid' : 'engine/exec/containerd/containerd.pid';
   return Number(readFileSync(join(engine.host.directory, file), 'utf8').trim());
+}
+
+/** Builds the executable in a directory, and returns its path. */
+export async function buildExecutable(directory: string): Promise<string> {
+  const build = [join(projectRoot, 'tools/dist/main.ts'), '--arch', process.arch, '--only', 'binary'];
+  return (await execChecked([process.execPath, ...build, '--out', directory], { timeoutMs: 300_000 })).trim();
 }

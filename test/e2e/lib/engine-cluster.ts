@@ -19,6 +19,8 @@ export interface NodeSettings {
   readonly role: 'manager' | 'worker';
   /** The engine's `daemon.json`. */
   readonly engineConfig?: object;
+  /** The swarmd to run, if not the one under test. */
+  readonly command?: readonly string[];
 }
 
 /** Starts a node on each host. The first creates the cluster. */
@@ -40,6 +42,7 @@ export async function startEngineCluster(
     const { host } = engine;
     const address = `unix://${engine.socketPath}`;
     const daemon = new Daemon(host, 'node');
+    daemon.command = settings[index]?.command ?? daemon.command;
     // Three engines and their nodes share the machine.
     daemon.readyTimeoutMs = 90_000;
     const flags = ['--advertise-addr', host.address, '--engine-host', address];
