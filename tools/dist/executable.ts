@@ -19,8 +19,11 @@ import { packageDirectory } from './platform-packages.ts';
 import { browserModules, programFiles } from './program-files.ts';
 import { type Architecture, root } from './project.ts';
 
-/** Flags of Node in the executable. */
-const NODE_FLAGS: readonly string[] = [];
+/**
+ * Flags of Node in the executable. Without this one, V8 marks the whole heap after every few dozen megabytes of
+ * short-lived buffers, which takes about 40% of the CPU time of an image's transfer.
+ */
+const NODE_FLAGS: readonly string[] = ['--external-memory-accounted-in-global-limit'];
 
 /** What to build. `out` is a directory. */
 export interface Target {
