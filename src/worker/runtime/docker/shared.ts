@@ -12,25 +12,28 @@ type Info = Dockerode.ContainerInspectInfo;
  * files that swarmd mounts, which are the task's secrets, its configs and its resolv.conf.
  */
 export function sharedMounts({ Mounts, HostConfig }: Info): Mount[] {
-  return Mounts.flatMap(({ Type, Name, Source, Destination: target, RW, Propagation }): Mount[] => {
-    const given = HostConfig.Mounts?.find(({ Target }) => resolve(Target) === target);
-    if (Type === 'volume' && Name !== undefined) {
-      const subpath = (given?.VolumeOptions as { Subpath?: string } | undefined)?.Subpath ?? '';
-      // The provider decides what the volume starts with.
-      const volume = { noCopy: true, ...(subpath === '' ? {} : { subpath }) };
-      return [{ type: 'volume', source: Name, target, readOnly: !RW, volume }];
-    }
-    if (Type !== 'bind' || isMemoryPath(Source) || Source.includes(FILES_VOLUME_PREFIX)) return [];
-    // The engine also reports a propagation that it chose itself, and may reject that one if it is requested.
-    const isRequested =
-      given?.BindOptions?.Propagation === Propagation ||
-      HostConfig.Binds?.some((bind) => bind.includes(`:${target}:`) && bind.endsWith(`,${Propagation}`)) ===
-        true;
-    const bindPropagation = Propagation as NonNullable<Mount['bindPropagation']>;
-    return [
-      { type: 'bind', source: Source, target, readOnly: !RW, ...(isRequested ? { bindPropagation } : {}) },
-    ];
-  });
+  // Go writes an empty list as null.
+  return ((Mounts as Info['Mounts'] | null) ?? []).flatMap(
+    ({ Type, Name, Source, Destination: target, RW, Propagation }): Mount[] => {
+      const given = HostConfig.Mounts?.find(({ Target }) => resolve(Target) === target);
+      if (Type === 'volume' && Name !== undefined) {
+        const subpath = (given?.VolumeOptions as { Subpath?: string } | undefined)?.Subpath ?? '';
+        // The provider decides what the volume starts with.
+        const volume = { noCopy: true, ...(subpath === '' ? {} : { subpath }) };
+        return [{ type: 'volume', source: Name, target, readOnly: !RW, volume }];
+      }
+      if (Type !== 'bind' || isMemoryPath(Source) || Source.includes(FILES_VOLUME_PREFIX)) return [];
+      // The engine also reports a propagation that it chose itself, and may reject that one if it is requested.
+      const isRequested =
+        given?.BindOptions?.Propagation === Propagation ||
+        HostConfig.Binds?.some((bind) => bind.includes(`:${target}:`) && bind.endsWith(`,${Propagation}`)) ===
+          true;
+      const bindPropagation = Propagation as NonNullable<Mount['bindPropagation']>;
+      return [
+        { type: 'bind', source: Source, target, readOnly: !RW, ...(isRequested ? { bindPropagation } : {}) },
+      ];
+    },
+  );
 }
 
 /** The container whose network namespace a running container uses. */
