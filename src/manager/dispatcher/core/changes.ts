@@ -54,6 +54,12 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'secret':
       case 'config':
       case 'volume':
+      case 'stack':
+      case 'revision':
+      case 'part':
+      case 'chunk':
+      case 'image':
+      case 'source':
         break;
     }
   }
