@@ -9,6 +9,7 @@ import { decodeText } from '../../base/text-file.ts';
 import { toDefinition } from '../../compose/definition.ts';
 import type { ReadFile } from '../../compose/load-context.ts';
 import { type LoadStackInput, loadStack, type StackPlan } from '../../compose/load-stack.ts';
+import { DEFAULT_FILES } from '../../compose/paths.ts';
 import { withVariableFiles } from '../../compose/variables.ts';
 import type { LoadedFiles } from '../../manager/follow/repositories.ts';
 import type { SourceSpec } from '../../model/follow/source.ts';
@@ -21,7 +22,6 @@ export interface LoadRequest {
   readonly spec: Pick<SourceSpec, 'composeFiles' | 'envFiles' | 'profiles' | 'strict'>;
 }
 
-const DEFAULT_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yaml', 'docker-compose.yml'];
 /** Errors and warnings are stored in the cluster's state. */
 const LINES_MAX = 20;
 const LINE_LENGTH_MAX = 500;

@@ -3,13 +3,13 @@ import { statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { LoadStackInput } from '../../../compose/load-stack.ts';
+import { DEFAULT_FILES } from '../../../compose/paths.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { readSources, type StackFiles } from '../stack/compose-files.ts';
 
 /** In the order in which Compose prefers them. */
-const MAIN_FILES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 const OVERRIDE_FILES = [
   'compose.override.yml',
   'compose.override.yaml',
@@ -57,7 +57,7 @@ async function defaultFiles(cli: CliEnv, flags: ProjectFlags): Promise<readonly 
   const listed = environment('COMPOSE_FILE') ?? '';
   if (listed !== '') return listed.split(environment('COMPOSE_PATH_SEPARATOR') || ':');
   for (let directory = cli.cwd; ; directory = dirname(directory)) {
-    const main = preferredFile(cli, directory, MAIN_FILES);
+    const main = preferredFile(cli, directory, DEFAULT_FILES);
     if (main.length > 0) return [...main, ...preferredFile(cli, directory, OVERRIDE_FILES)];
     if (directory === dirname(directory)) break;
   }
