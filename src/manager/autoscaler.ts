@@ -12,6 +12,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage } from '../base/errors.ts';
 import type { LogFields, Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
+import { clusterCaller } from '../model/access/caller.ts';
 import type { AutoscaleView } from '../model/api.ts';
 import type { NodeId, ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
@@ -146,7 +147,13 @@ export class Autoscaler {
   /** Never rejects: a failure is retried at the next poll. */
   async #scale(id: ServiceId, usages: readonly TaskUsage[]): Promise<void> {
     const { view, proposer, random, clock, log } = this.#dependencies;
-    const context = { view, proposer, random, nowMs: () => clock.nowMs() };
+    const context = {
+      caller: clusterCaller('autoscaler'),
+      view,
+      proposer,
+      random,
+      nowMs: () => clock.nowMs(),
+    };
     const before = this.#services.get(id)?.history ?? null;
     const found: { known: ServiceState | null; change: LogFields | null } = { known: null, change: null };
     const build = (): readonly Action[] => {

@@ -1,9 +1,17 @@
 /** Forwards a call whose parameters or result may exceed the size of an RPC message, as JSON in pieces over a stream. */
 import { SwarmdError } from '../base/errors.ts';
+import type { Caller } from '../model/access/caller.ts';
 import { STACK_REQUEST_BYTES_MAX } from '../model/stack/limits.ts';
 import type { RpcConnection, RpcStream } from '../rpc/types.ts';
 
 export const LARGE_CALL_METHOD = 'api.large-call';
+
+/** What a manager tells the leader of a call, besides its parameters. */
+export interface ForwardedCall {
+  readonly method: string;
+  /** Absent from managers below feature level 4. */
+  readonly caller?: Caller;
+}
 
 /** Small enough not to delay the heartbeats that share the connection. */
 const PIECE_BYTES = 64 * 1024;
@@ -34,11 +42,11 @@ async function receive(stream: RpcStream): Promise<unknown> {
 
 export async function callLarge(
   connection: RpcConnection,
-  method: string,
+  call: ForwardedCall,
   params: unknown,
   signal: AbortSignal,
 ): Promise<unknown> {
-  const stream = connection.openStream(LARGE_CALL_METHOD, { method }, { signal });
+  const stream = connection.openStream(LARGE_CALL_METHOD, call, { signal });
   await send(stream, params);
   return await receive(stream);
 }

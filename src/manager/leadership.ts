@@ -8,6 +8,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
+import { OWN_CALLER } from '../model/access/caller.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { RaftMember, RaftStatus } from '../raft/types.ts';
 import type { StackContext } from './api/context.ts';
@@ -100,7 +101,15 @@ export class Leadership {
     this.autoscaler = new Autoscaler({ ...dependencies, view: store, connectionOf });
     const { proposer, random, clock, withLocks } = dependencies;
     const withoutPlanning: StackContext['withoutPlanning'] = (run) => this.#loop.hold(run);
-    this.stacks = { view: store, proposer, random, nowMs: () => clock.nowMs(), withLocks, withoutPlanning };
+    this.stacks = {
+      caller: OWN_CALLER,
+      view: store,
+      proposer,
+      random,
+      nowMs: () => clock.nowMs(),
+      withLocks,
+      withoutPlanning,
+    };
     this.#supervisor = new StackSupervisor(this.stacks, dependencies);
     const { repositories } = dependencies;
     this.#following = new Following({ ...this.stacks, connectionOf, repositories }, dependencies);
@@ -167,7 +176,13 @@ export class Leadership {
   #finishRotation(): void {
     if (this.#rotating !== null || this.#abort.signal.aborted) return;
     const { stateMachine, proposer, random, clock, log } = this.#dependencies;
-    const context = { view: stateMachine.store, proposer, random, nowMs: () => clock.nowMs() };
+    const context = {
+      caller: OWN_CALLER,
+      view: stateMachine.store,
+      proposer,
+      random,
+      nowMs: () => clock.nowMs(),
+    };
     this.#rotating = finishRotation(context, this.#abort.signal)
       .then((isDone) => {
         if (isDone) log.info('the root certificate was rotated');
@@ -232,7 +247,13 @@ export class Leadership {
 
   async #retireForceRemoved(): Promise<void> {
     const { raft, stateMachine, proposer, random, clock, log } = this.#dependencies;
-    const context = { view: stateMachine.store, proposer, random, nowMs: () => clock.nowMs() };
+    const context = {
+      caller: OWN_CALLER,
+      view: stateMachine.store,
+      proposer,
+      random,
+      nowMs: () => clock.nowMs(),
+    };
     try {
       await retireForceRemoved(context, raft.status().expelled, this.#abort.signal);
     } catch (error) {
@@ -256,6 +277,7 @@ export class Leadership {
       }
       if (node.spec.role === 'manager') continue;
       const context = {
+        caller: OWN_CALLER,
         view: store,
         proposer,
         random,

@@ -10,6 +10,7 @@ import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
+import { type Caller, clusterCaller, OWN_CALLER } from '../model/access/caller.ts';
 import type { SnapshotInPieces } from '../model/api.ts';
 import { newId, type NodeId } from '../model/ids.ts';
 import { unknownMethodError } from '../model/unsupported.ts';
@@ -87,6 +88,8 @@ export interface ManagerDependencies {
 const BOOTSTRAP_MS = 30_000;
 /** Delay before retrying a failed ReadIndex request. */
 const LEAD_RETRY_MS = 100;
+/** Managers that do not name the caller have no roles, so all their callers are admins. */
+const FORWARDED_CALLER = clusterCaller('an older manager');
 
 export class Manager {
   readonly stateMachine: StoreStateMachine;
@@ -261,18 +264,23 @@ export class Manager {
     return malformed + expelled + misaddressed + uninvited;
   }
 
+  /** Makes an API call of swarmd's own. */
+  call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+    return this.callAs(OWN_CALLER, method, params, signal);
+  }
+
   /** Serves an API call: locally if this manager leads or the call is a read, otherwise on the leader. */
-  async call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+  async callAs(caller: Caller, method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     if (!isLeaderMethod(method)) throw unknownMethodError(method);
     // An idempotency key makes it safe to retry a change after a leader failure.
     const keyed = withKey(method, params, () => newId(this.#dependencies.random));
-    const local = (): Promise<unknown> => this.#callLocal(method, keyed, signal);
+    const local = (): Promise<unknown> => this.#callLocal(caller, method, keyed, signal);
     // Below that level the leader may be too old for large calls.
     const inPieces = isLarge(method) && clusterLevel(this.stateMachine.store) >= STACKS_LEVEL;
     const remote = (connection: RpcConnection): Promise<unknown> =>
       (inPieces
-        ? callLarge(connection, method, keyed, signal)
-        : connection.call('api.call', { method, params: keyed }, { signal })
+        ? callLarge(connection, { method, caller }, keyed, signal)
+        : connection.call('api.call', { method, caller, params: keyed }, { signal })
       ).catch((error: unknown) => {
         throw translateLeaderError(error, method, keyed);
       });
@@ -290,7 +298,8 @@ export class Manager {
       api: () => this.#apiContext(),
       announcement: () => this.#announcement(),
       call: (method, params, signal) => this.call(method, params, signal),
-      callLocal: (method, params, signal) => this.#callLocal(method, params, signal),
+      callLocal: ({ method, caller = FORWARDED_CALLER }, params, signal) =>
+        this.#callLocal(caller, method, params, signal),
       dispatcher: () => this.#dispatcher(),
     });
   }
@@ -405,9 +414,10 @@ export class Manager {
     return false;
   }
 
-  #apiContext(): NodeApiContext {
+  #apiContext(caller = OWN_CALLER): NodeApiContext {
     const { clock, random } = this.#dependencies;
     return {
+      caller,
       view: this.stateMachine.store,
       proposer: this.#proposer,
       random,
@@ -424,11 +434,11 @@ export class Manager {
     };
   }
 
-  async #callLocal(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+  async #callLocal(caller: Caller, method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     if (!isLeaderMethod(method)) throw unknownMethodError(method);
     // ReadIndex makes the call linearizable: it sees everything acknowledged before it.
     await this.#raft.readIndex(signal);
-    return await runMethod(this.#apiContext(), method, params, signal);
+    return await runMethod(this.#apiContext(caller), method, params, signal);
   }
 
   /** Accepts a worker's keepalive connection. False if this manager did not offer the token. */

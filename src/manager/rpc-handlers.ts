@@ -18,7 +18,7 @@ import { hostOf, requirePeer } from './dispatcher/responses.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import type { BlockedNodes } from './membership/errors.ts';
 import { admitNode, parseJoinRequest, renewCertificate } from './membership/join.ts';
-import { LARGE_CALL_METHOD, serveLarge } from './large-calls.ts';
+import { type ForwardedCall, LARGE_CALL_METHOD, serveLarge } from './large-calls.ts';
 import { type ImageCallDependencies, imageCalls } from './images/calls.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './membership/node-claims.ts';
@@ -41,7 +41,7 @@ export interface RpcDependencies {
   /** Serves an API call, forwarding it to the leader if necessary. */
   call(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
   /** Serves an API call that another manager forwarded. */
-  callLocal(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
+  callLocal(call: ForwardedCall, params: unknown, signal: AbortSignal): Promise<unknown>;
   /** The dispatcher of this term. On a follower, throws an error with the leader's address. */
   dispatcher(): DispatcherServer;
 }
@@ -73,8 +73,8 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       ...imageCalls(manager),
       'api.call': (params, context) => {
         requireManager(context);
-        const { method, params: inner } = params as { method: string; params: unknown };
-        return manager.callLocal(method, inner, context.signal);
+        const { params: inner, ...call } = params as ForwardedCall & { params: unknown };
+        return manager.callLocal(call, inner, context.signal);
       },
       'api.link': (params, context) => {
         requireManager(context);
@@ -159,8 +159,9 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       },
       [LARGE_CALL_METHOD]: (params, stream, context) => {
         requireManager(context);
-        const { method } = params as { method: string };
-        return serveLarge(stream, (inner) => manager.callLocal(method, inner, context.signal));
+        return serveLarge(stream, (inner) =>
+          manager.callLocal(params as ForwardedCall, inner, context.signal),
+        );
       },
       'api.logs': (params, stream, context) => {
         requireManager(context);

@@ -4,6 +4,13 @@
  * Invariants: `meta.version` is the log index of the entry that last changed the object; ids and times are
  * stamped once, by the leader; objects are replaced, never mutated.
  */
+import type { Identity } from './access/identity.ts';
+import type { OidcProvider } from './access/oidc.ts';
+import type { StackGrant } from './access/grant.ts';
+import type { Quota } from './access/quota.ts';
+import type { NamedJoinToken } from './access/join-token.ts';
+import type { StoredAuditRecord } from './audit/record.ts';
+import type { Webhook } from './history/webhook.ts';
 import type { FollowedSource } from './follow/source.ts';
 import type { ClusterId, ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId, VolumeId } from './ids.ts';
 import type { ClusterImage } from './images/objects.ts';
@@ -441,6 +448,13 @@ export interface Tables {
   readonly part: RevisionPart;
   readonly chunk: StagedChunk;
   readonly source: FollowedSource;
+  readonly identity: Identity;
+  readonly provider: OidcProvider;
+  readonly grant: StackGrant;
+  readonly quota: Quota;
+  readonly joinToken: NamedJoinToken;
+  readonly audit: StoredAuditRecord;
+  readonly webhook: Webhook;
 }
 
 export type TableName = keyof Tables;
@@ -460,6 +474,13 @@ export const tableNames = [
   'part',
   'chunk',
   'source',
+  'identity',
+  'provider',
+  'grant',
+  'quota',
+  'joinToken',
+  'audit',
+  'webhook',
 ] as const satisfies TableName[];
 
 /** Label that groups the objects of a stack. */

@@ -1,5 +1,6 @@
 /** What the manager provides to API methods. */
 import type { Random } from '../../base/random.ts';
+import type { Caller } from '../../model/access/caller.ts';
 import type { AutoscaleView } from '../../model/api.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { RaftStatus } from '../../raft/types.ts';
@@ -14,6 +15,7 @@ import type { IdempotencyKey } from './idempotency.ts';
 
 /** The dependencies of API methods. */
 export interface ApiContext {
+  readonly caller: Caller;
   readonly view: StateView;
   readonly proposer: Proposer;
   readonly random: Random;

@@ -20,9 +20,14 @@ export function eventsOf(changes: readonly Change[], nowMs: number): ClusterEven
 function eventOf(change: Change, nowMs: number): ClusterEvent | null {
   const { table, id } = change;
   if (table === 'volume') return volumeEvent(change.before, change.after);
-  if (table === 'task' || table === 'cluster' || table === 'credential' || table === 'source') return null;
-  if (table === 'stack' || table === 'revision' || table === 'part' || table === 'chunk') return null;
-  if (table === 'image') return null;
+  if (
+    table !== 'node' &&
+    table !== 'service' &&
+    table !== 'network' &&
+    table !== 'secret' &&
+    table !== 'config'
+  )
+    return null;
   const object = change.after ?? change.before;
   if (object === null) return null;
   const name = 'description' in object ? object.description.hostname : object.spec.name;

@@ -1,5 +1,6 @@
 /** The table of API methods. Any manager serves reads; all other calls are forwarded to the leader. */
 import { SwarmdError } from '../../base/errors.ts';
+import { authorize } from '../../model/access/permissions.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
 import type { PortConfig } from '../../model/spec.ts';
@@ -160,6 +161,7 @@ export async function runMethod(
   params: unknown,
   signal: AbortSignal,
 ): Promise<unknown> {
+  authorize(context.caller, name);
   const { once, ...parsed } = parseParams(name, params) as Readonly<Record<string, unknown>>;
   const run = keyedRun(context, name, parsed, idempotencyKey(once), signal);
   const claims = claimsOf(name, parsed);

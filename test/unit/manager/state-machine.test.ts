@@ -236,6 +236,13 @@ describe('state digest', () => {
           part: [],
           chunk: [],
           source: [],
+          identity: [],
+          provider: [],
+          grant: [],
+          quota: [],
+          joinToken: [],
+          audit: [],
+          webhook: [],
         },
       });
     };

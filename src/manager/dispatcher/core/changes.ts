@@ -60,6 +60,13 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'chunk':
       case 'image':
       case 'source':
+      case 'identity':
+      case 'provider':
+      case 'grant':
+      case 'quota':
+      case 'joinToken':
+      case 'audit':
+      case 'webhook':
         break;
     }
   }

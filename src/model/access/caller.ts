@@ -1,0 +1,67 @@
+/** Who makes a call, and which stacks they may reach. */
+
+/** Each role may do everything that the ones before it may. */
+export const roles = ['viewer', 'deployer', 'operator', 'admin'] as const;
+export type Role = (typeof roles)[number];
+
+/** The feature level of identities, policies, the audit log, named join tokens and webhooks. */
+export const ACCESS_LEVEL = 4;
+
+/** A role, and where it holds. */
+export interface Authority {
+  readonly role: Role;
+  /** Patterns of stack names, in which `*` matches any text. Null: all stacks, and the objects outside stacks. */
+  readonly stacks: readonly string[] | null;
+}
+
+/** An authenticated client of the API. */
+export interface Caller extends Authority {
+  readonly name: string;
+  /** How it was authenticated. `cluster`: the call is swarmd's own. */
+  readonly via: 'socket' | 'token' | 'certificate' | 'oidc' | 'cluster';
+  /** The client's address, or the socket that it used. */
+  readonly from: string;
+  /** The id of its record in the table `identity`, if it has one. */
+  readonly identityId?: string;
+}
+
+/** The caller of what a part of swarmd does by itself, such as `autoscaler`. */
+export function clusterCaller(part: string): Caller {
+  return { name: part, via: 'cluster', from: '', role: 'admin', stacks: null };
+}
+
+export const OWN_CALLER: Caller = clusterCaller('swarmd');
+
+/** The client of a daemon's unix socket that presents no token. */
+export const LOCAL_ADMIN: Caller = {
+  name: 'local',
+  via: 'socket',
+  from: 'unix socket',
+  role: 'admin',
+  stacks: null,
+};
+
+/** Whether `role` includes `least`. */
+export function includesRole(role: Role, least: Role): boolean {
+  return roles.indexOf(role) >= roles.indexOf(least);
+}
+
+export function matchesPattern(pattern: string, stack: string): boolean {
+  const [first = '', ...rest] = pattern.split('*');
+  const last = rest.pop();
+  if (last === undefined) return stack === first;
+  if (!stack.startsWith(first)) return false;
+  let position = first.length;
+  for (const part of rest) {
+    const found = stack.indexOf(part, position);
+    if (found < 0) return false;
+    position = found + part.length;
+  }
+  return stack.length - last.length >= position && stack.endsWith(last);
+}
+
+/** Whether an object of `stack` is within reach. `stack` is undefined for an object outside stacks. */
+export function isInScope({ stacks }: Pick<Authority, 'stacks'>, stack: string | undefined): boolean {
+  if (stacks === null) return true;
+  return stack !== undefined && stacks.some((pattern) => matchesPattern(pattern, stack));
+}

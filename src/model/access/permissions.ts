@@ -1,0 +1,108 @@
+/** The one table of who may do what. An operation without an entry is denied. */
+import { SwarmdError } from '../../base/errors.ts';
+import type { ApiMethod } from '../api.ts';
+import { type Caller, includesRole, type Role } from './caller.ts';
+
+/** `change` and `reveal` are audited. `reveal` returns something secret, or opens a way to it. */
+export type Effect = 'read' | 'change' | 'reveal';
+
+/** The least role that may do it, and what it does. */
+export type Permission = readonly [Role, Effect];
+
+const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
+  info: ['viewer', 'read'],
+
+  'cluster.inspect': ['viewer', 'read'],
+  'cluster.doctor': ['operator', 'read'],
+  'cluster.update': ['admin', 'change'],
+  'cluster.rotate-root': ['admin', 'change'],
+  'cluster.tokens': ['admin', 'reveal'],
+  'cluster.unlock-key': ['admin', 'reveal'],
+  'cluster.certificate': ['admin', 'reveal'],
+  'cluster.snapshot': ['admin', 'reveal'],
+
+  'node.list': ['viewer', 'read'],
+  'node.inspect': ['viewer', 'read'],
+  'node.forecast': ['operator', 'read'],
+  'node.doctor': ['operator', 'read'],
+  'node.update': ['operator', 'change'],
+  'node.remove': ['admin', 'change'],
+  'node.init': ['admin', 'change'],
+  'node.join': ['admin', 'change'],
+  'node.leave': ['admin', 'change'],
+  'node.unlock': ['admin', 'change'],
+
+  'service.list': ['viewer', 'read'],
+  'service.inspect': ['viewer', 'read'],
+  'service.autoscaling': ['viewer', 'read'],
+  'service.explain': ['viewer', 'read'],
+  'service.forecast': ['deployer', 'read'],
+  'service.create': ['deployer', 'change'],
+  'service.update': ['deployer', 'change'],
+  'service.rollback': ['deployer', 'change'],
+  'service.run': ['deployer', 'change'],
+  'service.remove': ['deployer', 'change'],
+  'service.deploy': ['deployer', 'change'],
+
+  'task.list': ['viewer', 'read'],
+  'task.inspect': ['viewer', 'read'],
+  'task.explain': ['viewer', 'read'],
+  'task.stats': ['viewer', 'read'],
+
+  'stack.list': ['viewer', 'read'],
+  'stack.inspect': ['viewer', 'read'],
+  'stack.history': ['viewer', 'read'],
+  'stack.revision': ['deployer', 'read'],
+  'stack.plan': ['deployer', 'read'],
+  'stack.apply': ['deployer', 'change'],
+  'stack.remove': ['deployer', 'change'],
+
+  'source.follow': ['deployer', 'change'],
+  'source.sync': ['deployer', 'change'],
+  'source.remove': ['deployer', 'change'],
+
+  'network.list': ['viewer', 'read'],
+  'network.inspect': ['viewer', 'read'],
+  'network.create': ['deployer', 'change'],
+  'network.remove': ['deployer', 'change'],
+  'network.connect': ['admin', 'change'],
+  'network.disconnect': ['admin', 'change'],
+
+  'secret.list': ['deployer', 'read'],
+  'secret.inspect': ['deployer', 'read'],
+  'secret.create': ['deployer', 'change'],
+  'secret.update': ['deployer', 'change'],
+  'secret.remove': ['deployer', 'change'],
+
+  'config.list': ['viewer', 'read'],
+  'config.inspect': ['viewer', 'read'],
+  'config.create': ['deployer', 'change'],
+  'config.update': ['deployer', 'change'],
+  'config.remove': ['deployer', 'change'],
+
+  'image.list': ['viewer', 'read'],
+  'image.inspect': ['viewer', 'read'],
+  'image.push': ['admin', 'change'],
+  'image.untag': ['admin', 'change'],
+};
+
+/** What is not an API method. */
+const otherPermissions = {
+  'service.logs': ['viewer', 'read'],
+  'task.channel': ['deployer', 'reveal'],
+} as const satisfies Readonly<Record<string, Permission>>;
+
+export type Operation = ApiMethod | keyof typeof otherPermissions;
+
+export const permissions: Readonly<Record<Operation, Permission>> = {
+  ...methodPermissions,
+  ...otherPermissions,
+};
+
+/** Throws PERMISSION_DENIED unless the caller's role may do the operation. */
+export function authorize({ name, role }: Caller, operation: string): void {
+  const least = Object.hasOwn(permissions, operation) ? permissions[operation as Operation][0] : null;
+  if (least !== null && includesRole(role, least)) return;
+  const need = least === null ? 'no role may call it' : `it needs the role ${least}`;
+  throw new SwarmdError('PERMISSION_DENIED', `${name} (${role}) may not call ${operation}: ${need}`);
+}

@@ -1,0 +1,7 @@
+/** The audit log. */
+import type { Meta } from '../meta.ts';
+
+export interface StoredAuditRecord {
+  readonly id: string;
+  readonly meta: Meta;
+}
