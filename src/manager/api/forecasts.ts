@@ -3,6 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from '../../model/forecast.ts';
 import type { ClusterNode } from '../../model/objects.ts';
+import { admit } from '../admission/admission.ts';
 import { explainService, explainTask } from '../forecast/explain.ts';
 import { forecastChange, forecastNodes, type ForecastOutcome } from '../forecast/forecast.ts';
 import type { Action } from '../state/actions.ts';
@@ -27,7 +28,9 @@ export function explainTaskOf(
 
 /** Forecasts creating a service, or updating the one that `service` names. */
 export function forecastService(context: NodeApiContext, params: ApiParams<'service.forecast'>): Forecast {
-  return unwrapForecast(forecastChange(context.view, [serviceChange(context, params)], timeOf(context)));
+  const actions = [serviceChange(context, params)];
+  admit(context, actions);
+  return unwrapForecast(forecastChange(context.view, actions, timeOf(context)));
 }
 
 function serviceChange(context: NodeApiContext, params: ApiParams<'service.forecast'>): Action {

@@ -4,6 +4,7 @@ import { authorize } from '../../model/access/permissions.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import { withAdmission } from '../admission/admission.ts';
 import { inspectImage, listImages } from '../images/records.ts';
 import type { Claims } from '../keyed-lock.ts';
 import type { Outcome } from '../state/actions.ts';
@@ -163,7 +164,7 @@ export async function runMethod(
 ): Promise<unknown> {
   authorize(context.caller, name);
   const { once, ...parsed } = parseParams(name, params) as Readonly<Record<string, unknown>>;
-  const run = keyedRun(context, name, parsed, idempotencyKey(once), signal);
+  const run = keyedRun(withAdmission(context), name, parsed, idempotencyKey(once), signal);
   const claims = claimsOf(name, parsed);
   if (claims === null) return await run();
   return await context.withLocks(claims, async () => {

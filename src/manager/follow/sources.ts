@@ -28,8 +28,8 @@ import { commit } from '../api/commit.ts';
 import type { FollowContext } from '../api/context.ts';
 import { isEmptyAuth } from '../api/credentials.ts';
 import { required } from '../api/services.ts';
-import { type DeploymentRequest, prepareDeployment } from '../stacks/deployment.ts';
-import { deploy, parseTarget, requireLevel } from '../stacks/methods.ts';
+import type { DeploymentRequest } from '../stacks/deployment.ts';
+import { deploy, parseTarget, planStack, requireLevel } from '../stacks/methods.ts';
 import { revisionsOf, UNSTORED } from '../stacks/revisions.ts';
 import { objectsOf } from '../stacks/snapshot.ts';
 import type { StateView } from '../state/view.ts';
@@ -86,7 +86,7 @@ export async function followSource(
     changes: { ...changes, warnings: [...transportWarnings(spec), ...warnings, ...changes.warnings] },
     images: [...new Set(loaded.definition.services.map(({ task }) => task.container.image))],
   });
-  if (dryRun) return result(prepareDeployment(context, parseTarget(view, request)).plan);
+  if (dryRun) return result(planStack(context, request));
   return await context.withLocks('all', async () => {
     const changes = await deploy(context, parseTarget(view, request), null, signal);
     // A client that goes away now must not leave the stack deployed but not followed.

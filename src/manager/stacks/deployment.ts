@@ -69,7 +69,9 @@ export interface Deployment {
   readonly plan: StackChanges;
   /** The result once the actions are applied. */
   applied(): StackChanges;
-  /** The first action writes the stack. Plans do not need them. */
+  /** The changes of services, networks, secrets and configs, which are all that a plan needs. */
+  objectActions(): readonly Action[];
+  /** The first action writes the stack. */
   actions(): readonly Action[];
 }
 
@@ -111,6 +113,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     changes: describeChanges(view, plan, written, pruned),
     warnings: [...plan.warnings, ...followWarnings(view, request)],
   };
+  const changes = (): Action[] => objectActions(view, request, plan, { networks, written, pruned });
   return {
     plan: described,
     applied: () => ({
@@ -121,10 +124,9 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
         return id === undefined ? change : { ...change, id };
       }),
     }),
-    actions: () => {
-      const changes = objectActions(view, request, plan, { networks, written, pruned });
-      return withRenewals(view, request, plan, withRevisions(context, request, plan, pruned, changes));
-    },
+    objectActions: changes,
+    actions: () =>
+      withRenewals(view, request, plan, withRevisions(context, request, plan, pruned, changes())),
   };
 }
 

@@ -4,6 +4,7 @@ import type { ApiParams } from '../../model/api.ts';
 import type { StackChanges, StackTarget } from '../../model/stack/api.ts';
 import { STACKS_LEVEL } from '../../stack/older-clusters.ts';
 import { parseStackDefinition } from '../../model/validation/stack.ts';
+import { admit } from '../admission/admission.ts';
 import type { StackContext } from '../api/context.ts';
 import { required } from '../api/services.ts';
 import type { Action } from '../state/actions.ts';
@@ -42,7 +43,9 @@ export function parseTarget<T extends StackTarget>(view: StateView, target: T): 
 }
 
 export function planStack(context: StackContext, target: StackTarget): StackChanges {
-  return prepareDeployment(context, parseTarget(context.view, target)).plan;
+  const deployment = prepareDeployment(context, parseTarget(context.view, target));
+  admit(context, deployment.objectActions());
+  return deployment.plan;
 }
 
 export async function applyStack(

@@ -5,6 +5,7 @@
  */
 import { SwarmdError } from '../../base/errors.ts';
 import { newId } from '../../model/ids.ts';
+import { admit } from '../admission/admission.ts';
 import { commit } from '../api/commit.ts';
 import type { ApiContext } from '../api/context.ts';
 import type { Action } from '../state/actions.ts';
@@ -60,6 +61,7 @@ export async function commitWhole(
     await commit(context, actions, signal);
     return;
   }
+  admit(context, actions);
   // Only the switch carries the key.
   const { call: _key, ...unkeyed } = context;
   const ids: string[] = [];

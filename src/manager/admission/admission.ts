@@ -1,0 +1,37 @@
+/**
+ * Admission: the checks that every change of an API call passes before it is proposed (ADR 55).
+ * Invariants: a change that is staged in chunks is judged as a whole, before its first chunk and again at its switch.
+ * Plans and dry runs call `admit` with the actions that the change would propose.
+ */
+import type { Caller } from '../../model/access/caller.ts';
+import type { Action, Proposer } from '../state/actions.ts';
+import type { StateView } from '../state/view.ts';
+import { type AdmissionCheck, proposalOf } from './proposal.ts';
+
+/** In order; the first refusal ends the call. */
+const checks: readonly AdmissionCheck[] = [];
+
+interface AdmissionContext {
+  readonly caller: Caller;
+  readonly view: StateView;
+}
+
+/** Throws the refusal of the first check that has one. */
+export function admit({ view, caller }: AdmissionContext, actions: readonly Action[]): void {
+  const proposal = proposalOf(view, caller, actions);
+  for (const check of checks) {
+    const refusal = check(proposal);
+    if (refusal !== null) throw refusal;
+  }
+}
+
+/** The context with a proposer that rejects what `admit` refuses. */
+export function withAdmission<T extends AdmissionContext & { readonly proposer: Proposer }>(context: T): T {
+  const proposer: Proposer = {
+    async propose(actions, signal, once) {
+      admit(context, actions);
+      return await context.proposer.propose(actions, signal, once);
+    },
+  };
+  return { ...context, proposer };
+}
