@@ -7,6 +7,7 @@ import type { RaftStatus } from '../../raft/types.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 import type { Repositories } from '../follow/repositories.ts';
 import type { DraftStore } from '../forecast/forecast.ts';
+import type { EventLog } from '../history/event-log.ts';
 import type { Claims } from '../keyed-lock.ts';
 import type { PendingRemovals } from '../membership/pending-removals.ts';
 import type { Proposer } from '../state/actions.ts';
@@ -46,6 +47,8 @@ export interface FollowContext extends StackContext {
 /** The dependencies of methods that need more than the replicated state. */
 export interface NodeApiContext extends FollowContext {
   raftStatus(): RaftStatus;
+  /** The events that this manager has recorded. Absent in the simulator. */
+  readonly events?: EventLog | undefined;
   /** Removes a manager from the Raft cluster; resolves once that is committed. */
   removeMember(raftId: number, signal: AbortSignal): Promise<void>;
   /** Transfers leadership to another manager. */
