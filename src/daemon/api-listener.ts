@@ -11,6 +11,7 @@ import { type Clock, sleep } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { HttpServer, type HttpServerOptions, type TlsCredentials } from '../http/server.ts';
+import { OWN_CALLER } from '../model/access/caller.ts';
 import type { ApiResult } from '../model/api.ts';
 import { API_CLIENT_UNIT } from '../pki/api-certificate.ts';
 import type { ApiAddress } from './types.ts';
@@ -94,6 +95,7 @@ export class ApiListener {
       'cluster.certificate',
       { name: hostname().slice(0, 64), hosts },
       this.#stop.signal,
+      OWN_CALLER,
     )) as ApiResult<'cluster.certificate'>;
     const { certificatePem, privateKeyPem, rootCertificatePem } = issued;
     if (this.#rootsPem?.includes(rootCertificatePem) === false)

@@ -15,6 +15,7 @@ import { systemRandom } from '../base/random.ts';
 import { EventFeed } from '../http/docker/event-feed.ts';
 import { HttpServer, type HttpServerOptions } from '../http/server.ts';
 import { isDuplicate } from '../manager/membership/node-claims.ts';
+import type { Caller } from '../model/access/caller.ts';
 import type { ApiParams, InfoView } from '../model/api.ts';
 import { parseParams } from '../model/validation/api-schema.ts';
 import { releaseRegularly } from '../system/trim-memory.ts';
@@ -195,12 +196,12 @@ class Daemon implements RunningNode {
       engineHost: this.#options.engineHost,
       events: this.#events,
       endpoint: {
-        call: (method, params, signal) => this.#call(method, params, signal),
+        call: (method, params, signal, caller) => this.#call(method, params, signal, caller),
         metrics: () => this.#scrapes.read(),
-        serviceLogs: (params, signal) =>
-          this.#requireMember().requireManager().tasks.serviceLogs(params, signal),
-        openChannel: async (params, signal) =>
-          await this.#requireMember().requireManager().tasks.openChannel(params, signal),
+        serviceLogs: (params, signal, caller) =>
+          this.#requireMember().requireManager().tasks.serviceLogs(params, signal, caller),
+        openChannel: async (params, signal, caller) =>
+          await this.#requireMember().requireManager().tasks.openChannel(params, signal, caller),
       },
       log: this.#log,
     };
@@ -216,7 +217,7 @@ class Daemon implements RunningNode {
     await api.start();
   }
 
-  async #call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+  async #call(method: string, params: unknown, signal: AbortSignal, caller: Caller): Promise<unknown> {
     switch (method) {
       case 'info':
         return this.#info();
@@ -234,13 +235,13 @@ class Daemon implements RunningNode {
       case 'image.push': {
         const member = this.#requireMember();
         // Fails on a worker, and in a cluster that has no quorum, before the image is copied.
-        await member.call('cluster.inspect', {}, signal);
+        await member.call('cluster.inspect', {}, signal, caller);
         return await member.images.push(parseParams(method, params).image, signal);
       }
       case 'node.leave':
         return await this.#leave(parseParams(method, params));
       default:
-        return await this.#requireMember().call(method, params, signal);
+        return await this.#requireMember().call(method, params, signal, caller);
     }
   }
 

@@ -16,6 +16,7 @@ import type { EventFeed } from '../http/docker/event-feed.ts';
 import { eventsOf } from '../manager/api/events.ts';
 import { Manager } from '../manager/manager.ts';
 import { isForOwnContainers, OWN_CONTAINERS_METHOD } from '../manager/container-attachments.ts';
+import type { Caller } from '../model/access/caller.ts';
 import type { InfoView } from '../model/api.ts';
 import { CONSENSUS_PORT, type NodeExamination } from '../model/doctor.ts';
 import { READ_METHOD } from '../model/images/messages.ts';
@@ -368,7 +369,7 @@ export class Member {
     return await connect({ ...target.value, credentials, handlers, clock, log: this.#log, signal });
   }
 
-  async call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+  async call(method: string, params: unknown, signal: AbortSignal, caller: Caller): Promise<unknown> {
     if (this.#manager === null && isForOwnContainers(method))
       return callManagers(
         this.#addresses(),
@@ -378,7 +379,7 @@ export class Member {
         signal,
       );
     if (method === 'cluster.snapshot') return await this.requireManager().checkpoint(signal);
-    return await this.requireManager().call(method, params, signal);
+    return await this.requireManager().callAs(caller, method, params, signal);
   }
 
   /** Throws NOT_A_MANAGER on a worker. */

@@ -2,11 +2,13 @@
  * The routes of swarmd's own API, `POST /swarmd/v1/METHOD` with the parameters as a JSON object, and `/metrics`. Every
  * error response has a code and a message.
  */
+import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
+import type { Caller } from '../model/access/caller.ts';
 import type { InfoView, ServiceLogBatch, ServiceLogsParams, SnapshotInPieces } from '../model/api.ts';
 import { METRICS_TYPE } from '../model/metrics-text.ts';
 import { readServiceLogsParams } from '../model/validation/task-io-schema.ts';
@@ -24,10 +26,10 @@ import {
 
 /** The daemon's implementation of the API. */
 export interface ApiEndpoint {
-  call(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
-  serviceLogs(params: ServiceLogsParams, signal: AbortSignal): AsyncIterable<ServiceLogBatch>;
+  call(method: string, params: unknown, signal: AbortSignal, caller: Caller): Promise<unknown>;
+  serviceLogs(params: ServiceLogsParams, signal: AbortSignal, caller: Caller): AsyncIterable<ServiceLogBatch>;
   /** The metrics in the Prometheus text format. */
-  metrics(): Promise<Buffer>;
+  metrics(caller: Caller): Promise<Buffer>;
   readonly openChannel: OpenChannel;
 }
 
@@ -35,21 +37,29 @@ interface ApiRoutesOptions {
   readonly endpoint: ApiEndpoint;
   readonly log: Logger;
   signalOf(reply: FastifyReply): AbortSignal;
+  callerOf(request: IncomingMessage): Caller;
 }
 
 /** Adds the routes. `app` must be their own fastify scope, because this sets its error handler. */
-export function addApiRoutes(app: FastifyInstance, { endpoint, log, signalOf }: ApiRoutesOptions): void {
+export function addApiRoutes(
+  app: FastifyInstance,
+  { endpoint, log, signalOf, callerOf }: ApiRoutesOptions,
+): void {
+  const call = (method: string, request: FastifyRequest, reply: FastifyReply): Promise<unknown> =>
+    endpoint.call(method, request.body ?? {}, signalOf(reply), callerOf(request.raw));
   app.setErrorHandler((error, _request, reply) => sendError(reply, error, log));
-  app.get(`${API_PREFIX}/openapi.json`, async (_request, reply) => {
-    const { version } = (await endpoint.call('info', {}, signalOf(reply))) as InfoView;
+  app.get(`${API_PREFIX}/openapi.json`, async (request, reply) => {
+    const { version } = (await call('info', request, reply)) as InfoView;
     return reply.send(openApi(version));
   });
-  app.get('/metrics', async (_request, reply) => reply.type(METRICS_TYPE).send(await endpoint.metrics()));
+  app.get('/metrics', async (request, reply) =>
+    reply.type(METRICS_TYPE).send(await endpoint.metrics(callerOf(request.raw))),
+  );
   app.post(`${API_PREFIX}/${LOGS_METHOD}`, (request, reply) =>
-    sendLogs(endpoint, request, reply, signalOf(reply)),
+    sendLogs(endpoint, request, reply, signalOf(reply), callerOf(request.raw)),
   );
   app.post(`${API_PREFIX}/${SNAPSHOT_METHOD}`, async (request, reply) => {
-    const taken = await endpoint.call(SNAPSHOT_METHOD, request.body ?? {}, signalOf(reply));
+    const taken = await call(SNAPSHOT_METHOD, request, reply);
     return reply.type('application/json').send(Readable.from(snapshotText(taken as SnapshotInPieces)));
   });
   const serve = async (
@@ -57,7 +67,7 @@ export function addApiRoutes(app: FastifyInstance, { endpoint, log, signalOf }: 
     request: FastifyRequest,
     reply: FastifyReply,
   ): Promise<FastifyReply> => {
-    const result = await endpoint.call(method, request.body ?? {}, signalOf(reply));
+    const result = await call(method, request, reply);
     return reply.type('application/json').send(JSON.stringify(result ?? null));
   };
   for (const method of STACK_METHODS)
@@ -92,8 +102,9 @@ async function sendLogs(
   request: FastifyRequest,
   reply: FastifyReply,
   signal: AbortSignal,
+  caller: Caller,
 ): Promise<FastifyReply> {
-  const records = endpoint.serviceLogs(parseLogsParams(request.body), signal)[Symbol.asyncIterator]();
+  const records = endpoint.serviceLogs(parseLogsParams(request.body), signal, caller)[Symbol.asyncIterator]();
   // Start before sending headers, so that an unknown name gives an error status instead of a broken stream.
   const first = records.next();
   // Avoid an unhandled rejection if the client disconnects before `first` is awaited.

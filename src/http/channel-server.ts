@@ -3,13 +3,18 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { joinChannels } from '../base/channel.ts';
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
+import type { Caller } from '../model/access/caller.ts';
 import type { TaskChannelParams } from '../model/api.ts';
 import { readChannelParams } from '../model/validation/task-io-schema.ts';
 import type { TaskChannel } from '../model/task-io.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL, SocketChannel } from './socket-channel.ts';
 import { API_PREFIX } from './wire.ts';
 
-export type OpenChannel = (params: TaskChannelParams, signal: AbortSignal) => Promise<TaskChannel>;
+export type OpenChannel = (
+  params: TaskChannelParams,
+  signal: AbortSignal,
+  caller: Caller,
+) => Promise<TaskChannel>;
 
 /** Whether an upgrade request is for a channel. */
 export function isChannelRequest({ url, headers }: IncomingMessage): boolean {
@@ -26,11 +31,11 @@ export class ChannelServer {
   }
 
   /** Takes over the connection of a request that passed {@link isChannelRequest}. */
-  take(socket: Duplex, head: Buffer): void {
+  take(socket: Duplex, head: Buffer, caller: Caller): void {
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${CHANNEL_PROTOCOL}\r\n\r\n`,
     );
-    void this.#serve(new SocketChannel(socket, head));
+    void this.#serve(new SocketChannel(socket, head), caller);
   }
 
   /** Closes every channel with an UNAVAILABLE error. */
@@ -39,7 +44,7 @@ export class ChannelServer {
     for (const channel of this.#channels) channel.destroy(reason);
   }
 
-  async #serve(client: SocketChannel): Promise<void> {
+  async #serve(client: SocketChannel, caller: Caller): Promise<void> {
     const gone = new AbortController();
     this.#channels.add(client);
     void client.closed.then(() => {
@@ -49,7 +54,7 @@ export class ChannelServer {
     try {
       const params = readChannelParams(await client.readRequest());
       if (!params.ok) throw new SwarmdError('INVALID_ARGUMENT', params.reason);
-      await joinChannels(client, await this.#open(params.value, gone.signal));
+      await joinChannels(client, await this.#open(params.value, gone.signal, caller));
       client.finish();
     } catch (error) {
       client.destroy(toSwarmdError(error));

@@ -16,7 +16,9 @@ import type { SecureContextOptions } from 'node:tls';
 import Fastify, { type FastifyInstance, type FastifyReply } from 'fastify';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
+import type { Caller } from '../model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
+import { callerOf as authenticated } from './access/authentication.ts';
 import { ChannelServer, isChannelRequest } from './channel-server.ts';
 import { EngineProxy } from './docker/engine-proxy.ts';
 import type { EventFeed } from './docker/event-feed.ts';
@@ -59,6 +61,8 @@ export interface HttpServerOptions {
   /** The source of cluster events. */
   readonly events: EventFeed;
   readonly log: Logger;
+  /** Replaces the authentication of requests. */
+  readonly callerOf?: (request: IncomingMessage) => Caller;
 }
 
 export class HttpServer {
@@ -74,7 +78,7 @@ export class HttpServer {
   #closing: Promise<void> | null = null;
 
   private constructor(
-    { endpoint, engineHost, events, log, socketPath }: HttpServerOptions,
+    { endpoint, engineHost, events, log, socketPath, callerOf = authenticated }: HttpServerOptions,
     tls: TlsOptions | null,
   ) {
     if (engineHost === `unix://${socketPath}`) {
@@ -106,19 +110,20 @@ export class HttpServer {
     rejectLargeBodies(this.#app);
     const signalOf = (reply: FastifyReply): AbortSignal => this.#requests.signalOf(reply.raw);
     const docker = {
-      swarm: swarmCalls(endpoint),
+      swarmOf: (request: IncomingMessage) => swarmCalls(endpoint, callerOf(request)),
+      callerOf,
       engine,
       events,
       log,
       signalOf,
       serviceLogs: endpoint.serviceLogs.bind(endpoint),
     };
-    this.#app.register(async (own) => addApiRoutes(own, { endpoint, log, signalOf }));
+    this.#app.register(async (own) => addApiRoutes(own, { endpoint, log, signalOf, callerOf }));
     this.#app.register(async (own) => addDockerRoutes(own, docker));
     this.#app.register(async (own) => addEngineRoute(own, docker));
     this.#channels = new ChannelServer(endpoint.openChannel.bind(endpoint));
     this.#app.server.on('upgrade', (request, client, head) => {
-      if (isChannelRequest(request)) this.#channels.take(client, head);
+      if (isChannelRequest(request)) this.#channels.take(client, head, callerOf(request));
       else if (engine !== null) this.#proxyUpgrade(engine, request, client, head);
     });
   }
@@ -212,11 +217,11 @@ function secureServer(common: ServerOptions, tls: TlsOptions, handler: RequestLi
 }
 
 /** Adapts the endpoint for the Docker routes. */
-function swarmCalls(endpoint: ApiEndpoint): SwarmCalls {
+function swarmCalls(endpoint: ApiEndpoint, caller: Caller): SwarmCalls {
   const call = async <M extends ApiMethod>(
     method: M,
     params: ApiParams<M>,
     signal: AbortSignal,
-  ): Promise<ApiResult<M>> => (await endpoint.call(method, params, signal)) as ApiResult<M>;
+  ): Promise<ApiResult<M>> => (await endpoint.call(method, params, signal, caller)) as ApiResult<M>;
   return { call, info: (signal) => call('info', {}, signal) };
 }

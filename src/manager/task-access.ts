@@ -6,6 +6,8 @@
  */
 import { type Clock, sleep } from '../base/clock.ts';
 import { type ErrorCode, SwarmdError } from '../base/errors.ts';
+import type { Caller } from '../model/access/caller.ts';
+import { authorize } from '../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams, TaskChannelParams } from '../model/api.ts';
 import type { NodeId, TaskId } from '../model/ids.ts';
 import type { LinkRequest, TaskChannel } from '../model/task-io.ts';
@@ -57,7 +59,12 @@ export class TaskAccess {
   }
 
   /** The logs of a service or task, from all nodes involved. */
-  async *serviceLogs(params: ServiceLogsParams, signal: AbortSignal): AsyncGenerator<ServiceLogBatch> {
+  async *serviceLogs(
+    params: ServiceLogsParams,
+    signal: AbortSignal,
+    caller: Caller,
+  ): AsyncGenerator<ServiceLogBatch> {
+    authorize(caller, 'service.logs');
     const after: Record<string, string> = { ...params.after };
     for (let tries = 1; ; tries++) {
       try {
@@ -87,7 +94,12 @@ export class TaskAccess {
   }
 
   /** Opens a channel to a task. Errors from its runtime surface in the channel. */
-  async openChannel({ ref, purpose }: TaskChannelParams, signal: AbortSignal): Promise<TaskChannel> {
+  async openChannel(
+    { ref, purpose }: TaskChannelParams,
+    signal: AbortSignal,
+    caller: Caller,
+  ): Promise<TaskChannel> {
+    authorize(caller, 'task.channel');
     const { calls, address, stateMachine } = this.#dependencies;
     const requestLink = async (isNew: boolean) => {
       const request: TaskLinkRequest = { ref, address, isNew };

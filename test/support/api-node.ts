@@ -15,6 +15,7 @@ import { isLeaderMethod, runMethod } from '../../src/manager/api/methods.ts';
 import { initialActions } from '../../src/manager/initial-state.ts';
 import { planners } from '../../src/manager/forecast/planner-chain.ts';
 import { isForOwnContainers } from '../../src/manager/container-attachments.ts';
+import { type Caller, LOCAL_ADMIN } from '../../src/model/access/caller.ts';
 import type { InfoView, ServiceLogBatch } from '../../src/model/api.ts';
 import { type ClusterId, newId, type NodeId } from '../../src/model/ids.ts';
 import { createCertificateAuthority } from '../../src/pki/certificate-authority.ts';
@@ -30,6 +31,8 @@ export interface HttpAnswer {
 }
 
 export interface ApiNode {
+  /** Whom the next requests come from; at first the local admin. */
+  caller: Caller;
   readonly socketPath: string;
   readonly nodeId: NodeId;
   readonly log: MemoryLog;
@@ -111,13 +114,14 @@ export async function startApiNode(
     engineHost: options.engineHost ?? null,
     events,
     log: silentLogger,
+    callerOf: () => api.caller,
     endpoint: {
-      call: async (method, params, signal) => {
+      call: async (method, params, signal, caller) => {
         if (method === 'info') return info;
         if (options.isWorker === true && !isForOwnContainers(method))
           throw new SwarmdError('NOT_A_MANAGER', 'this node is a worker');
         if (!isLeaderMethod(method)) throw new SwarmdError('NOT_FOUND', `there is no API method ${method}`);
-        return await runMethod(context, method, params, signal);
+        return await runMethod({ ...context, caller }, method, params, signal);
       },
       serviceLogs: async function* () {
         yield* logBatches;
@@ -126,7 +130,8 @@ export async function startApiNode(
       openChannel: () => Promise.reject(new SwarmdError('NOT_FOUND', 'no task runs here')),
     },
   });
-  return {
+  const api: ApiNode = {
+    caller: LOCAL_ADMIN,
     socketPath,
     nodeId,
     log,
@@ -139,6 +144,7 @@ export async function startApiNode(
       await rm(directory, { recursive: true, force: true });
     },
   };
+  return api;
 }
 
 function plan(log: MemoryLog): void {

@@ -1,4 +1,5 @@
 /** Requests and responses of the Docker API, independent of the HTTP framework. */
+import type { Caller } from '../../model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult, InfoView } from '../../model/api.ts';
 import type { Decoder } from './go-json.ts';
 import { decodeBody } from './go-json.ts';
@@ -11,6 +12,7 @@ export const VERSION_MAX = 50;
 export type Query = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 export interface DockerRequest {
+  readonly caller: Caller;
   readonly params: Readonly<Record<string, string>>;
   readonly query: Query;
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
@@ -21,7 +23,7 @@ export interface DockerRequest {
   readonly signal: AbortSignal;
 }
 
-/** swarmd's own API, as the Docker routes call it. */
+/** swarmd's own API, as the Docker routes call it for one caller. */
 export interface SwarmCalls {
   call<M extends ApiMethod>(method: M, params: ApiParams<M>, signal: AbortSignal): Promise<ApiResult<M>>;
   /** The status of this daemon, manager or worker. */

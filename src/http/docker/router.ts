@@ -4,11 +4,12 @@
  * Errors are always `{"message": ...}` with Docker's status. Long lists are streamed so that they do not block the
  * event loop.
  */
-import type { ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import type { Caller } from '../../model/access/caller.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import { createOnClusterNetworks } from './routes/attached-create.ts';
 import { disconnectAfterRemoval, withClusterNetworks } from './routes/container-networks.ts';
@@ -66,11 +67,12 @@ import { pathOf, versionOf } from './url.ts';
 
 /** The dependencies of the routes. */
 export interface DockerRoutesOptions {
-  readonly swarm: SwarmCalls;
   readonly engine: EngineProxy | null;
   readonly log: Logger;
   readonly events: EventFeed;
-  serviceLogs(params: ServiceLogsParams, signal: AbortSignal): AsyncIterable<ServiceLogBatch>;
+  serviceLogs(params: ServiceLogsParams, signal: AbortSignal, caller: Caller): AsyncIterable<ServiceLogBatch>;
+  swarmOf(request: IncomingMessage): SwarmCalls;
+  callerOf(request: IncomingMessage): Caller;
   signalOf(reply: FastifyReply): AbortSignal;
 }
 
@@ -123,10 +125,11 @@ export const listRoutes: readonly (readonly [string, Lister])[] = [
 
 /** Adds the routes. `app` must be their own fastify scope, because this replaces its body parsers. */
 export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptions): void {
-  const { swarm } = options;
+  const { swarmOf } = options;
   readBytes(app);
   app.setErrorHandler((error, _request, reply) => sendError(reply, error, options.log));
   const read = (request: FastifyRequest, reply: FastifyReply): DockerRequest => ({
+    caller: options.callerOf(request.raw),
     params: paramsOf(request),
     query: request.query as Query,
     headers: request.headers,
@@ -139,11 +142,14 @@ export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptio
       method,
       url,
       handler: async (request, reply) =>
-        send(reply, await handler(swarm, read(request, reply), options.engine)),
+        send(reply, await handler(swarmOf(request.raw), read(request, reply), options.engine)),
     });
   }
   for (const [url, list] of listRoutes) {
-    app.get(url, async (request, reply) => await sendList(reply, await list(swarm, read(request, reply))));
+    app.get(
+      url,
+      async (request, reply) => await sendList(reply, await list(swarmOf(request.raw), read(request, reply))),
+    );
   }
   addSystemRoutes(app, options, read);
   addNetworkRoutes(app, options, read);
@@ -160,12 +166,12 @@ function paramsOf(request: FastifyRequest): Readonly<Record<string, string>> {
 type Read = (request: FastifyRequest, reply: FastifyReply) => DockerRequest;
 
 function addSystemRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
-  const { swarm, engine } = options;
+  const { swarmOf, engine } = options;
   app.route({
     method: ['GET', 'HEAD'],
     url: '/_ping',
     handler: async (request, reply) => {
-      const headers = await pingHeaders(swarm, engine, read(request, reply).signal);
+      const headers = await pingHeaders(swarmOf(request.raw), engine, read(request, reply).signal);
       return reply
         .headers(headers)
         .type('text/plain; charset=utf-8')
@@ -177,9 +183,11 @@ function addSystemRoutes(app: FastifyInstance, options: DockerRoutesOptions, rea
     return flushHeadersEarly(reply).headers(serverHeaders).header('Content-Type', JSON_TYPE).send(stream);
   });
   app.get('/version', async (request, reply) =>
-    send(reply, await version(swarm, engine, read(request, reply))),
+    send(reply, await version(swarmOf(request.raw), engine, read(request, reply))),
   );
-  app.get('/info', async (request, reply) => send(reply, await info(swarm, engine, read(request, reply))));
+  app.get('/info', async (request, reply) =>
+    send(reply, await info(swarmOf(request.raw), engine, read(request, reply))),
+  );
 }
 
 /** Sends a stream's headers immediately, because clients wait for them even if there is no data yet. */
@@ -189,13 +197,13 @@ function flushHeadersEarly(reply: FastifyReply): FastifyReply {
 }
 
 function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
-  const { swarm, engine } = options;
+  const { swarmOf, engine } = options;
   app.get('/networks', async (request, reply) =>
-    sendList(reply, await listNetworks(swarm, engine, read(request, reply))),
+    sendList(reply, await listNetworks(swarmOf(request.raw), engine, read(request, reply))),
   );
   app.get<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
     const parsed = read(request, reply);
-    const network = await findNetwork(swarm, parsed);
+    const network = await findNetwork(swarmOf(request.raw), parsed);
     if (network !== null) return send(reply, { status: 200, body: networkToDocker(network) });
     if (engine === null) throw networkNotFound(request.params.id);
     const host = await hostNetworkForServices(engine, parsed);
@@ -204,18 +212,20 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
   });
   app.delete<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
     const { signal, params } = read(request, reply);
-    const network = await findNetwork(swarm, { signal, params });
-    if (network !== null) return send(reply, await removeNetwork(swarm, network, signal));
+    const network = await findNetwork(swarmOf(request.raw), { signal, params });
+    if (network !== null) return send(reply, await removeNetwork(swarmOf(request.raw), network, signal));
     if (engine === null) throw networkNotFound(request.params.id);
     return await proxyToEngine(engine, request, reply);
   });
   app.post('/networks/create', async (request, reply) => {
     const parsed = read(request, reply);
     if (engine === null || isClusterNetwork(decodeBody(networkCreate, parsed.body))) {
-      return send(reply, await createNetwork(swarm, parsed));
+      return send(reply, await createNetwork(swarmOf(request.raw), parsed));
     }
     const { Name: id = '' } = decodeBody(networkCreate, parsed.body);
-    if ((await findNetwork(swarm, { params: { id }, signal: parsed.signal }))?.spec.name === id) {
+    if (
+      (await findNetwork(swarmOf(request.raw), { params: { id }, signal: parsed.signal }))?.spec.name === id
+    ) {
       throw new DockerError(409, `network with name ${id} already exists`);
     }
     return await proxyToEngine(engine, request, reply);
@@ -224,13 +234,21 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
   for (const verb of ['connect', 'disconnect'] as const) {
     app.post(`/networks/:id/${verb}`, async (request, reply) => {
       const parsed = read(request, reply);
-      const ref = await clusterNetworkRef(swarm, engine, parsed);
+      const ref = await clusterNetworkRef(swarmOf(request.raw), engine, parsed);
       if (ref === null) return await proxyToEngine(engine, request, reply);
-      return send(reply, await connectContainer(swarm, engine, parsed, ref, verb === 'connect'));
+      return send(
+        reply,
+        await connectContainer(swarmOf(request.raw), engine, parsed, ref, verb === 'connect'),
+      );
     });
   }
   app.post('/containers/create', async (request, reply) => {
-    const response = await createOnClusterNetworks(swarm, engine, read(request, reply), request.url);
+    const response = await createOnClusterNetworks(
+      swarmOf(request.raw),
+      engine,
+      read(request, reply),
+      request.url,
+    );
     return response === null ? await proxyToEngine(engine, request, reply) : send(reply, response);
   });
   for (const url of ['/containers/json', '/containers/:container/json']) {
@@ -240,7 +258,12 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
     });
   }
   app.delete('/containers/:container', async (request, reply) =>
-    proxyToEngine(engine, request, reply, await disconnectAfterRemoval(swarm, engine, read(request, reply))),
+    proxyToEngine(
+      engine,
+      request,
+      reply,
+      await disconnectAfterRemoval(swarmOf(request.raw), engine, read(request, reply)),
+    ),
   );
 }
 
@@ -250,10 +273,12 @@ function addLogRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: 
       const parsed = read(request, reply);
       const format = logOptions(parsed);
       const params = logParams(parsed);
-      const target = await options.swarm.call(`${kind}.inspect`, { ref: params.ref }, parsed.signal);
+      const target = await options
+        .swarmOf(request.raw)
+        .call(`${kind}.inspect`, { ref: params.ref }, parsed.signal);
       const spec = 'serviceId' in target ? target.spec : target.spec.task;
       const isTerminal = spec.container.tty === true;
-      const batches = options.serviceLogs({ ...params, ref: target.id }, parsed.signal);
+      const batches = options.serviceLogs({ ...params, ref: target.id }, parsed.signal, parsed.caller);
       const serviceId = 'serviceId' in target ? target.serviceId : target.id;
       const frames = logStream(batches, parsed.signal, (batch) =>
         batch.kind === 'lines'
