@@ -6,7 +6,7 @@
  */
 import type { Identity } from './access/identity.ts';
 import type { OidcProvider } from './access/oidc.ts';
-import type { StackGrant } from './access/grant.ts';
+import type { StackGrant, VolumeOrigin } from './access/grant.ts';
 import type { Quota } from './access/quota.ts';
 import type { NamedJoinToken } from './access/join-token.ts';
 import type { StoredAuditRecord } from './audit/record.ts';
@@ -451,6 +451,7 @@ export interface Tables {
   readonly identity: Identity;
   readonly provider: OidcProvider;
   readonly grant: StackGrant;
+  readonly volumeOrigin: VolumeOrigin;
   readonly quota: Quota;
   readonly joinToken: NamedJoinToken;
   readonly audit: StoredAuditRecord;
@@ -477,6 +478,7 @@ export const tableNames = [
   'identity',
   'provider',
   'grant',
+  'volumeOrigin',
   'quota',
   'joinToken',
   'audit',

@@ -47,6 +47,7 @@ export const featureTable: FeatureTable = {
     identity: 4,
     provider: 4,
     grant: 4,
+    volumeOrigin: 4,
     quota: 4,
     joinToken: 4,
     audit: 4,

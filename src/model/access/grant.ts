@@ -1,8 +1,166 @@
-/** What an admin has granted to stacks. */
+/** What an admin has granted to stacks, and the settings that need a grant (ADR 55). */
+import { normalize } from 'node:path/posix';
+import { nearestName } from '../../base/nearest-name.ts';
+import { ok, refuse, type Result } from '../../base/result.ts';
 import type { Meta } from '../meta.ts';
+import { parseIpAddress, parseIpPrefix, prefixContains } from '../network/ip-address.ts';
+import { matchesPattern } from './caller.ts';
 
 export interface StackGrant {
   /** A pattern of stack names. */
   readonly id: string;
   readonly meta: Meta;
+  /** Each as `KIND` or `KIND=VALUE`, sorted. */
+  readonly allows: readonly string[];
+}
+
+/** A use of a named volume that its name does not reveal. It is kept, because the volume outlives its service. */
+export interface VolumeOrigin {
+  readonly id: string;
+  readonly meta: Meta;
+  /** `*` stands for a part that differs between tasks. */
+  readonly volume: string;
+  /** The stack of the service; '' for none. */
+  readonly stack: string;
+  /** The host access that its driver or options gave it, as a grant; '' for none. */
+  readonly access: string;
+}
+
+export interface GrantMethods {
+  /** Returns the pattern's grants after the change. */
+  'grant.add': { params: { stack: string; allows: readonly string[] }; result: GrantResult };
+  /** Removes the given grants of the pattern; all of them if none is given. */
+  'grant.remove': { params: { stack: string; allows: readonly string[] }; result: GrantResult };
+  'grant.list': { params: Record<string, never>; result: StackGrant[] };
+}
+
+export interface GrantResult {
+  readonly allows: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+/** The most grants of one pattern. */
+export const GRANTS_MAX = 1_000;
+const GRANT_LENGTH_MAX = 1_024;
+
+interface KindShape {
+  /** `host`: every non-admin needs it. `neighbour`: only callers with stack patterns do. */
+  readonly guards: 'host' | 'neighbour';
+  /** A placeholder for its value, or the valid values; absent if it takes none. */
+  readonly value?: string | readonly string[];
+}
+
+export const grantKinds = {
+  bind: { guards: 'host', value: 'PATH' },
+  'engine-socket': { guards: 'host' },
+  privileged: { guards: 'host' },
+  capability: { guards: 'host', value: 'NAME' },
+  device: { guards: 'host', value: 'PATH' },
+  gpu: { guards: 'host' },
+  'security-opt': { guards: 'host', value: ['seccomp', 'apparmor', 'selinux', 'credential-spec'] },
+  'host-namespace': { guards: 'host', value: ['network', 'pid', 'ipc'] },
+  process: { guards: 'host' },
+  runtime: { guards: 'host', value: 'NAME' },
+  sysctl: { guards: 'host', value: 'NAME' },
+  priority: { guards: 'host' },
+  'volume-driver': { guards: 'host', value: 'NAME' },
+  'volume-type': { guards: 'host', value: 'TYPE' },
+  'log-driver': { guards: 'host', value: 'NAME' },
+  label: { guards: 'host', value: 'KEY' },
+  port: { guards: 'host', value: 'NUMBER' },
+  address: { guards: 'host', value: 'IP' },
+  subnet: { guards: 'host', value: 'CIDR' },
+  'network-driver': { guards: 'host', value: ['macvlan', 'ipvlan'] },
+  'network-options': { guards: 'host' },
+  network: { guards: 'neighbour', value: 'NAME' },
+  volume: { guards: 'neighbour', value: 'NAME' },
+  secret: { guards: 'neighbour', value: 'NAME' },
+  config: { guards: 'neighbour', value: 'NAME' },
+  service: { guards: 'neighbour', value: 'NAME' },
+  name: { guards: 'neighbour', value: 'NAME' },
+  'anti-affinity': { guards: 'neighbour' },
+} as const satisfies Readonly<Record<string, KindShape>>;
+
+export type GrantKind = keyof typeof grantKinds;
+
+/** A grant, or the least grant that a setting needs. In both, `*` in the value stands for any text. */
+export interface Grant {
+  readonly kind: GrantKind;
+  readonly value?: string;
+  /** Only for `bind`. */
+  readonly readOnly?: boolean;
+}
+
+export function grantText({ kind, value, readOnly }: Grant): string {
+  return value === undefined ? kind : `${kind}=${value}${readOnly === true ? ':ro' : ''}`;
+}
+
+/** `KIND` or `KIND=VALUE`, as help shows it. */
+export function grantUsage(kind: GrantKind): string {
+  const { value }: KindShape = grantKinds[kind];
+  return value === undefined ? kind : `${kind}=${typeof value === 'string' ? value : value.join('|')}`;
+}
+
+/** `net_admin` and `CAP_NET_ADMIN` are `NET_ADMIN`. */
+export function capabilityName(name: string): string {
+  return name.toUpperCase().replace(/^CAP_/, '');
+}
+
+/** The path as an engine reads it: without `.`, `..`, repeated and trailing slashes. */
+export function cleanPath(path: string): string {
+  return normalize(path).replace(/(?<=.)\/$/, '');
+}
+
+/** Parses `KIND` or `KIND=VALUE`. */
+export function parseGrant(text: string): Result<Grant> {
+  if (text.length > GRANT_LENGTH_MAX || /\p{Cc}/u.test(text))
+    return refuse(`invalid grant: use up to ${GRANT_LENGTH_MAX} characters, and no control characters`);
+  const [, name = '', value] = /^([^=]*)(?:=(.*))?$/s.exec(text) ?? [];
+  if (!Object.hasOwn(grantKinds, name)) {
+    const near = nearestName(name, Object.keys(grantKinds));
+    const hint =
+      near === null ? `the kinds are ${Object.keys(grantKinds).join(', ')}` : `did you mean ${near}?`;
+    return refuse(`unknown kind of grant '${name}'; ${hint}`);
+  }
+  const kind = name as GrantKind;
+  const grant =
+    value === undefined ? ('value' in grantKinds[kind] ? null : { kind }) : withValue(kind, value);
+  if (grant !== null) return ok(grant);
+  const isPath = kind === 'bind' || kind === 'device';
+  const rule = isPath ? ", with an absolute path without '..', and '*' only as its last part" : '';
+  return refuse(`invalid grant '${text}': write ${grantUsage(kind)}${rule}`);
+}
+
+function withValue(kind: GrantKind, value: string): Grant | null {
+  const { value: shape }: KindShape = grantKinds[kind];
+  if (shape === undefined || value === '') return null;
+  if (kind === 'bind' || kind === 'device') {
+    const readOnly = kind === 'bind' && value.endsWith(':ro');
+    const path = readOnly ? value.slice(0, -':ro'.length) : value;
+    if (!path.startsWith('/') || path.split('/').includes('..') || path.replace(/\/\*$/, '').includes('*'))
+      return null;
+    return { kind, value: cleanPath(path), readOnly };
+  }
+  if (value === '*') return { kind, value };
+  if (typeof shape !== 'string') return shape.includes(value) ? { kind, value } : null;
+  if (kind === 'port' && !(/^[1-9]\d{0,4}$/.test(value) && Number(value) <= 65_535)) return null;
+  if (kind === 'address' && parseIpAddress(value) === null) return null;
+  if (kind === 'subnet' && parseIpPrefix(value) === null) return null;
+  return { kind, value: kind === 'capability' ? capabilityName(value) : value };
+}
+
+/** Whether `grant` allows everything that `need` stands for. */
+export function covers(grant: Grant, need: Grant): boolean {
+  if (grant.kind !== need.kind) return false;
+  const [given = '', needed = ''] = [grant.value, need.value];
+  if (grant.kind === 'bind' || grant.kind === 'device') {
+    if (grant.readOnly === true && need.readOnly !== true) return false;
+    return given.endsWith('/*') ? `${needed}/`.startsWith(given.slice(0, -1)) : given === needed;
+  }
+  if (grant.kind === 'subnet' && given !== '*') {
+    const [outer, inner] = [parseIpPrefix(given), parseIpPrefix(needed)];
+    return outer !== null && inner !== null && inner.length >= outer.length && prefixContains(outer, inner);
+  }
+  // A `*` of the need can be matched only by one of the grant.
+  return matchesPattern(given, needed);
 }

@@ -239,6 +239,7 @@ describe('state digest', () => {
           identity: [],
           provider: [],
           grant: [],
+          volumeOrigin: [],
           quota: [],
           joinToken: [],
           audit: [],

@@ -63,6 +63,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'identity':
       case 'provider':
       case 'grant':
+      case 'volumeOrigin':
       case 'quota':
       case 'joinToken':
       case 'audit':
