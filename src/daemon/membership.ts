@@ -49,6 +49,7 @@ export interface Membership {
 }
 
 const JOIN_TIMEOUT_MS = 20_000;
+const JOIN_ATTEMPTS_MAX = 3;
 const LEAVE_TIMEOUT_MS = 30_000;
 
 /** Loads or creates the node's membership. Every error names the command to use instead. */
@@ -199,43 +200,56 @@ async function joinCluster(
     availability: options.availability,
     featureLevel: SUPPORTED_FEATURE_LEVEL,
   };
+  const response = await requestJoin(mode.remote, token.value.digest, request, log);
+  const host = request.address === '' ? response.observedAddress : request.address;
+  const managers = [
+    formatAddress(mode.remote.host, mode.remote.port),
+    ...response.managers.map((peer) => peer.address),
+  ];
+  return {
+    identity: {
+      format: 1,
+      nodeId: response.nodeId,
+      clusterId: response.clusterId,
+      role: response.role,
+      raftId: response.raftId,
+      listen: { host: options.listen.host, port: listenPort },
+      advertise: { host, port: request.port },
+      dataPathAddress: options.dataPathAddress || host,
+      managers: [...new Set(managers)],
+    },
+    credentials: { rootPem: response.rootPem, certificatePem: response.certificatePem, keyPem },
+    start: { kind: 'join' },
+    isNew: true,
+  };
+}
+
+/** Repeats a request whose response was lost. The managers recognize it, so it costs no second use of the token. */
+async function requestJoin(
+  remote: { readonly host: string; readonly port: number },
+  digest: string,
+  request: JoinRequest,
+  log: Logger,
+): Promise<JoinResponse> {
   const signal = AbortSignal.timeout(JOIN_TIMEOUT_MS);
-  const connection = await connect({
-    ...mode.remote,
-    credentials: { kind: 'pinned-root', digest: token.value.digest },
-    handlers: { calls: {}, streams: {}, notifications: {} },
-    clock: systemClock(),
-    log,
-    signal,
-  });
-  try {
-    const response = (await connection.call('node.join', request, {
+  for (let attempt = 1; ; attempt++) {
+    const connection = await connect({
+      ...remote,
+      credentials: { kind: 'pinned-root', digest },
+      handlers: { calls: {}, streams: {}, notifications: {} },
+      clock: systemClock(),
+      log,
       signal,
-      timeoutMs: JOIN_TIMEOUT_MS,
-    })) as JoinResponse;
-    const host = request.address === '' ? response.observedAddress : request.address;
-    const managers = [
-      formatAddress(mode.remote.host, mode.remote.port),
-      ...response.managers.map((peer) => peer.address),
-    ];
-    return {
-      identity: {
-        format: 1,
-        nodeId: response.nodeId,
-        clusterId: response.clusterId,
-        role: response.role,
-        raftId: response.raftId,
-        listen: { host: options.listen.host, port: listenPort },
-        advertise: { host, port: request.port },
-        dataPathAddress: options.dataPathAddress || host,
-        managers: [...new Set(managers)],
-      },
-      credentials: { rootPem: response.rootPem, certificatePem: response.certificatePem, keyPem },
-      start: { kind: 'join' },
-      isNew: true,
-    };
-  } finally {
-    connection.close('joined');
+    });
+    try {
+      const options = { signal, timeoutMs: JOIN_TIMEOUT_MS };
+      return (await connection.call('node.join', request, options)) as JoinResponse;
+    } catch (error) {
+      const isLost = error instanceof SwarmdError && ['UNAVAILABLE', 'OUTCOME_UNKNOWN'].includes(error.code);
+      if (!isLost || attempt === JOIN_ATTEMPTS_MAX) throw error;
+    } finally {
+      connection.close('joined');
+    }
   }
 }
 

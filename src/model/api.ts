@@ -5,6 +5,7 @@
  * Objects are addressed by `ref`: an id, an id prefix or a name. An update carries the version it is based on. Errors
  * are SwarmdErrors.
  */
+import type { JoinTokenMethods } from './access/join-token.ts';
 import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './objects.ts';
 import type { ScalingCondition, ServiceConditions, TaskView } from './status/conditions.ts';
 import type { ClusterExamination, NodeExamination } from './doctor.ts';
@@ -215,7 +216,7 @@ export interface EnterParams {
   readonly availability: string | null;
 }
 
-export interface ApiMethods extends ImageMethods, StackMethods, SourceMethods {
+export interface ApiMethods extends JoinTokenMethods, ImageMethods, StackMethods, SourceMethods {
   /** Served by the daemon itself, manager or worker. */
   info: { params: Record<never, never>; result: InfoView };
   /**

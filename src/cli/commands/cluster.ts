@@ -11,6 +11,7 @@ import { configEntriesOf } from '../daemon/data-dir.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { inheritedFlags } from '../flags/inherited.ts';
 import { printError, printInspect, printLine } from '../output/format.ts';
+import { registerNamedJoinTokens } from './access/join-token.ts';
 import { printUnlockKey } from '../daemon/unlock-key.ts';
 
 export function registerInit(program: SwarmdCommand, run: Run): void {
@@ -209,11 +210,12 @@ function infoText(info: InfoView): string {
 export function registerJoinToken(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program
-    .sub('join-token', 'show the command that adds a worker or manager')
+    .sub('join-token', 'show the command that adds a worker or manager; create, ls, rm')
     .argument('<worker|manager>', 'role of the new node')
     .flag('--rotate', 'replace the token; the old one stops working')
     .flag('-q, --quiet', 'print only the token')
     .helpGroup(helpGroups.cluster);
+  registerNamedJoinTokens(command as SwarmdCommand, run);
   withConnectionFlags(command as SwarmdCommand).run(run, (args, self) => {
     const [role] = args;
     if (role !== 'worker' && role !== 'manager') {

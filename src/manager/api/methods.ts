@@ -7,6 +7,7 @@ import type { PortConfig } from '../../model/spec.ts';
 import { withAdmission } from '../admission/admission.ts';
 import { inspectImage, listImages } from '../images/records.ts';
 import type { Claims } from '../keyed-lock.ts';
+import { joinTokenMethods } from '../membership/join-tokens.ts';
 import type { Outcome } from '../state/actions.ts';
 import { atMostOnce, type IdempotencyKey, idempotencyKey } from './idempotency.ts';
 import { connectContainer, disconnectContainer } from './containers.ts';
@@ -73,6 +74,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'cluster.rotate-root': rotateRoot,
   'cluster.certificate': apiCertificate,
   'cluster.doctor': examineCluster,
+  ...joinTokenMethods,
   'node.list': (context) => listNodes(context),
   'node.inspect': (context, { ref }) => inspectNode(context, ref),
   'node.update': updateNode,

@@ -9,6 +9,7 @@ import {
 } from '../../pki/certificate-authority.ts';
 import { createJoinSecret, rootDigest } from '../../pki/join-token.ts';
 import { nodesToRenew, signingAuthority } from './root-trust.ts';
+import { removeAllJoinTokens } from '../membership/join-tokens.ts';
 import type { Action } from '../state/actions.ts';
 import { commit, commitLatest } from './commit.ts';
 import type { ApiContext } from './context.ts';
@@ -71,7 +72,10 @@ export async function finishRotation(context: ApiContext, signal: AbortSignal): 
       // A token's digest is public, so a leaked token could be rebuilt for the new root if its secret stayed.
       joinSecrets: { worker: createJoinSecret(context.random), manager: createJoinSecret(context.random) },
     };
-    return [{ kind: 'update', table: 'cluster', object, expect: cluster.meta.version }];
+    return [
+      { kind: 'update', table: 'cluster', object, expect: cluster.meta.version },
+      ...removeAllJoinTokens(context.view),
+    ];
   };
   if (build().length === 0) return false;
   await commitLatest(context, build, signal);

@@ -1,5 +1,5 @@
 /** Admits new nodes by exchanging a join token for a certificate, and renews certificates. */
-import { createHash } from 'node:crypto';
+import { createHmac } from 'node:crypto';
 import { SwarmdError } from '../../base/errors.ts';
 import { BASE_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { newId, type NodeId } from '../../model/ids.ts';
@@ -8,11 +8,13 @@ import type { JoinResponse, JoinRequest } from '../../model/session/messages.ts'
 import { joinRequestSchema } from '../../model/validation/rpc-schema.ts';
 import { issueNodeCertificate } from '../../pki/certificate-authority.ts';
 import { describeJoinTokenRefusal, parseJoinToken, roleOfSecret, rootDigest } from '../../pki/join-token.ts';
-import { commit } from '../api/commit.ts';
-import type { ApiContext } from '../api/context.ts';
-import { AppliedBefore } from '../api/idempotency.ts';
+import { commitLatest } from '../api/commit.ts';
+import type { ApiContext, StackContext } from '../api/context.ts';
+import { atMostOnce } from '../api/idempotency.ts';
 import { theCluster } from '../api/nodes.ts';
 import { managerPeers } from '../dispatcher/core/assignments.ts';
+import type { Action, Outcome } from '../state/actions.ts';
+import { findJoinToken, hashOfJoinToken, JOIN_TOKENS_LOCK, spendJoinToken } from './join-tokens.ts';
 import { newRaftId } from './raft-id.ts';
 import { signingAuthority, trustedRoots } from '../api/root-trust.ts';
 
@@ -43,13 +45,13 @@ export function parseJoinRequest(params: unknown): JoinRequest {
 /**
  * Admits a node; runs on the leader. A retry returns the node that the first attempt created.
  *
- * Throws UNAUTHENTICATED for a token with the wrong secret or root, INVALID_ARGUMENT for a malformed request, and
+ * Throws UNAUTHENTICATED for a token that is unknown, spent or of another root, INVALID_ARGUMENT for a malformed request, and
  * FAILED_PRECONDITION for a manager below the cluster's feature level.
  *
  * @param observedAddress the joining node's address, as seen by the manager that it called.
  */
 export async function admitNode(
-  context: ApiContext,
+  context: StackContext,
   request: JoinRequest,
   observedAddress: string,
   signal: AbortSignal,
@@ -63,13 +65,10 @@ export async function admitNode(
       'A valid join token is necessary to join this cluster: this one belongs to another cluster; check the address',
     );
   }
-  const role = roleOfSecret(token.value.secret, cluster.joinSecrets);
-  if (role === null) {
-    throw new SwarmdError(
-      'UNAUTHENTICATED',
-      'A valid join token is necessary to join this cluster: this one is not valid (it may have been rotated); print the current one with "swarmd join-token worker" (or manager) on a manager',
-    );
-  }
+  const tokenHash = hashOfJoinToken(token.value);
+  const permanentRole = roleOfSecret(token.value.secret, cluster.joinSecrets);
+  const { role, labels } =
+    permanentRole === null ? findJoinToken(context.view, tokenHash) : { role: permanentRole, labels: {} };
   const nodeId = newId<NodeId>(context.random);
   const raftId = role === 'manager' ? newRaftId(context.random) : 0;
   const address = request.address === '' ? observedAddress : request.address;
@@ -89,7 +88,7 @@ export async function admitNode(
   const fresh: ClusterNode = {
     id: nodeId,
     meta: { version: 0, createdAt: 0, updatedAt: 0 },
-    spec: { labels: {}, role, availability: request.availability ?? 'active' },
+    spec: { labels, role, availability: request.availability ?? 'active' },
     description: unknownDescription(request.hostname, request.featureLevel),
     status: { state: 'unknown', message: 'joined, not connected yet', address },
     rpcAddress: `${host}:${request.port}`,
@@ -97,7 +96,12 @@ export async function admitNode(
     attachments: [],
   };
   const certificatePem = await certify(fresh);
-  const node = await addNode(context, fresh, request.csrPem, signal);
+  // API clients choose their own keys. One that could predict this key could make the join "find" a manager's node.
+  const key = createHmac('sha256', cluster.rootKeyPem).update(tokenHash).update(request.csrPem).digest('hex');
+  const spend = (): Action[] => [spendJoinToken(findJoinToken(context.view, tokenHash), context.nowMs())];
+  const node = await (permanentRole === null
+    ? context.withLocks(JOIN_TOKENS_LOCK, () => addNode(context, fresh, key, spend, signal))
+    : addNode(context, fresh, key, () => [], signal));
   return {
     nodeId: node.id,
     role,
@@ -107,27 +111,33 @@ export async function admitNode(
     observedAddress,
     managers: managerPeers(context.view),
     raftId: node.manager?.raftId ?? 0,
-    labels: {},
+    labels: node.spec.labels,
   };
 }
 
-/** Adds the node, or finds the one that an earlier attempt added. The idempotency key is the hash of the CSR. */
+/**
+ * Adds the node, or finds the one that an earlier attempt with this idempotency key added.
+ * @param spend the actions that count a use of the token. A retry needs none, so it works with a token that it used up.
+ */
 async function addNode(
   context: ApiContext,
   node: ClusterNode,
-  csrPem: string,
+  key: string,
+  spend: () => Action[],
   signal: AbortSignal,
 ): Promise<ClusterNode> {
-  const call = { key: createHash('sha256').update(csrPem).digest('hex'), used: false };
-  try {
-    await commit({ ...context, call }, [{ kind: 'create', table: 'node', object: node }], signal);
+  const call = { key, used: false };
+  const add = async (): Promise<ClusterNode> => {
+    const build = (): Action[] => [{ kind: 'create', table: 'node', object: node }, ...spend()];
+    await commitLatest({ ...context, call }, build, signal);
     return node;
-  } catch (error) {
-    if (!(error instanceof AppliedBefore)) throw error;
-    const before = context.view.get('node', error.outcome.objectId);
+  };
+  const added = ({ objectId }: Outcome): ClusterNode => {
+    const before = context.view.get('node', objectId);
     if (before !== undefined) return before;
     throw new SwarmdError('FAILED_PRECONDITION', 'the node was removed while it was joining; join again');
-  }
+  };
+  return (await atMostOnce(context.view, call, 'node', add, added)) as ClusterNode;
 }
 
 /** Signs a new certificate for a node; runs on any manager. Throws PERMISSION_DENIED if the node was removed. */

@@ -21,6 +21,10 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'cluster.certificate': ['admin', 'reveal'],
   'cluster.snapshot': ['admin', 'reveal'],
 
+  'join-token.issue': ['admin', 'change'],
+  'join-token.list': ['admin', 'read'],
+  'join-token.revoke': ['admin', 'change'],
+
   'node.list': ['viewer', 'read'],
   'node.inspect': ['viewer', 'read'],
   'node.forecast': ['operator', 'read'],

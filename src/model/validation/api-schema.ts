@@ -8,6 +8,7 @@ import * as z from 'zod';
 import { SwarmdError } from '../../base/errors.ts';
 import { isObject } from '../../base/is-object.ts';
 import type { ApiMethod, ApiParams } from '../api.ts';
+import { joinTokenShapes } from './join-token.ts';
 import {
   clusterSpecSchema,
   configSpecSchema,
@@ -164,6 +165,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       hosts: array('Names and addresses of a daemon; null for a client.').nullable().default(null),
     },
   },
+  ...joinTokenShapes,
   'node.list': { summary: 'Lists nodes.', parameters: {}, returns: ['NodeSpec'] },
   'node.inspect': { summary: 'Returns a node.', parameters: { ref }, returns: 'NodeSpec' },
   'node.update': {
