@@ -23,6 +23,7 @@ import { registerNode } from './commands/node/node.ts';
 import { registerPackage } from './commands/package/package.ts';
 import { registerDown } from './commands/project/down.ts';
 import { registerUp } from './commands/project/up.ts';
+import { registerQuota } from './commands/access/quota.ts';
 import { registerQuickstart } from './commands/quickstart.ts';
 import { registerFileObjects } from './commands/secret-config.ts';
 import { registerServiceCreate } from './commands/service/create.ts';
@@ -113,6 +114,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerCopy(program, run);
   registerStats(program, run);
   registerPortForward(program, run);
+  registerQuota(program, run);
   registerWhatIf(program, run);
   registerDashboard(program, run);
   registerSnapshot(program, run);

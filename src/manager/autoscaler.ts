@@ -16,6 +16,7 @@ import { clusterCaller } from '../model/access/caller.ts';
 import type { AutoscaleView } from '../model/api.ts';
 import type { NodeId, ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
+import { withAdmission } from './admission/admission.ts';
 import { commitLatest } from './api/commit.ts';
 import type { NodeApiContext } from './api/context.ts';
 import { requestStats } from './api/stats.ts';
@@ -29,6 +30,7 @@ import {
   withDecision,
 } from './orchestrator/autoscale.ts';
 import { isActive, isUp } from './orchestrator/slots.ts';
+import { withinQuotas } from './quotas/scaling.ts';
 import type { Action, Change, Proposer } from './state/actions.ts';
 import type { StateView } from './state/view.ts';
 
@@ -147,13 +149,13 @@ export class Autoscaler {
   /** Never rejects: a failure is retried at the next poll. */
   async #scale(id: ServiceId, usages: readonly TaskUsage[]): Promise<void> {
     const { view, proposer, random, clock, log } = this.#dependencies;
-    const context = {
+    const context = withAdmission({
       caller: clusterCaller('autoscaler'),
       view,
       proposer,
       random,
       nowMs: () => clock.nowMs(),
-    };
+    });
     const before = this.#services.get(id)?.history ?? null;
     const found: { known: ServiceState | null; change: LogFields | null } = { known: null, change: null };
     const build = (): readonly Action[] => {
@@ -161,7 +163,8 @@ export class Autoscaler {
       const service = view.get('service', id);
       const config = service?.spec.autoscale;
       if (service === undefined || config === undefined || service.pendingDelete) return [];
-      const decision = decideScale(service, config, usages, clock.monotonicMs(), before);
+      const desired = decideScale(service, config, usages, clock.monotonicMs(), before);
+      const decision = withinQuotas(view, service, desired);
       found.known = decision;
       const object = withDecision(service, decision, clock.nowMs());
       if (object === service) return [];

@@ -11,6 +11,7 @@ import type { ScalingCondition, ServiceConditions, TaskView } from './status/con
 import type { ClusterExamination, NodeExamination } from './doctor.ts';
 import type { ImageMethods } from './images/objects.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './forecast.ts';
+import type { QuotaMethods } from './access/quota.ts';
 import type { SourceMethods } from './follow/api.ts';
 import type { StackMethods } from './stack/api.ts';
 import type { ChannelPurpose, LogBatch, LogSelection, TaskChannel, TaskStats } from './task-io.ts';
@@ -216,7 +217,12 @@ export interface EnterParams {
   readonly availability: string | null;
 }
 
-export interface ApiMethods extends JoinTokenMethods, ImageMethods, StackMethods, SourceMethods {
+export interface ApiMethods
+  extends JoinTokenMethods,
+    ImageMethods,
+    StackMethods,
+    QuotaMethods,
+    SourceMethods {
   /** Served by the daemon itself, manager or worker. */
   info: { params: Record<never, never>; result: InfoView };
   /**

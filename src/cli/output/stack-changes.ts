@@ -3,11 +3,11 @@ import { escapeValue } from '../../base/control-characters.ts';
 import { composeKeyAt, keyOf } from '../../compose/field-names.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import type { Platform } from '../../model/objects.ts';
-import { formatDuration } from '../../model/quantities.ts';
+import { formatBytes, formatDuration } from '../../model/quantities.ts';
 import type { Mount, NetworkAttachmentConfig, PortConfig } from '../../model/spec.ts';
 import type { FieldChange, ObjectChange, StackChanges } from '../../model/stack/api.ts';
 import type { CliEnv } from '../context.ts';
-import { formatBytes, naturalCompare, printRaw, styled } from './format.ts';
+import { naturalCompare, printRaw, styled } from './format.ts';
 
 /** Tasks named for one service; the rest are counted. */
 const RESTARTS_SHOWN_MAX = 8;

@@ -6,7 +6,7 @@ import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { conditionsOf, findCondition, waitingFor } from '../../model/status/conditions.ts';
 import { autoscaleText, type ScaledView } from '../../cli/output/autoscale.ts';
-import { formatBytes, humanDuration, naturalCompare } from '../../cli/output/format.ts';
+import { humanDuration, naturalCompare } from '../../cli/output/format.ts';
 import { nodeLines, serviceLines } from '../../cli/output/pretty.ts';
 import { portsText, replicasText, workOf } from '../../cli/output/rows.ts';
 import { lastRunText, nextRunText } from '../../cli/output/schedule.ts';
@@ -35,6 +35,7 @@ import type {
   TaskRow,
   Severity,
 } from '../views.ts';
+import { formatBytes } from '../../model/quantities.ts';
 
 /** Limit on the ended tasks that a service's page shows. */
 const PAST_TASKS = 20;

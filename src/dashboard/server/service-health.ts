@@ -1,13 +1,13 @@
 /** Maps the conditions of a service to what the dashboard shows. */
 import type { ScaledView } from '../../cli/output/autoscale.ts';
-import type { HealthCondition } from '../../model/status/conditions.ts';
+import type { HealthCondition, ScalingCondition } from '../../model/status/conditions.ts';
 import type { Task } from '../../model/objects.ts';
 import { scalingConditions, serviceConditionsOf } from '../../model/status/service-conditions.ts';
 import type { Finding, Severity } from '../views.ts';
 
 export interface ServiceHealth {
   readonly severity: Severity;
-  readonly reason: HealthCondition['reason'] | 'MaxReplicas';
+  readonly reason: HealthCondition['reason'] | ScalingCondition['reason'];
   /** A label of one or two words. */
   readonly state: string;
   /** Null if there is nothing to report. */

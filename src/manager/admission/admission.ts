@@ -4,12 +4,14 @@
  * Plans and dry runs call `admit` with the actions that the change would propose.
  */
 import type { Caller } from '../../model/access/caller.ts';
+import { quotaRefusal } from '../quotas/check.ts';
+import { withReservation } from '../quotas/reservation.ts';
 import type { Action, Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
-import { type AdmissionCheck, proposalOf } from './proposal.ts';
+import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
 
 /** In order; the first refusal ends the call. */
-const checks: readonly AdmissionCheck[] = [];
+const checks: readonly AdmissionCheck[] = [quotaRefusal];
 
 interface AdmissionContext {
   readonly caller: Caller;
@@ -17,20 +19,23 @@ interface AdmissionContext {
 }
 
 /** Throws the refusal of the first check that has one. */
-export function admit({ view, caller }: AdmissionContext, actions: readonly Action[]): void {
+export function admit({ view, caller }: AdmissionContext, actions: readonly Action[]): Proposal {
   const proposal = proposalOf(view, caller, actions);
   for (const check of checks) {
     const refusal = check(proposal);
     if (refusal !== null) throw refusal;
   }
+  return proposal;
 }
 
 /** The context with a proposer that rejects what `admit` refuses. */
 export function withAdmission<T extends AdmissionContext & { readonly proposer: Proposer }>(context: T): T {
   const proposer: Proposer = {
     async propose(actions, signal, once) {
-      admit(context, actions);
-      return await context.proposer.propose(actions, signal, once);
+      const proposal = admit(context, actions);
+      return await withReservation(proposal, signal, (until) =>
+        context.proposer.propose(actions, until, once),
+      );
     },
   };
   return { ...context, proposer };

@@ -44,6 +44,7 @@ import {
 } from './services.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../follow/sources.ts';
 import { untagImage } from '../images/untag.ts';
+import { quotaMethods } from '../quotas/methods.ts';
 import { applyStack, planStack, removeStack } from '../stacks/methods.ts';
 import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
 import { taskStats } from './stats.ts';
@@ -101,6 +102,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'source.follow': followSource,
   'source.sync': syncSourceNow,
   'source.remove': unfollowSource,
+  ...quotaMethods,
   'task.list': (context, params) => listTasks(context.view, params),
   'task.inspect': (context, { ref }) => inspectTask(context.view, ref),
   'task.explain': explainTaskOf,
@@ -209,6 +211,8 @@ function claimsOf(name: LeaderMethod, { spec, node }: Readonly<Record<string, un
   // These all write the same node object, and would exhaust each other's retries.
   if (name === 'network.connect' || name === 'network.disconnect') return [`containers of ${String(node)}`];
   const [kind, verb] = name.split('.') as [string, string];
+  // A change that is in flight when the first quota is set has reserved no room.
+  if (name === 'quota.set') return 'all';
   if (kind === 'node' || !['create', 'update', 'rollback', 'remove', 'deploy', 'apply'].includes(verb))
     return null;
   if (name === 'service.create' || name === 'service.update') return publishedPorts(spec);

@@ -214,7 +214,8 @@ export function listAutoscaling(
   return Object.fromEntries(
     Array.from(measurements, ([id, measured]) => {
       const service = view.get('service', id);
-      const conditions = service === undefined ? [] : scalingConditions(service, measured);
+      const conditions =
+        measured.conditions ?? (service === undefined ? [] : scalingConditions(service, measured));
       return [id, conditions.length === 0 ? measured : { ...measured, conditions }];
     }),
   );

@@ -46,6 +46,12 @@ export function includesRole(role: Role, least: Role): boolean {
   return roles.indexOf(role) >= roles.indexOf(least);
 }
 
+/** Why `pattern` is not a pattern of stack names; null if it is one. */
+export function stackPatternProblem(pattern: unknown): string | null {
+  if (typeof pattern === 'string' && /^[\w.*-]{1,64}$/.test(pattern)) return null;
+  return `invalid stack pattern ${JSON.stringify(pattern)}: use up to 64 letters, digits and "_.-", and * for any text`;
+}
+
 export function matchesPattern(pattern: string, stack: string): boolean {
   const [first = '', ...rest] = pattern.split('*');
   const last = rest.pop();

@@ -65,6 +65,10 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'source.sync': ['deployer', 'change'],
   'source.remove': ['deployer', 'change'],
 
+  'quota.list': ['viewer', 'read'],
+  'quota.set': ['admin', 'change'],
+  'quota.remove': ['admin', 'change'],
+
   'network.list': ['viewer', 'read'],
   'network.inspect': ['viewer', 'read'],
   'network.create': ['deployer', 'change'],

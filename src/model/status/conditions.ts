@@ -97,7 +97,7 @@ export interface PortCondition extends Condition<'PortUnavailable', 'ListenFaile
 }
 
 /** The load needs more replicas than autoscaling may create. */
-export interface ScalingCondition extends Condition<'ScalingLimited', 'MaxReplicas'> {
+export interface ScalingCondition extends Condition<'ScalingLimited', 'MaxReplicas' | 'Quota'> {
   readonly hint: string;
 }
 

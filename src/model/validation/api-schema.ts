@@ -16,6 +16,7 @@ import {
   nodeSpecSchema,
   secretSpecSchema,
 } from './objects.ts';
+import { quotaShapes } from './quota.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import { sourceSpecSchema } from './source.ts';
 import { stackDefinitionSchema } from './stack.ts';
@@ -285,6 +286,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     summary: "Stops following a stack's repository.",
     parameters: { stack: stackName, once },
   },
+  ...quotaShapes(once),
   'task.list': {
     summary: 'Lists tasks.',
     parameters: { service, node: stringOrNull('A node; null for all.'), stack },

@@ -2,14 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import {
-  formatBytes,
-  humanDuration,
-  familiarImage,
-  formatTable,
-  naturalCompare,
-} from '../../../src/cli/output/format.ts';
-import { formatDuration } from '../../../src/model/quantities.ts';
+import { humanDuration, familiarImage, formatTable, naturalCompare } from '../../../src/cli/output/format.ts';
+import { formatBytes, formatDuration } from '../../../src/model/quantities.ts';
 import { renderTemplate, templateFields } from '../../../src/cli/output/template.ts';
 
 const service = {

@@ -11,7 +11,6 @@ import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import {
   type Column,
-  formatBytes,
   humanDuration,
   type ListOptions,
   naturalCompare,
@@ -22,6 +21,7 @@ import {
 } from '../../output/format.ts';
 import { requireClusterImages } from './build.ts';
 import { postToEngine, withEngineSocket } from './engine-socket.ts';
+import { formatBytes } from '../../../model/quantities.ts';
 
 const POLL_MS = 100;
 /** `image push` waits for the copies for this long, plus a second for each megabyte. */

@@ -23,7 +23,8 @@ import { withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { retryOnConflict } from '../../connection/conflict-retry.ts';
-import { formatBytes, printLine } from '../../output/format.ts';
+import { printLine } from '../../output/format.ts';
+import { formatBytes } from '../../../model/quantities.ts';
 
 /** The node label that stores the node's ssh address. */
 export const SSH_LABEL = 'swarmd.ssh';

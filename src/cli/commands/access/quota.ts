@@ -1,0 +1,124 @@
+/** The `quota` commands. */
+import { compact } from '../../../compose/yaml/reader.ts';
+import {
+  amountText,
+  type QuotaResource,
+  quotaResources,
+  type QuotaView,
+} from '../../../model/access/quota.ts';
+import { helpGroups, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { forEachRef } from '../../connection/lookup.ts';
+import { FlagReader } from '../../flags/values.ts';
+import { printFailure } from '../../output/errors.ts';
+import {
+  type Column,
+  type ListOptions,
+  naturalCompare,
+  printError,
+  printLine,
+  printList,
+  type Row,
+} from '../../output/format.ts';
+
+const columns: readonly Column[] = [
+  ['STACKS', 'Pattern'],
+  ['TASKS', 'Tasks'],
+  ['CPUS', 'CPUs'],
+  ['MEMORY', 'Memory'],
+  ['NOTE', 'Note'],
+];
+
+export function registerQuota(program: SwarmdCommand, run: Run): void {
+  const quota = program.sub('quota', 'limit the tasks, CPUs and memory of stacks: set, ls, rm');
+  quota.helpGroup(helpGroups.cluster);
+  registerSet(quota, run);
+  registerList(quota, run);
+  registerRemove(quota, run);
+}
+
+function registerSet(parent: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const command = parent
+    .sub('set', 'create a quota, or replace all its limits')
+    .argument('<pattern>', 'the stacks that share it; * matches any text')
+    .value('--tasks <number>', 'the most tasks')
+    .value('--cpus <number>', 'the most CPUs, as the sum of the limits of all tasks')
+    .value('--memory <size>', 'the most memory, as the sum of the limits of all tasks');
+  withConnectionFlags(command).run(run, ([pattern = ''], self) => {
+    const flags = new FlagReader(self.opts());
+    const limits = compact({
+      tasks: flags.count('tasks'),
+      nanoCpus: flags.nanoCpus('cpus'),
+      memoryBytes: flags.bytes('memory'),
+    });
+    if (Object.keys(limits).length === 0) throw new UsageError('give --tasks, --cpus or --memory');
+    return withApi(self, cli, async (api) => {
+      const quota = await api.call('quota.set', { pattern, ...limits }, { signal: cli.interrupt });
+      printLine(cli, quota.id);
+      const note = noteOf(quota);
+      if (note !== '')
+        printError(cli, `warning: quota ${quota.id}: ${note}; what runs keeps running, but cannot grow`);
+      return 0;
+    });
+  });
+}
+
+function registerList(parent: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const command = parent
+    .sub('ls', 'list quotas with their usage')
+    .alias('list')
+    .value('--format <format>', 'table, json, or a template such as "{{.Pattern}}"')
+    .flag('-q, --quiet', 'patterns only');
+  withConnectionFlags(command).run(run, (_args, self) =>
+    withApi(self, cli, async (api) => {
+      const quotas = await api.call('quota.list', {}, { signal: cli.interrupt });
+      const rows = quotas.toSorted((a, b) => naturalCompare(a.id, b.id)).map(quotaRow);
+      printList(cli, rows, columns, self.opts<ListOptions>(), 'Pattern');
+      return 0;
+    }),
+  );
+}
+
+function registerRemove(parent: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const command = parent
+    .sub('rm', 'remove quotas')
+    .alias('remove')
+    .argument('<pattern...>', 'their patterns');
+  withConnectionFlags(command).run(run, (patterns, self) =>
+    withApi(self, cli, (api) =>
+      forEachRef(
+        patterns,
+        async (pattern) => {
+          await api.call('quota.remove', { pattern }, { signal: cli.interrupt });
+          printLine(cli, pattern);
+        },
+        (error) => printFailure(cli, error),
+      ),
+    ),
+  );
+}
+
+function quotaRow(quota: QuotaView): Row {
+  const cell = (resource: QuotaResource): string => {
+    const limit = quota.limits[resource];
+    return `${amountText(resource, quota.used[resource])}/${limit === undefined ? '-' : amountText(resource, limit)}`;
+  };
+  return {
+    Pattern: quota.id,
+    Tasks: cell('tasks'),
+    CPUs: cell('nanoCpus'),
+    Memory: cell('memoryBytes'),
+    Note: noteOf(quota),
+  };
+}
+
+function noteOf({ limits, used, servicesWithoutLimits: count }: QuotaView): string {
+  const isExceeded = quotaResources.some((resource) => used[resource] > (limits[resource] ?? Infinity));
+  return [
+    ...(isExceeded ? ['exceeded'] : []),
+    ...(count === 0 ? [] : [`${count} ${count === 1 ? 'service' : 'services'} without limits`]),
+  ].join(', ');
+}
