@@ -12,6 +12,7 @@ import type { Caller } from '../model/access/caller.ts';
 import type { InfoView, ServiceLogBatch, ServiceLogsParams, SnapshotInPieces } from '../model/api.ts';
 import { METRICS_TYPE } from '../model/metrics-text.ts';
 import { readServiceLogsParams } from '../model/validation/task-io-schema.ts';
+import { METHOD_ROUTE, UNKNOWN_ROUTE } from './access/operations.ts';
 import type { OpenChannel } from './channel-server.ts';
 import { openApi } from './openapi.ts';
 import {
@@ -74,10 +75,10 @@ export function addApiRoutes(
     app.post(`${API_PREFIX}/${method}`, { bodyLimit: requestBytesMax(method) }, (request, reply) =>
       serve(method, request, reply),
     );
-  app.post<{ Params: { method: string } }>(`${API_PREFIX}/:method`, (request, reply) =>
+  app.post<{ Params: { method: string } }>(METHOD_ROUTE, (request, reply) =>
     serve(request.params.method, request, reply),
   );
-  app.all(`${API_PREFIX}/*`, (request) => {
+  app.all(UNKNOWN_ROUTE, (request) => {
     throw new SwarmdError('NOT_FOUND', `there is no ${request.method} ${request.url} in this API`);
   });
 }

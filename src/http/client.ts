@@ -159,8 +159,8 @@ async function openChannel(
     const call = clientOf(target).request({ ...target, method: 'POST', path, headers, signal });
     call.on('upgrade', (_response, socket, head) => resolve(new SocketChannel(socket, head)));
     call.on('response', (response) => {
-      response.resume();
-      reject(errorOf(null, response.statusCode ?? 0));
+      const fail = (body: unknown): void => reject(errorOf(body, response.statusCode ?? 0));
+      readJson(response, host, signal).then(fail, () => fail(null));
     });
     onFailure(call, host, signal, reject);
     call.end();

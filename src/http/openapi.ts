@@ -1,6 +1,7 @@
 /** Generates the OpenAPI document of swarmd's own API from the schemas that validate its parameters. */
 import { errorCodes } from '../base/errors.ts';
 import { methodShapes, type MethodShape, paramsSchema, specSchemas } from '../model/validation/api-schema.ts';
+import { type Operation, permissions } from '../model/access/permissions.ts';
 import type { ApiMethod } from '../model/api.ts';
 import { type JsonSchema, jsonSchemaOf } from '../model/validation/schema.ts';
 import { taskIoSchemas } from '../model/validation/task-io-schema.ts';
@@ -46,8 +47,19 @@ export function openApi(version: string): JsonSchema {
       [`${API_PREFIX}/${LOGS_METHOD}`]: { post: logs },
       [`${API_PREFIX}/${CHANNEL_METHOD}`]: { post: channel },
     },
-    components: { schemas: { ...Object.fromEntries(schemas), Error: errorSchema } },
+    // The empty requirement: the unix socket needs no credentials.
+    security: [{ token: [] }, { certificate: [] }, {}],
+    components: { schemas: { ...Object.fromEntries(schemas), Error: errorSchema }, securitySchemes },
   };
+}
+
+const securitySchemes: JsonSchema = {
+  token: { type: 'http', scheme: 'bearer', description: 'A token of `swarmd token create`.' },
+  certificate: { type: 'mutualTLS', description: 'A client certificate.' },
+};
+
+function roleOf(name: Operation): JsonSchema {
+  return { 'x-least-role': permissions[name][0] };
 }
 
 const errorSchema: JsonSchema = {
@@ -78,6 +90,7 @@ const errorResponses: JsonSchema = Object.fromEntries(
 function operation(name: ApiMethod, { summary, returns }: MethodShape): JsonSchema {
   return {
     operationId: name,
+    ...roleOf(name),
     summary,
     requestBody: body(jsonSchemaOf(paramsSchema(name))),
     responses: {
@@ -98,6 +111,7 @@ function body(schema: JsonSchema): JsonSchema {
 
 const logs: JsonSchema = {
   operationId: LOGS_METHOD,
+  ...roleOf(LOGS_METHOD),
   summary:
     'Streams the logs of a service or task: one JSON object per batch of lines, and a final `{"error": ...}` on failure.',
   requestBody: body(jsonSchemaOf(taskIoSchemas.serviceLogs)),
@@ -110,6 +124,7 @@ const logs: JsonSchema = {
 /** OpenAPI cannot describe an upgraded connection, so this is prose. */
 const channel: JsonSchema = {
   operationId: CHANNEL_METHOD,
+  ...roleOf(CHANNEL_METHOD),
   summary: 'Opens a bidirectional stream to a running task, for exec, attach, copy or port forwarding.',
   description: [
     'The request has no body. After the 101 response both sides send messages: one byte for the kind, four for the length of the body (big endian), the body.',

@@ -1,5 +1,5 @@
 /**
- * Rejects oversized requests in a way that lets every client read the error.
+ * Rejects oversized and denied requests in a way that lets every client read the error.
  *
  * Closing a connection while the client is still writing gives it EPIPE or a reset instead of the response. So the
  * response is sent at once, and the rest of the request is drained before the connection closes.
@@ -7,8 +7,8 @@
 import { STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { FastifyInstance } from 'fastify';
-import { systemErrorCode } from '../base/errors.ts';
-import { tooLargeMessage } from './wire.ts';
+import { type SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { statusOfCode, tooLargeMessage } from './wire.ts';
 
 /** Largest request line and headers, bytes. Some clients repeat the body in the query of their requests. */
 export const HEADER_BYTES_MAX = 1024 * 1024;
@@ -23,6 +23,8 @@ export function rejectLargeBodies(app: FastifyInstance): void {
       error.message = tooLargeMessage(request.routeOptions.bodyLimit);
       rejected.add(request);
     }
+    const isDenied = error.code === 'PERMISSION_DENIED' || error.code === 'UNAUTHENTICATED';
+    if (isDenied && !request.raw.complete) rejected.add(request);
     done();
   });
   app.addHook('onSend', (request, reply, payload, done) => {
@@ -53,7 +55,16 @@ export function rejectMalformed(error: Error, socket: Duplex): void {
     code === 'HPE_HEADER_OVERFLOW'
       ? [431, `the request's URL and headers are larger than the limit of ${HEADER_BYTES_MAX} bytes`]
       : [code === 'ERR_HTTP_REQUEST_TIMEOUT' ? 408 : 400, `invalid request: ${error.message}`];
-  const body = JSON.stringify({ code: 'INVALID_ARGUMENT', message, details: {} });
+  endWith(socket, status, JSON.stringify({ code: 'INVALID_ARGUMENT', message, details: {} }));
+}
+
+/** Responds to an upgrade request with an error that the clients of both APIs can read. */
+export function refuseUpgrade(socket: Duplex, { code, message, details }: SwarmdError): void {
+  socket.on('error', () => socket.destroy()).resume();
+  if (socket.writable) endWith(socket, statusOfCode[code], JSON.stringify({ code, message, details }));
+}
+
+function endWith(socket: Duplex, status: number, body: string): void {
   const headers = `Content-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close`;
   socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${body}`);
   limitDiscarding(socket);

@@ -14,20 +14,22 @@ import { createServer as createSecureServer, type Server as SecureServer } from 
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
 import Fastify, { type FastifyInstance, type FastifyReply } from 'fastify';
-import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Caller } from '../model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
 import { callerOf as authenticated } from './access/authentication.ts';
+import { type AccessObserver, Gate } from './access/gate.ts';
 import { ChannelServer, isChannelRequest } from './channel-server.ts';
 import { EngineProxy } from './docker/engine-proxy.ts';
 import type { EventFeed } from './docker/event-feed.ts';
 import type { SwarmCalls } from './docker/request.ts';
 import { addDockerRoutes, addEngineRoute, isEnginePath } from './docker/router.ts';
 import { pathOf, withoutVersion } from './docker/url.ts';
-import { HEADER_BYTES_MAX, rejectLargeBodies, rejectMalformed } from './oversized.ts';
+import { HEADER_BYTES_MAX, refuseUpgrade, rejectLargeBodies, rejectMalformed } from './oversized.ts';
 import { addApiRoutes, type ApiEndpoint } from './api-routes.ts';
 import { ActiveRequests } from './active-requests.ts';
+import { CHANNEL_METHOD } from './socket-channel.ts';
 import { removeStaleSocket, requireSocketPath } from './unix-socket.ts';
 import { REQUEST_BYTES_MAX } from './wire.ts';
 
@@ -61,6 +63,8 @@ export interface HttpServerOptions {
   /** The source of cluster events. */
   readonly events: EventFeed;
   readonly log: Logger;
+  /** Hears of denials, and of requests to the engine. */
+  readonly observer?: AccessObserver;
   /** Replaces the authentication of requests. */
   readonly callerOf?: (request: IncomingMessage) => Caller;
 }
@@ -78,7 +82,15 @@ export class HttpServer {
   #closing: Promise<void> | null = null;
 
   private constructor(
-    { endpoint, engineHost, events, log, socketPath, callerOf = authenticated }: HttpServerOptions,
+    {
+      endpoint: unchecked,
+      engineHost,
+      events,
+      log,
+      socketPath,
+      observer,
+      callerOf = authenticated,
+    }: HttpServerOptions,
     tls: TlsOptions | null,
   ) {
     if (engineHost === `unix://${socketPath}`) {
@@ -108,10 +120,14 @@ export class HttpServer {
       },
     });
     rejectLargeBodies(this.#app);
+    const gate = new Gate(callerOf, observer);
+    const endpoint = gate.around(unchecked);
+    gate.guard(this.#app);
     const signalOf = (reply: FastifyReply): AbortSignal => this.#requests.signalOf(reply.raw);
     const docker = {
       swarmOf: (request: IncomingMessage) => swarmCalls(endpoint, callerOf(request)),
       callerOf,
+      gate,
       engine,
       events,
       log,
@@ -122,9 +138,19 @@ export class HttpServer {
     this.#app.register(async (own) => addDockerRoutes(own, docker));
     this.#app.register(async (own) => addEngineRoute(own, docker));
     this.#channels = new ChannelServer(endpoint.openChannel.bind(endpoint));
+    const upgrade = async (request: IncomingMessage, client: Duplex, head: Buffer): Promise<void> => {
+      if (isChannelRequest(request)) {
+        const caller = callerOf(request);
+        gate.admit(caller, CHANNEL_METHOD);
+        this.#channels.take(client, head, caller);
+      } else if (engine !== null) {
+        this.#own(client);
+        await gate.admitToEngine(request);
+        await engine.upgrade(request, client, head);
+      }
+    };
     this.#app.server.on('upgrade', (request, client, head) => {
-      if (isChannelRequest(request)) this.#channels.take(client, head, callerOf(request));
-      else if (engine !== null) this.#proxyUpgrade(engine, request, client, head);
+      upgrade(request, client, head).catch((error: unknown) => refuseUpgrade(client, toSwarmdError(error)));
     });
   }
 
@@ -192,11 +218,10 @@ export class HttpServer {
     return this.#closing;
   }
 
-  #proxyUpgrade(engine: EngineProxy, request: IncomingMessage, client: Duplex, head: Buffer): void {
+  #own(client: Duplex): void {
     this.#proxied.add(client);
     client.once('close', () => this.#proxied.delete(client));
     client.on('error', () => client.destroy());
-    void engine.upgrade(request, client, head);
   }
 }
 

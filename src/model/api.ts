@@ -177,6 +177,8 @@ export interface ClusterEvent {
   readonly action: 'create' | 'update' | 'remove';
   readonly id: string;
   readonly name: string;
+  /** Absent for an object outside stacks. */
+  readonly stack?: string;
   /** What an update changed, as `replicas.old` and `replicas.new`. */
   readonly attributes: Labels;
   /** Wall-clock milliseconds. */

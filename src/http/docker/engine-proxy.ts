@@ -28,6 +28,9 @@ const MERGE_BYTES_MAX = 64 * 1024 * 1024;
 /** Hop-by-hop headers. */
 const hopHeaders: readonly string[] = ['connection', 'keep-alive', 'proxy-connection', 'upgrade'];
 
+/** Carries the caller's token, which is for swarmd alone. */
+const OWN_HEADER = 'authorization';
+
 /** Rewrites the body of a successful response before it is sent to the client. */
 export type ResponseHook = (body: string) => Promise<string>;
 
@@ -53,7 +56,7 @@ export class EngineProxy {
   ): Promise<void> {
     const response = await this.#send(from.method ?? 'GET', await this.#versioned(path, version), {
       // With `Connection: close`, the engine may close before our final empty write, which would then fail.
-      headers: [...withoutHops(from.rawHeaders), 'Connection', 'keep-alive'],
+      headers: [...withoutHops(from.rawHeaders, [OWN_HEADER]), 'Connection', 'keep-alive'],
       body,
       onClose: (destroy) => to.once('close', destroy),
     });
@@ -250,6 +253,7 @@ function withoutHops(rawHeaders: readonly string[], others: readonly string[] = 
 function requestHead(from: IncomingMessage, path: string): string {
   const lines = [`${from.method} ${path} HTTP/1.1`];
   for (let at = 0; at + 1 < from.rawHeaders.length; at += 2) {
+    if (from.rawHeaders[at]?.toLowerCase() === OWN_HEADER) continue;
     lines.push(`${from.rawHeaders[at]}: ${from.rawHeaders[at + 1]}`);
   }
   return `${lines.join('\r\n')}\r\n\r\n`;

@@ -10,7 +10,10 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { Caller } from '../../model/access/caller.ts';
+import { isPermitted } from '../../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
+import type { Gate } from '../access/gate.ts';
+import { ENGINE_ROUTE } from '../access/operations.ts';
 import { createOnClusterNetworks } from './routes/attached-create.ts';
 import { disconnectAfterRemoval, withClusterNetworks } from './routes/container-networks.ts';
 import { type EngineProxy, NO_ENGINE, type ResponseHook } from './engine-proxy.ts';
@@ -68,6 +71,7 @@ import { pathOf, versionOf } from './url.ts';
 /** The dependencies of the routes. */
 export interface DockerRoutesOptions {
   readonly engine: EngineProxy | null;
+  readonly gate: Gate;
   readonly log: Logger;
   readonly events: EventFeed;
   serviceLogs(params: ServiceLogsParams, signal: AbortSignal, caller: Caller): AsyncIterable<ServiceLogBatch>;
@@ -142,7 +146,7 @@ export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptio
       method,
       url,
       handler: async (request, reply) =>
-        send(reply, await handler(swarmOf(request.raw), read(request, reply), options.engine)),
+        send(reply, await handler(swarmOf(request.raw), read(request, reply), engineFor(options, request))),
     });
   }
   for (const [url, list] of listRoutes) {
@@ -154,6 +158,11 @@ export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptio
   addSystemRoutes(app, options, read);
   addNetworkRoutes(app, options, read);
   addLogRoutes(app, options, read);
+}
+
+/** The engine whose objects the caller may see: none, unless it is an admin. */
+function engineFor({ engine, callerOf }: DockerRoutesOptions, { raw }: FastifyRequest): EngineProxy | null {
+  return isPermitted(callerOf(raw), 'engine.read') ? engine : null;
 }
 
 /** The path parameters. An empty ID is a 404. */
@@ -179,7 +188,7 @@ function addSystemRoutes(app: FastifyInstance, options: DockerRoutesOptions, rea
     },
   });
   app.get('/events', async (request, reply) => {
-    const stream = await followEvents(options.events, engine, read(request, reply));
+    const stream = await followEvents(options.events, engineFor(options, request), read(request, reply));
     return flushHeadersEarly(reply).headers(serverHeaders).header('Content-Type', JSON_TYPE).send(stream);
   });
   app.get('/version', async (request, reply) =>
@@ -199,23 +208,27 @@ function flushHeadersEarly(reply: FastifyReply): FastifyReply {
 function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
   const { swarmOf, engine } = options;
   app.get('/networks', async (request, reply) =>
-    sendList(reply, await listNetworks(swarmOf(request.raw), engine, read(request, reply))),
+    sendList(
+      reply,
+      await listNetworks(swarmOf(request.raw), engineFor(options, request), read(request, reply)),
+    ),
   );
   app.get<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
     const parsed = read(request, reply);
     const network = await findNetwork(swarmOf(request.raw), parsed);
     if (network !== null) return send(reply, { status: 200, body: networkToDocker(network) });
     if (engine === null) throw networkNotFound(request.params.id);
-    const host = await hostNetworkForServices(engine, parsed);
+    const host = await hostNetworkForServices(engineFor(options, request), parsed);
     if (host !== null) return send(reply, { status: 200, body: host });
-    return await proxyToEngine(engine, request, reply);
+    if (engineFor(options, request) === null) throw networkNotFound(request.params.id);
+    return await proxyToEngine(options, engine, request, reply);
   });
   app.delete<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
     const { signal, params } = read(request, reply);
     const network = await findNetwork(swarmOf(request.raw), { signal, params });
     if (network !== null) return send(reply, await removeNetwork(swarmOf(request.raw), network, signal));
-    if (engine === null) throw networkNotFound(request.params.id);
-    return await proxyToEngine(engine, request, reply);
+    if (engine === null || engineFor(options, request) === null) throw networkNotFound(request.params.id);
+    return await proxyToEngine(options, engine, request, reply);
   });
   app.post('/networks/create', async (request, reply) => {
     const parsed = read(request, reply);
@@ -228,14 +241,14 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
     ) {
       throw new DockerError(409, `network with name ${id} already exists`);
     }
-    return await proxyToEngine(engine, request, reply);
+    return await proxyToEngine(options, engine, request, reply);
   });
   if (engine === null) return;
   for (const verb of ['connect', 'disconnect'] as const) {
     app.post(`/networks/:id/${verb}`, async (request, reply) => {
       const parsed = read(request, reply);
       const ref = await clusterNetworkRef(swarmOf(request.raw), engine, parsed);
-      if (ref === null) return await proxyToEngine(engine, request, reply);
+      if (ref === null) return await proxyToEngine(options, engine, request, reply);
       return send(
         reply,
         await connectContainer(swarmOf(request.raw), engine, parsed, ref, verb === 'connect'),
@@ -249,16 +262,19 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
       read(request, reply),
       request.url,
     );
-    return response === null ? await proxyToEngine(engine, request, reply) : send(reply, response);
+    return response === null ? await proxyToEngine(options, engine, request, reply) : send(reply, response);
   });
   for (const url of ['/containers/json', '/containers/:container/json']) {
     app.get(url, async (request, reply) => {
       const parsed = read(request, reply);
-      return await proxyToEngine(engine, request, reply, (body) => withClusterNetworks(engine, parsed, body));
+      return await proxyToEngine(options, engine, request, reply, (body) =>
+        withClusterNetworks(engine, parsed, body),
+      );
     });
   }
   app.delete('/containers/:container', async (request, reply) =>
     proxyToEngine(
+      options,
       engine,
       request,
       reply,
@@ -311,12 +327,13 @@ async function* logStream(
 }
 
 /** Adds the catch-all route to the engine. `app` must be its own fastify scope, because this disables body parsing. */
-export function addEngineRoute(app: FastifyInstance, { engine, log }: DockerRoutesOptions): void {
+export function addEngineRoute(app: FastifyInstance, options: DockerRoutesOptions): void {
+  const { engine, log } = options;
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', (_request, _payload, done) => done(null));
   app.setErrorHandler((error, _request, reply) => sendError(reply, error, log));
-  app.all('/*', async (request, reply) => {
-    if (engine !== null) return await proxyToEngine(engine, request, reply);
+  app.all(ENGINE_ROUTE, async (request, reply) => {
+    if (engine !== null) return await proxyToEngine(options, engine, request, reply);
     versionOf(request.originalUrl);
     const path = pathOf(request.url);
     const missing = missingObject(request.method, path);
@@ -343,11 +360,13 @@ export function isEnginePath(path: string): boolean {
 }
 
 async function proxyToEngine(
+  { gate }: DockerRoutesOptions,
   engine: EngineProxy,
   request: FastifyRequest,
   reply: FastifyReply,
   hook?: ResponseHook,
 ): Promise<FastifyReply> {
+  await gate.admitToEngine(request.raw);
   const version = versionOf(request.originalUrl);
   const body = Buffer.isBuffer(request.body) ? request.body : request.raw;
   reply.hijack();

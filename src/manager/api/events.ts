@@ -4,7 +4,7 @@
  */
 import type { ClusterEvent } from '../../model/api.ts';
 import { volumeName } from '../../model/placement/local-volumes.ts';
-import type { ClusterNode, Service, VolumeLocation } from '../../model/objects.ts';
+import { type ClusterNode, type Service, STACK_LABEL, type VolumeLocation } from '../../model/objects.ts';
 import type { Change } from '../state/actions.ts';
 
 type Difference = readonly [name: string, before: string | undefined, after: string | undefined];
@@ -31,7 +31,14 @@ function eventOf(change: Change, nowMs: number): ClusterEvent | null {
   const object = change.after ?? change.before;
   if (object === null) return null;
   const name = 'description' in object ? object.description.hostname : object.spec.name;
-  const base = { kind: table, id, name, atMs: change.after?.meta.updatedAt ?? nowMs };
+  const stack = table === 'node' ? undefined : object.spec.labels[STACK_LABEL];
+  const base = {
+    kind: table,
+    id,
+    name,
+    ...(stack === undefined ? {} : { stack }),
+    atMs: change.after?.meta.updatedAt ?? nowMs,
+  };
   if (table === 'service') return serviceEvent(change.before, change.after, base);
   if (change.before === null) return { ...base, action: 'create', attributes: {} };
   if (change.after === null) return { ...base, action: 'remove', attributes: {} };

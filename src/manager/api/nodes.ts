@@ -1,6 +1,7 @@
 /** API methods of nodes and of the cluster. They run on the leader. */
 import { isDeepStrictEqual } from 'node:util';
 import { SwarmdError } from '../../base/errors.ts';
+import { authorize } from '../../model/access/permissions.ts';
 import type { ApiParams, ApiResult, ClusterView, NodeView, RemovedNode } from '../../model/api.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { type Cluster, type ClusterNode, isNodeUp } from '../../model/objects.ts';
@@ -38,6 +39,7 @@ export async function updateNode(
 ): Promise<NodeView> {
   const node = findNode(context.view, params.ref);
   const spec = required(parseNodeSpec(params.spec));
+  if (spec.role !== node.spec.role) authorize(context.caller, 'node.set-role');
   if (params.version !== node.meta.version) {
     throw outOfSequence('node', node.description.hostname, params.version, node.meta.version);
   }

@@ -1,13 +1,13 @@
 /** The one table of who may do what. An operation without an entry is denied. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiMethod } from '../api.ts';
-import { type Caller, includesRole, type Role } from './caller.ts';
+import { type Authority, type Caller, includesRole, type Role } from './caller.ts';
 
 /** `change` and `reveal` are audited. `reveal` returns something secret, or opens a way to it. */
 export type Effect = 'read' | 'change' | 'reveal';
 
-/** The least role that may do it, and what it does. */
-export type Permission = readonly [Role, Effect];
+/** The least role that may do it, what it does, and whether it is closed to callers with stack patterns. */
+export type Permission = readonly [least: Role, effect: Effect, reach?: 'all stacks'];
 
 const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   info: ['viewer', 'read'],
@@ -98,6 +98,16 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
 const otherPermissions = {
   'service.logs': ['viewer', 'read'],
   'task.channel': ['deployer', 'reveal'],
+  /** A `node.update` that promotes or demotes. A manager holds every secret. */
+  'node.set-role': ['admin', 'change'],
+  openapi: ['viewer', 'read'],
+  metrics: ['viewer', 'read', 'all stacks'],
+  'docker.events': ['viewer', 'read'],
+
+  'engine.registry': ['deployer', 'read'],
+  'engine.read': ['admin', 'read'],
+  'engine.change': ['admin', 'change'],
+  'engine.reveal': ['admin', 'reveal'],
 } as const satisfies Readonly<Record<string, Permission>>;
 
 export type Operation = ApiMethod | keyof typeof otherPermissions;
@@ -107,10 +117,36 @@ export const permissions: Readonly<Record<Operation, Permission>> = {
   ...otherPermissions,
 };
 
+export function isOperation(name: string): name is Operation {
+  return Object.hasOwn(permissions, name);
+}
+
+/** Whether the role may do the operation. The objects that it names must be in scope too. */
+export function isPermitted({ role, stacks }: Authority, operation: string): boolean {
+  if (!isOperation(operation)) return false;
+  const [least, , reach] = permissions[operation];
+  return includesRole(role, least) && (reach === undefined || stacks === null);
+}
+
+/** A client chooses the names that a denial quotes. */
+const QUOTED_LENGTH_MAX = 200;
+
+/** Why the caller may not do the operation; null if it may. `request` is what an engine was to be asked. */
+export function denialOf(caller: Caller, operation: string, request?: string): SwarmdError | null {
+  if (isPermitted(caller, operation)) return null;
+  const action = request === undefined ? `call ${operation}` : `use the node's engine (${request})`;
+  const text = `${caller.name} (${caller.role}) may not ${action.slice(0, QUOTED_LENGTH_MAX)}`;
+  return new SwarmdError('PERMISSION_DENIED', `${text}: ${needOf(caller, operation)}`);
+}
+
+function needOf({ role }: Authority, operation: string): string {
+  if (!isOperation(operation)) return 'no role may call it';
+  const [least] = permissions[operation];
+  return includesRole(role, least) ? 'it needs access to all stacks' : `it needs the role ${least}`;
+}
+
 /** Throws PERMISSION_DENIED unless the caller's role may do the operation. */
-export function authorize({ name, role }: Caller, operation: string): void {
-  const least = Object.hasOwn(permissions, operation) ? permissions[operation as Operation][0] : null;
-  if (least !== null && includesRole(role, least)) return;
-  const need = least === null ? 'no role may call it' : `it needs the role ${least}`;
-  throw new SwarmdError('PERMISSION_DENIED', `${name} (${role}) may not call ${operation}: ${need}`);
+export function authorize(caller: Caller, operation: string): void {
+  const denial = denialOf(caller, operation);
+  if (denial !== null) throw denial;
 }

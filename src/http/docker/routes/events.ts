@@ -1,5 +1,7 @@
 /** `/events`: streams cluster events merged with those of the node's engine. */
 import { Readable } from 'node:stream';
+import { type Caller, isInScope } from '../../../model/access/caller.ts';
+import { isPermitted } from '../../../model/access/permissions.ts';
 import type { ClusterEvent } from '../../../model/api.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError } from '../errors.ts';
@@ -22,7 +24,7 @@ export async function followEvents(
   engine: EngineProxy | null,
   request: DockerRequest,
 ): Promise<Readable> {
-  const { query, signal } = request;
+  const { query, signal, caller } = request;
   const filters = parseFilters(param(query, 'filters'), filterKeys);
   const sinceMs = timeOf(param(query, 'since'));
   const untilMs = timeOf(param(query, 'until'));
@@ -30,7 +32,7 @@ export async function followEvents(
     throw new DockerError(400, '`since` time cannot be after `until` time');
   }
   const isSelected = ({ event }: SerializedEvent): boolean =>
-    matches(event, filters) && (untilMs === null || event.atMs <= untilMs);
+    isVisible(caller, event) && matches(event, filters) && (untilMs === null || event.atMs <= untilMs);
   const stream = new Readable({ read() {} });
   const push = (lines: Buffer): void => {
     stream.push(lines);
@@ -46,6 +48,10 @@ export async function followEvents(
   // Not awaited: the client must get the headers and past events without waiting for new ones.
   void Promise.all(sources).then(() => stream.push(null));
   return stream;
+}
+
+function isVisible(caller: Caller, { kind, stack }: ClusterEvent): boolean {
+  return isPermitted(caller, `${kind}.list`) && (kind === 'node' || isInScope(caller, stack));
 }
 
 interface Span {

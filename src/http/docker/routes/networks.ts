@@ -149,10 +149,12 @@ export async function findNetwork(
 
 /** `docker service create --network host` looks for `host` in swarm scope before the cluster has an object for it. */
 export async function hostNetworkForServices(
-  engine: EngineProxy,
+  engine: EngineProxy | null,
   { params, query, version, signal }: DockerRequest,
 ): Promise<object | null> {
   if (params['id'] !== HOST || param(query, 'scope') !== 'swarm') return null;
+  // The engine's own description lists the node's containers.
+  if (engine === null) return { Name: HOST, Id: HOST, Scope: 'swarm', Driver: HOST };
   const network = (await engine.json(`/networks/${HOST}`, version, signal)) as object | null;
   return network === null ? null : { ...network, Scope: 'swarm' };
 }

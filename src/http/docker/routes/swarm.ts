@@ -1,5 +1,6 @@
 /** The `/swarm` routes: the cluster, its settings and its tokens. */
 import { SwarmdError } from '../../../base/errors.ts';
+import { isPermitted } from '../../../model/access/permissions.ts';
 import type { ClusterView } from '../../../model/api.ts';
 import { DATA_PATH_PORT, defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ClusterSpec } from '../../../model/spec.ts';
@@ -132,9 +133,14 @@ export function clusterToDocker(cluster: ClusterView): object {
   };
 }
 
-export async function inspectSwarm(swarm: SwarmCalls, { signal }: DockerRequest): Promise<DockerResponse> {
+export async function inspectSwarm(
+  swarm: SwarmCalls,
+  { signal, caller }: DockerRequest,
+): Promise<DockerResponse> {
   const cluster = await swarm.call('cluster.inspect', {}, signal);
-  const tokens = await swarm.call('cluster.tokens', { rotate: null }, signal);
+  const tokens = isPermitted(caller, 'cluster.tokens')
+    ? await swarm.call('cluster.tokens', { rotate: null }, signal)
+    : { worker: '', manager: '' };
   const JoinTokens = { Worker: tokens.worker, Manager: tokens.manager };
   return { status: 200, body: { ...clusterToDocker(cluster), JoinTokens } };
 }

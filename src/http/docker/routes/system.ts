@@ -3,6 +3,7 @@
  */
 import { arch, availableParallelism, hostname, platform, release, totalmem } from 'node:os';
 import { SwarmdError } from '../../../base/errors.ts';
+import { isPermitted } from '../../../model/access/permissions.ts';
 import type { InfoView } from '../../../model/api.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
 import {
@@ -156,7 +157,27 @@ export async function info(
     engine?.json('/info', request.version, signal) ?? null,
     swarmInfo(swarm, own, signal),
   ]);
-  return { status: 200, body: { ...((engineInfo as object | null) ?? machineInfo(own)), Swarm } };
+  const all = (engineInfo as object | null) ?? machineInfo(own);
+  const shown = isPermitted(request.caller, 'engine.read')
+    ? all
+    : { ...machineInfo(own), ...publicInfo(all), DockerRootDir: '' };
+  return { status: 200, body: { ...shown, Swarm } };
+}
+
+/** What the description of the node has too, and the default registry, which `docker login` asks for. */
+const publicFields = [
+  'Name',
+  'ServerVersion',
+  'OSType',
+  'Architecture',
+  'NCPU',
+  'MemTotal',
+  'IndexServerAddress',
+];
+
+/** The rest tells of the host: its containers, paths, mirrors, and proxies with their passwords. */
+function publicInfo(all: object): object {
+  return Object.fromEntries(Object.entries(all).filter(([name]) => publicFields.includes(name)));
 }
 
 async function swarmInfo(swarm: SwarmCalls, own: InfoView, signal: AbortSignal): Promise<object> {
