@@ -31,9 +31,11 @@ import type {
 } from './spec.ts';
 import type { RevisionPart, Stack, StagedChunk, StoredRevision } from './stack/objects.ts';
 import type { DependencyStatus } from './status/dependency-status.ts';
+import type { NodeState, NodeStatus } from './status/node-status.ts';
+import type { TaskOrigin } from './status/task-origin.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
 
-export type { Meta };
+export type { Meta, NodeState, NodeStatus };
 
 /** The cluster itself: one object, written at init. */
 export interface Cluster {
@@ -135,22 +137,6 @@ export interface NodeDescription {
   readonly goneContainers?: readonly string[];
   /** Digest of the root that signed the node's certificate, as in join tokens. */
   readonly certificateAuthority?: string;
-}
-
-/**
- * `unknown`: it never had a session. `disconnected`: its daemon is restarting; it keeps its tasks and gets no new ones.
- */
-export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected';
-
-export interface NodeStatus {
-  readonly state: NodeState;
-  /** When the node entered this state, by the leader's clock. If absent, use `meta.updatedAt`. */
-  readonly since?: number;
-  /** `Restored`: the cluster was restored from a snapshot and has not heard from the node since. */
-  readonly reason?: 'Restored';
-  readonly message: string;
-  /** Address of the node as other nodes reach it (no port). */
-  readonly address: string;
 }
 
 export interface NetworkAttachment {
@@ -360,6 +346,8 @@ export interface Task {
   readonly movedFrom?: TaskId;
   /** Set on a task created by the updater. */
   readonly update?: TaskUpdateMark;
+  /** Set on a replacement whose cause no other field shows. */
+  readonly origin?: TaskOrigin;
 }
 
 export interface Network {

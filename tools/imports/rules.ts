@@ -129,6 +129,7 @@ export const importRules: readonly ImportRule[] = [
   },
   { files: ['manager/follow/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/images/{plan,records}.ts'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
+  { files: ['manager/events/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/state/**'], mayImport: LEAVES, pure: true },
   { files: NODE_PARTS, mayImport: [...LEAVES, 'rpc/**', 'system/**'], mayImportTypes: NODE_PARTS },
   {

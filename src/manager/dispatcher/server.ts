@@ -15,6 +15,7 @@ import { idleTimeoutMs } from '../../model/session/liveness.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../model/objects.ts';
+import { type DownReason, RESTARTING_MESSAGE } from '../../model/status/node-status.ts';
 import type { HeartbeatResponse, ManagerPeer, SessionRequest } from '../../model/session/messages.ts';
 import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
@@ -310,7 +311,7 @@ export class DispatcherServer {
       if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
       this.#core.restarts(nodeId, clock.monotonicMs());
       log.info('node is restarting', { node: nodeId });
-      await this.#setState(nodeId, 'disconnected', 'its daemon restarts');
+      await this.#setState(nodeId, 'disconnected', RESTARTING_MESSAGE);
     });
     return null;
   }
@@ -347,11 +348,11 @@ export class DispatcherServer {
     );
   }
 
-  #setState(nodeId: NodeId, state: NodeState, message: string): Promise<void> {
+  #setState(nodeId: NodeId, state: NodeState, message: string, why: DownReason = {}): Promise<void> {
     const change = (node: ClusterNode): ClusterNode | null => {
       if (node.status.state === state) return null;
       const nowMs = this.#dependencies.clock.nowMs();
-      return { ...node, status: statusOf(node, state, message, node.status.address, nowMs) };
+      return { ...node, status: { ...statusOf(node, state, message, node.status.address, nowMs), ...why } };
     };
     return this.#nodes.update(nodeId, change, this.#abort.signal);
   }
@@ -392,16 +393,18 @@ export class DispatcherServer {
   }
 
   #expire(): void {
-    for (const nodeId of this.#core.expire(this.#dependencies.clock.monotonicMs())) {
+    const nowMs = this.#dependencies.clock.monotonicMs();
+    for (const nodeId of this.#core.expire(nowMs)) {
+      const silentMs = this.#core.silenceMs(nodeId, nowMs);
       this.#end(nodeId, null);
-      void this.#nodes.serially(nodeId, () => this.#markDown(nodeId));
+      void this.#nodes.serially(nodeId, () => this.#markDown(nodeId, silentMs));
       this.#flushSoon();
     }
     this.#arm();
   }
 
   /** Never rejects: if the write fails, the node expires again. */
-  async #markDown(nodeId: NodeId): Promise<void> {
+  async #markDown(nodeId: NodeId, silentMs: number): Promise<void> {
     const { clock, log, store, ownNode } = this.#dependencies;
     const node = store.get('node', nodeId);
     // The node reconnected or was removed while this write was queued.
@@ -414,12 +417,10 @@ export class DispatcherServer {
         return;
       }
       log.warn('node is down: heartbeats missed', { node: nodeId });
-      const isLate = node.status.state === 'disconnected';
-      await this.#setState(
-        nodeId,
-        'down',
-        isLate ? 'its daemon is not back from a restart' : 'heartbeat failure',
-      );
+      if (node.status.state === 'disconnected') {
+        const why = { reason: 'RestartOverdue', silentMs } as const;
+        await this.#setState(nodeId, 'down', 'its daemon is not back from a restart', why);
+      } else await this.#setState(nodeId, 'down', 'heartbeat failure', { silentMs });
     } catch (error) {
       if (this.#abort.signal.aborted) return;
       log.warn('failed to mark node down', { node: nodeId, error: errorMessage(error) });

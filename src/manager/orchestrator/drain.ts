@@ -9,6 +9,7 @@ import type { StateView } from '../state/view.ts';
 import { isDue } from './deadline.ts';
 import { createTask, type PlanBuilder, raiseDesired, wakeBy } from './plan-builder.ts';
 import { isFenced } from './fencing.ts';
+import { originOf } from './origins.ts';
 import { mayRestart, restartCause, superviseSlot } from './restart.ts';
 import { isUp } from './slots.ts';
 import { newTask } from './task-factory.ts';
@@ -40,7 +41,8 @@ export function drainSlot(
   if (successor === undefined) {
     const restarts =
       leaving.specVersion === releasedTemplate(service).specVersion ? leaving.restarts : undefined;
-    const request = { slot: leaving.slot, nodeId: '', desiredState: 'running' } as const;
+    const origin = originOf(builder, view, service, leaving, { kind: 'node-drained' });
+    const request = { slot: leaving.slot, nodeId: '', desiredState: 'running', ...origin } as const;
     createTask(
       builder,
       newTask(service, restarts === undefined ? request : { ...request, restarts }, builder.context),

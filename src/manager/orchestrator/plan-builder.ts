@@ -14,10 +14,12 @@ export interface PlanBuilder {
   /** The service or node being planned; '' if none. */
   subject: ServiceId | NodeId | '';
   readonly wakes: Map<string, number>;
+  /** The length of each service's streak of failures, with those that this plan has counted. */
+  readonly failures: Map<ServiceId, number>;
 }
 
 export function newPlanBuilder(context: PlanContext): PlanBuilder {
-  return { context, actions: [], notes: [], subject: '', wakes: new Map() };
+  return { context, actions: [], notes: [], subject: '', wakes: new Map(), failures: new Map() };
 }
 
 export function finishPlan({ actions, notes, wakes }: PlanBuilder): Plan {

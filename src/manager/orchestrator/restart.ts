@@ -30,6 +30,7 @@ import {
 } from './plan-builder.ts';
 import { fenceMs, isFenced, lostSince } from './fencing.ts';
 import { isDrained, isLost } from './node-fit.ts';
+import { originOf, replacementReason } from './origins.ts';
 import { isStopped } from './slots.ts';
 import { newTask } from './task-factory.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
@@ -137,6 +138,7 @@ function replacement(
       desiredState: waits ? 'ready' : runningState(service),
       ...(waits ? { delayedStart: { notBefore, afterTask: before?.id ?? task.id } } : {}),
       ...(restarts === undefined ? {} : { restarts }),
+      ...originOf(builder, view, service, task, replacementReason(view, task)),
     },
     context,
   );

@@ -2,6 +2,7 @@
 import { newId, type NodeId, type TaskId } from '../../model/ids.ts';
 import type { RestartHistory, Service, Task, TaskStatus, TaskUpdateMark } from '../../model/objects.ts';
 import { holdsNewTasks, releasedTemplate } from '../../model/status/dependency-status.ts';
+import type { TaskOrigin } from '../../model/status/task-origin.ts';
 import { AWAITS_DEPENDENCIES_MESSAGE } from '../../model/status/texts.ts';
 import type { DesiredState } from '../../model/task-state.ts';
 import type { PlanContext } from '../state/planner.ts';
@@ -17,6 +18,7 @@ export interface TaskRequest {
   readonly update?: TaskUpdateMark;
   /** The task that this one replaces in a rebalancing move. */
   readonly movedFrom?: TaskId;
+  readonly origin?: TaskOrigin;
 }
 
 /** A task in state NEW, stamped with the plan's time. */

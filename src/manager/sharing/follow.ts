@@ -5,6 +5,8 @@
 import type { Service, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
+import type { OriginReason } from '../../model/status/task-origin.ts';
+import { originOf } from '../orchestrator/origins.ts';
 import {
   createTask,
   eachService,
@@ -33,39 +35,48 @@ export function planFollowing(view: StateView, context: PlanContext): Plan {
   }
   // A whole chain is replaced in one plan, so that its end does not hold the group on its old node.
   for (const service of sharers) for (const sharer of index.sharersOf(service.spec.name)) sharers.add(sharer);
-  const isStale = staleCheck(view);
+  const lostProvider = providerCheck(view);
   for (const service of sharers) {
     for (const slot of slotsOf(view, service)) {
       const live = slot.tasks.filter(isLive);
-      const stale = live.filter(isStale);
-      if (stale.length === live.length && live.length > 0) replaceTasks(builder, service, live);
+      const stale = live.filter((task) => lostProvider(task) !== null);
+      const provider = stale[0] === undefined ? null : lostProvider(stale[0]);
+      if (provider !== null && stale.length === live.length)
+        replaceTasks(builder, view, service, live, { kind: 'provider', service: provider });
       else for (const task of stale) raiseDesired(builder, task, 'shutdown');
     }
   }
   return finishPlan(builder);
 }
 
-function staleCheck(view: StateView): (task: Task) => boolean {
+/** Returns a function that names a service whose task the given one can no longer use; null if there is none. */
+function providerCheck(view: StateView): (task: Task) => string | null {
   const groups = new Groups(view);
-  const known = new Map<Task, boolean>();
-  const isStale = (task: Task): boolean => {
-    const result =
-      known.get(task) ??
-      (task.providers ?? []).some(({ service, taskId }) => {
-        const member = groups.providerOf(task, service, task.nodeId);
-        const bound = member?.tasks.find(({ id }) => id === taskId);
-        if (member === undefined || bound === undefined) return true;
-        // During a start-first update, the old task serves until the new one is up.
-        return isLive(bound) ? isStale(bound) : usableTask(task, member) !== bound;
-      });
-    known.set(task, result);
-    return result;
+  const known = new Map<Task, string | null>();
+  const lostProvider = (task: Task): string | null => {
+    const result = known.get(task);
+    if (result !== undefined) return result;
+    const lost = task.providers?.find(({ service, taskId }) => {
+      const member = groups.providerOf(task, service, task.nodeId);
+      const bound = member?.tasks.find(({ id }) => id === taskId);
+      if (member === undefined || bound === undefined) return true;
+      // During a start-first update, the old task serves until the new one is up.
+      return isLive(bound) ? lostProvider(bound) !== null : usableTask(task, member) !== bound;
+    });
+    known.set(task, lost?.service ?? null);
+    return lost?.service ?? null;
   };
-  return isStale;
+  return lostProvider;
 }
 
 /** Stops the tasks of one slot, oldest first in `tasks`, and creates one that starts when they have stopped. */
-export function replaceTasks(builder: PlanBuilder, service: Service, tasks: readonly Task[]): void {
+export function replaceTasks(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  tasks: readonly Task[],
+  reason: OriginReason,
+): void {
   const last = tasks.at(-1) as Task;
   const before = tasks.find(({ status }) => status.state === 'running') ?? last;
   // A task that never started passes on what it was waiting for.
@@ -81,6 +92,7 @@ export function replaceTasks(builder: PlanBuilder, service: Service, tasks: read
     ...(isSameSpec && last.update !== undefined && last.update.runningAt === undefined
       ? { update: { startedAt: last.update.startedAt } }
       : {}),
+    ...originOf(builder, view, service, last, reason),
   } as const;
   createTask(builder, newTask(service, request, builder.context));
   for (const task of tasks) raiseDesired(builder, task, 'shutdown');

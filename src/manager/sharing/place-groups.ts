@@ -101,7 +101,9 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
   for (const { member } of candidates) {
     const { service, tasks, current } = member;
     if (current === undefined || current.nodeId === '' || current.nodeId === home.node.id) continue;
-    replaceTasks(builder, service, isLive(current) ? tasks.filter(isLive) : [current]);
+    replaceTasks(builder, run.view, service, isLive(current) ? tasks.filter(isLive) : [current], {
+      kind: 'group',
+    });
   }
   // The replacements are placed with the rest in the next iteration.
   if (builder.actions.length > 0) placer.add(builder.actions);

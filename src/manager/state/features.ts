@@ -4,6 +4,7 @@ import type { Service } from '../../model/objects.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { DEPENDENCIES_LEVEL } from '../../model/stack/dependencies.ts';
 import { CONTAINER_SETTINGS_LEVEL, newerTaskSettings } from '../../model/placement/worker-requirements.ts';
+import { TASK_ORIGIN_LEVEL } from '../../model/status/task-origin.ts';
 import type { Action } from './actions.ts';
 import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 
@@ -38,6 +39,12 @@ export const features: readonly Feature[] = [
   ...newerTaskSettings.map(([name, isUsed]) =>
     serviceFeature(name, CONTAINER_SETTINGS_LEVEL, ({ task }) => isUsed(task)),
   ),
+  {
+    name: 'the origin of a task',
+    level: TASK_ORIGIN_LEVEL,
+    isUsedBy: (action) =>
+      action.kind === 'create' && action.table === 'task' && action.object.origin !== undefined,
+  },
   {
     name: 'a dot in the name of a service or network',
     level: 3,

@@ -33,6 +33,7 @@ const taskMembers = [
   'movedFrom',
   'update',
   'providers',
+  'origin',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

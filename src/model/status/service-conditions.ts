@@ -24,7 +24,7 @@ export const GRACE_PERIOD_MS = 60_000;
 /** How long a completed rollback is reported. */
 const ROLLBACK_WINDOW_MS = 24 * 3_600_000;
 /** Failures within the window that count as repeated. */
-const REPEATED_FAILURES = 2;
+export const REPEATED_FAILURES = 2;
 
 /** A service's tasks, classified. */
 interface Evidence {

@@ -80,6 +80,15 @@ export function isNodeChangedError(error: string): boolean {
   return error.startsWith(NODE_CHANGED);
 }
 
+/** The error of a task between the exit of its container and the engine's report of the outcome. */
+export const EXIT_UNCONFIRMED = 'its container has exited; waiting for the engine to report the exit code';
+
+/** The exit code and the reason, such as `out of memory`, in a failed task's error; null if it names no exit. */
+export function exitIn(error: string): { readonly code: number; readonly reason: string } | null {
+  const match = /^task: non-zero exit \((-?\d+)\)(?:: (.*))?$/s.exec(error);
+  return match === null ? null : { code: Number(match[1]), reason: match[2] ?? '' };
+}
+
 /** The status of a task that reports progress within a state, such as an image pull. */
 export function progressText(state: TaskState, progress: string): string {
   return `${state}: ${progress}`;

@@ -11,7 +11,7 @@ import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
 import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
-import { progressText } from '../../model/status/texts.ts';
+import { EXIT_UNCONFIRMED, progressText } from '../../model/status/texts.ts';
 import {
   DRAIN_MS,
   UNROUTED_WAIT_MS,
@@ -28,9 +28,6 @@ import { waitingForOthers } from './sharing.ts';
 
 /** The error of a task that was stopped on a partition, as its service requires. */
 export const PARTITIONED_VERDICT = 'the node lost all managers';
-
-/** The error of a task between the exit of its container and the engine's report of the outcome. */
-export const EXIT_UNCONFIRMED = 'its container has exited; waiting for the engine to report the exit code';
 
 export function initialWorkerState(): WorkerState {
   return { tasks: new Map(), complete: false, leaving: false, sequence: 0 };

@@ -69,6 +69,9 @@ export class DispatcherCore {
   readonly #due = new Set<NodeId>();
   /** Nodes expected to open a session, with the end of their grace period. */
   readonly #awaited = new Map<NodeId, number>();
+  readonly #startedMs: number;
+  /** When each node whose session ended under this leader was last heard from. */
+  readonly #lastSeen = new Map<NodeId, number>();
   /** No node expires before this time. */
   #graceUntilMs = 0;
   #heartbeatMs: number;
@@ -97,6 +100,7 @@ export class DispatcherCore {
     this.#heartbeatMs = options.heartbeatMs;
     this.#heartbeatsPerSecond = options.heartbeatsPerSecond;
     this.#ownNode = options.ownNode;
+    this.#startedMs = options.nowMs;
     const nodes = [...view.all('node')].filter(({ status }) => status.state !== 'down');
     this.#managers = [...view.all('node')].filter(({ manager }) => manager !== undefined).length;
     for (const node of nodes) {
@@ -284,6 +288,7 @@ export class DispatcherCore {
   /** Ends a restarting daemon's session and awaits its return. Its routes stay, so withdrawals wait too. */
   restarts(nodeId: NodeId, nowMs: number): void {
     this.#sessions.delete(nodeId);
+    this.#lastSeen.set(nodeId, nowMs);
     this.#awaited.set(nodeId, nowMs + this.#heartbeatMs * RESTART_PERIODS_MAX);
   }
 
@@ -298,8 +303,17 @@ export class DispatcherCore {
       if (!this.#awaited.has(session.nodeId) && nowMs >= this.#expiryOf(session)) gone.push(session.nodeId);
     }
     for (const [nodeId, until] of this.#awaited) if (nowMs >= until) gone.push(nodeId);
-    for (const nodeId of gone) this.#forget(nodeId);
+    for (const nodeId of gone) {
+      const seenMs = this.#sessions.get(nodeId)?.liveness.lastSeenMs ?? this.#lastSeen.get(nodeId);
+      this.#forget(nodeId);
+      if (seenMs !== undefined) this.#lastSeen.set(nodeId, seenMs);
+    }
     return gone;
+  }
+
+  /** How long this leader has not heard from an expired node. */
+  silenceMs(nodeId: NodeId, nowMs: number): number {
+    return Math.round(nowMs - (this.#lastSeen.get(nodeId) ?? this.#startedMs));
   }
 
   /** Extends heartbeat deadlines after this process stalled for `pausedMs`. */
@@ -424,6 +438,7 @@ export class DispatcherCore {
   }
 
   #forget(nodeId: NodeId): void {
+    this.#lastSeen.delete(nodeId);
     this.#sessions.delete(nodeId);
     this.#awaited.delete(nodeId);
     this.#release(this.#withdrawals.leave(nodeId));

@@ -5,7 +5,8 @@ import { ManualClock } from '../../../../../src/base/clock.ts';
 import type { TaskId } from '../../../../../src/model/ids.ts';
 import type { ContainerStatus, TaskStatus } from '../../../../../src/model/objects.ts';
 import type { Observation, WorkerEvent } from '../../../../../src/worker/core/local-task.ts';
-import { EXIT_UNCONFIRMED, initialWorkerState, reconcile } from '../../../../../src/worker/core/reconcile.ts';
+import { EXIT_UNCONFIRMED } from '../../../../../src/model/status/texts.ts';
+import { initialWorkerState, reconcile } from '../../../../../src/worker/core/reconcile.ts';
 import {
   DockerLiveness,
   hasProcess,

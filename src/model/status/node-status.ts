@@ -1,0 +1,30 @@
+/** The status of a node, which the dispatcher writes. */
+
+/**
+ * `unknown`: it never had a session. `disconnected`: its daemon is restarting; it keeps its tasks and gets no new ones.
+ */
+export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected';
+
+/** Why a node is down. Older leaders record neither field. */
+export interface DownReason {
+  /**
+   * - `Restored`: the cluster was restored from a snapshot and has not heard from the node since.
+   * - `Left`: the node announced that it leaves the cluster.
+   * - `RestartOverdue`: its daemon announced a restart, and is not back.
+   */
+  readonly reason?: 'Restored' | 'Left' | 'RestartOverdue';
+  /** How long the leader had not heard from the node. A new leader counts from its election. */
+  readonly silentMs?: number;
+}
+
+export interface NodeStatus extends DownReason {
+  readonly state: NodeState;
+  /** When the node entered this state, by the leader's clock. If absent, use `meta.updatedAt`. */
+  readonly since?: number;
+  readonly message: string;
+  /** Address of the node as other nodes reach it (no port). */
+  readonly address: string;
+}
+
+/** The status message of a node whose daemon announced a restart. It is a stored format. */
+export const RESTARTING_MESSAGE = 'its daemon restarts';

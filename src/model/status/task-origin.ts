@@ -1,0 +1,34 @@
+/** Why a task was created in the place of another. The planner records it, because the other task may soon be deleted. */
+import type { NodeId, TaskId } from '../ids.ts';
+import type { TaskState } from '../task-state.ts';
+import type { DownReason } from './node-status.ts';
+
+/** The feature level of `Task.origin`, which older managers would drop from their snapshots. */
+export const TASK_ORIGIN_LEVEL = 4;
+
+export type OriginReason =
+  /** The task ended without being asked to. `error` is shortened. */
+  | { readonly kind: 'ended'; readonly state: TaskState; readonly error: string }
+  | ({ readonly kind: 'node-down' } & DownReason)
+  | { readonly kind: 'node-drained' | 'node-removed' }
+  /** The task of `service`, whose namespaces or volumes it used, was replaced. */
+  | { readonly kind: 'provider'; readonly service: string }
+  /** The services that share with each other had to move to another node together. */
+  | { readonly kind: 'group' };
+
+/** The failures of one version of a service, each within `FAILURE_WINDOW_MS` of the one before. */
+export interface FailureStreak {
+  readonly count: number;
+  /** The time of the last one, by the leader's wall clock. */
+  readonly lastAt: number;
+}
+
+export type TaskOrigin = OriginReason & {
+  /** The replaced task, and its node ('' if it had none). */
+  readonly taskId: TaskId;
+  readonly nodeId: NodeId | '';
+  /** Passed on from task to task, so that it does not depend on the task history. */
+  readonly failures?: FailureStreak;
+  /** Set on the one task whose creation made the streak a crash loop. */
+  readonly beginsCrashLoop?: true;
+};
