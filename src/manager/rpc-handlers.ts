@@ -121,6 +121,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
         });
       },
       [OWN_CONTAINERS_METHOD]: (params, context) => {
+        manager.blocked.rejectIfBlocked(context.connection.peer);
         const { method, params: inner } = ownContainersCall(context.connection.peer, params);
         return manager.call(method, inner, context.signal);
       },

@@ -27,7 +27,7 @@ export async function taskStats(
         const byId = new Map(nodeTasks.map((task) => [task.id, task]));
         for (const { taskId, ...use } of await requestStats(context, nodeId, [...byId.keys()], signal)) {
           const task = byId.get(taskId);
-          if (task !== undefined) tasks.push({ ...originOf(view, task), ...use });
+          if (task !== undefined) tasks.push({ ...use, ...originOf(view, task) });
         }
       } catch (error) {
         const hostname = view.get('node', nodeId)?.description.hostname ?? nodeId;
@@ -52,7 +52,10 @@ function tasksOf({ view }: NodeApiContext, ref: string | null): readonly Task[] 
   }
 }
 
-/** Requests the usage of one node's tasks, omitting those that have ended. Throws if the node does not respond. */
+/**
+ * Requests the usage of one node's tasks, omitting those that have ended and any that the node adds. Throws if the node
+ * does not respond.
+ */
 export async function requestStats(
   { connectionOf }: Pick<NodeApiContext, 'connectionOf'>,
   nodeId: NodeId,
@@ -62,5 +65,7 @@ export async function requestStats(
   const connection = connectionOf(nodeId);
   if (connection === null) throw new Error('the node is not connected');
   const options = { signal, timeoutMs: STATS_TIMEOUT_MS };
-  return (await connection.call('worker.stats', taskIds, options)) as readonly TaskStats[];
+  const stats = (await connection.call('worker.stats', taskIds, options)) as readonly TaskStats[];
+  const unanswered = new Set(taskIds);
+  return stats.filter(({ taskId }) => unanswered.delete(taskId));
 }

@@ -17,6 +17,7 @@ import type { NodeId } from '../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../model/objects.ts';
 import { type DownReason, RESTARTING_MESSAGE } from '../../model/status/node-status.ts';
 import type { HeartbeatResponse, ManagerPeer, SessionRequest } from '../../model/session/messages.ts';
+import { compareTaskStates } from '../../model/task-state.ts';
 import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
 import { rejectDuplicate } from '../membership/node-claims.ts';
@@ -297,8 +298,11 @@ export class DispatcherServer {
     const nodeId = requirePeer(context);
     if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
     const { store } = this.#dependencies;
-    // Every replica would skip reports about other nodes' tasks, so keep them out of the log.
-    const actions = parseReports(nodeId, params).filter(({ id }) => store.get('task', id)?.nodeId === nodeId);
+    const actions = parseReports(nodeId, params).filter(({ id }) => {
+      const task = store.get('task', id);
+      // A global service's task names its node before the scheduler admits it. A report must not skip that step.
+      return task?.nodeId === nodeId && compareTaskStates(task.status.state, 'assigned') >= 0;
+    });
     if (actions.length > 0) await this.#reports.commit(actions);
     return null;
   }

@@ -7,6 +7,7 @@
  */
 import { endpointNames } from '../../../model/network/endpoint-names.ts';
 import { containersOn, withPeers } from '../../../model/network/peers.ts';
+import { registryOf } from '../../../model/image-reference.ts';
 import { containersOf } from '../../../model/pod.ts';
 import { recordPorts } from '../../../model/network/port-addresses.ts';
 import { compareTaskStates, taskStateRank } from '../../../model/task-state.ts';
@@ -170,11 +171,28 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
 /** Sensitive items: sent only to nodes with a task that uses them, and kept there in memory. */
 type FileKind = 'secret' | 'config' | 'credential';
 
+/** What a node gets of a secret, config or credential. */
+interface SentFile {
+  readonly version: number;
+  /** Of a credential: the registries that the node's tasks pull from. It also has those of the service's earlier images. */
+  readonly registries?: readonly string[];
+}
+
+/** By `kind/id`. */
+export type SentFiles = ReadonlyMap<string, SentFile>;
+
 /** The assignment item of a secret, config or credential; null if it was deleted. */
-function fileItem(view: StateView, kind: FileKind, id: string): AssignmentItem | null {
+function fileItem(
+  view: StateView,
+  kind: FileKind,
+  id: string,
+  { registries }: SentFile,
+): AssignmentItem | null {
   if (kind === 'credential') {
     const object = view.get('credential', id);
-    return object === undefined ? null : { kind, id: object.id, value: { auths: object.auths } };
+    if (object === undefined) return null;
+    const used = Object.entries(object.auths).filter(([registry]) => registries?.includes(registry));
+    return { kind, id: object.id, value: { auths: Object.fromEntries(used) } };
   }
   const object = view.get(kind, id);
   if (object === undefined) return null;
@@ -183,18 +201,26 @@ function fileItem(view: StateView, kind: FileKind, id: string): AssignmentItem |
   return { kind, id: object.id, value } as AssignmentItem;
 }
 
-/** Versions of the secrets, configs and credentials that the live tasks of a node use, by `kind/id`. */
-export function sentFiles(view: StateView, nodeId: NodeId): ReadonlyMap<string, number> {
-  const files = new Map<string, number>();
-  const add = (kind: FileKind, id: string): void => {
+/** The secrets, configs and credentials that the live tasks of a node use. */
+export function sentFiles(view: StateView, nodeId: NodeId): SentFiles {
+  const files = new Map<string, SentFile>();
+  const add = (kind: 'secret' | 'config', id: string): void => {
     const object = view.get(kind, id);
-    if (object !== undefined) files.set(`${kind}/${id}`, object.meta.version);
+    if (object !== undefined) files.set(`${kind}/${id}`, { version: object.meta.version });
+  };
+  const addCredential = ({ serviceId, spec }: Task): void => {
+    const object = view.get('credential', serviceId);
+    if (object === undefined) return;
+    const key = `credential/${serviceId}`;
+    const used = containersOf(spec).map(({ image }) => registryOf(image));
+    const registries = [...new Set([...(files.get(key)?.registries ?? []), ...used])].sort();
+    files.set(key, { version: object.meta.version, registries });
   };
   for (const task of view.tasksOfNode(nodeId)) {
     if (taskStateRank[task.status.state] > taskStateRank.running || !isDispatchable(view, task)) continue;
     for (const id of secretIdsOf(task.spec)) add('secret', id);
     for (const id of configIdsOf(task.spec)) add('config', id);
-    add('credential', task.serviceId);
+    addCredential(task);
   }
   return files;
 }
@@ -211,8 +237,8 @@ export function servicesOf(view: StateView, items: readonly AssignmentItem[]): A
 /** The changes that take a node from the files `sent` to the files `next`; see {@link sentFiles}. */
 export function fileChanges(
   view: StateView,
-  sent: ReadonlyMap<string, number>,
-  next: ReadonlyMap<string, number>,
+  sent: SentFiles,
+  next: SentFiles,
 ): {
   readonly put: AssignmentItem[];
   readonly remove: { kind: AssignmentKind; id: string }[];
@@ -221,9 +247,15 @@ export function fileChanges(
     const [kind, id] = key.split('/') as [FileKind, string];
     return { kind, id };
   };
-  const changed = [...next.keys()].filter((key) => sent.get(key) !== next.get(key)).map(named);
+  const changed = [...next].filter(([key, { version, registries }]) => {
+    const before = sent.get(key);
+    return before?.version !== version || before.registries?.join() !== registries?.join();
+  });
   return {
-    put: changed.flatMap(({ kind, id }) => fileItem(view, kind, id) ?? []),
+    put: changed.flatMap(([key, file]) => {
+      const { kind, id } = named(key);
+      return fileItem(view, kind, id, file) ?? [];
+    }),
     remove: [...sent.keys()].filter((key) => !next.has(key)).map(named),
   };
 }

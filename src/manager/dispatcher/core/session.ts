@@ -5,7 +5,7 @@ import type { AssignmentItem } from '../../../model/session/messages.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Part } from './broadcasts.ts';
 import type { Silence } from './grace-period.ts';
-import { fileChanges, sentFiles } from './assignments.ts';
+import { fileChanges, sentFiles, type SentFiles } from './assignments.ts';
 
 const ownKinds = ['network', 'task'] as const;
 export type OwnKind = (typeof ownKinds)[number];
@@ -32,8 +32,8 @@ export interface Session {
   broadcastVersion: number;
   /** Unsent node-specific changes by id. Null is a removal. */
   readonly pending: Readonly<Record<OwnKind, Map<string, AssignmentItem | null>>>;
-  /** Version of each secret, config and credential the node was sent, by `kind/id`. */
-  files: ReadonlyMap<string, number>;
+  /** The secrets, configs and credentials that the node was sent. */
+  files: SentFiles;
   /** The last withdrawal version sent to the node. */
   withdrawal: number;
   /** The node's tasks that no node routes to any more, and that it has yet to be notified of. */
