@@ -1,5 +1,5 @@
 /**
- * The API over TCP with mutual TLS.
+ * The API over TCP with TLS.
  *
  * Unless certificate files are configured, the cluster issues the certificate, which is renewed long before it expires.
  * A failed request is retried while the node keeps running. Clients of a root that the cluster no longer trusts are
@@ -13,7 +13,6 @@ import type { Logger } from '../base/log.ts';
 import { HttpServer, type HttpServerOptions, type TlsCredentials } from '../http/server.ts';
 import { OWN_CALLER } from '../model/access/caller.ts';
 import type { ApiResult } from '../model/api.ts';
-import { API_CLIENT_UNIT } from '../pki/api-certificate.ts';
 import type { ApiAddress } from './types.ts';
 
 /** How often a cluster-issued certificate is replaced. */
@@ -49,7 +48,7 @@ export class ApiListener {
   async start(): Promise<void> {
     const { files } = this.#options.address;
     if (files === undefined) this.#running = this.#serveAsMember();
-    else await this.#serve(await readCredentials(files), null);
+    else await this.#serve(await readCredentials(files));
   }
 
   /** Follows a rotation of the cluster's root. Certificates from files are not affected. */
@@ -75,7 +74,7 @@ export class ApiListener {
       this.#renewNow = new AbortController();
       try {
         this.#issued = await this.#issue();
-        await this.#serve(this.#issued, API_CLIENT_UNIT);
+        await this.#serve(this.#issued);
         hasWarned = false;
       } catch (error) {
         if (!hasWarned && !this.#stop.signal.aborted)
@@ -103,14 +102,19 @@ export class ApiListener {
     return { certificatePem, privateKeyPem, caPem: rootCertificatePem };
   }
 
-  async #serve(credentials: TlsCredentials, clientUnit: string | null): Promise<void> {
+  async #serve(credentials: TlsCredentials): Promise<void> {
     const { address, http, log } = this.#options;
     if (this.#server !== null) {
       this.#server.setCredentials(credentials);
       return;
     }
     const { host, port } = address;
-    this.#server = await HttpServer.listenTls(http, { host, port, credentials, clientUnit });
+    this.#server = await HttpServer.listenTls(http, {
+      host,
+      port,
+      credentials,
+      hasOwnCa: address.files !== undefined,
+    });
     // The root may have been rotated while the port was opened.
     if (this.#issued !== null && this.#issued !== credentials) this.#server.setCredentials(this.#issued);
     log.info('the API is served on TCP', { host, port: this.#server.port });

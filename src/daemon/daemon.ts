@@ -195,6 +195,7 @@ class Daemon implements RunningNode {
       socketPath: this.#options.socketPath,
       engineHost: this.#options.engineHost,
       events: this.#events,
+      verifier: () => this.#requireMember().requireManager().identities,
       endpoint: {
         call: (method, params, signal, caller) => this.#call(method, params, signal, caller),
         metrics: () => this.#scrapes.read(),
@@ -221,6 +222,8 @@ class Daemon implements RunningNode {
     switch (method) {
       case 'info':
         return this.#info();
+      case 'whoami':
+        return caller;
       case 'node.doctor':
         parseParams(method, params);
         return await (this.#member?.examine(signal) ?? examineDaemonHost(this.#options, signal));

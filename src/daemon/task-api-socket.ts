@@ -22,14 +22,19 @@ export class TaskApiSocket implements TaskApi {
 
   /** @param started resolves once the daemon knows its cluster. Calls wait for it, or they would see none. */
   constructor(dataDir: string, http: HttpServerOptions, started: () => Promise<unknown>) {
-    const { endpoint } = http;
+    const { endpoint, verifier } = http;
     const call: typeof endpoint.call = async (method, params, signal, caller) => {
       await started();
       return await endpoint.call(method, params, signal, caller);
     };
     this.daemonSocketPath = http.socketPath;
     this.#dataDir = dataDir;
-    this.#http = { ...http, endpoint: { ...endpoint, call } };
+    this.#http = {
+      ...http,
+      endpoint: { ...endpoint, call },
+      socketName: 'task socket',
+      ...(verifier === undefined ? {} : { verifier: () => started().then(verifier) }),
+    };
   }
 
   async open(): Promise<string> {

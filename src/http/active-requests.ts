@@ -4,11 +4,15 @@ import { SwarmdError } from '../base/errors.ts';
 
 export class ActiveRequests {
   readonly #open = new Set<AbortController>();
+  readonly #byResponse = new WeakMap<ServerResponse, AbortController>();
   #closed = false;
 
   /** A signal that aborts when the client disconnects before the response is sent, or when the server stops. */
   signalOf(response: ServerResponse): AbortSignal {
+    const known = this.#byResponse.get(response);
+    if (known !== undefined) return known.signal;
     const request = new AbortController();
+    this.#byResponse.set(response, request);
     this.#open.add(request);
     if (this.#closed) request.abort(stopping());
     // Listen on the response, not the socket: a keep-alive connection serves many requests.
@@ -19,11 +23,20 @@ export class ActiveRequests {
     return request.signal;
   }
 
+  abort(response: ServerResponse, reason: SwarmdError): void {
+    this.#byResponse.get(response)?.abort(reason);
+  }
+
   /** Aborts all current and future requests. */
   close(): void {
     this.#closed = true;
     for (const request of this.#open) request.abort(stopping());
   }
+}
+
+/** Whether a request was aborted because its caller's credential lapsed, or can no longer be checked. */
+export function isAccessLost({ reason }: AbortSignal): boolean {
+  return reason instanceof SwarmdError && (reason.code === 'UNAUTHENTICATED' || reason.code === 'NO_LEADER');
 }
 
 function stopping(): SwarmdError {

@@ -30,12 +30,12 @@ export class ChannelServer {
     this.#open = open;
   }
 
-  /** Takes over the connection of a request that passed {@link isChannelRequest}. */
-  take(socket: Duplex, head: Buffer, caller: Caller): void {
+  /** Takes over the connection of a request that passed {@link isChannelRequest}, until `lost` aborts. */
+  take(socket: Duplex, head: Buffer, caller: Caller, lost: AbortSignal): void {
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${CHANNEL_PROTOCOL}\r\n\r\n`,
     );
-    void this.#serve(new SocketChannel(socket, head), caller);
+    void this.#serve(new SocketChannel(socket, head), caller, lost);
   }
 
   /** Closes every channel with an UNAVAILABLE error. */
@@ -44,9 +44,13 @@ export class ChannelServer {
     for (const channel of this.#channels) channel.destroy(reason);
   }
 
-  async #serve(client: SocketChannel, caller: Caller): Promise<void> {
+  async #serve(client: SocketChannel, caller: Caller, lost: AbortSignal): Promise<void> {
     const gone = new AbortController();
     this.#channels.add(client);
+    lost.addEventListener('abort', () => {
+      client.destroy(toSwarmdError(lost.reason));
+      gone.abort(lost.reason);
+    });
     void client.closed.then(() => {
       this.#channels.delete(client);
       gone.abort(new SwarmdError('CANCELLED', 'the client went away'));

@@ -16,9 +16,9 @@ import type { SecureContextOptions } from 'node:tls';
 import Fastify, { type FastifyInstance, type FastifyReply } from 'fastify';
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import type { Caller } from '../model/access/caller.ts';
+import { type Caller, LOCAL_ADMIN } from '../model/access/caller.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
-import { callerOf as authenticated } from './access/authentication.ts';
+import { Authenticator, callerOf as authenticated, type Verifier } from './access/authentication.ts';
 import { type AccessObserver, Gate } from './access/gate.ts';
 import { ChannelServer, isChannelRequest } from './channel-server.ts';
 import { EngineProxy } from './docker/engine-proxy.ts';
@@ -44,8 +44,8 @@ export interface TlsOptions {
   readonly host: string;
   readonly port: number;
   readonly credentials: TlsCredentials;
-  /** The organizational unit that client certificates must have; null accepts any certificate signed by `caPem`. */
-  readonly clientUnit: string | null;
+  /** `caPem` is the operator's CA rather than the cluster's, and its clients are admins. */
+  readonly hasOwnCa: boolean;
 }
 
 export interface TlsCredentials {
@@ -65,6 +65,10 @@ export interface HttpServerOptions {
   readonly log: Logger;
   /** Hears of denials, and of requests to the engine. */
   readonly observer?: AccessObserver;
+  /** Checks tokens and certificates. Throws NOT_A_MANAGER on a node that cannot. */
+  readonly verifier?: () => Verifier | Promise<Verifier>;
+  /** What callers on the unix socket are recorded as coming from. */
+  readonly socketName?: string;
   /** Replaces the authentication of requests. */
   readonly callerOf?: (request: IncomingMessage) => Caller;
 }
@@ -73,7 +77,8 @@ export class HttpServer {
   readonly #app: FastifyInstance;
   readonly #requests = new ActiveRequests();
   readonly #channels: ChannelServer;
-  /** Upgraded connections that are proxied to the engine. */
+  readonly #authenticator: Authenticator;
+  /** Upgraded connections that are being authenticated, or are proxied to the engine. */
   readonly #proxied = new Set<Duplex>();
   /** All open TLS connections, including those still in their handshake. */
   readonly #connections = new Set<Duplex>();
@@ -81,8 +86,8 @@ export class HttpServer {
   #caPem: string;
   #closing: Promise<void> | null = null;
 
-  private constructor(
-    {
+  private constructor(options: HttpServerOptions, tls: TlsOptions | null) {
+    const {
       endpoint: unchecked,
       engineHost,
       events,
@@ -90,15 +95,19 @@ export class HttpServer {
       socketPath,
       observer,
       callerOf = authenticated,
-    }: HttpServerOptions,
-    tls: TlsOptions | null,
-  ) {
+    } = options;
     if (engineHost === `unix://${socketPath}`) {
       throw new SwarmdError(
         'INVALID_ARGUMENT',
         `${socketPath} is the socket of swarmd itself, not a container engine; name the engine's own socket`,
       );
     }
+    const { verifier, socketName: from = LOCAL_ADMIN.from } = options;
+    this.#authenticator = new Authenticator({
+      socketCaller: tls === null ? { ...LOCAL_ADMIN, from } : null,
+      verifier,
+      abort: (response, reason) => this.#requests.abort(response, reason),
+    });
     this.#caPem = tls?.credentials.caPem ?? '';
     const engine = engineHost === null ? null : new EngineProxy(engineHost);
     this.#app = Fastify({
@@ -119,6 +128,7 @@ export class HttpServer {
         return tls === null ? createServer(common, handler) : secureServer(common, tls, handler);
       },
     });
+    this.#authenticator.guard(this.#app);
     rejectLargeBodies(this.#app);
     const gate = new Gate(callerOf, observer);
     const endpoint = gate.around(unchecked);
@@ -139,12 +149,17 @@ export class HttpServer {
     this.#app.register(async (own) => addEngineRoute(own, docker));
     this.#channels = new ChannelServer(endpoint.openChannel.bind(endpoint));
     const upgrade = async (request: IncomingMessage, client: Duplex, head: Buffer): Promise<void> => {
+      this.#own(client);
+      const lost = await this.#authenticator.upgrade(request, client);
+      if (lost === null) return;
+      lost.throwIfAborted();
       if (isChannelRequest(request)) {
         const caller = callerOf(request);
         gate.admit(caller, CHANNEL_METHOD);
-        this.#channels.take(client, head, caller);
+        this.#proxied.delete(client);
+        this.#channels.take(client, head, caller, lost);
       } else if (engine !== null) {
-        this.#own(client);
+        lost.addEventListener('abort', () => client.destroy());
         await gate.admitToEngine(request);
         await engine.upgrade(request, client, head);
       }
@@ -176,13 +191,17 @@ export class HttpServer {
     return server;
   }
 
-  /** Listens on TCP for clients with a certificate. Throws PORT_IN_USE when the address is taken. */
+  /** Listens on TCP for clients with a certificate or a token. Throws PORT_IN_USE when the address is taken. */
   static async listenTls(options: HttpServerOptions, tls: TlsOptions): Promise<HttpServer> {
     const server = new HttpServer(options, tls);
     server.#app.server.on('connection', (socket) => {
       server.#connections.add(socket);
       socket.once('close', () => server.#connections.delete(socket));
+      server.#authenticator.connected(socket);
     });
+    (server.#app.server as SecureServer).prependListener('secureConnection', (socket) =>
+      server.#authenticator.secured(socket, tls.hasOwnCa),
+    );
     try {
       await server.#app.listen({ host: tls.host, port: tls.port });
     } catch (error) {
@@ -229,15 +248,10 @@ function contextOf({ certificatePem, privateKeyPem, caPem }: TlsCredentials): Se
   return { cert: certificatePem, key: privateKeyPem, ca: caPem, minVersion: 'TLSv1.2' };
 }
 
-/** Creates a server that requires mutual TLS. */
+/** Creates a TLS server. A client may have a token instead of a certificate, so each request is authenticated. */
 function secureServer(common: ServerOptions, tls: TlsOptions, handler: RequestListener): Server {
-  const mutual = { requestCert: true, rejectUnauthorized: true } as const;
-  const server = createSecureServer({ ...common, ...contextOf(tls.credentials), ...mutual }, handler);
-  server.on('secureConnection', (socket) => {
-    const unit: unknown = socket.getPeerCertificate().subject?.OU;
-    // Node certificates have the same CA but must not grant API access.
-    if (tls.clientUnit !== null && unit !== tls.clientUnit) socket.destroy();
-  });
+  const optional = { requestCert: true, rejectUnauthorized: false } as const;
+  const server = createSecureServer({ ...common, ...contextOf(tls.credentials), ...optional }, handler);
   return server as unknown as Server;
 }
 

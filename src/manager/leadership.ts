@@ -11,6 +11,7 @@ import type { Random } from '../base/random.ts';
 import { OWN_CALLER } from '../model/access/caller.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { RaftMember, RaftStatus } from '../raft/types.ts';
+import { reapIdentities } from './access/identity-reaper.ts';
 import type { StackContext } from './api/context.ts';
 import { finishDemotion, keepAsManager } from './api/roles.ts';
 import { retireForceRemoved } from './membership/force-removed.ts';
@@ -82,6 +83,7 @@ export class Leadership {
   readonly #images: ImageKeeper;
   readonly #abort = new AbortController();
   readonly #unsubscribe: () => void;
+  readonly #reaping: Promise<void>;
   #adding: Promise<void> | null = null;
   /** The state changed while managers were being added. */
   #addAgain = false;
@@ -115,6 +117,7 @@ export class Leadership {
     this.#following = new Following({ ...this.stacks, connectionOf, repositories }, dependencies);
     this.#images = new ImageKeeper({ ...dependencies, view: store, connectionOf });
     this.#raiser = new LevelRaiser(dependencies);
+    this.#reaping = reapIdentities(store, dependencies, this.#abort.signal);
     this.#unsubscribe = stateMachine.subscribe((changes) => {
       // A leader never installs a snapshot; if this manager does, its term has ended.
       if (changes !== null) {
@@ -170,6 +173,7 @@ export class Leadership {
     await this.dispatcher.stop();
     await this.#adding;
     await this.#rotating;
+    await this.#reaping;
   }
 
   /** Completes a root CA rotation once every node has renewed. The next node change retries a failure. */

@@ -26,6 +26,7 @@ import {
   Announcer,
   handleAnnouncement,
 } from './membership/address-announcer.ts';
+import { IdentityVerifier } from './access/identity-verifier.ts';
 import { PendingRemovals } from './membership/pending-removals.ts';
 import { isLarge, isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
 import type { NodeApiContext } from './api/context.ts';
@@ -96,6 +97,7 @@ export class Manager {
   /** Task logs and channels. */
   readonly tasks: TaskAccess;
   readonly metrics: ManagerMetrics;
+  readonly identities: IdentityVerifier;
   readonly #options: ManagerOptions;
   readonly #dependencies: ManagerDependencies;
   #raft!: RaftNode;
@@ -137,6 +139,15 @@ export class Manager {
       address: options.self.address,
       leadership: () => this.#leadership,
       noLeader: () => noLeaderError(this.#raft.status()),
+    });
+    this.identities = new IdentityVerifier({
+      clock: dependencies.clock,
+      stateMachine: this.stateMachine,
+      rechecks: isLeaderMethod,
+      catchUp: (signal) => {
+        const read = (): Promise<number> => this.#raft.readIndex(signal);
+        return this.#calls.atLeader(signal, { local: read, remote: read });
+      },
     });
     this.metrics = new ManagerMetrics({
       clock: dependencies.clock,
@@ -344,6 +355,7 @@ export class Manager {
 
   async #shutDown(): Promise<void> {
     this.#stop.abort(new SwarmdError('CANCELLED', 'the manager is stopping'));
+    this.identities.stop();
     this.#calls.stop();
     this.tasks.links.stop();
     const status = this.#raft.status();
@@ -438,6 +450,7 @@ export class Manager {
     if (!isLeaderMethod(method)) throw unknownMethodError(method);
     // ReadIndex makes the call linearizable: it sees everything acknowledged before it.
     await this.#raft.readIndex(signal);
+    this.identities.requireValid(caller);
     return await runMethod(this.#apiContext(caller), method, params, signal);
   }
 

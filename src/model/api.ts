@@ -6,6 +6,7 @@
  * are SwarmdErrors.
  */
 import type { JoinTokenMethods } from './access/join-token.ts';
+import type { IdentityMethods, IdentityTerms, IdentityView } from './access/identity.ts';
 import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './objects.ts';
 import type { ScalingCondition, ServiceConditions, TaskView } from './status/conditions.ts';
 import type { ClusterExamination, NodeExamination } from './doctor.ts';
@@ -221,6 +222,7 @@ export interface EnterParams {
 
 export interface ApiMethods
   extends JoinTokenMethods,
+    IdentityMethods,
     ImageMethods,
     StackMethods,
     QuotaMethods,
@@ -266,8 +268,14 @@ export interface ApiMethods
    * certificate grants full access to this API.
    */
   'cluster.certificate': {
-    params: { name: string; hosts: readonly string[] | null };
-    result: { certificatePem: string; privateKeyPem: string; rootCertificatePem: string };
+    params: { name: string; hosts: readonly string[] | null } & Partial<IdentityTerms>;
+    /** `identity` is absent for a daemon's certificate, and below feature level 4. */
+    result: {
+      certificatePem: string;
+      privateKeyPem: string;
+      rootCertificatePem: string;
+      identity?: IdentityView;
+    };
   };
 
   'node.list': { params: Record<never, never>; result: NodeView[] };

@@ -11,16 +11,16 @@ import { backdateMs, nodeCertificateLifetimeMs } from './certificate-authority.t
 import { generatePrivateKey, importKeyPair, signatureAlgorithm } from './key-pair.ts';
 import { loadX509 } from './x509-library.ts';
 
-/** The OU of API client certificates. */
-export const API_CLIENT_UNIT = 'swarmd-client';
-const API_SERVER_UNIT = 'swarmd-api';
-
 export interface ApiCertificateRequest {
   /** The subject's common name. */
   readonly name: string;
   /** Host names and addresses of the server (its SANs); null for a client certificate. */
   readonly hosts: readonly string[] | null;
+  /** The subject's organizational unit. */
+  readonly unit: string;
   readonly nowMs: number;
+  /** Default: 90 days. */
+  readonly ttlMs?: number | undefined;
 }
 
 /** A certificate with its private key, both PEM. The key is a secret. */
@@ -29,10 +29,10 @@ export interface IssuedCertificate {
   readonly privateKeyPem: string;
 }
 
-/** Generates a key and issues a certificate for it, valid for 90 days or until the root expires. */
+/** Generates a key and issues a certificate for it, which expires with the root at the latest. */
 export async function issueApiCertificate(
   authority: CertificateAuthority,
-  { name, hosts, nowMs }: ApiCertificateRequest,
+  { name, hosts, unit, nowMs, ttlMs = nodeCertificateLifetimeMs }: ApiCertificateRequest,
 ): Promise<IssuedCertificate> {
   const x509 = await loadX509();
   const root = new x509.X509Certificate(authority.certificatePem);
@@ -43,10 +43,10 @@ export async function issueApiCertificate(
   const certificate = await x509.X509CertificateGenerator.create({
     // Positive and never zero.
     serialNumber: `4${randomBytes(16).toString('hex').slice(1)}`,
-    subject: [{ CN: [name] }, { OU: [hosts === null ? API_CLIENT_UNIT : API_SERVER_UNIT] }],
+    subject: [{ CN: [name] }, { OU: [unit] }],
     issuer: root.subjectName,
     notBefore: new Date(nowMs - backdateMs),
-    notAfter: new Date(Math.min(nowMs + nodeCertificateLifetimeMs, root.notAfter.getTime())),
+    notAfter: new Date(Math.min(nowMs + ttlMs, root.notAfter.getTime())),
     signingAlgorithm: signatureAlgorithm,
     publicKey: publicKey as CryptoKey,
     signingKey: signingKeys.privateKey as CryptoKey,

@@ -2,6 +2,7 @@
  * A reverse proxy to the node's container engine, for the requests that swarmd does not serve itself.
  *
  * - A request is never retried.
+ * - The client's token is never passed on.
  * - When one side closes, so does the other.
  * - The API version is lowered to the engine's if that is older.
  */
@@ -30,6 +31,8 @@ const hopHeaders: readonly string[] = ['connection', 'keep-alive', 'proxy-connec
 
 /** Carries the caller's token, which is for swarmd alone. */
 const OWN_HEADER = 'authorization';
+/** Request headers that are meant for swarmd alone. */
+const privateHeaders: readonly string[] = [OWN_HEADER, 'authorization'];
 
 /** Rewrites the body of a successful response before it is sent to the client. */
 export type ResponseHook = (body: string) => Promise<string>;
@@ -56,7 +59,7 @@ export class EngineProxy {
   ): Promise<void> {
     const response = await this.#send(from.method ?? 'GET', await this.#versioned(path, version), {
       // With `Connection: close`, the engine may close before our final empty write, which would then fail.
-      headers: [...withoutHops(from.rawHeaders, [OWN_HEADER]), 'Connection', 'keep-alive'],
+      headers: [...withoutHops(from.rawHeaders, privateHeaders), 'Connection', 'keep-alive'],
       body,
       onClose: (destroy) => to.once('close', destroy),
     });
@@ -84,6 +87,11 @@ export class EngineProxy {
       engine = await this.#connect();
     } catch (error) {
       rejectUpgrade(client, this.#unavailable(error));
+      return;
+    }
+    // The client may have lost access meanwhile.
+    if (client.destroyed) {
+      engine.destroy();
       return;
     }
     engine.write(requestHead(from, target));
@@ -249,11 +257,11 @@ function withoutHops(rawHeaders: readonly string[], others: readonly string[] = 
   return kept;
 }
 
-/** The original request line and headers, with another path. */
+/** The original request line and headers, with another path and without the client's token. */
 function requestHead(from: IncomingMessage, path: string): string {
   const lines = [`${from.method} ${path} HTTP/1.1`];
   for (let at = 0; at + 1 < from.rawHeaders.length; at += 2) {
-    if (from.rawHeaders[at]?.toLowerCase() === OWN_HEADER) continue;
+    if (privateHeaders.includes(from.rawHeaders[at]?.toLowerCase() ?? '')) continue;
     lines.push(`${from.rawHeaders[at]}: ${from.rawHeaders[at + 1]}`);
   }
   return `${lines.join('\r\n')}\r\n\r\n`;

@@ -1,5 +1,6 @@
 /** Errors in the format of the Docker API: a status and `{"message": ...}`, with the texts that clients match on. */
 import { type ErrorCode, SwarmdError } from '../../base/errors.ts';
+import { isAuthenticationError } from '../../model/access/token.ts';
 
 /** An error response of the Docker API. */
 export class DockerError extends Error {
@@ -71,6 +72,7 @@ const grpcOfCode: Partial<Record<ErrorCode, GrpcCode>> = {
 /** Converts an error of swarmd's own API to Docker's status and wording. */
 export function toDockerError(error: unknown): DockerError {
   if (error instanceof DockerError) return error;
+  if (isAuthenticationError(error)) return new DockerError(401, error.message);
   if (!(error instanceof SwarmdError)) {
     return new DockerError(500, error instanceof Error ? error.message : String(error), { cause: error });
   }

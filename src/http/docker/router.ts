@@ -14,6 +14,7 @@ import { isPermitted } from '../../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import type { Gate } from '../access/gate.ts';
 import { ENGINE_ROUTE } from '../access/operations.ts';
+import { isAccessLost } from '../active-requests.ts';
 import { createOnClusterNetworks } from './routes/attached-create.ts';
 import { disconnectAfterRemoval, withClusterNetworks } from './routes/container-networks.ts';
 import { type EngineProxy, NO_ENGINE, type ResponseHook } from './engine-proxy.ts';
@@ -324,6 +325,7 @@ async function* logStream(
   } catch (error) {
     if (!signal.aborted) yield errorFrame(errorMessage(error));
   }
+  if (isAccessLost(signal)) yield errorFrame(errorMessage(signal.reason));
 }
 
 /** Adds the catch-all route to the engine. `app` must be its own fastify scope, because this disables body parsing. */

@@ -4,6 +4,7 @@ import { authorize } from '../../model/access/permissions.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import { identityMethods, lostTokenError } from '../access/identity-methods.ts';
 import { withAdmission } from '../admission/admission.ts';
 import { inspectImage, listImages } from '../images/records.ts';
 import type { Claims } from '../keyed-lock.ts';
@@ -16,7 +17,6 @@ import { examineCluster } from './doctor.ts';
 import { explainServiceOf, explainTaskOf, forecastNodesOf, forecastService } from './forecasts.ts';
 import { findConfig, findNetwork, findSecret } from './lookup.ts';
 import {
-  apiCertificate,
   inspectCluster,
   inspectNode,
   joinTokens,
@@ -52,6 +52,7 @@ import { taskStats } from './stats.ts';
 /** Methods that the daemon serves itself instead of the leader. */
 export type LocalMethod =
   | 'info'
+  | 'whoami'
   | 'node.init'
   | 'node.join'
   | 'node.leave'
@@ -73,7 +74,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'cluster.tokens': joinTokens,
   'cluster.unlock-key': unlockKey,
   'cluster.rotate-root': rotateRoot,
-  'cluster.certificate': apiCertificate,
+  ...identityMethods,
   'cluster.doctor': examineCluster,
   ...joinTokenMethods,
   'node.list': (context) => listNodes(context),
@@ -196,6 +197,7 @@ function keyedRun(
   // If the object has been removed since, the repeated call fails with NOT_FOUND.
   const returnsNull = verb === 'remove' || verb === 'deploy';
   const resultFor = (outcome: Outcome): unknown => {
+    if (name === 'identity.create') throw lostTokenError(outcome.objectId);
     if (kind === 'stack') return repeatedResult(context.view, outcome);
     return returnsNull ? null : inspect(context, { ref: outcome.objectId }, signal);
   };

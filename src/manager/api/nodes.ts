@@ -6,7 +6,6 @@ import type { ApiParams, ApiResult, ClusterView, NodeView, RemovedNode } from '.
 import type { NodeId } from '../../model/ids.ts';
 import { type Cluster, type ClusterNode, isNodeUp } from '../../model/objects.ts';
 import { parseClusterSpec, parseNodeSpec } from '../../model/validation/objects.ts';
-import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../pki/join-token.ts';
 import { nodeCertificateLifetimeMs } from '../../pki/certificate-authority.ts';
 import { createUnlockKey } from '../../pki/unlock-key.ts';
@@ -225,22 +224,4 @@ export async function unlockKey(
     await commitLatest(context, build, signal);
   }
   return { unlockKey: theCluster(context.view).unlockKey ?? null };
-}
-
-/** Issues a certificate for the API over TCP. */
-export async function apiCertificate(
-  context: ApiContext,
-  { name, hosts }: ApiParams<'cluster.certificate'>,
-): Promise<ApiResult<'cluster.certificate'>> {
-  const isNamed = name.length > 0 && name.length <= 64;
-  if (!isNamed || hosts?.every((host) => typeof host === 'string' && host !== '') === false) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      'a certificate needs a name of up to 64 characters, and hosts that are names or addresses',
-    );
-  }
-  const { rootCertificatePem, rootKeyPem } = theCluster(context.view);
-  const authority = { certificatePem: rootCertificatePem, privateKeyPem: rootKeyPem };
-  const issued = await issueApiCertificate(authority, { name, hosts, nowMs: context.nowMs() });
-  return { ...issued, rootCertificatePem };
 }

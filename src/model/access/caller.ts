@@ -23,6 +23,10 @@ export interface Caller extends Authority {
   readonly from: string;
   /** The id of its record in the table `identity`, if it has one. */
   readonly identityId?: string;
+  /** The serial number of a certificate that has no record. */
+  readonly serial?: string;
+  /** When its credential expires, in wall-clock milliseconds. */
+  readonly expiresAt?: number;
 }
 
 /** The caller of what a part of swarmd does by itself, such as `autoscaler`. */

@@ -1,15 +1,64 @@
-/** The credentials of the API's clients. */
+/** The credentials of the API's clients, and the methods that manage them. */
 import type { Meta } from '../meta.ts';
-import type { Authority } from './caller.ts';
+import type { Authority, Caller, Role } from './caller.ts';
 
-/** A token, a client certificate or a sign-in. */
+/** The most records of all kinds that a cluster keeps. */
+export const IDENTITIES_MAX = 10_000;
+/** The most stack patterns of one identity. */
+export const PATTERNS_MAX = 64;
+
+/** A token, a client certificate or a sign-in. A `revocation` denies certificates that have no record of their own. */
 export interface Identity extends Authority {
   readonly id: string;
   readonly meta: Meta;
   readonly name: string;
-  readonly kind: 'token' | 'certificate' | 'oidc';
-  /** The SHA-256 of the token, in hex. The token itself is never stored. */
+  readonly kind: 'token' | 'certificate' | 'oidc' | 'revocation';
+  /** The SHA-256 of the token or certificate, in hex. The token itself is never stored. */
   readonly hash?: string;
   /** Wall-clock milliseconds; null: never. */
   readonly expiresAt: number | null;
+  /** Of a certificate: the digest of the root that signed it. */
+  readonly rootDigest?: string;
+}
+
+/** An identity as the API returns it. */
+export interface IdentityView extends Omit<Identity, 'hash' | 'rootDigest'> {
+  /** A certificate also expires when its root is rotated. */
+  readonly status: 'active' | 'expired' | 'revoked';
+}
+
+/** What a client presents. A certificate's signature has been verified by TLS. */
+export type Credential =
+  | { readonly kind: 'token'; readonly token: string }
+  | { readonly kind: 'certificate'; readonly hash: string }
+  /** Issued below the feature level of identities, so it has no record. */
+  | { readonly kind: 'legacy'; readonly name: string; readonly serial: string; readonly expiresAt: number };
+
+/** The OU of client certificates without a record. Every version treats them as admin. */
+export const LEGACY_CLIENT_UNIT = 'swarmd-client';
+/** The OU of client certificates with a record. Versions without roles reject it. */
+export const CLIENT_UNIT = 'swarmd-identity';
+/** The OU of a manager's certificate for the API over TCP. */
+export const SERVER_UNIT = 'swarmd-api';
+
+/** The role, scope and lifetime of a new token or certificate. */
+export interface IdentityTerms {
+  role: Role;
+  stacks?: readonly string[];
+  ttlMs?: number;
+}
+
+export interface IdentityMethods {
+  /** Served by the daemon itself. */
+  whoami: { params: Record<never, never>; result: Caller };
+  /** The token is returned only once. A repeated call fails with ALREADY_EXISTS and `details.lostIdentity`. */
+  'identity.create': {
+    params: IdentityTerms & { name: string; once?: string | null };
+    result: { token: string; identity: IdentityView };
+  };
+  'identity.list': { params: Record<never, never>; result: IdentityView[] };
+  /** `ref` is an id, or a name, which selects all identities that have it. */
+  'identity.remove': { params: { ref: string; force?: boolean; once?: string | null }; result: null };
+  /** Revokes a certificate by its serial number or, with `all`, every certificate that has no record. */
+  'identity.revoke-legacy': { params: { serial: string; force?: boolean }; result: null };
 }

@@ -11,6 +11,12 @@ export type Permission = readonly [least: Role, effect: Effect, reach?: 'all sta
 
 const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   info: ['viewer', 'read'],
+  whoami: ['viewer', 'read'],
+
+  'identity.list': ['admin', 'read'],
+  'identity.create': ['admin', 'change'],
+  'identity.remove': ['admin', 'change'],
+  'identity.revoke-legacy': ['admin', 'change'],
 
   'cluster.inspect': ['viewer', 'read'],
   'cluster.doctor': ['operator', 'read'],

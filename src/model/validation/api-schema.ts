@@ -9,6 +9,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import { isObject } from '../../base/is-object.ts';
 import type { ApiMethod, ApiParams } from '../api.ts';
 import { joinTokenShapes } from './join-token.ts';
+import { certificateTerms, identityShapes } from './identity-schema.ts';
 import {
   clusterSpecSchema,
   configSpecSchema,
@@ -164,9 +165,11 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: {
       name: string('The subject name.'),
       hosts: array('Names and addresses of a daemon; null for a client.').nullable().default(null),
+      ...certificateTerms,
     },
   },
   ...joinTokenShapes,
+  ...identityShapes(once),
   'node.list': { summary: 'Lists nodes.', parameters: {}, returns: ['NodeSpec'] },
   'node.inspect': { summary: 'Returns a node.', parameters: { ref }, returns: 'NodeSpec' },
   'node.update': {

@@ -308,6 +308,11 @@ export class FakeApi implements ApiClient {
       return this.#cluster();
     },
     'cluster.rotate-root': () => this.#cluster(),
+    whoami: notFaked,
+    'identity.create': notFaked,
+    'identity.list': notFaked,
+    'identity.remove': notFaked,
+    'identity.revoke-legacy': notFaked,
     'cluster.certificate': () => ({
       certificatePem: 'certificate',
       privateKeyPem: 'key',

@@ -5,7 +5,9 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { connectApi } from '../../../src/http/client.ts';
 import { EventFeed } from '../../../src/http/docker/event-feed.ts';
 import { HttpServer } from '../../../src/http/server.ts';
-import { API_CLIENT_UNIT, issueApiCertificate } from '../../../src/pki/api-certificate.ts';
+import { LOCAL_ADMIN } from '../../../src/model/access/caller.ts';
+import { LEGACY_CLIENT_UNIT, SERVER_UNIT } from '../../../src/model/access/identity.ts';
+import { issueApiCertificate } from '../../../src/pki/api-certificate.ts';
 import { createCertificateAuthority, issueNodeCertificate } from '../../../src/pki/certificate-authority.ts';
 import { generatePrivateKey } from '../../../src/pki/key-pair.ts';
 import { parseNodeCertificate } from '../../../src/pki/node-certificate.ts';
@@ -21,7 +23,7 @@ describe('API over TCP', () => {
     const nowMs = Date.now();
     const authority = await createCertificateAuthority({ clusterId: 'c1', nowMs });
     const hosts = ['localhost', '127.0.0.1'];
-    const own = await issueApiCertificate(authority, { name: 'daemon', hosts, nowMs });
+    const own = await issueApiCertificate(authority, { name: 'daemon', hosts, unit: SERVER_UNIT, nowMs });
     const ca = authority.certificatePem;
     server = await HttpServer.listenTls(
       {
@@ -29,6 +31,11 @@ describe('API over TCP', () => {
         engineHost: null,
         events: new EventFeed(),
         log: silentLogger,
+        verifier: () => ({
+          verify: () => Promise.resolve(LOCAL_ADMIN),
+          rechecks: () => false,
+          watch: () => () => {},
+        }),
         endpoint: {
           call: (method) => Promise.resolve({ method }),
           serviceLogs: async function* () {},
@@ -36,11 +43,16 @@ describe('API over TCP', () => {
           openChannel: () => Promise.reject(new Error('no channel here')),
         },
       },
-      { host: '127.0.0.1', port: 0, credentials: { ...own, caPem: ca }, clientUnit: API_CLIENT_UNIT },
+      { host: '127.0.0.1', port: 0, credentials: { ...own, caPem: ca }, hasOwnCa: false },
     );
     const host = `tcp://127.0.0.1:${server.port}`;
 
-    const client = await issueApiCertificate(authority, { name: 'ops', hosts: null, nowMs });
+    const client = await issueApiCertificate(authority, {
+      name: 'ops',
+      hosts: null,
+      unit: LEGACY_CLIENT_UNIT,
+      nowMs,
+    });
     const answer: unknown = await connectApi(host, {
       ca,
       cert: client.certificatePem,
@@ -59,13 +71,18 @@ describe('API over TCP', () => {
     });
     assert.ok(node.ok);
     const stranger = await createCertificateAuthority({ clusterId: 'c2', nowMs });
-    const other = await issueApiCertificate(stranger, { name: 'ops', hosts: null, nowMs });
+    const other = await issueApiCertificate(stranger, {
+      name: 'ops',
+      hosts: null,
+      unit: LEGACY_CLIENT_UNIT,
+      nowMs,
+    });
     for (const shown of [
       { cert: node.value, key },
       { cert: other.certificatePem, key: other.privateKeyPem },
     ]) {
       await assert.rejects(connectApi(host, { ca, ...shown }).call('node.list', {}, soon()), {
-        code: 'UNAVAILABLE',
+        code: 'UNAUTHENTICATED',
       });
     }
     await assert.rejects(connectApi(host).call('node.list', {}, soon()), { code: 'UNAVAILABLE' });

@@ -2,7 +2,9 @@
 import { Readable } from 'node:stream';
 import { type Caller, isInScope } from '../../../model/access/caller.ts';
 import { isPermitted } from '../../../model/access/permissions.ts';
+import { errorMessage } from '../../../base/errors.ts';
 import type { ClusterEvent } from '../../../model/api.ts';
+import { isAccessLost } from '../../active-requests.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError } from '../errors.ts';
 import type { EventFeed, SerializedEvent } from '../event-feed.ts';
@@ -46,12 +48,22 @@ export async function followEvents(
     sources.push(engineEvents(engine, request, push));
   }
   // Not awaited: the client must get the headers and past events without waiting for new ones.
-  void Promise.all(sources).then(() => stream.push(null));
+  void Promise.all(sources).then(() => {
+    if (isAccessLost(signal)) stream.push(lastEvent(errorMessage(signal.reason)));
+    stream.push(null);
+  });
   return stream;
 }
 
 function isVisible(caller: Caller, { kind, stack }: ClusterEvent): boolean {
   return isPermitted(caller, `${kind}.list`) && (kind === 'node' || isInScope(caller, stack));
+}
+
+/** The format has no place for an error, so the reason for the stream's end is an event. */
+function lastEvent(reason: string): string {
+  const nowMs = Date.now();
+  const event = { Type: 'daemon', Action: 'disconnect', Actor: { ID: 'swarmd', Attributes: { reason } } };
+  return `${JSON.stringify({ ...event, scope: 'local', time: Math.floor(nowMs / 1000), timeNano: nowMs * 1e6 })}\n`;
 }
 
 interface Span {
