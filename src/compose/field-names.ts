@@ -125,6 +125,8 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   taskHistoryLimit: { flag: 'task-history-limit' },
   heartbeatMs: { flag: 'dispatcher-heartbeat' },
   certificateLifeMs: { flag: 'cert-expiry' },
+  auditMaxAgeMs: { flag: 'audit-max-age' },
+  auditMaxBytes: { flag: 'audit-max-size' },
   defaultAddressPool: { flag: 'default-addr-pool' },
   subnetSize: { flag: 'default-addr-pool-mask-length' },
   subnet: { flag: 'subnet' },

@@ -33,6 +33,7 @@ import { isActive, isUp } from './orchestrator/slots.ts';
 import { withinQuotas } from './quotas/scaling.ts';
 import type { Action, Change, Proposer } from './state/actions.ts';
 import type { StateView } from './state/view.ts';
+import { withAudit } from './audit/changes.ts';
 
 export interface AutoscalerDependencies {
   readonly view: StateView;
@@ -172,7 +173,7 @@ export class Autoscaler {
       return [{ kind: 'update', table: 'service', object, expect: service.meta.version }];
     };
     try {
-      await commitLatest(context, build, this.#abort.signal);
+      await commitLatest(withAudit(context, 'service.update'), build, this.#abort.signal);
       if (found.known !== null && this.#services.has(id)) this.#services.set(id, found.known);
       if (found.change !== null) log.info('service autoscaled', found.change);
     } catch (error) {

@@ -15,6 +15,8 @@ import { reapIdentities } from './access/identity-reaper.ts';
 import type { StackContext } from './api/context.ts';
 import { finishDemotion, keepAsManager } from './api/roles.ts';
 import { retireForceRemoved } from './membership/force-removed.ts';
+import { recordingRollbacks, withAudit } from './audit/changes.ts';
+import { AuditPruner } from './audit/pruner.ts';
 import { Autoscaler } from './autoscaler.ts';
 import { ControlLoop } from './control-loop.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
@@ -81,6 +83,7 @@ export class Leadership {
   readonly #checks: StateChecks;
   readonly #raiser: LevelRaiser;
   readonly #images: ImageKeeper;
+  readonly #audit: AuditPruner;
   readonly #abort = new AbortController();
   readonly #unsubscribe: () => void;
   readonly #reaping: Promise<void>;
@@ -98,10 +101,12 @@ export class Leadership {
     const { store } = stateMachine;
     this.#dependencies = dependencies;
     this.dispatcher = new DispatcherServer({ ...dependencies, store });
-    this.#loop = new ControlLoop({ ...dependencies, store, planners });
+    const { proposer, random, clock, withLocks } = dependencies;
+    const recording = recordingRollbacks({ view: store, proposer, random, nowMs: () => clock.nowMs() });
+    this.#loop = new ControlLoop({ ...dependencies, proposer: recording, store, planners });
+    this.#audit = new AuditPruner({ view: store, proposer, clock });
     const connectionOf = (id: NodeId): RpcConnection | null => this.dispatcher.connectionOf(id);
     this.autoscaler = new Autoscaler({ ...dependencies, view: store, connectionOf });
-    const { proposer, random, clock, withLocks } = dependencies;
     const withoutPlanning: StackContext['withoutPlanning'] = (run) => this.#loop.hold(run);
     this.stacks = {
       caller: OWN_CALLER,
@@ -124,6 +129,7 @@ export class Leadership {
         this.dispatcher.changed(changes);
         this.autoscaler.changed(changes);
         this.#images.changed(changes);
+        this.#audit.changed(changes);
         this.#supervisor.changed(changes);
         this.#following.changed(changes);
       }
@@ -166,6 +172,7 @@ export class Leadership {
     await this.#raiser.stop();
     await this.autoscaler.stop();
     await this.#images.stop();
+    await this.#audit.stop();
     await this.#supervisor.stop();
     await this.#following.stop();
     await this.#loop.stop();
@@ -187,7 +194,7 @@ export class Leadership {
       random,
       nowMs: () => clock.nowMs(),
     };
-    this.#rotating = finishRotation(context, this.#abort.signal)
+    this.#rotating = finishRotation(withAudit(context, 'cluster.rotate-root'), this.#abort.signal)
       .then((isDone) => {
         if (isDone) log.info('the root certificate was rotated');
       })
@@ -259,7 +266,7 @@ export class Leadership {
       nowMs: () => clock.nowMs(),
     };
     try {
-      await retireForceRemoved(context, raft.status().expelled, this.#abort.signal);
+      await retireForceRemoved(withAudit(context, 'node.update'), raft.status().expelled, this.#abort.signal);
     } catch (error) {
       // Raft refuses to add a force-removed member, and that failure schedules a retry of this too.
       if (!this.#abort.signal.aborted)
@@ -292,7 +299,8 @@ export class Leadership {
         // A leader is demoted by its successor.
         if (node.manager.raftId === raft.status().memberId) {
           // The other managers were lost during the demotion, so this one must stay a manager.
-          if (!(await this.#transferLeadership())) await keepAsManager(context, node.id, this.#abort.signal);
+          if (!(await this.#transferLeadership()))
+            await keepAsManager(withAudit(context, 'node.update'), node.id, this.#abort.signal);
         } else await finishDemotion(context, node.id, this.#abort.signal);
       } catch (error) {
         if (this.#abort.signal.aborted) return false;

@@ -47,6 +47,8 @@ import { RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
 import { SessionRelay } from './session-relay.ts';
 import { StoreStateMachine, takeCheckpoint } from './state-machine.ts';
 import { TaskAccess } from './task-access.ts';
+import { deliverEntries } from './audit/delivery.ts';
+import type { DeliveredEntry } from '../model/audit/record.ts';
 
 export interface ManagerOptions {
   readonly dataDir: string;
@@ -281,8 +283,9 @@ export class Manager {
   }
 
   /** Serves an API call: locally if this manager leads or the call is a read, otherwise on the leader. */
-  async callAs(caller: Caller, method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+  async callAs(client: Caller, method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     if (!isLeaderMethod(method)) throw unknownMethodError(method);
+    const caller = { ...client, through: this.#options.self.nodeId };
     // An idempotency key makes it safe to retry a change after a leader failure.
     const keyed = withKey(method, params, () => newId(this.#dependencies.random));
     const local = (): Promise<unknown> => this.#callLocal(caller, method, keyed, signal);
@@ -296,6 +299,12 @@ export class Manager {
         throw translateLeaderError(error, method, keyed);
       });
     return await this.#calls.atLeader(signal, { local, remote: isRead(method) ? local : remote });
+  }
+
+  /** Commits entries of this manager's daemon to the audit log. */
+  deliverAudit(entries: readonly DeliveredEntry[], signal: AbortSignal): Promise<null> {
+    const sender = { nodeId: this.#options.self.nodeId, role: 'manager' } as const;
+    return deliverEntries({ calls: this.#calls, api: () => this.#apiContext() }, sender, entries, signal);
   }
 
   /** The RPC methods that this manager serves to other nodes. */

@@ -5,7 +5,7 @@ import type { ProposeOutcome, RefusalReason } from '../raft/types.ts';
 import {
   type Action,
   type ApplyResult,
-  BATCH_BYTES_MAX,
+  batchBytesMax,
   type ProposeResult,
   type Proposer,
 } from './state/actions.ts';
@@ -28,7 +28,7 @@ export function logProposer(
     async propose(actions: readonly Action[], signal: AbortSignal, once?: string): Promise<ProposeResult> {
       const batch = { at: clock.nowMs(), actions };
       const data = encodeBatch(once === undefined ? batch : { ...batch, once });
-      if (data.length > BATCH_BYTES_MAX) return { kind: 'too-large', bytes: data.length };
+      if (data.length > batchBytesMax(actions)) return { kind: 'too-large', bytes: data.length };
       const beganMs = clock.monotonicMs();
       const outcome = await log.propose(data, signal);
       onOutcome(outcome.kind, clock.monotonicMs() - beganMs);

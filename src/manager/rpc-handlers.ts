@@ -25,6 +25,9 @@ import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './membership
 import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachments.ts';
 import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
 import type { TaskAccess } from './task-access.ts';
+import { auditCalls } from './audit/delivery.ts';
+import { withAudit } from './audit/changes.ts';
+import { clusterCaller } from '../model/access/caller.ts';
 
 /** The notification method that carries Raft messages. */
 export const RAFT_METHOD = 'raft';
@@ -71,6 +74,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
   return {
     calls: {
       ...imageCalls(manager),
+      ...auditCalls(manager),
       'api.call': (params, context) => {
         requireManager(context);
         const { params: inner, ...call } = params as ForwardedCall & { params: unknown };
@@ -88,7 +92,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       'node.join.forwarded': (params, context) => {
         requireManager(context);
         const { request, observed } = params as { request: JoinRequest; observed: string };
-        return admitNode(manager.api(), request, observed, context.signal);
+        return admitNode(joinContext(manager, observed), request, observed, context.signal);
       },
       [ANNOUNCE_METHOD]: (params, context) => {
         const nodeId = requireManager(context);
@@ -179,12 +183,16 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
   };
 }
 
+function joinContext(manager: RpcDependencies, from: string): NodeApiContext {
+  return withAudit(manager.api(), 'node.join', { ...clusterCaller('join'), from });
+}
+
 async function join(manager: RpcDependencies, params: unknown, context: RpcContext): Promise<unknown> {
   const request = parseJoinRequest(params);
   const observed = hostOf(context.connection.remoteAddress);
   const { signal } = context;
   return await manager.calls.atLeader<unknown>(signal, {
-    local: () => admitNode(manager.api(), request, observed, signal),
+    local: () => admitNode(joinContext(manager, observed), request, observed, signal),
     remote: (connection) => connection.call('node.join.forwarded', { request, observed }, { signal }),
   });
 }

@@ -25,6 +25,7 @@ import type {
   SecretSpec,
   ServiceSpec,
 } from './spec.ts';
+import type { AuditMethods } from './audit/api.ts';
 
 /** A node with its Raft status, as seen by the responding manager. */
 export interface NodeView extends ClusterNode {
@@ -221,7 +222,8 @@ export interface EnterParams {
 }
 
 export interface ApiMethods
-  extends JoinTokenMethods,
+  extends AuditMethods,
+    JoinTokenMethods,
     IdentityMethods,
     ImageMethods,
     StackMethods,

@@ -318,4 +318,7 @@ export interface ClusterSpec extends DockerEcho {
   readonly certificateLifeMs?: number;
   /** Managers encrypt their keys on disk and need the cluster's unlock key after each start. */
   readonly autolock?: boolean;
+  /** Limits of the audit log; 90 days and 16 MiB by default. */
+  readonly auditMaxAgeMs?: number;
+  readonly auditMaxBytes?: number;
 }

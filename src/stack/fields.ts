@@ -27,7 +27,8 @@ function isCredentialName(name: string): boolean {
   return CREDENTIAL_WORD.test(name) && !/_FILE$/i.test(name);
 }
 
-function holdsCredential(value: unknown): boolean {
+/** Whether a text in the value looks like a credential, or assigns one. */
+export function holdsCredential(value: unknown): boolean {
   if (typeof value === 'object' && value !== null) return Object.values(value).some(holdsCredential);
   if (typeof value !== 'string') return false;
   if (CREDENTIAL_VALUE.test(value)) return true;
@@ -58,7 +59,8 @@ export function splitVariable(entry: string): [string, string | null] {
   return at < 0 ? [entry, null] : [entry.slice(0, at), entry.slice(at + 1)];
 }
 
-function differences(a: unknown, b: unknown, path: readonly string[]): FieldChange[] {
+/** The fields below `path` in which two values differ. */
+export function differences(a: unknown, b: unknown, path: readonly string[]): FieldChange[] {
   if (deepEqual(a, b)) return [];
   const [left, right] = [membersOf(a, path.at(-1)), membersOf(b, path.at(-1))];
   if (left === null || right === null) return [fieldChange(path, a, b)];

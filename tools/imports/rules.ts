@@ -57,6 +57,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/quotas/**',
       'manager/stacks/**',
       'manager/follow/**',
+      'manager/audit/**',
       'registry/**',
       'stack/**',
       'rpc/**',
@@ -125,6 +126,11 @@ export const importRules: readonly ImportRule[] = [
   {
     files: ['manager/quotas/{check,demand,scaling,usage}.ts'],
     mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**'],
+    pure: true,
+  },
+  {
+    files: ['manager/audit/{tables,difference,records,retention}.ts'],
+    mayImport: [...LEAVES, 'manager/state/**', 'stack/**'],
     pure: true,
   },
   { files: ['manager/follow/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },

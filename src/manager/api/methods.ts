@@ -6,6 +6,8 @@ import { methodShapes, parseParams } from '../../model/validation/api-schema.ts'
 import type { PortConfig } from '../../model/spec.ts';
 import { identityMethods, lostTokenError } from '../access/identity-methods.ts';
 import { withAdmission } from '../admission/admission.ts';
+import { withAudit } from '../audit/changes.ts';
+import { listAudit } from '../audit/list.ts';
 import { inspectImage, listImages } from '../images/records.ts';
 import type { Claims } from '../keyed-lock.ts';
 import { joinTokenMethods } from '../membership/join-tokens.ts';
@@ -114,6 +116,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'network.remove': removeNetwork,
   'network.connect': connectContainer,
   'network.disconnect': disconnectContainer,
+  'audit.list': listAudit,
   'image.list': ({ view }) => listImages(view),
   'image.inspect': ({ view }, { ref }) => inspectImage(view, ref),
   'image.untag': untagImage,
@@ -169,7 +172,7 @@ export async function runMethod(
 ): Promise<unknown> {
   authorize(context.caller, name);
   const { once, ...parsed } = parseParams(name, params) as Readonly<Record<string, unknown>>;
-  const run = keyedRun(withAdmission(context), name, parsed, idempotencyKey(once), signal);
+  const run = keyedRun(withAdmission(withAudit(context, name)), name, parsed, idempotencyKey(once), signal);
   const claims = claimsOf(name, parsed);
   if (claims === null) return await run();
   return await context.withLocks(claims, async () => {

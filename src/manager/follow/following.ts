@@ -16,6 +16,7 @@ import { storedAuth } from './core/auto-update.ts';
 import { isRetried } from './core/source.ts';
 import { type Poll, Poller } from './poller.ts';
 import { syncSource } from './sources.ts';
+import { withOwnAudit } from '../audit/changes.ts';
 
 /** A new leader's first lookups wait for the nodes, which serve them, to connect to it. */
 const RECONNECT_MS = 15_000;
@@ -106,13 +107,15 @@ export class Following {
 
   async #pollSource(stack: string, signal: AbortSignal): Promise<boolean> {
     const source = this.#context.view.get('source', stack);
-    const outcome = source === undefined ? null : await syncSource(this.#context, source, 'poll', signal);
+    const context = withOwnAudit(this.#context, 'git', 'source.sync');
+    const outcome = source === undefined ? null : await syncSource(context, source, 'poll', signal);
     return outcome === null || outcome.ok || !isRetried(outcome.reason);
   }
 
   async #pollImage(key: string, signal: AbortSignal): Promise<boolean> {
     const [first, ...others] = this.#servicesOf(this.#groups.get(key) ?? []);
-    return first === undefined || (await updateImage(this.#context, [first, ...others], signal)).ok;
+    const context = withOwnAudit(this.#context, 'auto-update', 'service.update');
+    return first === undefined || (await updateImage(context, [first, ...others], signal)).ok;
   }
 
   /** The key is not logged, because that of an image holds its credentials. */

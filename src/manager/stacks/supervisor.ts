@@ -18,6 +18,7 @@ import { forgetStack } from './removal.ts';
 import { objectsByStack } from './snapshot.ts';
 import { collectChunks, commitWhole } from './staging.ts';
 import { isAbandoned } from './views.ts';
+import { withOwnAudit } from '../audit/changes.ts';
 
 /** Changes within this time are examined together. */
 const DEBOUNCE_MS = 200;
@@ -50,7 +51,11 @@ export class StackSupervisor {
     let isRelevant = this.#isWatching;
     for (const { table, after } of changes) {
       if (table === 'stack' || table === 'chunk') isRelevant = true;
-      else if (table !== 'task' && (after === null || (table === 'service' && after.pendingDelete)))
+      else if (
+        table !== 'task' &&
+        table !== 'audit' &&
+        (after === null || (table === 'service' && after.pendingDelete))
+      )
         isRelevant = this.#mayBeAbandoned = true;
     }
     if (isRelevant) this.#wakeAfter(DEBOUNCE_MS);
@@ -139,7 +144,8 @@ export class StackSupervisor {
         atomic.previous === 0
           ? { definition: emptyDefinition(stack.id), revision: null, prune: true }
           : { definition: null, revision: atomic.previous, prune: false };
-      await deploy(this.#context, { stack: stack.id, ...target, failure }, null, signal);
+      const context = withOwnAudit(this.#context, 'atomic-rollback', 'stack.apply');
+      await deploy(context, { stack: stack.id, ...target, failure }, null, signal);
     } catch (error) {
       if (!(error instanceof SwarmdError) || !PERMANENT.has(error.code)) throw error;
       const message = `${failure}; the rollback failed: ${error.message}`;

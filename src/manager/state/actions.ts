@@ -2,6 +2,7 @@
  * Changes to the replicated state. A batch is one log entry, and applies atomically.
  * Invariant: the result depends only on the store and the batch, so it is the same on every replica.
  */
+import { Buffer } from 'node:buffer';
 import type { NodeId, TaskId } from '../../model/ids.ts';
 import type { TableName, Tables, Task, TaskStatus } from '../../model/objects.ts';
 
@@ -129,6 +130,16 @@ export type Change = {
 export const BATCH_ACTIONS_MAX = 10_000;
 /** Limit on the encoded size of a batch. */
 export const BATCH_BYTES_MAX = 1_500_000;
+
+/** What a batch's audit record adds to its size, besides the packed entry. */
+const RECORD_FRAME_BYTES = 600;
+
+/** The limit for these actions. The audit record of a change does not count, so that it never makes one too large. */
+export function batchBytesMax(actions: readonly Action[]): number {
+  const last = actions.at(-1);
+  if (last?.kind !== 'create' || last.table !== 'audit') return BATCH_BYTES_MAX;
+  return BATCH_BYTES_MAX + Buffer.byteLength(last.object.packed) + RECORD_FRAME_BYTES;
+}
 
 /** The outcome of a proposal. `unknown`: leadership was lost in flight, so it may or may not be applied. */
 export type ProposeResult =

@@ -59,6 +59,14 @@ export const features: readonly Feature[] = [
     isUsedBy: (action) => 'object' in action && 'spec' in action.object && 'dockerEcho' in action.object.spec,
   },
   {
+    name: 'a limit of the audit log',
+    level: 4,
+    isUsedBy: (action) =>
+      'object' in action &&
+      action.table === 'cluster' &&
+      (action.object.spec.auditMaxAgeMs ?? action.object.spec.auditMaxBytes) !== undefined,
+  },
+  {
     name: 'a default user for process tasks',
     level: 2,
     isUsedBy: (action) =>

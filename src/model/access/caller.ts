@@ -27,6 +27,8 @@ export interface Caller extends Authority {
   readonly serial?: string;
   /** When its credential expires, in wall-clock milliseconds. */
   readonly expiresAt?: number;
+  /** The id of the manager that received the call. */
+  readonly through?: string;
 }
 
 /** The caller of what a part of swarmd does by itself, such as `autoscaler`. */

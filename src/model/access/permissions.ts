@@ -94,6 +94,8 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'config.update': ['deployer', 'change'],
   'config.remove': ['deployer', 'change'],
 
+  'audit.list': ['deployer', 'read'],
+
   'image.list': ['viewer', 'read'],
   'image.inspect': ['viewer', 'read'],
   'image.push': ['admin', 'change'],

@@ -21,6 +21,7 @@ import { quotaShapes } from './quota.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import { sourceSpecSchema } from './source.ts';
 import { stackDefinitionSchema } from './stack.ts';
+import { auditShapes } from './audit.ts';
 
 /** Spec schemas by their name in the OpenAPI document. */
 export const specSchemas = {
@@ -320,6 +321,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     summary: 'Disconnects a standalone container from a network.',
     parameters: { ref, node, container },
   },
+  ...auditShapes,
   'image.push': {
     summary: "Makes an image of this manager's engine available to all nodes, without a registry.",
     parameters: { image: string('Its name on the engine, which becomes its name in the cluster.') },

@@ -30,6 +30,7 @@ import { predefinedNetwork } from '../network/predefined-networks.ts';
 import { logDriver, placementStrategy } from './service-schema.ts';
 import type { ClusterSpec, ConfigSpec, NetworkSpec, NodeSpec, SecretSpec } from '../spec.ts';
 import { payloadTemplateProblem } from '../task-template.ts';
+import { AUDIT_AGE_MS, AUDIT_BYTES } from '../audit/record.ts';
 
 /** Prefix lengths a network's own subnet may have. */
 const SUBNET_PREFIX_MIN = 8;
@@ -196,6 +197,8 @@ export const clusterSpecSchema = object<ClusterSpec>({
   defaultProcessUser: text.optional(),
   certificateLifeMs: integer(CERTIFICATE_LIFETIME_MS_MIN, CERTIFICATE_LIFETIME_MS_MAX).optional(),
   autolock: z.boolean().optional(),
+  auditMaxAgeMs: integer(AUDIT_AGE_MS.min).optional(),
+  auditMaxBytes: integer(AUDIT_BYTES.min, AUDIT_BYTES.max).optional(),
 });
 
 function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {
