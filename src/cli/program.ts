@@ -44,6 +44,7 @@ import { registerLog, registerSnapshot } from './commands/snapshot.ts';
 import { registerStack } from './commands/stack/stack.ts';
 import { registerStats } from './commands/stats.ts';
 import { registerSwarm } from './commands/swarm.ts';
+import { registerWebhook } from './commands/history/webhook.ts';
 import { withConnectionFlags } from './connection/host.ts';
 import { styled } from './output/format.ts';
 
@@ -115,6 +116,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerStats(program, run);
   registerPortForward(program, run);
   registerQuota(program, run);
+  registerWebhook(program, run);
   registerWhatIf(program, run);
   registerDashboard(program, run);
   registerSnapshot(program, run);

@@ -33,6 +33,7 @@ import type { RpcConnection } from '../rpc/types.ts';
 import { StackSupervisor } from './stacks/supervisor.ts';
 import { StateChecks } from './state-checks.ts';
 import type { StoreStateMachine } from './state-machine.ts';
+import { type SenderDependencies, WebhookSender } from './webhooks/sender.ts';
 
 /** The part of the Raft node that the leader uses to change membership. */
 export interface RaftCluster {
@@ -48,6 +49,7 @@ export interface LeadershipDependencies {
   readonly proposer: Proposer;
   readonly raft: RaftCluster;
   readonly withLocks: StackContext['withLocks'];
+  readonly alerts: SenderDependencies['alerts'];
   /** The node of this manager. */
   readonly ownNode: NodeId;
   /** Whether a member's removal is in progress. */
@@ -84,6 +86,7 @@ export class Leadership {
   readonly #raiser: LevelRaiser;
   readonly #images: ImageKeeper;
   readonly #audit: AuditPruner;
+  readonly #webhooks: WebhookSender;
   readonly #abort = new AbortController();
   readonly #unsubscribe: () => void;
   readonly #reaping: Promise<void>;
@@ -121,6 +124,7 @@ export class Leadership {
     const { repositories } = dependencies;
     this.#following = new Following({ ...this.stacks, connectionOf, repositories }, dependencies);
     this.#images = new ImageKeeper({ ...dependencies, view: store, connectionOf });
+    this.#webhooks = new WebhookSender(this.stacks, dependencies);
     this.#raiser = new LevelRaiser(dependencies);
     this.#reaping = reapIdentities(store, dependencies, this.#abort.signal);
     this.#unsubscribe = stateMachine.subscribe((changes) => {
@@ -132,6 +136,7 @@ export class Leadership {
         this.#audit.changed(changes);
         this.#supervisor.changed(changes);
         this.#following.changed(changes);
+        this.#webhooks.changed(changes);
       }
       this.#loop.wake();
       if (changes?.some((change) => change.table === 'node') === true) {
@@ -171,6 +176,7 @@ export class Leadership {
     await this.#checks.stop();
     await this.#raiser.stop();
     await this.autoscaler.stop();
+    await this.#webhooks.stop();
     await this.#images.stop();
     await this.#audit.stop();
     await this.#supervisor.stop();

@@ -49,6 +49,8 @@ import { StoreStateMachine, takeCheckpoint } from './state-machine.ts';
 import { TaskAccess } from './task-access.ts';
 import { deliverEntries } from './audit/delivery.ts';
 import type { DeliveredEntry } from '../model/audit/record.ts';
+import { followAlerts } from './webhooks/follow-alerts.ts';
+import type { AlertBacklog } from './webhooks/core/backlog.ts';
 
 export interface ManagerOptions {
   readonly dataDir: string;
@@ -113,6 +115,7 @@ export class Manager {
   readonly #calls: LeaderForwarder;
   readonly #relay: SessionRelay;
   readonly #blocked: BlockedNodes;
+  readonly #alerts: AlertBacklog;
   readonly #leaving = new PendingRemovals();
   readonly #writes = new KeyedLock();
   /** The leader's wall clock minus the local monotonic clock, as of its last entry. */
@@ -122,6 +125,7 @@ export class Manager {
     this.#options = options;
     this.#dependencies = dependencies;
     this.stateMachine = new StoreStateMachine(dependencies.log);
+    this.#alerts = followAlerts(this.stateMachine);
     this.#blocked = new BlockedNodes(this.stateMachine.store);
     this.#calls = new LeaderForwarder({
       clock: dependencies.clock,
@@ -410,6 +414,7 @@ export class Manager {
       ownNode: this.#options.self.nodeId as NodeId,
       isLeaving: (raftId) => this.#leaving.has(raftId),
       withLocks: (claims, run) => this.#writes.run(claims, run),
+      alerts: this.#alerts,
       lastClockOffsetMs: this.#leaderClockMs,
     });
     this.#calls.notify();

@@ -13,6 +13,7 @@ import type { ClusterExamination, NodeExamination } from './doctor.ts';
 import type { ImageMethods } from './images/objects.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './forecast.ts';
 import type { QuotaMethods } from './access/quota.ts';
+import type { WebhookMethods } from './history/webhook.ts';
 import type { SourceMethods } from './follow/api.ts';
 import type { StackMethods } from './stack/api.ts';
 import type { ChannelPurpose, LogBatch, LogSelection, TaskChannel, TaskStats } from './task-io.ts';
@@ -228,6 +229,7 @@ export interface ApiMethods
     ImageMethods,
     StackMethods,
     QuotaMethods,
+    WebhookMethods,
     SourceMethods {
   /** Served by the daemon itself, manager or worker. */
   info: { params: Record<never, never>; result: InfoView };

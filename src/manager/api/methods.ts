@@ -49,6 +49,7 @@ import { untagImage } from '../images/untag.ts';
 import { quotaMethods } from '../quotas/methods.ts';
 import { applyStack, planStack, removeStack } from '../stacks/methods.ts';
 import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
+import { webhookMethods } from '../webhooks/methods.ts';
 import { taskStats } from './stats.ts';
 
 /** Methods that the daemon serves itself instead of the leader. */
@@ -106,6 +107,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'source.sync': syncSourceNow,
   'source.remove': unfollowSource,
   ...quotaMethods,
+  ...webhookMethods,
   'task.list': (context, params) => listTasks(context.view, params),
   'task.inspect': (context, { ref }) => inspectTask(context.view, ref),
   'task.explain': explainTaskOf,

@@ -75,6 +75,11 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'quota.set': ['admin', 'change'],
   'quota.remove': ['admin', 'change'],
 
+  'webhook.list': ['admin', 'read'],
+  'webhook.create': ['admin', 'change'],
+  'webhook.remove': ['admin', 'change'],
+  'webhook.test': ['admin', 'change'],
+
   'network.list': ['viewer', 'read'],
   'network.inspect': ['viewer', 'read'],
   'network.create': ['deployer', 'change'],

@@ -1,7 +1,74 @@
-/** Addresses that are told of events that need a person. */
+/** Addresses that get the events that need a person (ADR 57). */
 import type { Meta } from '../meta.ts';
+import type { Alert, HistoryEvent } from './event.ts';
 
-export interface Webhook {
+export const alertKinds = ['update-failed', 'node-lost', 'crash-loop'] as const satisfies readonly Alert[];
+
+/** The most webhooks in a cluster. */
+export const WEBHOOKS_MAX = 32;
+
+/** Alerts of one kind. */
+export interface AlertGroup {
+  readonly alert: Alert;
+  /** How many there are. */
+  readonly count: number;
+  /** The first few of them, oldest first. */
+  readonly events: readonly HistoryEvent[];
+}
+
+export interface QueuedMessage extends AlertGroup {
+  /** The header `webhook-id`, the same for every attempt by every leader. */
+  readonly id: string;
+  /** When its last alert was added, in wall-clock milliseconds. */
+  readonly queuedAt: number;
+}
+
+export interface DeliveryAttempt {
+  /** Wall-clock milliseconds. */
+  readonly at: number;
+  /** Why it failed; '' if the receiver accepted the message. */
+  readonly error: string;
+}
+
+interface WebhookSettings {
+  /** Its name. */
   readonly id: string;
   readonly meta: Meta;
+  readonly alerts: readonly Alert[];
+  /** Patterns of the stacks whose alerts it gets; null for all services. They do not filter the alerts of nodes. */
+  readonly stacks: readonly string[] | null;
+  /** Alerts that were given up. */
+  readonly dropped: number;
+  readonly lastAttempt?: DeliveryAttempt;
+}
+
+/** As stored. No API method returns `url` or `secret` from it. */
+export interface Webhook extends WebhookSettings {
+  readonly url: string;
+  /** `whsec_`, then the signing key in base64. */
+  readonly secret: string;
+  /** Oldest first. Only the first message is being sent, and it no longer changes. */
+  readonly queue: readonly QueuedMessage[];
+  /** The log index up to which alerts have been queued. */
+  readonly cursor: number;
+}
+
+export interface WebhookView extends WebhookSettings {
+  /** The scheme, host and port of its URL. */
+  readonly origin: string;
+  /** Alerts that wait for delivery. */
+  readonly pending: number;
+}
+
+export interface WebhookMethods {
+  /** The only result that has the secret. Without `alerts` it gets every kind. */
+  'webhook.create': {
+    params: { name: string; url: string; alerts?: readonly string[]; stacks?: readonly string[] };
+    result: WebhookView & { readonly secret: string };
+  };
+  'webhook.list': { params: Record<string, never>; result: readonly WebhookView[] };
+  /** Drops the messages that wait. */
+  'webhook.remove': { params: { name: string; once?: string }; result: null };
+  /** One attempt to send a test message, from the leader. */
+  'webhook.test': { params: { name: string }; result: DeliveryAttempt };
 }

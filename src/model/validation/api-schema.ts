@@ -17,7 +17,8 @@ import {
   nodeSpecSchema,
   secretSpecSchema,
 } from './objects.ts';
-import { quotaShapes } from './quota.ts';
+import { quotaShapes } from './methods/quota.ts';
+import { webhookShapes } from './methods/webhook.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import { sourceSpecSchema } from './source.ts';
 import { stackDefinitionSchema } from './stack.ts';
@@ -291,6 +292,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: { stack: stackName, once },
   },
   ...quotaShapes(once),
+  ...webhookShapes(once),
   'task.list': {
     summary: 'Lists tasks.',
     parameters: { service, node: stringOrNull('A node; null for all.'), stack },

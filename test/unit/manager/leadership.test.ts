@@ -32,6 +32,7 @@ import {
   recordingLogger,
 } from '../../support/fixtures/manager.ts';
 import { waitFor } from '../../support/wait.ts';
+import { followAlerts } from '../../../src/manager/webhooks/follow-alerts.ts';
 
 const quick = { timeoutMs: 2_000, everyMs: 1 };
 const soon = (): AbortSignal => AbortSignal.timeout(10_000);
@@ -347,6 +348,7 @@ describe('leadership: Raft membership', () => {
     };
     const start = () =>
       new Leadership(3, {
+        alerts: followAlerts(stateMachine),
         lastClockOffsetMs: null,
         withLocks: (_claims, run) => run(),
         stateMachine,

@@ -1,0 +1,28 @@
+/** The parameters of the methods that manage webhooks. The methods validate the values. */
+import * as z from 'zod';
+
+const name = z.string().describe('The name of the webhook.');
+const optionalList = (about: string): z.ZodType<unknown[] | undefined> =>
+  z.array(z.unknown()).describe(about).optional();
+
+/** @param once the schema of an idempotency key. */
+export const webhookShapes = (once: z.ZodType<string | null>) => ({
+  'webhook.create': {
+    summary: 'Creates a webhook, and returns its signing secret this one time.',
+    parameters: {
+      name,
+      url: z.string().describe('The http or https URL to post to.'),
+      alerts: optionalList('Of `update-failed`, `node-lost` and `crash-loop`; absent for all.'),
+      stacks: optionalList('Patterns of the stacks whose alerts it gets; absent for all services.'),
+    },
+  },
+  'webhook.list': {
+    summary: 'Lists webhooks with their last attempt, without URLs and secrets.',
+    parameters: {},
+  },
+  'webhook.remove': {
+    summary: 'Removes a webhook and its undelivered messages.',
+    parameters: { name, once },
+  },
+  'webhook.test': { summary: 'Sends a test message once, and returns the outcome.', parameters: { name } },
+});
