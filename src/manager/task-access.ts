@@ -6,14 +6,15 @@
  */
 import { type Clock, sleep } from '../base/clock.ts';
 import { type ErrorCode, SwarmdError } from '../base/errors.ts';
-import type { Caller } from '../model/access/caller.ts';
+import { type Caller, OWN_CALLER } from '../model/access/caller.ts';
 import { authorize } from '../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams, TaskChannelParams } from '../model/api.ts';
 import type { NodeId, TaskId } from '../model/ids.ts';
 import type { LinkRequest, TaskChannel } from '../model/task-io.ts';
 import type { RpcContext, RpcStream } from '../rpc/types.ts';
+import { logSourceId, reachableTask } from './access/visibility.ts';
 import { serviceLogs } from './api/logs.ts';
-import { findReachableTask, originOf, requireContainer } from './api/task-lookup.ts';
+import { originOf, requireContainer } from './api/task-lookup.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import type { Leadership } from './leadership.ts';
 import type { StoreStateMachine } from './state-machine.ts';
@@ -38,8 +39,13 @@ const RESUME_TRIES_MAX = 25;
 const LINK_WAIT_MS = 10_000;
 const transient: readonly ErrorCode[] = ['UNAVAILABLE', 'NO_LEADER'];
 
+/** The leader checks the scope, on the state in which it resolves the ref. Managers without roles name no caller. */
+interface ForCaller {
+  readonly caller?: Caller;
+}
+
 /** A manager's request for a reverse connection from the worker of the task `ref`. */
-interface TaskLinkRequest extends LinkRequest {
+interface TaskLinkRequest extends LinkRequest, ForCaller {
   readonly ref: string;
 }
 
@@ -68,7 +74,7 @@ export class TaskAccess {
     const after: Record<string, string> = { ...params.after };
     for (let tries = 1; ; tries++) {
       try {
-        for await (const batch of await this.#logs({ ...params, after }, signal)) {
+        for await (const batch of await this.#logs({ ...params, after, caller }, signal)) {
           tries = 0;
           yield batch;
           if (batch.kind === 'lines') after[batch.taskId] = batch.position;
@@ -82,7 +88,7 @@ export class TaskAccess {
     }
   }
 
-  #logs(params: ServiceLogsParams, signal: AbortSignal): Promise<AsyncIterable<ServiceLogBatch>> {
+  #logs(params: ServiceLogsParams & ForCaller, signal: AbortSignal): Promise<AsyncIterable<ServiceLogBatch>> {
     return this.#dependencies.calls.atLeader(signal, {
       local: () => Promise.resolve(this.#localLogs(params, signal)),
       remote: (connection) => {
@@ -102,7 +108,7 @@ export class TaskAccess {
     authorize(caller, 'task.channel');
     const { calls, address, stateMachine } = this.#dependencies;
     const requestLink = async (isNew: boolean) => {
-      const request: TaskLinkRequest = { ref, address, isNew };
+      const request: TaskLinkRequest = { ref, address, isNew, caller };
       const { taskId, nodeId } = await calls.atLeader<Linked>(signal, {
         local: () => this.#linkLocally(request, signal),
         remote: (connection) => connection.call('api.link', request, { signal }) as Promise<Linked>,
@@ -133,7 +139,10 @@ export class TaskAccess {
   }
 
   /** Streams logs until they end or this term of leadership does. */
-  async *#localLogs(params: ServiceLogsParams, signal: AbortSignal): AsyncGenerator<ServiceLogBatch> {
+  async *#localLogs(
+    { caller = OWN_CALLER, ...params }: ServiceLogsParams & ForCaller,
+    signal: AbortSignal,
+  ): AsyncGenerator<ServiceLogBatch> {
     const { stateMachine, clock } = this.#dependencies;
     const { dispatcher, ended } = this.#leadership();
     const sources = {
@@ -142,16 +151,20 @@ export class TaskAccess {
       connectionOf: dispatcher.connectionOf.bind(dispatcher),
       subscribe: stateMachine.subscribe.bind(stateMachine),
     };
-    yield* serviceLogs(sources, params, AbortSignal.any([signal, ended]));
+    const ref = logSourceId({ caller, view: sources.view }, params.ref);
+    yield* serviceLogs(sources, { ...params, ref }, AbortSignal.any([signal, ended]));
     if (ended.aborted && !signal.aborted)
       throw new SwarmdError('UNAVAILABLE', 'the leader changed while logs were being read; try again');
   }
 
   /** Makes the task's worker connect to the requesting manager. */
-  async #linkLocally({ ref, address, isNew }: TaskLinkRequest, signal: AbortSignal): Promise<Linked> {
+  async #linkLocally(
+    { ref, address, isNew, caller = OWN_CALLER }: TaskLinkRequest,
+    signal: AbortSignal,
+  ): Promise<Linked> {
     const { store } = this.#dependencies.stateMachine;
     const { dispatcher } = this.#leadership();
-    const { id: taskId, nodeId, ...task } = findReachableTask(store, ref);
+    const { id: taskId, nodeId, ...task } = reachableTask({ caller, view: store }, ref);
     if (nodeId === '')
       throw new SwarmdError('FAILED_PRECONDITION', `task ${taskId} is not assigned to a node yet`);
     const connection = dispatcher.connectionOf(nodeId);

@@ -7,7 +7,7 @@
  *   lines.
  */
 import { type Clock, sleep } from '../../base/clock.ts';
-import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import { errorMessage } from '../../base/errors.ts';
 import { FanIn } from '../../base/fan-in.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import type { NodeId, TaskId } from '../../model/ids.ts';
@@ -17,8 +17,7 @@ import { compareTaskStates } from '../../model/task-state.ts';
 import type { RpcConnection, RpcStream } from '../../rpc/types.ts';
 import type { ChangeListener } from '../state-machine.ts';
 import type { StateView } from '../state/view.ts';
-import { findService, findTask } from './lookup.ts';
-import { hasContainer, originOf, requireContainer } from './task-lookup.ts';
+import { findLogSource, hasContainer, originOf, requireContainer } from './task-lookup.ts';
 
 export interface LogSources {
   readonly view: StateView;
@@ -93,19 +92,8 @@ function withContainer(
 
 /** Selects the tasks of a service, or one task. */
 function selectTasks(view: StateView, ref: string): (task: Task) => boolean {
-  try {
-    const service = findService(view, ref);
-    return (task) => task.serviceId === service.id;
-  } catch (error) {
-    if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') throw error;
-    let task: Task;
-    try {
-      task = findTask(view, ref);
-    } catch {
-      throw error;
-    }
-    return (other) => other.id === task.id;
-  }
+  const source = findLogSource(view, ref);
+  return 'serviceId' in source ? (task) => task.id === source.id : (task) => task.serviceId === source.id;
 }
 
 interface OpenTask {

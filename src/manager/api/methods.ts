@@ -5,6 +5,7 @@ import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { identityMethods, lostTokenError } from '../access/identity-methods.ts';
+import { callersKey, runVisibly } from '../access/visibility.ts';
 import { withAdmission } from '../admission/admission.ts';
 import { withAudit } from '../audit/changes.ts';
 import { listAudit } from '../audit/list.ts';
@@ -186,18 +187,25 @@ export async function runMethod(
 
 type AnyMethod = (context: NodeApiContext, params: unknown, signal: AbortSignal) => unknown;
 
+/** The method, confined to what the caller may see. */
+function visibly(name: LeaderMethod): AnyMethod {
+  return (context, params, signal) =>
+    runVisibly(context, name, params, (checked) => (methods[name] as AnyMethod)(context, checked, signal));
+}
+
 /** Wraps a call so that it applies at most once if it has an idempotency key. */
 function keyedRun(
   context: NodeApiContext,
   name: LeaderMethod,
   params: Readonly<Record<string, unknown>>,
-  call: IdempotencyKey | null,
+  given: IdempotencyKey | null,
   signal: AbortSignal,
 ): () => Promise<unknown> {
-  const method = methods[name] as AnyMethod;
-  if (call === null) return async () => await method(context, params, signal);
+  const method = visibly(name);
+  if (given === null) return async () => await method(context, params, signal);
+  const call = { ...given, key: callersKey(context.caller, given.key) };
   const [kind, verb] = name.split('.') as [string, string];
-  const inspect = methods[`${kind}.inspect` as LeaderMethod] as AnyMethod;
+  const inspect = visibly(`${kind}.inspect` as LeaderMethod);
   const run = async (): Promise<unknown> => await method({ ...context, call }, params, signal);
   // If the object has been removed since, the repeated call fails with NOT_FOUND.
   const returnsNull = verb === 'remove' || verb === 'deploy';

@@ -38,6 +38,20 @@ export function findReachableTask(view: StateView, ref: string): Task {
   );
 }
 
+/** Finds a service, or else a task. If there is neither, the error is about the service. */
+export function findLogSource(view: StateView, ref: string): Service | Task {
+  try {
+    return findService(view, ref);
+  } catch (error) {
+    if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') throw error;
+    try {
+      return findTask(view, ref);
+    } catch {
+      throw error;
+    }
+  }
+}
+
 /** Whether the task has an init container or a sidecar of that name. */
 export function hasContainer({ spec }: Task, container: string): boolean {
   return podContainers(spec).some(({ name }) => name === container);
