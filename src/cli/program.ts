@@ -15,6 +15,7 @@ import { registerCopy } from './commands/copy.ts';
 import { registerDashboard } from './commands/dashboard.ts';
 import { registerDoctor } from './commands/doctor.ts';
 import { registerServiceExplain, registerTask, registerWhatIf } from './commands/service/explain.ts';
+import { registerGrant } from './commands/access/grant.ts';
 import { registerImage } from './commands/image/image.ts';
 import { registerInstall } from './commands/install.ts';
 import { registerAttach, registerExec, registerPortForward } from './commands/exec.ts';
@@ -115,6 +116,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerCopy(program, run);
   registerStats(program, run);
   registerPortForward(program, run);
+  registerGrant(program, run);
   registerQuota(program, run);
   registerWebhook(program, run);
   registerWhatIf(program, run);

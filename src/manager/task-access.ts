@@ -13,6 +13,7 @@ import type { NodeId, TaskId } from '../model/ids.ts';
 import type { LinkRequest, TaskChannel } from '../model/task-io.ts';
 import type { RpcContext, RpcStream } from '../rpc/types.ts';
 import { logSourceId, reachableTask } from './access/visibility.ts';
+import { admitEntry } from './admission/confinement.ts';
 import { serviceLogs } from './api/logs.ts';
 import { originOf, requireContainer } from './api/task-lookup.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
@@ -164,7 +165,9 @@ export class TaskAccess {
   ): Promise<Linked> {
     const { store } = this.#dependencies.stateMachine;
     const { dispatcher } = this.#leadership();
-    const { id: taskId, nodeId, ...task } = reachableTask({ caller, view: store }, ref);
+    const found = reachableTask({ caller, view: store }, ref);
+    admitEntry(store, caller, found);
+    const { id: taskId, nodeId, ...task } = found;
     if (nodeId === '')
       throw new SwarmdError('FAILED_PRECONDITION', `task ${taskId} is not assigned to a node yet`);
     const connection = dispatcher.connectionOf(nodeId);

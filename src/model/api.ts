@@ -10,6 +10,7 @@ import type { IdentityMethods, IdentityTerms, IdentityView } from './access/iden
 import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './objects.ts';
 import type { ScalingCondition, ServiceConditions, TaskView } from './status/conditions.ts';
 import type { ClusterExamination, NodeExamination } from './doctor.ts';
+import type { GrantMethods } from './access/grant.ts';
 import type { ImageMethods } from './images/objects.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './forecast.ts';
 import type { QuotaMethods } from './access/quota.ts';
@@ -227,6 +228,7 @@ export interface ApiMethods
     JoinTokenMethods,
     IdentityMethods,
     ImageMethods,
+    GrantMethods,
     StackMethods,
     QuotaMethods,
     WebhookMethods,

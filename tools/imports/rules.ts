@@ -114,7 +114,11 @@ export const importRules: readonly ImportRule[] = [
     pure: true,
   },
   // The chain of all planners, run by the control loop and on a tentative copy.
-  { files: ['manager/forecast/**'], mayImport: [...LEAVES, ...PURE_MANAGER], pure: true },
+  {
+    files: ['manager/forecast/**'],
+    mayImport: [...LEAVES, ...PURE_MANAGER, 'manager/admission/volume-origins.ts'],
+    pure: true,
+  },
   {
     files: ['manager/stacks/{atomic,changes,checks,revisions,snapshot}.ts'],
     mayImport: [...LEAVES, ...PURE_MANAGER, 'stack/**'],

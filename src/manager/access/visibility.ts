@@ -136,6 +136,10 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'join-token.list': CLOSED,
   'join-token.revoke': CLOSED,
 
+  'grant.list': SELF_FILTERED,
+  'grant.add': CLOSED,
+  'grant.remove': CLOSED,
+
   'quota.list': SELF_FILTERED,
   'quota.set': CLOSED,
   'quota.remove': CLOSED,

@@ -8,11 +8,12 @@ import { quotaRefusal } from '../quotas/check.ts';
 import { withReservation } from '../quotas/reservation.ts';
 import type { Action, Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
+import { checkConfinement } from './confinement.ts';
 import { refuseMaskedValues } from './masked-values.ts';
 import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
 
 /** In order; the first refusal ends the call. */
-const checks: readonly AdmissionCheck[] = [refuseMaskedValues, quotaRefusal];
+const checks: readonly AdmissionCheck[] = [checkConfinement, refuseMaskedValues, quotaRefusal];
 
 interface AdmissionContext {
   readonly caller: Caller;

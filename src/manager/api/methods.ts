@@ -6,6 +6,7 @@ import { methodShapes, parseParams } from '../../model/validation/api-schema.ts'
 import type { PortConfig } from '../../model/spec.ts';
 import { identityMethods, lostTokenError } from '../access/identity-methods.ts';
 import { callersKey, runVisibly } from '../access/visibility.ts';
+import { grantMethods } from '../access/grants.ts';
 import { withAdmission } from '../admission/admission.ts';
 import { withAudit } from '../audit/changes.ts';
 import { listAudit } from '../audit/list.ts';
@@ -109,6 +110,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'source.remove': unfollowSource,
   ...quotaMethods,
   ...webhookMethods,
+  ...grantMethods,
   'task.list': (context, params) => listTasks(context.view, params),
   'task.inspect': (context, { ref }) => inspectTask(context.view, ref),
   'task.explain': explainTaskOf,

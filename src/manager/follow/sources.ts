@@ -4,6 +4,7 @@
  * - git, the loader and registries are awaited without a lock. The source is read again under the lock, so a stack that
  *   was removed or unfollowed meanwhile is not deployed.
  * - A commit that fails changes nothing but the source's `problem`.
+ * - The commits of a source that a non-admin set have that caller's rights, for as long as its identity is valid.
  */
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../base/deep-equal.ts';
@@ -24,6 +25,7 @@ import { registryOf } from '../../model/image-reference.ts';
 import type { StackChanges } from '../../model/stack/api.ts';
 import { parseSourceSpec } from '../../model/validation/source.ts';
 import { pinServices } from '../../registry/pin-images.ts';
+import { admitSource, admitSync, delegationOf, lapseOf } from '../admission/confinement.ts';
 import { commit } from '../api/commit.ts';
 import type { FollowContext } from '../api/context.ts';
 import { isEmptyAuth } from '../api/credentials.ts';
@@ -40,7 +42,7 @@ import type { LoadedCommit, Remote, Repositories } from './repositories.ts';
 import { revisionDigest } from './source-view.ts';
 
 /** What a deployment needs of a source, which may not be stored yet. */
-type Target = Pick<FollowedSource, 'id' | 'spec' | 'registryAuth'>;
+type Target = Pick<FollowedSource, 'id' | 'spec' | 'registryAuth' | 'by'>;
 
 /** The errors with which the cluster refuses a plan. Any other leaves the outcome open, and is no fault of the commit. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set([
@@ -71,10 +73,14 @@ export async function followSource(
       'parameter registryAuth of source.follow must map registries to strings',
     );
   const auths = Object.entries(registryAuth).filter(([, auth]) => !isEmptyAuth(auth));
+  admitSource(view, context.caller, stack, spec);
+  const former = view.get('source', stack);
+  const inherits = context.caller.role === 'admin' || former?.by !== undefined;
   const target = {
     id: stack,
     spec,
-    registryAuth: { ...view.get('source', stack)?.registryAuth, ...Object.fromEntries(auths) },
+    ...delegationOf(context.caller),
+    registryAuth: { ...(inherits ? former?.registryAuth : {}), ...Object.fromEntries(auths) },
   };
   const remote = orThrow(remoteOf(view, spec));
   // This names a missing branch more plainly than a fetch does.
@@ -105,12 +111,9 @@ export async function syncSourceNow(
   signal: AbortSignal,
 ): Promise<SourceResult> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const outcome = await syncSource(
-      context,
-      findSource(context.view, stack),
-      force ? 'force' : 'sync',
-      signal,
-    );
+    const source = findSource(context.view, stack);
+    admitSync(context.caller, source, force);
+    const outcome = await syncSource(context, source, force ? 'force' : 'sync', signal);
     if (outcome !== null) return orThrow(outcome);
   }
   throw new SwarmdError('CONFLICT', `the source of stack ${stack} keeps changing; try again`);
@@ -156,6 +159,8 @@ export async function syncSource(
   const fail = (problem: SourceProblem): Promise<Result<never, SourceProblem> | null> =>
     record({ ...source, problem }, refuse(problem));
 
+  const lapse = lapseOf(view, source, context.nowMs());
+  if (lapse !== null) return await fail({ reason: 'Refused', message: lapse, commit: '' });
   const remote = remoteOf(view, source.spec);
   if (!remote.ok) return await fail(remote.reason);
   const head = await repositoriesOf(context).head(remote.value, signal);
@@ -177,7 +182,10 @@ export async function syncSource(
       return ok({ commit: loaded.commit, changes: { ...changes, warnings: all } });
     });
   } catch (error) {
-    if (!(error instanceof SwarmdError) || !REFUSALS.has(error.code)) throw error;
+    if (!(error instanceof SwarmdError)) throw error;
+    // In a sync it may be the caller who is denied, which is no fault of the commit.
+    const isDenied = mode === 'poll' && error.code === 'PERMISSION_DENIED';
+    if (!isDenied && !REFUSALS.has(error.code)) throw error;
     return await fail({
       reason: 'Refused',
       message: error.message.slice(0, MESSAGE_LENGTH_MAX),
@@ -208,7 +216,7 @@ function withoutDeployment(
 /** The source after the commit became `revision`. */
 function appliedSource(
   { view, nowMs }: FollowContext,
-  { id, spec, registryAuth }: Target,
+  { id, spec, registryAuth, by }: Target,
   loaded: LoadedCommit,
   warnings: readonly string[],
   revision = view.get('stack', id)?.revision ?? 0,
@@ -217,6 +225,7 @@ function appliedSource(
     id,
     meta: UNSTORED,
     spec,
+    ...(by === undefined ? {} : { by }),
     registryAuth,
     applied: { ...loaded.commit, at: nowMs(), revision, warnings: warnings.slice(0, WARNINGS_MAX) },
     digests: { files: definitionDigest(loaded.definition), revision: revisionDigest(view, id, revision) },
@@ -235,7 +244,7 @@ async function store(context: FollowContext, source: FollowedSource, signal: Abo
 /** The deployment of a commit, with its images pinned as `stack deploy` pins them. */
 async function prepare(
   context: FollowContext,
-  { id: stack, spec, registryAuth }: Target,
+  { id: stack, spec, registryAuth, by }: Target,
   loaded: LoadedCommit,
   signal: AbortSignal,
 ): Promise<{ readonly request: DeploymentRequest; readonly warnings: readonly string[] }> {
@@ -280,6 +289,7 @@ async function prepare(
     prune: spec.prune,
     note: revisionNote(loaded.commit),
     isFromSource: true,
+    ...(by === undefined ? {} : { by }),
     registryAuth: Object.fromEntries(serviceAuths),
     ...(spec.atomicTimeoutMs === undefined ? {} : { atomicTimeoutMs: spec.atomicTimeoutMs }),
   };

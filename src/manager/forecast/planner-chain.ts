@@ -1,4 +1,5 @@
 /** The ordered list of planners, shared by the control loop and forecasts. */
+import { planVolumeOrigins } from '../admission/volume-origins.ts';
 import { planAllocation, planAttachments } from '../allocator/allocator.ts';
 import { planNetworkRemoval } from '../dependencies/networks.ts';
 import { planDependencies } from '../dependencies/planner.ts';
@@ -43,6 +44,7 @@ const place: Planner = (view, context) => {
 export const planners: readonly NamedPlanner[] = [
   // Before the reaper deletes the tasks that show where volumes are.
   { name: 'volumes', plan: planVolumeRecords },
+  { name: 'origins', plan: planVolumeOrigins },
   { name: 'reaper', plan: planReaping },
   { name: 'networks', plan: planNetworkRemoval },
   { name: 'enforcer', plan: planEnforcement },

@@ -8,6 +8,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
+import type { Caller } from '../../model/access/caller.ts';
 import { withRejectedDigest } from '../../model/follow/auto-update.ts';
 import { newId, type NetworkId, type ServiceId } from '../../model/ids.ts';
 import type { Network, Service } from '../../model/objects.ts';
@@ -63,6 +64,8 @@ export interface DeploymentRequest extends StackTarget {
   readonly isFromSource?: true;
   /** Set if this is the rollback of an atomic deployment: why it failed. */
   readonly failure?: string;
+  /** The non-admin for whom it is made. */
+  readonly by?: Caller;
 }
 
 export interface Deployment {
@@ -355,7 +358,7 @@ function credentialsOf(view: StateView, { removed }: DeploymentPlan): Pick<NewRe
 /** The stack's watch after a deployment. A newer deployment ends the watch of an older one. */
 function atomicOf(
   context: DeploymentContext,
-  { failure, atomicTimeoutMs }: DeploymentRequest,
+  { failure, atomicTimeoutMs, by }: DeploymentRequest,
   earlier: Stack['atomic'],
   revisions: { readonly revision: number; readonly previous: number },
 ): Stack['atomic'] {
@@ -371,5 +374,6 @@ function atomicOf(
     state: 'watching',
     deadline: context.nowMs() + atomicTimeoutMs,
     message: '',
+    ...(by === undefined ? {} : { by }),
   };
 }

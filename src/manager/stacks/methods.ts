@@ -5,6 +5,7 @@ import type { StackChanges, StackTarget } from '../../model/stack/api.ts';
 import { STACKS_LEVEL } from '../../stack/older-clusters.ts';
 import { parseStackDefinition } from '../../model/validation/stack.ts';
 import { admit } from '../admission/admission.ts';
+import { admitDelegated, admitPlanning, delegationOf } from '../admission/confinement.ts';
 import type { StackContext } from '../api/context.ts';
 import { required } from '../api/services.ts';
 import type { Action } from '../state/actions.ts';
@@ -43,7 +44,9 @@ export function parseTarget<T extends StackTarget>(view: StateView, target: T): 
 }
 
 export function planStack(context: StackContext, target: StackTarget): StackChanges {
-  const deployment = prepareDeployment(context, parseTarget(context.view, target));
+  const request = parseTarget(context.view, target);
+  admitPlanning(context.view, context.caller, request);
+  const deployment = prepareDeployment(context, request);
   admit(context, deployment.objectActions());
   return deployment.plan;
 }
@@ -58,7 +61,8 @@ export async function applyStack(
     throw invalid('parameter atomicTimeoutMs of stack.apply must be a whole number of 1 or more');
   if (!Object.values(registryAuth).every((auth) => typeof auth === 'string'))
     throw invalid('parameter registryAuth of stack.apply must map service names to strings');
-  return await deploy(context, parseTarget(context.view, params), params.digest, signal);
+  const request = { ...parseTarget(context.view, params), ...delegationOf(context.caller) };
+  return await deploy(context, request, params.digest, signal);
 }
 
 /** Applies a validated request, unless `digest` is that of another plan. */
@@ -69,6 +73,7 @@ export async function deploy(
   signal: AbortSignal,
 ): Promise<StackChanges> {
   const prepare = (): Prepared => {
+    admitPlanning(context.view, request.by ?? context.caller, request);
     const deployment = prepareDeployment(context, request);
     if (digest !== null && digest !== deployment.plan.digest) {
       throw new SwarmdError(
@@ -77,7 +82,10 @@ export async function deploy(
         { details: { reason: 'stale-plan' } },
       );
     }
-    return { actions: deployment.actions(), result: deployment.applied };
+    const actions = deployment.actions();
+    // The caller's own change is judged when it is proposed.
+    if (request.by !== context.caller) admitDelegated(context.view, request.by, actions);
+    return { actions, result: deployment.applied };
   };
   return await commitPrepared(context, prepare, signal);
 }

@@ -27,7 +27,12 @@ const RETRY_MS = 1_000;
 /** Longest sleep. It bounds how late a deadline fires if the wall clock is set. */
 const SLEEP_MAX_MS = 60_000;
 /** Errors of a rollback that another attempt would meet again. */
-const PERMANENT: ReadonlySet<ErrorCode> = new Set(['FAILED_PRECONDITION', 'NOT_FOUND', 'INVALID_ARGUMENT']);
+const PERMANENT: ReadonlySet<ErrorCode> = new Set([
+  'FAILED_PRECONDITION',
+  'NOT_FOUND',
+  'INVALID_ARGUMENT',
+  'PERMISSION_DENIED',
+]);
 
 export class StackSupervisor {
   readonly #context: StackContext;
@@ -145,7 +150,8 @@ export class StackSupervisor {
           ? { definition: emptyDefinition(stack.id), revision: null, prune: true }
           : { definition: null, revision: atomic.previous, prune: false };
       const context = withOwnAudit(this.#context, 'atomic-rollback', 'stack.apply');
-      await deploy(context, { stack: stack.id, ...target, failure }, null, signal);
+      const by = atomic.by === undefined ? {} : { by: atomic.by };
+      await deploy(context, { stack: stack.id, ...target, failure, ...by }, null, signal);
     } catch (error) {
       if (!(error instanceof SwarmdError) || !PERMANENT.has(error.code)) throw error;
       const message = `${failure}; the rollback failed: ${error.message}`;

@@ -3,7 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import { didYouMean } from '../../base/nearest-name.ts';
 import { withoutAutoUpdates } from '../../model/follow/auto-update.ts';
 import type { ObjectChange, RevisionSummary, StackChanges, StackView } from '../../model/stack/api.ts';
-import type { StackRevision, StoredRevision } from '../../model/stack/objects.ts';
+import type { Stack, StackRevision, StoredRevision } from '../../model/stack/objects.ts';
 import { serviceFields } from '../../stack/fields.ts';
 import { sourceOf } from '../follow/source-view.ts';
 import type { Outcome } from '../state/actions.ts';
@@ -69,12 +69,19 @@ function viewOf(view: StateView, name: string, objects: StackObjects): StackView
       ? []
       : differingServices(servicesOf(view, current).map(withoutAutoUpdates), running);
   return {
-    ...stack,
+    ...withoutCaller(stack),
     objects: Object.fromEntries(names) as StackView['objects'],
     drifted,
     ...sourceOf(view, name, drifted),
     ...packageSummary(view, current),
   };
+}
+
+/** Only the audit log tells who deployed, and from where. */
+function withoutCaller(stack: Stack): Stack {
+  if (stack.atomic === undefined) return stack;
+  const { by: _caller, ...atomic } = stack.atomic;
+  return { ...stack, atomic };
 }
 
 function packageSummary(

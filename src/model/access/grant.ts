@@ -43,42 +43,38 @@ export interface GrantResult {
 export const GRANTS_MAX = 1_000;
 const GRANT_LENGTH_MAX = 1_024;
 
-interface KindShape {
-  /** `host`: every non-admin needs it. `neighbour`: only callers with stack patterns do. */
-  readonly guards: 'host' | 'neighbour';
-  /** A placeholder for its value, or the valid values; absent if it takes none. */
-  readonly value?: string | readonly string[];
-}
+/** A placeholder for the value of a kind, or the valid values; null if it takes none. */
+type KindShape = string | readonly string[] | null;
 
 export const grantKinds = {
-  bind: { guards: 'host', value: 'PATH' },
-  'engine-socket': { guards: 'host' },
-  privileged: { guards: 'host' },
-  capability: { guards: 'host', value: 'NAME' },
-  device: { guards: 'host', value: 'PATH' },
-  gpu: { guards: 'host' },
-  'security-opt': { guards: 'host', value: ['seccomp', 'apparmor', 'selinux', 'credential-spec'] },
-  'host-namespace': { guards: 'host', value: ['network', 'pid', 'ipc'] },
-  process: { guards: 'host' },
-  runtime: { guards: 'host', value: 'NAME' },
-  sysctl: { guards: 'host', value: 'NAME' },
-  priority: { guards: 'host' },
-  'volume-driver': { guards: 'host', value: 'NAME' },
-  'volume-type': { guards: 'host', value: 'TYPE' },
-  'log-driver': { guards: 'host', value: 'NAME' },
-  label: { guards: 'host', value: 'KEY' },
-  port: { guards: 'host', value: 'NUMBER' },
-  address: { guards: 'host', value: 'IP' },
-  subnet: { guards: 'host', value: 'CIDR' },
-  'network-driver': { guards: 'host', value: ['macvlan', 'ipvlan'] },
-  'network-options': { guards: 'host' },
-  network: { guards: 'neighbour', value: 'NAME' },
-  volume: { guards: 'neighbour', value: 'NAME' },
-  secret: { guards: 'neighbour', value: 'NAME' },
-  config: { guards: 'neighbour', value: 'NAME' },
-  service: { guards: 'neighbour', value: 'NAME' },
-  name: { guards: 'neighbour', value: 'NAME' },
-  'anti-affinity': { guards: 'neighbour' },
+  bind: 'PATH',
+  'engine-socket': null,
+  privileged: null,
+  capability: 'NAME',
+  device: 'PATH',
+  gpu: null,
+  'security-opt': ['seccomp', 'apparmor', 'selinux', 'credential-spec'],
+  'host-namespace': ['network', 'pid', 'ipc'],
+  process: null,
+  runtime: 'NAME',
+  sysctl: 'NAME',
+  priority: null,
+  'volume-driver': 'NAME',
+  'volume-type': 'TYPE',
+  'log-driver': 'NAME',
+  label: 'KEY',
+  port: 'NUMBER',
+  address: 'IP',
+  subnet: 'CIDR',
+  'network-driver': ['macvlan', 'ipvlan'],
+  'network-options': null,
+  network: 'NAME',
+  volume: 'NAME',
+  secret: 'NAME',
+  config: 'NAME',
+  service: 'NAME',
+  name: 'NAME',
+  'anti-affinity': null,
 } as const satisfies Readonly<Record<string, KindShape>>;
 
 export type GrantKind = keyof typeof grantKinds;
@@ -97,8 +93,8 @@ export function grantText({ kind, value, readOnly }: Grant): string {
 
 /** `KIND` or `KIND=VALUE`, as help shows it. */
 export function grantUsage(kind: GrantKind): string {
-  const { value }: KindShape = grantKinds[kind];
-  return value === undefined ? kind : `${kind}=${typeof value === 'string' ? value : value.join('|')}`;
+  const value: KindShape = grantKinds[kind];
+  return value === null ? kind : `${kind}=${typeof value === 'string' ? value : value.join('|')}`;
 }
 
 /** `net_admin` and `CAP_NET_ADMIN` are `NET_ADMIN`. */
@@ -123,8 +119,7 @@ export function parseGrant(text: string): Result<Grant> {
     return refuse(`unknown kind of grant '${name}'; ${hint}`);
   }
   const kind = name as GrantKind;
-  const grant =
-    value === undefined ? ('value' in grantKinds[kind] ? null : { kind }) : withValue(kind, value);
+  const grant = value === undefined ? (grantKinds[kind] === null ? { kind } : null) : withValue(kind, value);
   if (grant !== null) return ok(grant);
   const isPath = kind === 'bind' || kind === 'device';
   const rule = isPath ? ", with an absolute path without '..', and '*' only as its last part" : '';
@@ -132,8 +127,8 @@ export function parseGrant(text: string): Result<Grant> {
 }
 
 function withValue(kind: GrantKind, value: string): Grant | null {
-  const { value: shape }: KindShape = grantKinds[kind];
-  if (shape === undefined || value === '') return null;
+  const shape: KindShape = grantKinds[kind];
+  if (shape === null || value === '') return null;
   if (kind === 'bind' || kind === 'device') {
     const readOnly = kind === 'bind' && value.endsWith(':ro');
     const path = readOnly ? value.slice(0, -':ro'.length) : value;

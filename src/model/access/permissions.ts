@@ -87,6 +87,10 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'network.connect': ['admin', 'change'],
   'network.disconnect': ['admin', 'change'],
 
+  'grant.list': ['viewer', 'read'],
+  'grant.add': ['admin', 'change'],
+  'grant.remove': ['admin', 'change'],
+
   'secret.list': ['deployer', 'read'],
   'secret.inspect': ['deployer', 'read'],
   'secret.create': ['deployer', 'change'],

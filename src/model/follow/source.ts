@@ -1,4 +1,5 @@
 /** The git repository that a stack follows, and what the leader has done with its commits. */
+import type { Caller } from '../access/caller.ts';
 import type { ResolveMode } from '../image-origin.ts';
 import type { Meta } from '../meta.ts';
 
@@ -55,6 +56,8 @@ export interface FollowedSource {
   readonly id: string;
   readonly meta: Meta;
   readonly spec: SourceSpec;
+  /** The non-admin who followed it, and whose rights its commits have. */
+  readonly by?: Caller;
   readonly applied: AppliedCommit;
   readonly problem?: SourceProblem;
   /** `X-Registry-Auth` values by registry. No API method returns them. */

@@ -1,6 +1,8 @@
 /** What a client sends to deploy a stack. It is plain JSON, and refers to other objects by name. */
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../spec.ts';
 
+export const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
+
 export type StackObjectKind = 'service' | 'network' | 'secret' | 'config';
 
 /** The package that a stack was installed from. */

@@ -1,4 +1,5 @@
 /** The replicated objects of stacks. Services, networks, secrets and configs belong to a stack by their label. */
+import type { Caller } from '../access/caller.ts';
 import type { Meta } from '../meta.ts';
 import type { ConfigSpec, NetworkSpec, ServiceSpec } from '../spec.ts';
 import type { StackDefinition, StackPackage } from './definition.ts';
@@ -22,6 +23,8 @@ export interface AtomicDeployment {
   readonly deadline: number;
   /** Which service failed, and why. */
   readonly message: string;
+  /** The non-admin who deployed, and whose rights the rollback has. */
+  readonly by?: Caller;
 }
 
 /** Why a revision was made. `adopted` records what ran before a deployment if no revision had it. */

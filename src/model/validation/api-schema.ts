@@ -19,6 +19,7 @@ import {
 } from './objects.ts';
 import { quotaShapes } from './methods/quota.ts';
 import { webhookShapes } from './methods/webhook.ts';
+import { grantShapes } from './methods/grant.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import { sourceSpecSchema } from './source.ts';
 import { stackDefinitionSchema } from './stack.ts';
@@ -300,6 +301,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   'task.inspect': { summary: 'Returns a task.', parameters: { ref } },
   'task.explain': { summary: 'Explains why a task is on its node, or on none.', parameters: { ref } },
   'task.stats': { summary: 'Returns the resource usage of running tasks.', parameters: { service } },
+  ...grantShapes,
   'network.create': {
     summary: 'Creates a network.',
     parameters: { spec: spec('NetworkSpec'), once },

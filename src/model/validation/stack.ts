@@ -5,12 +5,13 @@ import { ok, refuse } from '../../base/result.ts';
 import { predefinedNetwork } from '../network/predefined-networks.ts';
 import { STACK_LABEL } from '../objects.ts';
 import type { Annotations } from '../spec.ts';
-import type {
-  FormerPayload,
-  FormerValue,
-  StackDefinition,
-  StackObjectKind,
-  StackPackage,
+import {
+  STACK_NAME,
+  type FormerPayload,
+  type FormerValue,
+  type StackDefinition,
+  type StackObjectKind,
+  type StackPackage,
 } from '../stack/definition.ts';
 import { STACK_OBJECTS_MAX } from '../stack/limits.ts';
 import {
@@ -30,10 +31,7 @@ const names = list(text).default([]);
 export const stackDefinitionSchema = object<StackDefinition>({
   name: z
     .string()
-    .regex(
-      /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/,
-      'use up to 63 letters, digits, "-", "_" and ".", starting with a letter or digit',
-    ),
+    .regex(STACK_NAME, 'use up to 63 letters, digits, "-", "_" and ".", starting with a letter or digit'),
   services: list(serviceSpecSchema).default([]),
   disabledServices: list(text).optional(),
   networks: list(networkSpecSchema).default([]),

@@ -1,0 +1,79 @@
+/** The `grant` commands. */
+import { type GrantKind, grantKinds, type GrantResult, grantUsage } from '../../../model/access/grant.ts';
+import { helpGroups, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import type { CliEnv } from '../../context.ts';
+import {
+  type Column,
+  type ListOptions,
+  naturalCompare,
+  printError,
+  printLine,
+  printList,
+} from '../../output/format.ts';
+
+const columns: readonly Column[] = [
+  ['STACKS', 'Pattern'],
+  ['GRANT', 'Grant'],
+];
+
+const KINDS_HELP = `
+Grants:
+${(Object.keys(grantKinds) as GrantKind[]).map((kind) => `  ${grantUsage(kind)}`).join('\n')}
+
+A path is exact; PATH/* includes what is below it, and bind=PATH:ro allows only read-only mounts.
+In a name, * matches any text.
+
+Example:
+  swarmd grant add shop bind=/srv/shop:ro capability=NET_ADMIN network=proxy
+`;
+
+export function registerGrant(program: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const grant = program
+    .sub('grant', 'let the non-admins of stacks reach nodes or other stacks: add, ls, rm')
+    .helpGroup(helpGroups.cluster);
+  const add = grant
+    .sub('add', 'allow settings in the matching stacks')
+    .argument('<pattern>', 'the stacks; * matches any text')
+    .argument('<grant...>', 'KIND or KIND=VALUE')
+    .addHelpText('after', KINDS_HELP);
+  withConnectionFlags(add).run(run, ([stack = '', ...allows], self) =>
+    withApi(self, cli, async (api) =>
+      report(cli, stack, await api.call('grant.add', { stack, allows }, { signal: cli.interrupt })),
+    ),
+  );
+  const list = grant
+    .sub('ls', 'list grants')
+    .alias('list')
+    .value('--format <format>', 'table, json, or a template such as "{{.Grant}}"');
+  withConnectionFlags(list).run(run, (_args, self) =>
+    withApi(self, cli, async (api) => {
+      const grants = await api.call('grant.list', {}, { signal: cli.interrupt });
+      const rows = grants
+        .toSorted((a, b) => naturalCompare(a.id, b.id))
+        .flatMap(({ id, allows }) => allows.map((text) => ({ Pattern: id, Grant: text })));
+      printList(cli, rows, columns, self.opts<ListOptions>());
+      return 0;
+    }),
+  );
+  const remove = grant
+    .sub('rm', 'remove grants; running tasks keep their access')
+    .alias('remove')
+    .argument('<pattern>', 'the pattern that they were added for')
+    .argument('[grant...]', 'as grant ls shows them')
+    .flag('--all', 'remove all grants of the pattern');
+  withConnectionFlags(remove).run(run, ([stack = '', ...allows], self) => {
+    if ((allows.length === 0) !== (self.opts<{ all?: boolean }>().all === true))
+      throw new UsageError('name the grants to remove, or give --all');
+    return withApi(self, cli, async (api) =>
+      report(cli, stack, await api.call('grant.remove', { stack, allows }, { signal: cli.interrupt })),
+    );
+  });
+}
+
+function report(cli: CliEnv, stack: string, { warnings }: GrantResult): number {
+  printLine(cli, stack);
+  for (const warning of warnings) printError(cli, `warning: ${warning}`);
+  return 0;
+}

@@ -1,0 +1,279 @@
+/**
+ * Keeps a non-admin from becoming root on a node, and a caller with stack patterns from reaching other stacks (ADR 55).
+ * Invariant: the verdict depends only on the objects before and after, never on the method that changes them.
+ */
+import { deepEqual } from '../../base/deep-equal.ts';
+import type { SwarmdError } from '../../base/errors.ts';
+import { type Caller, isInScope } from '../../model/access/caller.ts';
+import { parseGitUrl } from '../../model/follow/git-names.ts';
+import type { FollowedSource, SourceSpec } from '../../model/follow/source.ts';
+import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
+import { type Service, STACK_LABEL, type Task } from '../../model/objects.ts';
+import type { Annotations, NetworkSpec } from '../../model/spec.ts';
+import type { StackTarget } from '../../model/stack/api.ts';
+import { STACK_NAME } from '../../model/stack/definition.ts';
+import type { Action, Change } from '../state/actions.ts';
+import type { StateView } from '../state/view.ts';
+import { fileAccess, networkAccess } from './host-access.ts';
+import { nameNeeds } from './names.ts';
+import { need, type Need } from './needs.ts';
+import { stackOf } from './patterns.ts';
+import { type Proposal, proposalOf } from './proposal.ts';
+import { ProposedState } from './proposed-state.ts';
+import { type Finding, refusalOf } from './refusal.ts';
+import { ServiceNeeds } from './service-needs.ts';
+
+type StackObjectChange = Extract<Change, { table: 'service' | 'network' | 'secret' | 'config' }>;
+
+interface Judge {
+  readonly caller: Caller;
+  readonly state: ProposedState;
+  readonly services: ServiceNeeds;
+}
+
+function judgeOf(view: StateView, caller: Caller, changes: readonly Change[] = []): Judge {
+  const state = new ProposedState(view, changes);
+  return { caller, state, services: new ServiceNeeds(state, caller.stacks !== null) };
+}
+
+function problem(object: string, text: string): Finding[] {
+  return [{ object, stack: '', problem: text, needs: [] }];
+}
+
+function lacking(object: string, stack: string, needs: readonly Need[]): Finding[] {
+  return needs.length === 0 ? [] : [{ object, stack, needs }];
+}
+
+function outOfScope(caller: Caller, object: string, stack: string): Finding[] {
+  if (caller.stacks === null || (STACK_NAME.test(stack) && isInScope(caller, stack))) return [];
+  return problem(object, `is outside the stacks ${caller.stacks.join(', ')}`);
+}
+
+export function checkConfinement({ caller, view, changes, others }: Proposal): SwarmdError | null {
+  if (caller.role === 'admin') return null;
+  const judge = judgeOf(view, caller, changes);
+  const unknown =
+    caller.stacks === null || others.length === 0
+      ? []
+      : problem('a task', 'is changed only through its service');
+  return refusalOf(caller, [...changes.flatMap((change) => findingsOf(judge, change)), ...unknown]);
+}
+
+function findingsOf(judge: Judge, change: Change): Finding[] {
+  const { caller, state } = judge;
+  if (isStackObject(change)) return objectFindings(judge, change);
+  if (change.table === 'stack' || change.table === 'source')
+    return outOfScope(caller, `stack ${change.id}`, change.id);
+  if (change.table === 'revision') {
+    const stack = (change.after ?? change.before)?.stack ?? '';
+    return outOfScope(caller, `stack ${stack}`, stack);
+  }
+  if (change.table === 'credential') {
+    const service = state.get('service', change.id)?.spec ?? { name: change.id, labels: {} };
+    return outOfScope(caller, `service ${service.name}`, stackOf(service));
+  }
+  // Parts and chunks take effect only through what refers to them. A caller's own identity goes when it signs out.
+  const isInert =
+    change.table === 'part' ||
+    change.table === 'chunk' ||
+    (change.table === 'identity' && change.id === caller.identityId && change.after === null);
+  const isAllowed = isInert || (caller.stacks === null && change.table !== 'grant');
+  return isAllowed ? [] : problem(`the table ${change.table}`, 'is out of its reach');
+}
+
+function isStackObject(change: Change): change is StackObjectChange {
+  return ['service', 'network', 'secret', 'config'].includes(change.table);
+}
+
+function objectFindings(judge: Judge, change: StackObjectChange): Finding[] {
+  const { caller, state } = judge;
+  const spec = (change.after ?? change.before)?.spec;
+  // `host` and `none` belong to nobody and are created on first use. It is their use that is checked.
+  if (
+    spec === undefined ||
+    (change.before === null && change.table === 'network' && isPredefined(change.after?.spec))
+  )
+    return [];
+  const [object, stack] = [`${change.table} ${spec.name}`, stackOf(spec)];
+  const misplaced = scopeFindings(caller, object, change.before?.spec, spec);
+  if (misplaced.length > 0) return misplaced;
+  const isNew = change.before === null;
+  const names =
+    isNew && caller.stacks !== null ? state.ungranted(stack, nameNeeds(state, stack, spec.name)) : [];
+  if (change.table === 'service')
+    return change.after === null ? [] : serviceFindings(judge, change.before, change.after, names);
+  if (change.table === 'secret' && isNew !== (change.after === null) && isAdminsCredentials(state, spec.name))
+    return problem(object, 'has the credentials of a repository that an admin follows');
+  if (!isNew) return [];
+  const access = 'driver' in spec ? networkAccess(spec) : 'data' in spec ? fileAccess(spec) : [];
+  return lacking(object, stack, [...names, ...state.ungranted(stack, access)]);
+}
+
+function isPredefined(spec: NetworkSpec | undefined): boolean {
+  return spec !== undefined && deepEqual(spec, predefinedNetwork(spec.name));
+}
+
+/** They hold the server's host key, and so decide whose commits are deployed with an admin's rights. */
+function isAdminsCredentials(state: ProposedState, name: string): boolean {
+  return [...state.view.all('source')].some(
+    ({ id, spec, by }) =>
+      by === undefined && spec.credentials === name && state.get('source', id) !== undefined,
+  );
+}
+
+function scopeFindings(
+  caller: Caller,
+  object: string,
+  before: Annotations | undefined,
+  after: Annotations,
+): Finding[] {
+  if (caller.stacks === null) return [];
+  if (before === undefined && stackOf(after) === '') {
+    const example = caller.stacks.find((pattern) => !pattern.includes('*')) ?? 'STACK';
+    return problem(
+      object,
+      `belongs to no stack; add --label ${STACK_LABEL}=${example}, and start its name with ${example}_`,
+    );
+  }
+  const outside = outOfScope(caller, object, stackOf(before ?? after));
+  if (outside.length > 0 || before === undefined || stackOf(before) === stackOf(after)) return outside;
+  return problem(object, `must keep its label ${STACK_LABEL}=${stackOf(before)}`);
+}
+
+/** Whether the change removes the service, scales it or leaves it as it is. */
+function keepsCode(before: Service, after: Service): boolean {
+  if (after.pendingDelete) return true;
+  const { mode } = before.spec;
+  const spec = { ...after.spec, dockerEcho: '', ...(mode.kind === 'replicated' ? { mode } : {}) };
+  return (
+    deepEqual(spec, { ...before.spec, dockerEcho: '' }) &&
+    after.jobIteration === before.jobIteration &&
+    deepEqual(after.scheduleStatus, before.scheduleStatus) &&
+    // The same spec again resumes a paused update.
+    (after.specVersion !== before.specVersion || deepEqual(after.updateStatus, before.updateStatus))
+  );
+}
+
+function serviceFindings(
+  { services }: Judge,
+  before: Service | null,
+  after: Service,
+  names: readonly Need[],
+): Finding[] {
+  if (before !== null && keepsCode(before, after)) return [];
+  const object = `service ${after.spec.name}`;
+  const locks = before === null ? [] : services.ofService(before);
+  const needs = [...names, ...services.ofService(after), ...services.ofAdditions(before, after.spec)];
+  if (before === null || locks.length === 0) return lacking(object, stackOf(after.spec), needs);
+  const known = new Set(locks.map((one) => JSON.stringify(one)));
+  return [
+    {
+      object,
+      stack: stackOf(before.spec),
+      problem: 'has access that is not granted, so it can only be scaled or removed',
+      needs: locks,
+    },
+    ...lacking(
+      object,
+      stackOf(after.spec),
+      needs.filter((one) => !known.has(JSON.stringify(one))),
+    ),
+  ];
+}
+
+function requireNone(caller: Caller, findings: readonly Finding[]): void {
+  const refusal = refusalOf(caller, findings);
+  if (refusal !== null) throw refusal;
+}
+
+/** Throws unless the non-admin for whom the leader makes a change could make it. `by` is undefined for an admin. */
+export function admitDelegated(view: StateView, by: Caller | undefined, actions: readonly Action[]): void {
+  const refusal = by === undefined ? null : checkConfinement(proposalOf(view, by, actions));
+  if (refusal !== null) throw refusal;
+}
+
+/** What a change that is made later stores of its caller: nothing of an admin. */
+export function delegationOf(caller: Caller): { readonly by?: Caller } {
+  return caller.role === 'admin' ? {} : { by: caller };
+}
+
+/** Throws unless the caller may enter the task: exec, cp, attach and port-forward. */
+export function admitEntry(view: StateView, caller: Caller, task: Task): void {
+  if (caller.role === 'admin') return;
+  const [object, stack] = [`task ${task.id}`, stackOf(task.serviceAnnotations)];
+  requireNone(caller, outOfScope(caller, object, stack));
+  const needs = judgeOf(view, caller).services.ofTask(task);
+  if (needs.length > 0)
+    requireNone(caller, [{ object, stack, problem: 'has access that is not granted', needs }]);
+}
+
+/**
+ * Throws unless the caller may plan a deployment of `stack`. Planning compares the declared secrets and configs with
+ * existing ones of the same name, which would confirm a guess of another stack's.
+ */
+export function admitPlanning(view: StateView, caller: Caller, { stack, definition }: StackTarget): void {
+  if (caller.stacks === null) return;
+  requireNone(caller, outOfScope(caller, `stack ${stack}`, stack));
+  const state = new ProposedState(view);
+  const findings = (['secret', 'config'] as const).flatMap((kind) =>
+    (definition?.[`${kind}s`] ?? []).flatMap(({ name }) => {
+      const found = view.byName(kind, name);
+      if (found === undefined || stackOf(found.spec) === stack) return [];
+      return lacking(
+        `${kind} ${name}`,
+        stack,
+        state.ungranted(stack, [
+          { ...need(kind, name), setting: 'name', why: 'it exists outside the stack' },
+        ]),
+      );
+    }),
+  );
+  requireNone(caller, findings);
+}
+
+function sourceRefusal(
+  view: StateView,
+  caller: Caller,
+  stack: string,
+  { url, credentials }: SourceSpec,
+): SwarmdError | null {
+  const outside = outOfScope(caller, `stack ${stack}`, stack);
+  if (caller.role === 'admin' || outside.length > 0) return refusalOf(caller, outside);
+  const parsed = parseGitUrl(url);
+  const needs: Need[] =
+    parsed.ok && parsed.value.protocol !== 'file'
+      ? []
+      : [{ setting: 'url', grant: null, why: 'it is a path on the managers' }];
+  const secret = view.byName('secret', credentials);
+  if (caller.stacks !== null && secret !== undefined && stackOf(secret.spec) !== stack)
+    needs.push({ ...need('secret', credentials), setting: 'credentials' });
+  return refusalOf(
+    caller,
+    lacking(`the source of stack ${stack}`, stack, new ProposedState(view).ungranted(stack, needs)),
+  );
+}
+
+/** Throws unless the leader may read this repository for the caller. It sends the credentials to the URL. */
+export function admitSource(view: StateView, caller: Caller, stack: string, spec: SourceSpec): void {
+  const refusal = sourceRefusal(view, caller, stack, spec);
+  if (refusal !== null) throw refusal;
+}
+
+/** Throws unless the caller may sync the source. Forcing accepts rewritten history, whose next commits an admin's source trusts. */
+export function admitSync(caller: Caller, { id, by }: FollowedSource, isForced: boolean): void {
+  requireNone(caller, outOfScope(caller, `stack ${id}`, id));
+  if (isForced && by === undefined && caller.role !== 'admin')
+    requireNone(
+      caller,
+      problem(`the source of stack ${id}`, 'was set by an admin, and only an admin can force it'),
+    );
+}
+
+/** Why the non-admin who set the source could not do so now; null if it could, or an admin set it. */
+export function lapseOf(view: StateView, { id, spec, by }: FollowedSource, nowMs: number): string | null {
+  if (by === undefined) return null;
+  const identity = view.get('identity', by.identityId ?? '');
+  if (identity === undefined || (identity.expiresAt ?? Infinity) <= nowMs)
+    return `the identity of ${by.name}, who followed it, was revoked or has expired; follow it again: swarmd stack deploy --follow ${spec.url} ${id}`;
+  return sourceRefusal(view, by, id, spec)?.message ?? null;
+}

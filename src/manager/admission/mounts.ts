@@ -1,0 +1,115 @@
+/** The host access of mounts. */
+import { cleanPath, covers, type Grant } from '../../model/access/grant.ts';
+import type { Annotations, ContainerSpec, Mount } from '../../model/spec.ts';
+import { isTemplate } from '../../model/task-template.ts';
+import { classify, need, type Need, type Rules } from './needs.ts';
+import { literalPath, pathPattern } from './patterns.ts';
+
+interface MountContext {
+  readonly service: Annotations;
+  readonly container: ContainerSpec;
+}
+
+const ENGINE_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
+/** The usual places of sockets that give control of a node. A read-only mount does not keep a task from connecting. */
+const SOCKETS = [
+  ...['/run', '/var/run'].flatMap((run) =>
+    ['docker.sock', 'containerd/containerd.sock', 'swarmd/swarmd.sock'].map((name) => `${run}/${name}`),
+  ),
+  '/var/lib/swarmd/swarmd.sock',
+];
+/** Options of a tmpfs volume. Others, such as `bind`, are flags that make the kernel ignore the type. */
+const TMPFS_OPTION = /^(?:(?:size|uid|gid|mode|nr_inodes)=\w+%?|r[ow]|(?:no)?(?:exec|atime)|nosuid|nodev|)$/;
+
+function bindNeeds(path: string, readOnly: boolean): Need[] {
+  if (ENGINE_SOCKETS.includes(path)) return [need('engine-socket')];
+  const tree: Grant = { kind: 'bind', value: path.endsWith('/*') ? path : cleanPath(`${path}/*`) };
+  const hasSocket =
+    /\/(?:docker|containerd|swarmd)\.sock$/.test(path) ||
+    SOCKETS.some((value) => covers(tree, { kind: 'bind', value }));
+  return [
+    { setting: '', grant: { kind: 'bind', value: path, readOnly } },
+    ...(hasSocket
+      ? [{ ...need('engine-socket'), why: `${path} has the socket of the engine or of swarmd` }]
+      : []),
+  ];
+}
+
+/** The worker creates the mount point of a secret or config inside a read-only mount, which writes to the host. */
+function isReadOnly({ readOnly, bind, target }: Mount, { secrets, configs, dns }: ContainerSpec): boolean {
+  if (!readOnly || bind?.readOnlyNonRecursive === true) return false;
+  const files = [
+    ...secrets.map(({ file: { name } }) => (name.startsWith('/') ? name : `/run/secrets/${name}`)),
+    ...configs.map(({ file: { name } }) => `/${name}`),
+    ...(dns === undefined ? [] : ['/etc/resolv.conf']),
+  ];
+  const directory = cleanPath(`/${target}`).replace(/\/?$/, '/');
+  return !files.some((path) => isTemplate(target) || cleanPath(path).startsWith(directory));
+}
+
+type VolumeOptions = NonNullable<Mount['volume']>;
+
+function isLocal({ driver = '' }: VolumeOptions): boolean {
+  return driver === '' || driver === 'local';
+}
+
+/** The local driver passes `type`, `device` and `o` to mount(2). */
+function localVolumeNeeds(options: Readonly<Record<string, string>>): Need[] {
+  const { type = '', device = '', o = '', size: _quota, ...others } = options;
+  const flags = o.split(',').map((flag) => flag.trim());
+  if (Object.keys(others).length > 0) return [need('volume-type', '*')];
+  if (flags.includes('bind') || flags.includes('rbind')) return bindNeeds(literalPath(device), false);
+  const isPlain = type === '' && device === '' && o === '';
+  if (isPlain || (type === 'tmpfs' && flags.every((flag) => TMPFS_OPTION.test(flag)))) return [];
+  return [need('volume-type', type === '' ? '*' : type)];
+}
+
+const volumeRules: Rules<VolumeOptions, null> = {
+  noCopy: 'safe',
+  labels: 'reference',
+  driver: (driver, volume) => (isLocal(volume) ? [] : [need('volume-driver', driver)]),
+  driverOptions: (options, volume) => (isLocal(volume) ? localVolumeNeeds(options) : []),
+  // The engine keeps it inside the volume.
+  subpath: 'safe',
+};
+
+/** The host access that a volume gets when it is created with these options. */
+export function volumeNeeds(volume: VolumeOptions): Need[] {
+  return classify(volumeRules, volume, null);
+}
+
+const sourceNeeds: Readonly<Record<Mount['type'], (mount: Mount, context: MountContext) => Need[]>> = {
+  bind: (mount, { service, container }) =>
+    bindNeeds(pathPattern(mount.source ?? '', service), isReadOnly(mount, container)),
+  // Its name is a reference.
+  volume: () => [],
+  tmpfs: () => [],
+  image: () => [],
+};
+
+/** `readOnlyNonRecursive` counts towards the source's need. */
+const bindRules: Rules<NonNullable<Mount['bind']>, null> = {
+  createMountpoint: 'safe',
+  nonRecursive: 'safe',
+  readOnlyNonRecursive: 'safe',
+  readOnlyForceRecursive: 'safe',
+};
+
+const tmpfsRules: Rules<NonNullable<Mount['tmpfs']>, null> = { sizeBytes: 'safe', mode: 'safe' };
+
+const mountRules: Rules<Mount, MountContext> = {
+  type: 'safe',
+  source: (_source, mount, context) => sourceNeeds[mount.type](mount, context),
+  target: 'safe',
+  readOnly: 'safe',
+  // Only a task with CAP_SYS_ADMIN can make a mount that would propagate.
+  bindPropagation: 'safe',
+  bind: (bind) => classify(bindRules, bind, null),
+  consistency: 'safe',
+  volume: volumeNeeds,
+  tmpfs: (tmpfs) => classify(tmpfsRules, tmpfs, null),
+};
+
+export function mountNeeds(mount: Mount, context: MountContext): Need[] {
+  return classify(mountRules, mount, context);
+}

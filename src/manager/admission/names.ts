@@ -1,0 +1,92 @@
+/**
+ * Which names a stack may take. A stack owns those that start with `STACK_`, unless a stack with a longer name, such as
+ * `shop_db` beside `shop`, owns them.
+ */
+import type { Service } from '../../model/objects.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { need, type Need } from './needs.ts';
+import { mayOverlap, namePattern, stackOf } from './patterns.ts';
+import type { ProposedState } from './proposed-state.ts';
+
+/** Why `name`, which may be a pattern, is not the stack's own; null if it is. */
+export function foreignName(state: ProposedState, stack: string, name: string): string | null {
+  if (!name.startsWith(`${stack}_`)) return `${name} does not start with ${stack}_`;
+  const candidates = name.includes('*')
+    ? [...state.stacks()].filter((other) => mayOverlap(`${other}_*`, name))
+    : Array.from(name.matchAll(/_/g), ({ index }) => name.slice(0, index));
+  const isTaken = candidates.some((other) => other.length > stack.length && state.stacks().has(other));
+  return isTaken ? `${name} has the prefix of another stack` : null;
+}
+
+/** Like {@link foreignName}. A volume has no label in the state, so an ambiguous name belongs to whoever used it. */
+export function foreignVolume(state: ProposedState, stack: string, volume: string): string | null {
+  const users = state
+    .origins()(volume)
+    .filter(({ access }) => access === '');
+  if (users.some((one) => one.stack !== stack)) return `another stack has used ${volume}`;
+  return users.some((one) => one.volume === volume) ? null : foreignName(state, stack, volume);
+}
+
+/** What creating an object of this name needs. */
+export function nameNeeds(state: ProposedState, stack: string, name: string): Need[] {
+  const why = foreignName(state, stack, name);
+  return why === null ? [] : [{ ...need('name', name), setting: 'name', why }];
+}
+
+function shortName(spec: ServiceSpec): string {
+  const prefix = `${stackOf(spec)}_`;
+  return (spec.name.startsWith(prefix) ? spec.name.slice(prefix.length) : spec.name).toLowerCase();
+}
+
+/** The DNS names of a service on a network, besides its full name, with their settings. */
+function dnsNames(spec: ServiceSpec, networkId: string): Map<string, string> {
+  const index = spec.task.networks.findIndex(({ target }) => target === networkId);
+  const { hostname = '' } = spec.task.container;
+  const aliases = spec.task.networks[index]?.aliases;
+  if (aliases === undefined) return new Map();
+  return new Map([
+    ...(hostname === ''
+      ? []
+      : [[namePattern(hostname, spec).toLowerCase(), 'task.container.hostname'] as const]),
+    ...aliases.map((alias) => [alias.toLowerCase(), `task.networks[${index}].aliases`] as const),
+    [shortName(spec), 'name'],
+  ]);
+}
+
+/**
+ * The DNS names that a service newly takes on networks with other stacks, and that could answer for a neighbour. Stacks
+ * may have the same short name, such as `web`: each resolves its own.
+ */
+export function shadowingNeeds(state: ProposedState, before: Service | null, spec: ServiceSpec): Need[] {
+  const stack = stackOf(spec);
+  return spec.task.networks.flatMap(({ target }) => {
+    const network = state.get('network', target);
+    if (network?.spec.driver !== 'overlay') return [];
+    const others = (state.networkUsers().get(target) ?? []).filter((one) => stackOf(one.spec) !== stack);
+    if (others.length === 0 && stackOf(network.spec) === stack) return [];
+    const kept = before === null ? new Map<string, string>() : dnsNames(before.spec, target);
+    const isShadowing = (name: string): boolean => {
+      const isShort = name === shortName(spec);
+      const isOwn =
+        foreignName(state, stack, stack + name.slice(stack.length)) === null &&
+        name.startsWith(`${stack.toLowerCase()}_`);
+      // A dot can make it a task's name (`db.1`) or a public one, and an underscore a future stack's.
+      if (/[.*]/.test(name) ? !isOwn : !isOwn && !isShort && name.includes('_')) return true;
+      if (
+        !isOwn &&
+        [...state.stacks()].some((other) => other !== stack && name.startsWith(`${other.toLowerCase()}_`))
+      )
+        return true;
+      return others.some(
+        (other) =>
+          mayOverlap(other.spec.name.toLowerCase(), name) ||
+          (dnsNames(other.spec, target).has(name) && !(isShort && name === shortName(other.spec))),
+      );
+    };
+    const why = (name: string): string =>
+      `${name} could answer for another name on network ${network.spec.name}`;
+    return [...dnsNames(spec, target)]
+      .filter(([name]) => !kept.has(name) && isShadowing(name))
+      .map(([name, setting]) => ({ ...need('name', name), setting, why: why(name) }));
+  });
+}

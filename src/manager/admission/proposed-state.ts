@@ -1,0 +1,145 @@
+/** The indexes with which one proposal is judged. Each is built on first use, in one pass over its table. */
+import { matchesPattern } from '../../model/access/caller.ts';
+import { covers, type Grant, parseGrant } from '../../model/access/grant.ts';
+import { DATA_PATH_PORT } from '../../model/defaults.ts';
+import { CONSENSUS_PORT, WIREGUARD_PORT } from '../../model/doctor.ts';
+import type { Service, TableName, Tables } from '../../model/objects.ts';
+import { providerNames } from '../../model/placement/sharing.ts';
+import { containersOf } from '../../model/pod.ts';
+import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
+import type { Change } from '../state/actions.ts';
+import type { StateView } from '../state/view.ts';
+import type { Need } from './needs.ts';
+import { mayOverlap, namePattern, stackOf } from './patterns.ts';
+import { isNamedVolume, type Origin, originsOf } from './volume-origins.ts';
+
+/** ssh, DNS, the engine's API, swarmd's API and cluster port, VXLAN of Docker and of swarmd, Raft, metrics, WireGuard. */
+const NODE_PORTS = [22, 53, 2375, 2376, 2377, 4789, DATA_PATH_PORT, CONSENSUS_PORT, 9323, WIREGUARD_PORT];
+
+/** A service's mount of a named volume. */
+export interface VolumeUse {
+  readonly volume: string;
+  readonly service: Service;
+  readonly readOnly: boolean;
+}
+
+function lazy<T>(create: () => T): () => T {
+  let value: T | undefined;
+  return () => (value ??= create());
+}
+
+/** Finds the items whose volume may be the given one. Only patterns are searched. */
+function byVolume<T extends { readonly volume: string }>(items: readonly T[]): (volume: string) => T[] {
+  const exact = Map.groupBy(items, ({ volume }) => volume);
+  const patterns = items.filter(({ volume }) => volume.includes('*'));
+  return (volume) =>
+    volume.includes('*')
+      ? items.filter((one) => mayOverlap(one.volume, volume))
+      : [...(exact.get(volume) ?? []), ...patterns.filter((one) => mayOverlap(one.volume, volume))];
+}
+
+export class ProposedState {
+  /** The state before the change. */
+  readonly view: StateView;
+  readonly #changes: readonly Change[];
+  readonly #after: ReadonlyMap<string, Change['after']>;
+  readonly #grants = new Map<string, readonly Grant[]>();
+
+  constructor(view: StateView, changes: readonly Change[] = []) {
+    this.view = view;
+    this.#changes = changes;
+    this.#after = new Map(changes.map(({ table, id, after }) => [`${table}/${id}`, after]));
+  }
+
+  /** The object after the change. */
+  get<T extends TableName>(table: T, id: string): Tables[T] | undefined {
+    const after = this.#after.get(`${table}/${id}`) as Tables[T] | null | undefined;
+    return after === undefined ? this.view.get(table, id) : (after ?? undefined);
+  }
+
+  #all<T extends TableName>(table: T): Tables[T][] {
+    const created = this.#changes.filter((change) => change.table === table && change.before === null);
+    return [...this.view.all(table), ...created].flatMap(({ id }) => this.get(table, id) ?? []);
+  }
+
+  /** Nothing is granted outside stacks. */
+  isGranted(stack: string, needed: Grant | null): boolean {
+    if (needed === null || stack === '') return false;
+    const grants = this.#grants.getOrInsertComputed(stack, () =>
+      this.#all('grant')
+        .filter(({ id }) => matchesPattern(id, stack))
+        .flatMap(({ allows }) => allows.map(parseGrant))
+        .flatMap((grant) => (grant.ok ? [grant.value] : [])),
+    );
+    return grants.some((grant) => covers(grant, needed));
+  }
+
+  ungranted(stack: string, needs: readonly Need[]): Need[] {
+    return needs.filter(({ grant }) => !this.isGranted(stack, grant));
+  }
+
+  readonly nodePorts = lazy(() => {
+    const addresses = [...this.view.all('node')].flatMap((node) => [node.rpcAddress, node.manager?.address]);
+    const used = addresses.map((address = '') => Number(/:(\d+)$/.exec(address)?.[1]));
+    return new Set([...NODE_PORTS, ...used]);
+  });
+
+  /** The names of all stacks before the change. */
+  readonly stacks = lazy(() => {
+    const names = new Set(Array.from(this.view.all('stack'), ({ id }) => id));
+    for (const table of ['service', 'network', 'secret', 'config'] as const)
+      for (const { spec } of this.view.all(table)) names.add(stackOf(spec));
+    names.delete('');
+    return names;
+  });
+
+  /** By name, after the change. Removed services count while their tasks may run. */
+  readonly services = lazy(() => Map.groupBy(this.#all('service'), ({ spec }) => spec.name));
+
+  /** The names of the services that share with each, in either direction, after the change. */
+  readonly sharing = lazy(() => {
+    const links = new Map<string, Set<string>>();
+    for (const [name, services] of this.services()) {
+      for (const provider of services.flatMap(taskSpecsInUse).flatMap(providerNames)) {
+        links.getOrInsert(name, new Set()).add(provider);
+        links.getOrInsert(provider, new Set()).add(name);
+      }
+    }
+    return links;
+  });
+
+  /** By network id, before the change. */
+  readonly networkUsers = lazy(() => {
+    const users = new Map<string, Service[]>();
+    for (const service of this.view.all('service'))
+      for (const { target } of taskSpecsInUse(service).flatMap(({ networks }) => networks))
+        users.getOrInsert(target, []).push(service);
+    return users;
+  });
+
+  /** Before the change. */
+  readonly volumeUses = lazy(() =>
+    byVolume(
+      [...this.view.all('service')].flatMap((service) =>
+        taskSpecsInUse(service)
+          .flatMap(containersOf)
+          .flatMap(({ mounts }) => mounts.filter(isNamedVolume))
+          .map(
+            ({ source = '', readOnly }): VolumeUse => ({
+              volume: namePattern(source, service.spec),
+              service,
+              readOnly,
+            }),
+          ),
+      ),
+    ),
+  );
+
+  /** The recorded origins, and those that the planner has yet to record. */
+  readonly origins = lazy(() =>
+    byVolume<Origin>([
+      ...this.view.all('volumeOrigin'),
+      ...[...this.view.all('service')].flatMap(({ spec }) => originsOf(spec)),
+    ]),
+  );
+}

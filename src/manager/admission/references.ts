@@ -1,0 +1,124 @@
+/** What a service needs for the objects that it refers to. */
+import { grantText, parseGrant } from '../../model/access/grant.ts';
+import { STACK_LABEL } from '../../model/objects.ts';
+import { podLists } from '../../model/pod.ts';
+import type { AffinityTerm, ContainerSpec, Labels, Mount, ServiceSpec } from '../../model/spec.ts';
+import { networkAccess } from './host-access.ts';
+import { volumeNeeds } from './mounts.ts';
+import { foreignName, foreignVolume } from './names.ts';
+import { below, each, need, type Need } from './needs.ts';
+import { namePattern, stackOf } from './patterns.ts';
+import type { ProposedState } from './proposed-state.ts';
+import { isNamedVolume } from './volume-origins.ts';
+
+function inContainers({ task }: ServiceSpec, needsOf: (container: ContainerSpec) => Need[]): Need[] {
+  return [
+    ...below('task.container', needsOf(task.container)),
+    ...podLists.flatMap((list) =>
+      below(
+        `task.${list}`,
+        each(task[list] ?? [], ({ container }) => below('container', needsOf(container))),
+      ),
+    ),
+  ];
+}
+
+/** Applies `needsOf` to every mount of a named volume. */
+export function inVolumes(spec: ServiceSpec, needsOf: (volume: string, mount: Mount) => Need[]): Need[] {
+  return inContainers(spec, ({ mounts }) =>
+    below(
+      'mounts',
+      each(mounts, (mount) =>
+        isNamedVolume(mount) ? needsOf(namePattern(mount.source ?? '', spec), mount) : [],
+      ),
+    ),
+  );
+}
+
+/** The host access that the service gets through its networks, and through volumes that were created with options. */
+export function indirectAccess(state: ProposedState, spec: ServiceSpec): Need[] {
+  const networks = each(spec.task.networks, ({ target }) => {
+    const network = state.get('network', target);
+    // A subnet is a matter of whoever creates the network.
+    const needs =
+      network === undefined
+        ? []
+        : networkAccess(network.spec).filter(({ grant }) => grant?.kind !== 'subnet');
+    return needs.map((one) => ({ ...one, setting: '' }));
+  });
+  const volumes = inVolumes(spec, (volume, mount) => {
+    const own = new Set(volumeNeeds(mount.volume ?? {}).map(({ grant }) => grant && grantText(grant)));
+    const origin = state
+      .origins()(volume)
+      .find(({ access }) => {
+        if (access === '' || own.has(access)) return false;
+        const grant = parseGrant(access);
+        return !grant.ok || !state.isGranted(stackOf(spec), grant.value);
+      });
+    return origin === undefined
+      ? []
+      : [{ ...need('volume', volume), why: `${volume} was created with ${origin.access}` }];
+  });
+  return [...below('task.networks', networks), ...volumes];
+}
+
+/** What a service has of other stacks, or from outside stacks. */
+export function foreignReferences(state: ProposedState, spec: ServiceSpec): Need[] {
+  const stack = stackOf(spec);
+  const object = (kind: 'network' | 'secret' | 'config', id: string): Need[] => {
+    const found = state.get(kind, id)?.spec;
+    if (found === undefined || stackOf(found) === stack) return [];
+    // `host` has its own grant, and `none` connects to nothing.
+    return 'driver' in found && ['host', 'null'].includes(found.driver) ? [] : [need(kind, found.name)];
+  };
+  const service = (name: string): Need[] => {
+    const found = state.services().get(name);
+    const isOwn =
+      found?.every((one) => stackOf(one.spec) === stack) ?? foreignName(state, stack, name) === null;
+    return isOwn ? [] : [need('service', name)];
+  };
+  const label = (labels: Labels = {}): Need[] =>
+    (labels[STACK_LABEL] ?? stack) === stack
+      ? []
+      : [{ setting: '', grant: null, why: `${STACK_LABEL} names another stack` }];
+  // A required anti-affinity is symmetric: it keeps the other service off the nodes of this one.
+  const repelled = (term: AffinityTerm): Need[] => {
+    if (term.kind === 'affinity' || !term.required || term.label === `${STACK_LABEL}=${stack}`) return [];
+    return term.service !== undefined && service(term.service).length === 0 ? [] : [need('anti-affinity')];
+  };
+  const { networks, shares = [], placement } = spec.task;
+  return [
+    ...inContainers(spec, ({ secrets, configs, privileges, labels }) => [
+      ...below(
+        'secrets',
+        each(secrets, ({ id }) => object('secret', id)),
+      ),
+      ...below(
+        'configs',
+        each(configs, ({ id }) => object('config', id)),
+      ),
+      ...below('privileges.credentialSpec', object('config', privileges?.credentialSpec?.config ?? '')),
+      ...below('labels', label(labels)),
+    ]),
+    ...inVolumes(spec, (volume, mount) => {
+      const why = foreignVolume(state, stack, volume);
+      return [
+        ...(why === null ? [] : [{ ...need('volume', volume), why }]),
+        ...below('volume.labels', label(mount.volume?.labels)),
+      ];
+    }),
+    ...below(
+      'task.networks',
+      each(networks, ({ target }) => object('network', target)),
+    ),
+    ...below(
+      'task.shares',
+      each(shares, (share) => service(share.service)),
+    ),
+    ...below('task.placement.affinities', each(placement.affinities ?? [], repelled)),
+    ...below(
+      'dependsOn',
+      each(spec.dependsOn ?? [], (dependency) => service(dependency.service)),
+    ),
+  ];
+}
