@@ -2,6 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import { type Caller, includesRole, isInScope, matchesPattern } from '../../model/access/caller.ts';
 import { patternsOverlap } from '../../model/access/quota.ts';
+import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
 import {
@@ -63,7 +64,8 @@ export class Sight {
 
   /** Whether the caller needs to resolve an object that is not its own: its services use it, or may. */
   shares(table: SharedTable, { id, spec }: Network | Secret | Config): boolean {
-    if ('ingress' in spec && spec.ingress) return true;
+    // Clients look up `host` and `none` before they create them.
+    if ('ingress' in spec && (spec.ingress || predefinedNetwork(spec.name) !== null)) return true;
     if ((this.#used ??= this.#usedIds()).has(id)) return true;
     const isHost = 'driver' in spec && spec.driver === 'host';
     const [kind, name] = isHost ? ['host-namespace=', 'network'] : [`${table}=`, spec.name];

@@ -144,6 +144,11 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'quota.set': CLOSED,
   'quota.remove': CLOSED,
 
+  'webhook.list': CLOSED,
+  'webhook.create': CLOSED,
+  'webhook.remove': CLOSED,
+  'webhook.test': CLOSED,
+
   'node.list': { result: listOf(() => true, shownNode) },
   'node.inspect': { result: shownNode },
   'node.forecast': CLOSED,

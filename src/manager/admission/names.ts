@@ -83,10 +83,9 @@ export function shadowingNeeds(state: ProposedState, before: Service | null, spe
           (dnsNames(other.spec, target).has(name) && !(isShort && name === shortName(other.spec))),
       );
     };
-    const why = (name: string): string =>
-      `${name} could answer for another name on network ${network.spec.name}`;
+    const why = `it could answer for another name on network ${network.spec.name}`;
     return [...dnsNames(spec, target)]
       .filter(([name]) => !kept.has(name) && isShadowing(name))
-      .map(([name, setting]) => ({ ...need('name', name), setting, why: why(name) }));
+      .map(([name, setting]) => ({ ...need('name', setting === 'name' ? spec.name : name), setting, why }));
   });
 }
