@@ -8,6 +8,7 @@ import {
   registerJoinToken,
   registerLeave,
 } from './commands/cluster.ts';
+import { registerAudit } from './commands/access/audit.ts';
 import { registerApiCertificate } from './commands/api-certificate.ts';
 import { registerCompletion } from './commands/completion.ts';
 import { registerContext } from './commands/context.ts';
@@ -118,6 +119,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerPortForward(program, run);
   registerGrant(program, run);
   registerQuota(program, run);
+  registerAudit(program, run);
   registerWebhook(program, run);
   registerWhatIf(program, run);
   registerDashboard(program, run);

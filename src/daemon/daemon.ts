@@ -35,6 +35,8 @@ import { ScrapeCache } from './metrics/scrape-cache.ts';
 import { TaskApiSocket } from './task-api-socket.ts';
 import type { NodeOptions, RunningNode, StartMode, StopOptions } from './types.ts';
 import { version } from '../system/program.ts';
+import { Auditor } from './audit/auditor.ts';
+import { LOCKED_SINK } from './audit/sinks.ts';
 
 const clock = systemClock();
 const random = systemRandom();
@@ -81,10 +83,11 @@ class Daemon implements RunningNode {
   #http: HttpServer | null = null;
   #api: ApiListener | null = null;
   readonly #taskApi: TaskApiSocket;
-  readonly #scrapes = new ScrapeCache(
-    clock,
-    async (signal) => (await this.#member?.metrics(signal)) ?? NO_MEMBER,
-  );
+  readonly #audit: Auditor;
+  readonly #scrapes = new ScrapeCache(clock, async (signal) => ({
+    ...((await this.#member?.metrics(signal)) ?? NO_MEMBER),
+    ...this.#audit.metrics(),
+  }));
   readonly #metrics: MetricsListener | null;
   /** The queue that serializes joins and leaves. */
   #change: Promise<unknown> = Promise.resolve();
@@ -97,6 +100,8 @@ class Daemon implements RunningNode {
     this.#log = log;
     this.#lock = lock;
     this.socketPath = options.socketPath;
+    const sink = () => this.#member?.auditSink ?? (this.#isLocked ? LOCKED_SINK : null);
+    this.#audit = new Auditor({ clock, random, log, sink });
     this.#taskApi = new TaskApiSocket(options.dataDir, this.#httpOptions(), async () => await this.#starting);
     const { metrics: address } = options;
     const read = (): Promise<Buffer> => this.#scrapes.read();
@@ -173,6 +178,7 @@ class Daemon implements RunningNode {
       log: this.#log,
       events: this.#events,
       taskApi: this.#taskApi,
+      observer: this.#audit,
       onFatal: (error) => failed.reject(error),
       onTrust: (rootsPem) => this.#api?.trust(rootsPem),
     });
@@ -195,14 +201,20 @@ class Daemon implements RunningNode {
       socketPath: this.#options.socketPath,
       engineHost: this.#options.engineHost,
       events: this.#events,
+      observer: this.#audit,
       verifier: () => this.#requireMember().requireManager().identities,
       endpoint: {
-        call: (method, params, signal, caller) => this.#call(method, params, signal, caller),
+        call: (method, params, signal, caller) =>
+          this.#audit.call(caller, method, params, () => this.#call(method, params, signal, caller)),
         metrics: () => this.#scrapes.read(),
         serviceLogs: (params, signal, caller) =>
           this.#requireMember().requireManager().tasks.serviceLogs(params, signal, caller),
         openChannel: async (params, signal, caller) =>
-          await this.#requireMember().requireManager().tasks.openChannel(params, signal, caller),
+          await this.#requireMember()
+            .requireManager()
+            .tasks.openChannel(params, signal, caller, (taskId, task) =>
+              this.#audit.opening(caller, taskId, task, params.purpose),
+            ),
       },
       log: this.#log,
     };
@@ -413,6 +425,7 @@ class Daemon implements RunningNode {
       ['api', () => this.#api?.stop()],
       ['http', () => this.#http?.close()],
       ['membership change', () => this.#change],
+      ['audit', () => this.#audit.stop()],
       ['member', () => this.#member?.stop(options)],
       ['task API socket', () => this.#taskApi.close()],
       ['metrics', () => this.#metrics?.stop()],

@@ -53,6 +53,10 @@ import { rootDigest } from '../pki/join-token.ts';
 import { CertificateRenewal } from './identity/renewal.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
 import { WorkerAssembly } from './worker-assembly.ts';
+import type { AuditSink } from './audit/auditor.ts';
+import { memberSink } from './audit/sinks.ts';
+import type { AccessObserver } from '../http/access/gate.ts';
+import { withFailedJoins } from './audit/failed-joins.ts';
 
 /** Handlers that are added and removed as the node's role changes. */
 interface OpenHandlers extends RpcHandlers {
@@ -70,6 +74,7 @@ export interface MemberDependencies {
   /** Receives the cluster's events. */
   readonly events: EventFeed;
   readonly taskApi: TaskApi;
+  readonly observer: AccessObserver;
   /** Called when the log has failed or another daemon runs as this node. The daemon must exit. */
   onFatal(error: Error): void;
   /** The leader sent the roots that the cluster trusts, as PEM. */
@@ -272,7 +277,7 @@ export class Member {
     });
     this.#autolock.follow(manager);
     const own = this.#manager.handlers();
-    Object.assign(this.#handlers.calls, own.calls, {
+    Object.assign(this.#handlers.calls, withFailedJoins(own.calls, this.#dependencies.observer), {
       [ENDPOINT_METHOD]: (_params: unknown, { connection }: RpcContext) =>
         this.#consensusEndpoint(connection.peer),
     });
@@ -380,6 +385,12 @@ export class Member {
       );
     if (method === 'cluster.snapshot') return await this.requireManager().checkpoint(signal);
     return await this.requireManager().callAs(caller, method, params, signal);
+  }
+
+  get auditSink(): AuditSink {
+    return memberSink(this.#manager, (...call) =>
+      callManagers(this.#addresses(), this.#connectToManager, ...call),
+    );
   }
 
   /** Throws NOT_A_MANAGER on a worker. */

@@ -31,7 +31,9 @@ import { addApiRoutes, type ApiEndpoint } from './api-routes.ts';
 import { ActiveRequests } from './active-requests.ts';
 import { CHANNEL_METHOD } from './socket-channel.ts';
 import { removeStaleSocket, requireSocketPath } from './unix-socket.ts';
-import { REQUEST_BYTES_MAX } from './wire.ts';
+import { REQUEST_BYTES_MAX, statusOfCode } from './wire.ts';
+import { systemClock } from '../base/clock.ts';
+import { RefusalPacer } from './access/pacer.ts';
 
 /**
  * The idle timeout. It is longer than a stall of the daemon, during which a request may be waiting on an idle
@@ -103,7 +105,10 @@ export class HttpServer {
       );
     }
     const { verifier, socketName: from = LOCAL_ADMIN.from } = options;
+    const pacer = new RefusalPacer(systemClock());
     this.#authenticator = new Authenticator({
+      observer,
+      pacer,
       socketCaller: tls === null ? { ...LOCAL_ADMIN, from } : null,
       verifier,
       abort: (response, reason) => this.#requests.abort(response, reason),
@@ -133,6 +138,10 @@ export class HttpServer {
     const gate = new Gate(callerOf, observer);
     const endpoint = gate.around(unchecked);
     gate.guard(this.#app);
+    this.#app.addHook('onSend', (_request, { statusCode }, _payload, done) => {
+      if (statusCode === statusOfCode.PERMISSION_DENIED) pacer.pace(() => done());
+      else done();
+    });
     const signalOf = (reply: FastifyReply): AbortSignal => this.#requests.signalOf(reply.raw);
     const docker = {
       swarmOf: (request: IncomingMessage) => swarmCalls(endpoint, callerOf(request)),

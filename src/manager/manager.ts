@@ -321,7 +321,7 @@ export class Manager {
       raft: this.#raft,
       api: () => this.#apiContext(),
       announcement: () => this.#announcement(),
-      call: (method, params, signal) => this.call(method, params, signal),
+      call: (caller, method, params, signal) => this.callAs(caller, method, params, signal),
       callLocal: ({ method, caller = FORWARDED_CALLER }, params, signal) =>
         this.#callLocal(caller, method, params, signal),
       dispatcher: () => this.#dispatcher(),

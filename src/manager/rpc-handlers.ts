@@ -27,7 +27,7 @@ import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from
 import type { TaskAccess } from './task-access.ts';
 import { auditCalls } from './audit/delivery.ts';
 import { withAudit } from './audit/changes.ts';
-import { clusterCaller } from '../model/access/caller.ts';
+import { type Caller, clusterCaller } from '../model/access/caller.ts';
 
 /** The notification method that carries Raft messages. */
 export const RAFT_METHOD = 'raft';
@@ -42,7 +42,7 @@ export interface RpcDependencies {
   api(): NodeApiContext;
   announcement(): AnnouncementContext;
   /** Serves an API call, forwarding it to the leader if necessary. */
-  call(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
+  call(caller: Caller, method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
   /** Serves an API call that another manager forwarded. */
   callLocal(call: ForwardedCall, params: unknown, signal: AbortSignal): Promise<unknown>;
   /** The dispatcher of this term. On a follower, throws an error with the leader's address. */
@@ -127,7 +127,9 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       [OWN_CONTAINERS_METHOD]: (params, context) => {
         manager.blocked.rejectIfBlocked(context.connection.peer);
         const { method, params: inner } = ownContainersCall(context.connection.peer, params);
-        return manager.call(method, inner, context.signal);
+        // The node's own name keeps a flood of its calls from evicting the audit records of others.
+        const caller = clusterCaller(`node ${context.connection.peer?.nodeId}`);
+        return manager.call(caller, method, inner, context.signal);
       },
       [LIVENESS_METHOD]: async (params, context) => {
         manager.blocked.rejectIfBlocked(context.connection.peer);

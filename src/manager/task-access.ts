@@ -20,6 +20,7 @@ import type { LeaderForwarder } from './leader-forwarder.ts';
 import type { Leadership } from './leadership.ts';
 import type { StoreStateMachine } from './state-machine.ts';
 import { ReverseConnections } from './reverse-connections.ts';
+import type { Task } from '../model/objects.ts';
 
 export interface TaskAccessDependencies {
   readonly clock: Clock;
@@ -100,14 +101,16 @@ export class TaskAccess {
     });
   }
 
-  /** Opens a channel to a task. Errors from its runtime surface in the channel. */
+  /** Opens a channel to a task, unless `record` rejects. Errors from its runtime surface in the channel. */
   async openChannel(
     { ref, purpose }: TaskChannelParams,
     signal: AbortSignal,
     caller: Caller,
+    record: (taskId: TaskId, task: Task | undefined) => Promise<void>,
   ): Promise<TaskChannel> {
     authorize(caller, 'task.channel');
     const { calls, address, stateMachine } = this.#dependencies;
+    let recorded: TaskId | null = null;
     const requestLink = async (isNew: boolean) => {
       const request: TaskLinkRequest = { ref, address, isNew, caller };
       const { taskId, nodeId } = await calls.atLeader<Linked>(signal, {
@@ -117,6 +120,8 @@ export class TaskAccess {
       const task = stateMachine.store.get('task', taskId);
       if (purpose.kind === 'exec' && purpose.container !== undefined && task !== undefined)
         requireContainer([task], ref, purpose.container);
+      if (recorded !== taskId) await record(taskId, task);
+      recorded = taskId;
       return { nodeId, request: { taskId, purpose } };
     };
     return (await this.links.open(requestLink, signal)) as unknown as TaskChannel;

@@ -38,6 +38,14 @@ const nodeMetrics = {
     'Connections between nodes that were rejected or closed: invalid certificate, protocol violation or unresponsive peer.',
     'reason',
   ),
+  swarmd_api_denials_total: counter(
+    'API calls that this daemon refused: denied or unauthenticated.',
+    'outcome',
+  ),
+  swarmd_audit_queued_records: gauge('Audit records of this daemon that wait for a leader.'),
+  swarmd_audit_dropped_records_total: counter(
+    "Audit records that are only in this daemon's log, because their queue was full.",
+  ),
   swarmd_ingress_ports: gauge('Published ports on this node, by state of their listener.', 'state'),
   swarmd_ingress_connections: gauge(
     'Connections to published ports through the user-space proxy; connections forwarded by the kernel are not counted.',

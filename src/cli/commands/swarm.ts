@@ -8,13 +8,15 @@ import { compact } from '../../compose/yaml/reader.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { settingsOf, withSettingsFlags } from '../flags/daemon.ts';
-import { FlagReader } from '../flags/values.ts';
+import { FlagReader, unwrap } from '../flags/values.ts';
 import { hostOf, withApi, withConnectionFlags } from '../connection/host.ts';
 import { retryOnConflict } from '../connection/conflict-retry.ts';
 import { printError, printLine } from '../output/format.ts';
 import { readGiven } from './stack/compose-files.ts';
 import { printUnlockKey, readUnlockKey } from '../daemon/unlock-key.ts';
 import { registerInit, registerJoin, registerJoinToken, registerLeave } from './cluster.ts';
+import { parseDurationMs } from '../../model/quantities.ts';
+import type { ClusterSpec } from '../../model/spec.ts';
 
 export function registerSwarm(program: SwarmdCommand, run: Run): void {
   const swarm = program.sub(
@@ -38,14 +40,16 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     .value(
       '--default-process-user <user>',
       'user (and group) of process tasks whose service sets none; "" removes it',
-    );
+    )
+    .value('--audit-max-age <duration>', 'how long the audit log keeps a record (default 90d)')
+    .value('--audit-max-size <bytes>', 'size of the audit log, 1MiB to 64MiB (default 16MiB)');
   withSettingsFlags(withConnectionFlags(command)).run(run, (_args, self) => {
     const flags = new FlagReader(self.opts());
-    const settings = settingsOf(flags);
+    const settings = { ...settingsOf(flags), ...auditLimitsOf(flags) };
     const user = flags.text('default-process-user');
     if (Object.keys(settings).length === 0 && user === undefined) {
       throw new UsageError(
-        'nothing to change; specify --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user or --autolock',
+        'nothing to change; specify --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user, --audit-max-age, --audit-max-size or --autolock',
         fullName(self),
         1,
       );
@@ -68,6 +72,14 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
       if (settings.autolock === true && before.autolock !== true) await printUnlockKey(cli, api);
       return 0;
     });
+  });
+}
+
+function auditLimitsOf(flags: FlagReader): Partial<ClusterSpec> {
+  const age = flags.text('audit-max-age');
+  return compact({
+    auditMaxAgeMs: age === undefined ? undefined : unwrap('audit-max-age', parseDurationMs(age, 'with days')),
+    auditMaxBytes: flags.bytes('audit-max-size'),
   });
 }
 

@@ -19,6 +19,9 @@ import { unauthenticated } from '../../model/access/token.ts';
 import { API_PREFIX, statusOfCode } from '../wire.ts';
 import { isCredential, type Peer, type Proof, proofOf, tlsPeer } from './credentials.ts';
 import { Strangers } from './strangers.ts';
+import { pathOf } from '../docker/url.ts';
+import type { AccessObserver } from './gate.ts';
+import type { RefusalPacer } from './pacer.ts';
 
 /** A manager's check of credentials. @see IdentityVerifier */
 export interface Verifier {
@@ -32,6 +35,8 @@ export interface AuthenticatorOptions {
   readonly socketCaller: Caller | null;
   /** Throws NOT_A_MANAGER on a node that has no copy of the state. */
   readonly verifier: (() => Verifier | Promise<Verifier>) | undefined;
+  readonly observer?: AccessObserver | undefined;
+  readonly pacer: RefusalPacer;
   /** Aborts the signal of a request. */
   abort(response: ServerResponse, reason: SwarmdError): void;
 }
@@ -98,7 +103,8 @@ export class Authenticator {
         () => done(),
         (error: unknown) => {
           reply.hijack();
-          sendError(request.raw, reply.raw, this.#refuse(request.raw, error));
+          const refusal = this.#refuse(request.raw, error);
+          this.#options.pacer.pace(() => sendError(request.raw, reply.raw, refusal));
         },
       );
     });
@@ -120,6 +126,7 @@ export class Authenticator {
       return lost.signal;
     } catch (error) {
       const { status, headers, body } = errorResponse(request, this.#refuse(request, error));
+      await new Promise<void>((resolve) => this.#options.pacer.pace(resolve));
       const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
       client.end(
         `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}Connection: close\r\n\r\n${body}`,
@@ -166,7 +173,13 @@ export class Authenticator {
   /** Every request that is not let in passes here. */
   #refuse(request: IncomingMessage, error: unknown): SwarmdError {
     if (this.#socketPeer === null && !request.socket.destroyed) this.#strangers.add(request.socket);
-    return toSwarmdError(error);
+    const refusal = toSwarmdError(error);
+    if (refusal.code === 'UNAUTHENTICATED') {
+      const { from } = this.#peerOf(request);
+      const asked = `${request.method} ${pathOf(request.url ?? '')}`;
+      this.#options.observer?.unauthenticated({ from, request: asked, error: refusal });
+    }
+    return refusal;
   }
 
   #endRequest(request: IncomingMessage, response: ServerResponse, route: Route, reason: SwarmdError): void {

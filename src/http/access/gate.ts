@@ -30,7 +30,15 @@ export interface EngineRequest {
   readonly request: string;
 }
 
+export interface FailedAuthentication {
+  readonly from: string;
+  /** The method and the path, without the query. */
+  readonly request: string;
+  readonly error: SwarmdError;
+}
+
 export interface AccessObserver {
+  unauthenticated(failure: FailedAuthentication): void;
   denied(denial: Denial): void;
   /** If it rejects, the request fails and does not reach the engine. */
   passing(request: EngineRequest): Promise<void>;

@@ -18,8 +18,15 @@ export function recordAction(id: string, entry: AuditEntry, worker?: string): Ac
   };
 }
 
-function placeOf({ kind, outcome, caller }: AuditEntry): Pick<StoredAuditRecord, 'budget' | 'owner'> {
+function placeOf({
+  kind,
+  outcome,
+  caller,
+  operation,
+}: AuditEntry): Pick<StoredAuditRecord, 'budget' | 'owner'> {
   if (outcome === 'unauthenticated') return { budget: 'authentication', owner: `from ${caller.from}` };
+  // Docker's clients read the join tokens whenever they inspect the cluster.
+  if (kind === 'reveal' && operation === 'cluster.tokens') return { budget: kind, owner: operation };
   if (caller.role === 'admin' && kind !== 'denial') return { budget: kind, owner: '' };
   return { budget: kind, owner: `${caller.via === 'cluster' ? 'own' : 'user'} ${caller.name}` };
 }

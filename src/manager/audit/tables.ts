@@ -65,5 +65,5 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   quota: { shown: ['limits'], reader: 'admin' },
   joinToken: { shown: ['role', 'usesMax', 'labels', 'expiresAt', 'uses'], reader: 'admin' },
   audit: null,
-  webhook: { shown: [], reader: 'admin' },
+  webhook: { compared: ['url', 'secret', 'alerts', 'stacks'], shown: ['alerts', 'stacks'], reader: 'admin' },
 };

@@ -99,7 +99,7 @@ async function aLeader() {
       readIndex: async () => 0,
     },
     api: () => api,
-    call: (method, params) => runMethod(api, method, params, signal),
+    call: (caller, method, params) => runMethod({ ...api, caller }, method, params, signal),
     dispatcher: () => dispatcher,
   });
   const connections = { me: aConnection(peerOf('me')), other: aConnection(peerOf('other')) };

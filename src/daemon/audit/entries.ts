@@ -1,0 +1,75 @@
+/**
+ * Describes calls that change no cluster state, and denials, as audit entries.
+ * Invariant: of a call's parameters only names, paths and commands are used, and every text is bounded.
+ */
+import { isObject } from '../../base/is-object.ts';
+import { withoutUrlSecrets } from '../../manager/audit/difference.ts';
+import { AUDIT_NAME_MAX, AUDIT_TEXT_MAX, type AuditEntry, clip } from '../../model/audit/record.ts';
+import { STACK_LABEL, type Task } from '../../model/objects.ts';
+import type { ChannelPurpose } from '../../model/task-io.ts';
+import { holdsCredential } from '../../stack/fields.ts';
+
+export type Subject = Pick<AuditEntry, 'objects' | 'stack' | 'detail'>;
+
+export function short(text: string): string {
+  return clip(text, AUDIT_NAME_MAX);
+}
+
+/** The text as a record's `detail`, or `instead` if it seems to hold a credential. */
+export function detailOf(text: string, instead = '(hidden)'): string {
+  return clip(withoutUrlSecrets(holdsCredential(text) ? instead : text), AUDIT_TEXT_MAX);
+}
+
+/** `task` is undefined if this manager's replica does not have it yet. */
+export function channelSubject(taskId: string, task: Task | undefined, purpose: ChannelPurpose): Subject {
+  const detail = purposeText(purpose);
+  if (task === undefined) return { objects: [{ kind: 'task', id: taskId, name: taskId }], detail };
+  const { name, labels } = task.serviceAnnotations;
+  const stack = labels[STACK_LABEL];
+  const objects = [
+    { kind: 'service', id: task.serviceId, name: short(name) },
+    { kind: 'task', id: taskId, name: short(`${name}.${task.slot === 0 ? task.nodeId : task.slot}`) },
+  ];
+  return { objects, ...(stack === undefined ? {} : { stack: short(stack) }), detail };
+}
+
+function purposeText(purpose: ChannelPurpose): string {
+  switch (purpose.kind) {
+    case 'exec': {
+      const { command, container } = purpose;
+      const head = container === undefined ? 'exec' : `exec in ${container}`;
+      const words = command.map((word) => (/^[^\s"]+$/.test(word) ? word : JSON.stringify(word)));
+      const program = holdsCredential(command[0]) ? '' : ` ${words[0]}`;
+      return detailOf(`${head}: ${words.join(' ')}`, `${head}:${program} (arguments hidden)`);
+    }
+    case 'attach':
+      return 'attach';
+    case 'copy-in':
+    case 'copy-out':
+      return clip(`${purpose.kind}: ${purpose.path}`, AUDIT_TEXT_MAX);
+    case 'dial':
+      return `port-forward: ${purpose.port}`;
+  }
+}
+
+/** What the parameters of a call name, or ''. They may not have been validated. */
+export function targetOf(params: unknown): string {
+  if (!isObject(params)) return '';
+  const { ref, name, image, stack, spec } = params as Readonly<Record<string, unknown>>;
+  const inSpec = isObject(spec) ? (spec as { readonly name?: unknown }).name : undefined;
+  return short([ref, name, image, inSpec, stack].find((value) => typeof value === 'string') ?? '');
+}
+
+/** The object and stack that the parameters of a call name. */
+export function callSubject(operation: string, params: unknown): Subject {
+  const name = targetOf(params);
+  if (name === '') return { objects: [] };
+  const { stack: named, spec } = params as {
+    readonly stack?: unknown;
+    readonly spec?: { labels?: unknown } | null;
+  };
+  const stack =
+    named ?? (spec?.labels as Readonly<Record<string, unknown>> | null | undefined)?.[STACK_LABEL];
+  const kind = operation === 'cluster.certificate' ? 'certificate' : short(operation.split('.')[0] ?? '');
+  return { objects: [{ kind, id: '', name }], ...(typeof stack === 'string' ? { stack: short(stack) } : {}) };
+}
