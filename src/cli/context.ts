@@ -43,6 +43,8 @@ export interface Endpoint {
   readonly certPath?: string;
   /** The setting that gave `certPath`, for messages. */
   readonly certPathSource?: string;
+  /** The API token to present. */
+  readonly token?: string;
   /** ssh fails instead of prompting. */
   readonly neverPrompts?: true;
 }
@@ -77,7 +79,7 @@ export interface CliEnv {
     headers: Readonly<Record<string, string>>,
     signal: AbortSignal,
   ): Promise<{ readonly status: number; readonly body: unknown }>;
-  /** Opens a byte stream to the API of a daemon at an ssh:// or tcp:// address. */
+  /** Opens a byte stream to the API of a daemon, without sending its token. */
   dial(endpoint: Endpoint): Promise<Duplex>;
   startNode(options: NodeOptions, mode: StartMode): Promise<RunningNode>;
   /** Runs this program again in a session of its own, its output appended to `logFile`. */

@@ -9,6 +9,7 @@ import {
   registerLeave,
 } from './commands/cluster.ts';
 import { registerAudit } from './commands/access/audit.ts';
+import { registerToken } from './commands/access/token.ts';
 import { registerApiCertificate } from './commands/api-certificate.ts';
 import { registerCompletion } from './commands/completion.ts';
 import { registerContext } from './commands/context.ts';
@@ -99,6 +100,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerDoctor(program, run);
   registerContext(program, run);
   registerJoinToken(program, run);
+  registerToken(program, run);
   registerApiCertificate(program, run);
   registerSwarm(program, run);
   registerNode(program, run);

@@ -3,6 +3,7 @@ import type { Agent, ClientRequest, IncomingMessage, RequestOptions, request } f
 import type { Duplex } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { errorMessage, isErrorCode, SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { parseToken } from '../model/access/token.ts';
 import type {
   ApiClient,
   ApiMethod,
@@ -19,16 +20,18 @@ import { API_PREFIX, LOGS_METHOD, requestBytesMax, tooLargeMessage } from './wir
 
 export { parseTarget };
 
-/** The client certificate and the trusted CA for the API over TCP, as PEM. */
+/** The trusted CA and the client's certificate for the API over TCP, as PEM. A client with a token needs only the CA. */
 export interface ClientCertificates {
   readonly ca: string;
-  readonly cert: string;
-  readonly key: string;
+  readonly cert?: string;
+  readonly key?: string;
 }
 
 /** Opens connections to a daemon through a tunnel such as ssh. */
 export interface Dialer {
   dial(): Promise<Duplex>;
+  /** Its connections are real sockets, which can be kept for later calls. */
+  readonly isReusable?: true;
 }
 
 /** How to connect when a plain socket is not enough. */
@@ -38,13 +41,17 @@ export type Transport = ClientCertificates | Dialer;
  * Loads Node's HTTP or HTTPS client. An import would also load TLS, WebSocket and `fetch`, which most commands do not
  * need.
  */
-function clientOf({ cert }: Route): { readonly request: typeof request; readonly Agent: typeof Agent } {
-  return cert === undefined ? process.getBuiltinModule('node:http') : process.getBuiltinModule('node:https');
+function clientOf({ ca }: Route): { readonly request: typeof request; readonly Agent: typeof Agent } {
+  return ca === undefined ? process.getBuiltinModule('node:http') : process.getBuiltinModule('node:https');
 }
 
 /** The request options that select the destination. Connections are reused only with an `agent`. */
 type Route = (Target | Pick<RequestOptions, 'createConnection'>) &
-  Partial<ClientCertificates> & { readonly agent?: Agent | false; readonly servername?: string };
+  Partial<ClientCertificates> & {
+    readonly agent?: Agent | false;
+    readonly servername?: string;
+    readonly headers: Readonly<Record<string, string>>;
+  };
 
 /** How long an idle connection is kept; far below the daemon's own idle timeout. */
 const IDLE_TIMEOUT_MS = 1_000;
@@ -55,18 +62,22 @@ const LINE_CHARACTERS_MAX = 32 * 1024 * 1024;
 
 /**
  * Creates a client for the daemon at `host`: `unix:///path/to.sock`, a plain path, `tcp://host:port`, or any name with
- * a dialer. Throws INVALID_ARGUMENT for any other form.
+ * a dialer. Throws INVALID_ARGUMENT for any other form. `token` is sent with every request. Over tcp:// it needs no
+ * transport, because it names the cluster's root.
  *
  * Calls in quick succession reuse connections. A busy daemon accepts only one new connection per event loop iteration,
  * so writes on new connections would miss group commit.
  */
-export function connectApi(host: string, transport?: Transport): ApiClient & { close(): void } {
-  const target = routeTo(host, transport);
+export function connectApi(host: string, given?: Transport, token?: string): ApiClient & { close(): void } {
+  const transport = given ?? pinnedTransport(host, token);
+  const target = routeTo(host, transport, token);
   const agent = new (clientOf(target).Agent)({
     keepAlive: true,
     timeout: IDLE_TIMEOUT_MS,
   });
-  const pooled = 'createConnection' in target ? target : { ...target, agent };
+  const isTunnel = transport !== undefined && 'dial' in transport && transport.isReusable !== true;
+  if ('createConnection' in target) Object.assign(agent, { createConnection: target.createConnection });
+  const pooled = isTunnel ? target : { ...target, agent };
   let lastResponseMs = 0;
   const stop = new AbortController();
   return {
@@ -96,11 +107,31 @@ export function connectApi(host: string, transport?: Transport): ApiClient & { c
   };
 }
 
-function routeTo(host: string, transport: Transport | undefined): Route {
-  // Without TLS there is no server name, and Node takes milliseconds to derive one.
-  if (transport === undefined) return { ...parseTarget(host), agent: false, servername: '' };
-  if (!('dial' in transport)) return { ...parseTarget(host), ...transport, agent: false };
+/** For a token and a tcp:// address: TLS, verified by the root that the token names. Otherwise undefined. */
+export function pinnedTransport(host: string, token: string | undefined): Dialer | undefined {
+  if (token === undefined || !host.startsWith('tcp://')) return undefined;
+  const { rootDigest } = parseToken(token);
+  let root: string | null = null;
   return {
+    isReusable: true,
+    async dial() {
+      const { connectPinned, fetchRoot } = await import('./client-pinning.ts');
+      const ca = root ?? (await fetchRoot(host, rootDigest));
+      root = ca;
+      return await connectPinned(host, ca);
+    },
+  };
+}
+
+function routeTo(host: string, transport: Transport | undefined, token: string | undefined): Route {
+  // Anything else, such as another secret in the wrong variable, is not sent.
+  if (token !== undefined) parseToken(token);
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  // Without TLS there is no server name, and Node takes milliseconds to derive one.
+  if (transport === undefined) return { ...parseTarget(host), headers, agent: false, servername: '' };
+  if (!('dial' in transport)) return { ...parseTarget(host), ...transport, headers, agent: false };
+  return {
+    headers,
     createConnection: (_options, done) => {
       const fail = done as (error: unknown) => void;
       transport.dial().then((connection) => done(null, connection), fail);
@@ -116,9 +147,11 @@ export async function askEngine(
   headers: Readonly<Record<string, string>>,
   signal: AbortSignal,
   transport?: Transport,
+  token?: string,
 ): Promise<{ readonly status: number; readonly body: unknown }> {
+  const route = routeTo(host, transport ?? pinnedTransport(host, token), token);
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    const options = { ...routeTo(host, transport), path, headers, signal };
+    const options = { ...route, path, headers: { ...headers, ...route.headers }, signal };
     const call = clientOf(options).request(options, resolve);
     onFailure(call, host, signal, reject);
     call.end();
@@ -154,7 +187,7 @@ async function openChannel(
   signal: AbortSignal,
 ): Promise<SocketChannel> {
   const channel = await new Promise<SocketChannel>((resolve, reject) => {
-    const headers = { connection: 'Upgrade', upgrade: CHANNEL_PROTOCOL };
+    const headers = { ...target.headers, connection: 'Upgrade', upgrade: CHANNEL_PROTOCOL };
     const path = `${API_PREFIX}/${CHANNEL_METHOD}`;
     const call = clientOf(target).request({ ...target, method: 'POST', path, headers, signal });
     call.on('upgrade', (_response, socket, head) => resolve(new SocketChannel(socket, head)));
@@ -215,7 +248,11 @@ function post(
   if (Buffer.byteLength(body) > requestBytesMax(method))
     return Promise.reject(new SwarmdError('RESOURCE_EXHAUSTED', tooLargeMessage(requestBytesMax(method))));
   return new Promise((resolve, reject) => {
-    const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) };
+    const headers = {
+      ...target.headers,
+      'content-type': 'application/json',
+      'content-length': Buffer.byteLength(body),
+    };
     const options = {
       ...target,
       method: 'POST',

@@ -169,6 +169,7 @@ export const importRules: readonly ImportRule[] = [
   { files: ['stack/**'], mayImport: LEAVES, pure: true },
   { files: ['compose/**'], mayImport: [...LEAVES, 'stack/**'], pure: true },
   { files: ['http/**'], mayImport: LEAVES, mayImportTypes: ['manager/api/**'] },
+  { files: ['http/client-pinning.ts'], mayImport: [...LEAVES, 'pki/join-token.ts'] },
   { files: ['install/**'], mayImport: [...LEAVES, 'system/**', 'data-plane/stop.ts'] },
   { files: ['remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'install/**'] },
   { files: ['doctor/**'], mayImport: [...LEAVES, 'system/**', 'rpc/**', 'pki/**', 'network/**'] },

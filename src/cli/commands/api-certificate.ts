@@ -5,6 +5,8 @@ import { API_PORT } from '../flags/daemon.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { printError, printLine } from '../output/format.ts';
+import { withTermsFlags } from './access/token.ts';
+import { grantText, termsOf } from './access/token-terms.ts';
 
 /** The address that a client dials for a listener; a wildcard becomes the placeholder HOST. */
 function clientAddress(address: string): string {
@@ -18,12 +20,13 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
     .argument('<dir>', 'output directory for ca.pem, cert.pem and key.pem')
     .value('--name <name>', 'name of the client (default: client)')
     .helpGroup(helpGroups.cluster);
-  withConnectionFlags(command as SwarmdCommand).run(run, ([directory], self) => {
+  withTermsFlags(command, 'what it may do (default: admin)', '90d');
+  withConnectionFlags(command).run(run, ([directory], self) => {
     if (directory === undefined) throw new UsageError('an output directory is required', fullName(self), 1);
     return withApi(self, cli, async (api) => {
       const { name = 'client' } = self.opts<{ name?: string }>();
       const options = { signal: cli.interrupt };
-      const issued = await api.call('cluster.certificate', { name, hosts: null }, options);
+      const issued = await api.call('cluster.certificate', { name, hosts: null, ...termsOf(self) }, options);
       const path = resolve(cli.cwd, directory);
       mkdirSync(path, { recursive: true, mode: 0o700 });
       // Docker and its client libraries expect these file names.
@@ -34,7 +37,10 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
       ] as const) {
         writeFileSync(join(path, file), text, { mode: 0o600 });
       }
-      printLine(cli, `The certificate in ${path} grants full access to this cluster for 90 days.\n`);
+      const { identity } = issued;
+      const isDefault = identity === undefined || Object.keys(termsOf(self)).length === 0;
+      const grant = isDefault ? 'grants full access to this cluster for 90 days' : grantText(identity);
+      printLine(cli, `The certificate in ${path} ${grant}.\n`);
       const { rootRotation } = await api.call('cluster.inspect', {}, options);
       if (rootRotation !== undefined)
         printError(

@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
 import { parseTarget } from '../../http/client.ts';
+import { parseToken } from '../../model/access/token.ts';
 import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
 import { printable } from '../../remote/text.ts';
 import { readClientCertificates } from '../connection/client-certificates.ts';
@@ -38,10 +39,25 @@ const columns: readonly Column[] = [
 interface Fields {
   readonly host?: string;
   readonly certPath?: string;
+  readonly token?: string;
   readonly description?: string;
 }
 
-export function create(cli: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
+/** The flags, with the token read from standard input if it is "-". */
+async function fieldsOf(cli: CliEnv, command: SwarmdCommand): Promise<Fields & { readonly from?: string }> {
+  const fields = command.opts<Fields>();
+  if (fields.token === undefined || fields.token === '') return fields;
+  const token = (fields.token === '-' ? await cli.readLine() : fields.token).trim();
+  parseToken(token);
+  return { ...fields, token };
+}
+
+export async function create(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  [name = '']: readonly string[],
+): Promise<number> {
+  const { from, ...fields } = await fieldsOf(cli, command);
   if (!NAME.test(name)) {
     const rule = 'use up to 64 letters, digits and "_.+-", beginning with a letter or digit';
     throw new SwarmdError('INVALID_ARGUMENT', `invalid context name "${printable(name)}": ${rule}`);
@@ -49,7 +65,6 @@ export function create(cli: CliEnv, command: SwarmdCommand, [name = '']: readonl
   const store = readContexts(cli);
   if (name === DEFAULT_CONTEXT || store.contexts.some((context) => context.name === name))
     throw new SwarmdError('ALREADY_EXISTS', `context "${name}" already exists`);
-  const { from, ...fields } = command.opts<Fields & { from?: string }>();
   if (from === undefined && fields.host === undefined)
     throw new UsageError(
       'a daemon address is required, such as --host ssh://user@host',
@@ -63,12 +78,16 @@ export function create(cli: CliEnv, command: SwarmdCommand, [name = '']: readonl
   return 0;
 }
 
-export function update(cli: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
+export async function update(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  [name = '']: readonly string[],
+): Promise<number> {
   rejectDefault(name, 'changed');
-  const fields = command.opts<Fields>();
-  if ((fields.host ?? fields.certPath ?? fields.description) === undefined)
+  const fields = await fieldsOf(cli, command);
+  if ((fields.host ?? fields.certPath ?? fields.token ?? fields.description) === undefined)
     throw new UsageError(
-      'nothing to change; specify --host, --cert-path or --description',
+      'nothing to change; specify --host, --cert-path, --token or --description',
       fullName(command),
       1,
     );
@@ -116,10 +135,13 @@ export async function inspect(
   command: SwarmdCommand,
   names: readonly string[],
 ): Promise<number> {
-  const found: NamedContext[] = [];
+  const found: object[] = [];
   const exitCode = await forEachRef(
     names.length === 0 ? [nameInEffect(cli, command)] : names,
-    async (name) => void found.push(contextNamed(cli, command, name)),
+    async (name) => {
+      const { token, ...shown } = contextNamed(cli, command, name);
+      found.push(token === undefined ? shown : { ...shown, hasToken: true });
+    },
     (error) => printFailure(cli, error),
   );
   printInspect(cli, found, command.opts<{ format?: string }>().format);
@@ -173,7 +195,11 @@ function rejectDefault(name: string, verb: string): void {
 /** Validates the changes. Paths become absolute, because a context is used from any directory. */
 function withChanges(cli: CliEnv, before: NamedContext, fields: Fields): NamedContext {
   const host = fields.host === undefined ? before.host : checkedHost(cli, fields.host);
-  const context = { name: before.name, description: fields.description ?? before.description, host };
+  const isMoved = host !== before.host && before.token !== undefined && fields.token === undefined;
+  if (isMoved) printError(cli, 'Warning: the token is not kept for another host; set one with --token');
+  const token = isMoved ? '' : (fields.token ?? before.token ?? '');
+  const description = fields.description ?? before.description;
+  const context = { name: before.name, description, host, ...(token === '' ? {} : { token }) };
   const isTcp = host.startsWith('tcp://');
   const given = fields.certPath ?? (isTcp ? before.certPath : undefined) ?? '';
   if (given === '') return context;

@@ -52,6 +52,7 @@ function withFields(command: SwarmdCommand): SwarmdCommand {
   return command
     .value('-H, --host <address>', 'the daemon: ssh://user@host, tcp://host:port or unix:///path')
     .value('--cert-path <path>', 'for tcp://, the directory that `swarmd api-cert` wrote')
+    .value('--token <token>', 'the API token for this daemon; - reads it from standard input, "" removes it')
     .value('--description <text>', 'a note shown by `context ls`');
 }
 

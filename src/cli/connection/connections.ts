@@ -1,6 +1,6 @@
 /** A command's connections to daemons: Unix sockets, TLS, and one shared ssh tunnel per host. */
 import { systemClock } from '../../base/clock.ts';
-import { askEngine, connectApi, parseTarget, type Transport } from '../../http/client.ts';
+import { askEngine, connectApi, parseTarget, pinnedTransport, type Transport } from '../../http/client.ts';
 import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
 import { type SshSettings, sshLauncher } from '../../remote/ssh.ts';
 import type { Tunnel } from '../../remote/tunnel.ts';
@@ -19,19 +19,23 @@ export class Connections {
 
   readonly connect: CliEnv['connect'] = (target): ApiConnection => {
     const endpoint = typeof target === 'string' ? { host: target } : target;
-    const client = connectApi(endpoint.host, this.#transport(endpoint));
+    const client = connectApi(endpoint.host, this.#transport(endpoint), endpoint.token);
     const api = retryChanges(client, { clock: systemClock(), newKey: () => crypto.randomUUID() });
     if (!isSshUrl(endpoint.host)) return api;
     return { ...api, logIn: async (signal) => await (await this.#tunnel(endpoint)).open(signal) };
   };
 
   readonly queryEngine: CliEnv['queryEngine'] = (endpoint, path, headers, signal) =>
-    askEngine(endpoint.host, path, headers, signal, this.#transport(endpoint));
+    askEngine(endpoint.host, path, headers, signal, this.#transport(endpoint), endpoint.token);
 
   readonly dial: CliEnv['dial'] = async (endpoint) => {
     const transport = this.#transport(endpoint);
     if (transport !== undefined && 'dial' in transport) return await transport.dial();
-    const target = { ...(parseTarget(endpoint.host) as { host: string; port: number }), allowHalfOpen: true };
+    const address = parseTarget(endpoint.host);
+    const target = {
+      ...('socketPath' in address ? { path: address.socketPath } : address),
+      allowHalfOpen: true,
+    };
     if (transport === undefined) return (await import('node:net')).connect(target);
     return (await import('node:tls')).connect({ ...target, ...transport });
   };
@@ -47,7 +51,8 @@ export class Connections {
 
   #transport(endpoint: Endpoint): Transport | undefined {
     if (isSshUrl(endpoint.host)) return { dial: async () => await (await this.#tunnel(endpoint)).dial() };
-    if (endpoint.certPath === undefined || !endpoint.host.startsWith('tcp://')) return undefined;
+    if (endpoint.certPath === undefined || !endpoint.host.startsWith('tcp://'))
+      return pinnedTransport(endpoint.host, endpoint.token);
     return readClientCertificates(endpoint.certPath, endpoint.certPathSource ?? 'certificates');
   }
 

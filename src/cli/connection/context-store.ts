@@ -26,6 +26,8 @@ export interface NamedContext {
   readonly host: string;
   /** Directory of the client's certificates, for tcp://. */
   readonly certPath?: string;
+  /** The API token for this host. It is never printed. */
+  readonly token?: string;
 }
 
 export interface ContextStore {
@@ -49,7 +51,8 @@ export function readContexts(cli: CliEnv): ContextStore {
     document = JSON.parse(readFileSync(path, 'utf8').trim());
   } catch (error) {
     if (isAbsent(path, error)) return { current: DEFAULT_CONTEXT, contexts: [] };
-    throw damaged(errorMessage(error));
+    // The parser's message quotes the text, which may hold a token.
+    throw damaged(error instanceof SyntaxError ? 'it is not valid JSON' : errorMessage(error));
   }
   rejectNewerFormat(path, document, FORMAT);
   const { current = DEFAULT_CONTEXT, contexts } = (document ?? {}) as Record<string, unknown>;
@@ -65,8 +68,8 @@ function isAbsent(path: string, error: unknown): boolean {
 }
 
 function isContext(value: unknown): value is NamedContext {
-  const { name, description, host, certPath = '' } = (value ?? {}) as Record<string, unknown>;
-  return [name, description, host, certPath].every((field) => typeof field === 'string');
+  const { name, description, host, certPath = '', token = '' } = (value ?? {}) as Record<string, unknown>;
+  return [name, description, host, certPath, token].every((field) => typeof field === 'string');
 }
 
 /** Replaces the file atomically; a symbolic link to it stays one. */

@@ -39,8 +39,14 @@ export function selectionOf(command: SwarmdCommand, cli: CliEnv): Selection {
   return { source: 'current', context: readContexts(cli).current };
 }
 
-/** The daemon that a command talks to. */
+/** The daemon that a command talks to. SWARMD_TOKEN decides over the token of a context. */
 export function endpointOf(command: SwarmdCommand, cli: CliEnv): Endpoint {
+  const selected = selectedEndpoint(command, cli);
+  const token = cli.env['SWARMD_TOKEN'] ?? '';
+  return token === '' ? selected : { ...selected, token: token.trim() };
+}
+
+function selectedEndpoint(command: SwarmdCommand, cli: CliEnv): Endpoint {
   const selection = selectionOf(command, cli);
   if ('host' in selection) {
     const { host } = selection;
@@ -48,8 +54,9 @@ export function endpointOf(command: SwarmdCommand, cli: CliEnv): Endpoint {
     return certPath === '' ? { host } : { host, certPath, certPathSource: 'SWARMD_CERT_PATH' };
   }
   if (selection.context === DEFAULT_CONTEXT) return { host: `unix://${localSocketOf(command, cli)}` };
-  const { name, host, certPath } = findContext(readContexts(cli), selection.context);
-  return certPath === undefined ? { host } : { host, certPath, certPathSource: `context "${name}"` };
+  const { name, host, certPath, token } = findContext(readContexts(cli), selection.context);
+  const endpoint = token === undefined ? { host } : { host, token };
+  return certPath === undefined ? endpoint : { ...endpoint, certPath, certPathSource: `context "${name}"` };
 }
 
 /** The address of the daemon's API. */

@@ -1,5 +1,6 @@
 /** How failures are shown: an `Error:` line with a hint for common ones, or one JSON object with `--format json`. */
 import { SwarmdError, errorMessage, type ErrorCode, toSwarmdError } from '../../base/errors.ts';
+import { isAuthenticationError } from '../../model/access/token.ts';
 import { UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { printError, printErrorLines } from './format.ts';
@@ -12,6 +13,9 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
   OUTCOME_UNKNOWN: 'The change may have been made. Check before you retry.',
   UNAUTHENTICATED: 'Ask a manager for a fresh token: `swarmd join-token worker`.',
 };
+
+const CREDENTIALS_HINT =
+  'Credentials come from SWARMD_TOKEN, SWARMD_CERT_PATH or the context. An admin creates a token with `swarmd token create`.';
 
 /** Prints a failure and returns the exit code. */
 export function reportFailure(cli: CliEnv, error: unknown): number {
@@ -26,7 +30,8 @@ export function reportFailure(cli: CliEnv, error: unknown): number {
   }
   const isKnown = error instanceof SwarmdError;
   // A daemon that is locked or in no cluster gives its own advice.
-  const hint = isKnown && error.details['isMember'] !== false ? HINTS[error.code] : undefined;
+  const ofCode = isKnown && error.details['isMember'] !== false ? HINTS[error.code] : undefined;
+  const hint = isAuthenticationError(error) ? CREDENTIALS_HINT : ofCode;
   // Any other error is a bug, and a bug report needs the stack.
   const needsStack = !isKnown || (error.code === 'INTERNAL' && cli.env['SWARMD_DEBUG'] !== undefined);
   const stack = needsStack && error instanceof Error ? error.stack : undefined;

@@ -1,7 +1,7 @@
 /** Reaches the engine of the daemon that a command talks to, through the daemon's Docker API. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { type IncomingMessage, request } from 'node:http';
-import { createServer, type Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -9,10 +9,11 @@ import { pipeline } from 'node:stream/promises';
 import type { SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
+import { tokenProxy } from './token-proxy.ts';
 
 /**
- * Calls `work` with the path of a Unix socket that leads to the daemon. For ssh:// and tcp:// it is a private,
- * temporary one, so that `docker` needs neither the tunnel nor the certificates.
+ * Calls `work` with the path of a Unix socket that leads to the daemon. For ssh://, tcp:// or a token it is a
+ * private, temporary one, so that `docker` needs neither the tunnel nor the credentials.
  */
 export async function withEngineSocket<T>(
   cli: CliEnv,
@@ -20,16 +21,22 @@ export async function withEngineSocket<T>(
   work: (socketPath: string) => Promise<T>,
 ): Promise<T> {
   const endpoint = endpointOf(command, cli);
-  if (!isRemote(endpoint)) return await work(endpoint.host.replace(/^unix:\/\//, ''));
+  const { token } = endpoint;
+  if (!isRemote(endpoint) && token === undefined) return await work(endpoint.host.replace(/^unix:\/\//, ''));
   const directory = await mkdtemp(join(tmpdir(), 'swarmd-'));
   const clients = new Set<Socket>();
-  const server = createServer({ allowHalfOpen: true }, (client) => {
-    clients.add(client);
-    client.on('error', () => {}).once('close', () => clients.delete(client));
-    cli
+  const relay = (client: Socket): void =>
+    void cli
       .dial(endpoint)
       .then((daemon) => pipeline(client, daemon, client))
       .catch(() => client.destroy());
+  const server: Server =
+    token === undefined
+      ? createServer({ allowHalfOpen: true }, relay)
+      : tokenProxy(token, () => cli.dial(endpoint));
+  server.on('connection', (client) => {
+    clients.add(client);
+    client.on('error', () => {}).once('close', () => clients.delete(client));
   });
   try {
     const path = join(directory, 'engine.sock');

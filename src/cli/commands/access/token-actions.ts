@@ -1,0 +1,183 @@
+/** The handlers of `token` and `whoami`. */
+import { hash, X509Certificate } from 'node:crypto';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import type { Authority } from '../../../model/access/caller.ts';
+import { CLIENT_UNIT, LEGACY_CLIENT_UNIT } from '../../../model/access/identity.ts';
+import type { ApiParams, ApiResult } from '../../../model/api.ts';
+import { ID_LENGTH } from '../../../model/ids.ts';
+import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
+import { withApi } from '../../connection/host.ts';
+import { forEachRef } from '../../connection/lookup.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printFailure } from '../../output/errors.ts';
+import {
+  type Column,
+  humanDuration,
+  type ListOptions,
+  naturalCompare,
+  printError,
+  printLine,
+  printList,
+} from '../../output/format.ts';
+import { grantText, termsOf } from './token-terms.ts';
+
+export function create(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+  const { name, quiet } = command.opts<{ name?: string; quiet?: boolean }>();
+  const { role, ...terms } = termsOf(command);
+  if (name === undefined || role === undefined)
+    throw new UsageError('--name and --role are required', fullName(command), 1);
+  return withApi(command, cli, async (api) => {
+    const { token, identity } = await createToken(api, { name, role, ...terms }, cli.interrupt).catch(
+      (error: unknown) => {
+        // After these the call may have been applied.
+        if (
+          error instanceof SwarmdError &&
+          ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CANCELLED'].includes(error.code)
+        )
+          printError(
+            cli,
+            `warning: if "swarmd token ls" shows a new token ${name}, it cannot be recovered; remove it`,
+          );
+        throw error;
+      },
+    );
+    if (quiet === true) printLine(cli, token);
+    else {
+      printLine(cli, `Token ${name} ${grantText(identity)}. It is shown only once.\n`);
+      printLine(cli, `    export SWARMD_TOKEN=${token}`);
+    }
+    return 0;
+  });
+}
+
+/** If a retry finds that the response with the token was lost, replaces that token. */
+async function createToken(
+  api: ApiConnection,
+  params: ApiParams<'identity.create'>,
+  signal: AbortSignal,
+): Promise<ApiResult<'identity.create'>> {
+  try {
+    return await api.call('identity.create', params, { signal });
+  } catch (error) {
+    const ref = error instanceof SwarmdError ? error.details['lostIdentity'] : undefined;
+    if (typeof ref !== 'string') throw error;
+    await api.call('identity.remove', { ref, force: true }, { signal });
+    return await api.call('identity.create', params, { signal });
+  }
+}
+
+const termColumns: readonly Column[] = [
+  ['ROLE', 'Role'],
+  ['STACKS', 'Stacks'],
+  ['EXPIRES', 'Expires'],
+];
+
+function termFields(cli: CliEnv, { role, stacks }: Authority, expiresAt: number | null) {
+  const leftMs = (expiresAt ?? 0) - cli.clock.nowMs();
+  const relative = leftMs > 0 ? `in ${humanDuration(leftMs)}` : `${humanDuration(-leftMs)} ago`;
+  return {
+    Role: role,
+    Stacks: stacks?.join(',') ?? '(all)',
+    Expires: expiresAt === null ? 'never' : relative,
+    ExpiresAt: expiresAt === null ? '' : new Date(expiresAt).toISOString(),
+  };
+}
+
+export function list(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+  return withApi(command, cli, async (api) => {
+    const identities = await api.call('identity.list', {}, { signal: cli.interrupt });
+    const rows = identities
+      .sort((a, b) => naturalCompare(a.name, b.name) || a.meta.version - b.meta.version)
+      .map((identity) => ({
+        ID: identity.id,
+        Name: identity.name,
+        Kind: identity.kind,
+        ...termFields(cli, identity, identity.expiresAt),
+        Status: identity.status,
+        CreatedAt: new Date(identity.meta.createdAt).toISOString(),
+      }));
+    const columns: Column[] = [
+      ['ID', 'ID'],
+      ['NAME', 'Name'],
+      ['KIND', 'Kind'],
+      ...termColumns,
+      ['STATUS', 'Status'],
+    ];
+    printList(cli, rows, columns, command.opts<ListOptions>());
+    return 0;
+  });
+}
+
+export function whoami(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+  return withApi(command, cli, async (api) => {
+    const caller = await api.call('whoami', {}, { signal: cli.interrupt });
+    const terms = termFields(cli, caller, caller.expiresAt ?? null);
+    const row = { Name: caller.name, ...terms, Via: caller.via, From: caller.from };
+    const columns: Column[] = [['NAME', 'Name'], ...termColumns, ['VIA', 'Via'], ['FROM', 'From']];
+    printList(cli, [row], columns, command.opts<ListOptions>());
+    return 0;
+  });
+}
+
+export function remove(cli: CliEnv, command: SwarmdCommand, refs: readonly string[]): Promise<number> {
+  const { force = false } = command.opts<{ force?: boolean }>();
+  return withApi(command, cli, (api) =>
+    forEachRef(
+      refs,
+      async (ref) => {
+        await api.call('identity.remove', { ref, force }, { signal: cli.interrupt });
+        printLine(cli, ref);
+      },
+      (error) => printFailure(cli, error),
+    ),
+  );
+}
+
+export function revokeCertificates(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  refs: readonly string[],
+): Promise<number> {
+  const { force = false, allLegacy = false } = command.opts<{ force?: boolean; allLegacy?: boolean }>();
+  if (allLegacy === refs.length > 0)
+    throw new UsageError('name certificates, or use --all-legacy', fullName(command), 1);
+  const options = { signal: cli.interrupt };
+  return withApi(command, cli, async (api) => {
+    if (allLegacy) {
+      await api.call('identity.revoke-legacy', { serial: 'all', force }, options);
+      printLine(cli, 'All legacy certificates are revoked.');
+      return 0;
+    }
+    const revoke = async (ref: string): Promise<void> => {
+      const target = certificateOf(cli, ref);
+      await ('serial' in target
+        ? api.call('identity.revoke-legacy', { ...target, force }, options)
+        : api.call('identity.remove', { ...target, force }, options));
+      printLine(cli, ref);
+    };
+    return await forEachRef(refs, revoke, (error) => printFailure(cli, error));
+  });
+}
+
+/** The record of the certificate that `ref` names, or its serial number if it has none. */
+function certificateOf(cli: CliEnv, ref: string): { readonly ref: string } | { readonly serial: string } {
+  const path = resolve(cli.cwd, ref);
+  if (!existsSync(path) && /^[0-9a-f:]{32,}$/i.test(ref)) return { serial: ref };
+  let certificate: X509Certificate;
+  try {
+    certificate = new X509Certificate(
+      readFileSync(statSync(path).isDirectory() ? join(path, 'cert.pem') : path),
+    );
+  } catch (error) {
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `${ref} is neither a certificate nor a serial number: ${errorMessage(error)}`,
+    );
+  }
+  const unit: unknown = certificate.toLegacyObject().subject.OU;
+  if (unit === LEGACY_CLIENT_UNIT) return { serial: certificate.serialNumber };
+  if (unit === CLIENT_UNIT) return { ref: hash('sha256', certificate.raw).slice(0, ID_LENGTH) };
+  throw new SwarmdError('INVALID_ARGUMENT', `${ref} is not a client certificate from "swarmd api-cert"`);
+}
