@@ -51,7 +51,7 @@ import { untagImage } from '../images/untag.ts';
 import { quotaMethods } from '../quotas/methods.ts';
 import { applyStack, planStack, removeStack } from '../stacks/methods.ts';
 import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
-import { webhookMethods } from '../webhooks/methods.ts';
+import { createdWebhook, webhookMethods } from '../webhooks/methods.ts';
 import { taskStats } from './stats.ts';
 
 /** Methods that the daemon serves itself instead of the leader. */
@@ -213,6 +213,7 @@ function keyedRun(
   const returnsNull = verb === 'remove' || verb === 'deploy';
   const resultFor = (outcome: Outcome): unknown => {
     if (name === 'identity.create') throw lostTokenError(outcome.objectId);
+    if (name === 'webhook.create') return createdWebhook(context.view, outcome);
     if (kind === 'stack') return repeatedResult(context.view, outcome);
     return returnsNull ? null : inspect(context, { ref: outcome.objectId }, signal);
   };

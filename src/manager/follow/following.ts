@@ -17,6 +17,7 @@ import { isRetried } from './core/source.ts';
 import { type Poll, Poller } from './poller.ts';
 import { syncSource } from './sources.ts';
 import { withOwnAudit } from '../audit/changes.ts';
+import { withAdmission } from '../admission/admission.ts';
 
 /** A new leader's first lookups wait for the nodes, which serve them, to connect to it. */
 const RECONNECT_MS = 15_000;
@@ -107,7 +108,7 @@ export class Following {
 
   async #pollSource(stack: string, signal: AbortSignal): Promise<boolean> {
     const source = this.#context.view.get('source', stack);
-    const context = withOwnAudit(this.#context, 'git', 'source.sync');
+    const context = withAdmission(withOwnAudit(this.#context, 'git', 'source.sync'));
     const outcome = source === undefined ? null : await syncSource(context, source, 'poll', signal);
     return outcome === null || outcome.ok || !isRetried(outcome.reason);
   }

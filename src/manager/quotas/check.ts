@@ -44,8 +44,11 @@ export function quotaRefusal({
   const steps = changes.flatMap(({ table, id, after }): Step[] =>
     table === 'service' ? [{ before: usage.storedCharge(id), after: usage.chargeOf(after) }] : [],
   );
+  // Of two proposals that write one service, only one is applied.
+  const written = new Set(steps.map(({ after }) => after.service?.id));
+  const competitors = [...usage.inFlight].filter(({ service }) => !written.has(service?.id));
   for (const quota of new Set(steps.flatMap(({ after }) => after.quotas))) {
-    const refusal = missingLimit(quota, steps) ?? excess(usage, quota, steps);
+    const refusal = missingLimit(quota, steps) ?? excess(usage, quota, steps, competitors);
     if (refusal !== null) return refusal;
   }
   return null;
@@ -81,7 +84,7 @@ function missingLimit(quota: Quota, steps: readonly Step[]): SwarmdError | null 
   return null;
 }
 
-function excess(usage: QuotaUsage, quota: Quota, steps: readonly Step[]): SwarmdError | null {
+function excess(usage: QuotaUsage, quota: Quota, steps: readonly Step[], competitors: readonly Charge[]): SwarmdError | null {
   for (const resource of quotaResources) {
     const allowed = quota.limits[resource];
     if (allowed === undefined) continue;
@@ -91,7 +94,7 @@ function excess(usage: QuotaUsage, quota: Quota, steps: readonly Step[]): Swarmd
     if (total('charged') <= 0 && total('requested') <= 0) continue;
     let used = usage.viewOf(quota).used[resource];
     // A proposal that was applied a moment ago equals the stored service, so it does not count twice.
-    for (const after of usage.inFlight)
+    for (const after of competitors)
       used += Math.max(0, rise({ before: usage.storedCharge(after.service?.id ?? ''), after }, 'charged'));
     const wanted = used + total('charged');
     if (wanted <= allowed) continue;

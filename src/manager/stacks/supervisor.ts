@@ -19,6 +19,7 @@ import { objectsByStack } from './snapshot.ts';
 import { collectChunks, commitWhole } from './staging.ts';
 import { isAbandoned } from './views.ts';
 import { withOwnAudit } from '../audit/changes.ts';
+import { withAdmission } from '../admission/admission.ts';
 
 /** Changes within this time are examined together. */
 const DEBOUNCE_MS = 200;
@@ -149,7 +150,7 @@ export class StackSupervisor {
         atomic.previous === 0
           ? { definition: emptyDefinition(stack.id), revision: null, prune: true }
           : { definition: null, revision: atomic.previous, prune: false };
-      const context = withOwnAudit(this.#context, 'atomic-rollback', 'stack.apply');
+      const context = withAdmission(withOwnAudit(this.#context, 'atomic-rollback', 'stack.apply'));
       const by = atomic.by === undefined ? {} : { by: atomic.by };
       await deploy(context, { stack: stack.id, ...target, failure, ...by }, null, signal);
     } catch (error) {

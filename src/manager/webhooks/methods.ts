@@ -14,6 +14,7 @@ import { checkFileObjectName } from '../../model/validation/names.ts';
 import { commit } from '../api/commit.ts';
 import type { ApiContext } from '../api/context.ts';
 import { UNSTORED } from '../stacks/revisions.ts';
+import type { Outcome } from '../state/actions.ts';
 import { levelRefusal } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
 import { newMessageId, newSecret, testMessage } from './message.ts';
@@ -52,6 +53,13 @@ async function createWebhook(
     );
   await commit(context, [{ kind: 'create', table: 'webhook', object }], signal);
   return { ...viewOf(view.get('webhook', object.id) ?? object), secret };
+}
+
+/** The result of a `webhook.create` that is retried with its key. A later webhook of that name keeps its secret. */
+export function createdWebhook(view: StateView, { objectId, at }: Outcome): ApiResult<'webhook.create'> {
+  const webhook = view.get('webhook', objectId);
+  if (webhook?.meta.createdAt !== at) throw new SwarmdError('NOT_FOUND', `webhook ${objectId} was created, and has been removed since`);
+  return { ...viewOf(webhook), secret: webhook.secret };
 }
 
 function parseSettings({

@@ -14,6 +14,7 @@ export const webhookShapes = (once: z.ZodType<string | null>) => ({
       url: z.string().describe('The http or https URL to post to.'),
       alerts: optionalList('Of `update-failed`, `node-lost` and `crash-loop`; absent for all.'),
       stacks: optionalList('Patterns of the stacks whose alerts it gets; absent for all services.'),
+      once,
     },
   },
   'webhook.list': {
