@@ -84,7 +84,12 @@ function missingLimit(quota: Quota, steps: readonly Step[]): SwarmdError | null 
   return null;
 }
 
-function excess(usage: QuotaUsage, quota: Quota, steps: readonly Step[], competitors: readonly Charge[]): SwarmdError | null {
+function excess(
+  usage: QuotaUsage,
+  quota: Quota,
+  steps: readonly Step[],
+  competitors: readonly Charge[],
+): SwarmdError | null {
   for (const resource of quotaResources) {
     const allowed = quota.limits[resource];
     if (allowed === undefined) continue;

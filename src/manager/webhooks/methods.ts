@@ -58,7 +58,8 @@ async function createWebhook(
 /** The result of a `webhook.create` that is retried with its key. A later webhook of that name keeps its secret. */
 export function createdWebhook(view: StateView, { objectId, at }: Outcome): ApiResult<'webhook.create'> {
   const webhook = view.get('webhook', objectId);
-  if (webhook?.meta.createdAt !== at) throw new SwarmdError('NOT_FOUND', `webhook ${objectId} was created, and has been removed since`);
+  if (webhook?.meta.createdAt !== at)
+    throw new SwarmdError('NOT_FOUND', `webhook ${objectId} was created, and has been removed since`);
   return { ...viewOf(webhook), secret: webhook.secret };
 }
 

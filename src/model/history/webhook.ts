@@ -63,7 +63,13 @@ export interface WebhookView extends WebhookSettings {
 export interface WebhookMethods {
   /** The only result that has the secret. Without `alerts` it gets every kind. */
   'webhook.create': {
-    params: { name: string; url: string; alerts?: readonly string[]; stacks?: readonly string[]; once?: string };
+    params: {
+      name: string;
+      url: string;
+      alerts?: readonly string[];
+      stacks?: readonly string[];
+      once?: string;
+    };
     result: WebhookView & { readonly secret: string };
   };
   'webhook.list': { params: Record<string, never>; result: readonly WebhookView[] };

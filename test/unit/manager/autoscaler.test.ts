@@ -10,7 +10,7 @@ import { Autoscaler } from '../../../src/manager/autoscaler.ts';
 import { SAMPLE_INTERVAL_MS } from '../../../src/manager/orchestrator/autoscale.ts';
 import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';
 import type { ServiceId } from '../../../src/model/ids.ts';
-import type { Service } from '../../../src/model/objects.ts';
+import { type Service, STACK_LABEL } from '../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { startUpdate } from '../../../src/manager/update/start.ts';
 import { aService, aServiceSpec, aTask } from '../../support/fixtures/builders.ts';
@@ -106,6 +106,22 @@ describe('autoscaler', () => {
     assert.deepEqual(autoscaleStatus, { at: 1_000_000 + SAMPLE_INTERVAL_MS, from: 2, to: 4, reason });
     assert.equal(log.batches.length, 2);
     assert.equal(scaler.views().get('web' as ServiceId)?.needed, 4);
+    await scaler.stop();
+  });
+
+  it('scales up only as far as a quota allows, says so, and goes on when there is room', async () => {
+    const { log, look, web, scaler } = setUp({ autoscale, labels: { [STACK_LABEL]: 'shop' } });
+    const object = { id: 'shop', meta: web().meta, limits: { tasks: 3 } };
+    log.apply([{ kind: 'create', table: 'quota', object }]);
+    await look(3);
+    assert.deepEqual(web().spec.mode, replicated(3).mode);
+    const { held, conditions } = scaler.views().get('web' as ServiceId) ?? {};
+    assert.equal(held, 'quota shop exceeded for tasks: used 3, wanted 4, allowed 3');
+    assert.equal(conditions?.[0]?.reason, 'Quota');
+    log.apply([{ kind: 'delete', table: 'quota', id: 'shop', expect: null }]);
+    await look();
+    assert.deepEqual(web().spec.mode, replicated(4).mode);
+    assert.equal(scaler.views().get('web' as ServiceId)?.conditions, undefined);
     await scaler.stop();
   });
 

@@ -129,6 +129,17 @@ describe('a followed repository', () => {
     assert.equal(state(), 'synced');
   });
 
+  test('a commit that exceeds a quota is not deployed', async (t) => {
+    const { log, remote, follow, pass, service } = aLeader(t, stackOf(web('a')));
+    await follow();
+    const object = { id: 'shop', meta: service('a').meta, limits: { tasks: 1 } };
+    log.apply([{ kind: 'create', table: 'quota', object }]);
+    Object.assign(remote, { head: 2, definition: stackOf(web('a'), web('b')) });
+    await pass(2);
+    assert.match(log.store.get('source', 'shop')?.problem?.message ?? '', /^quota shop exceeded for tasks/);
+    assert.equal(log.store.count('service'), 1);
+  });
+
   test('an unreachable server is polled ever less often, until a sync succeeds', async (t) => {
     const { remote, follow, pass, api } = aLeader(t, stackOf(web('a')));
     await follow();
