@@ -28,14 +28,29 @@ function lazy<T>(create: () => T): () => T {
   return () => (value ??= create());
 }
 
-/** Finds the items whose volume may be the given one. Only patterns are searched. */
+/** Finds the items whose volume may be the given one, by the text before the first `*`. */
 function byVolume<T extends { readonly volume: string }>(items: readonly T[]): (volume: string) => T[] {
-  const exact = Map.groupBy(items, ({ volume }) => volume);
-  const patterns = items.filter(({ volume }) => volume.includes('*'));
-  return (volume) =>
-    volume.includes('*')
-      ? items.filter((one) => mayOverlap(one.volume, volume))
-      : [...(exact.get(volume) ?? []), ...patterns.filter((one) => mayOverlap(one.volume, volume))];
+  const startOf = (volume: string): string => volume.split('*', 1)[0] ?? '';
+  const byStart = Map.groupBy(items, ({ volume }) => startOf(volume));
+  const starts = [...byStart.keys()].sort();
+  const lengths = new Set(starts.map(({ length }) => length));
+  return (volume) => {
+    const start = startOf(volume);
+    const shorter = [...lengths].filter((length) => length <= start.length).map((length) => start.slice(0, length));
+    const longer = start === volume ? [] : starts.slice(countUpTo(starts, start), countUpTo(starts, `${start}\uffff`));
+    return [...shorter, ...longer].flatMap((key) => byStart.get(key) ?? []).filter((one) => mayOverlap(one.volume, volume));
+  };
+}
+
+/** How many of the sorted texts are not greater than `text`. */
+function countUpTo(sorted: readonly string[], text: string): number {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if ((sorted[middle] ?? '') <= text) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 export class ProposedState {
