@@ -62,7 +62,7 @@ export function shadowingNeeds(state: ProposedState, before: Service | null, spe
   return spec.task.networks.flatMap(({ target }) => {
     const network = state.get('network', target);
     if (network?.spec.driver !== 'overlay') return [];
-    const others = (state.networkUsers().get(target) ?? []).filter((one) => stackOf(one.spec) !== stack);
+    const others = state.neighboursOn(target, stack);
     if (others.length === 0 && stackOf(network.spec) === stack) return [];
     const kept = before === null ? new Map<string, string>() : dnsNames(before.spec, target);
     const isShadowing = (name: string): boolean => {

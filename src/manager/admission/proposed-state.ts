@@ -36,9 +36,14 @@ function byVolume<T extends { readonly volume: string }>(items: readonly T[]): (
   const lengths = new Set(starts.map(({ length }) => length));
   return (volume) => {
     const start = startOf(volume);
-    const shorter = [...lengths].filter((length) => length <= start.length).map((length) => start.slice(0, length));
-    const longer = start === volume ? [] : starts.slice(countUpTo(starts, start), countUpTo(starts, `${start}\uffff`));
-    return [...shorter, ...longer].flatMap((key) => byStart.get(key) ?? []).filter((one) => mayOverlap(one.volume, volume));
+    const shorter = [...lengths]
+      .filter((length) => length <= start.length)
+      .map((length) => start.slice(0, length));
+    const longer =
+      start === volume ? [] : starts.slice(countUpTo(starts, start), countUpTo(starts, `${start}\uffff`));
+    return [...shorter, ...longer]
+      .flatMap((key) => byStart.get(key) ?? [])
+      .filter((one) => mayOverlap(one.volume, volume));
   };
 }
 
@@ -58,6 +63,7 @@ export class ProposedState {
   readonly view: StateView;
   readonly #changes: readonly Change[];
   readonly #after: ReadonlyMap<string, Change['after']>;
+  readonly #neighbours = new Map<string, readonly Service[]>();
   readonly #grants = new Map<string, readonly Grant[]>();
 
   constructor(view: StateView, changes: readonly Change[] = []) {
@@ -131,6 +137,13 @@ export class ProposedState {
         users.getOrInsert(target, []).push(service);
     return users;
   });
+
+  /** The users of a network that are outside the stack. */
+  neighboursOn(networkId: string, stack: string): readonly Service[] {
+    return this.#neighbours.getOrInsertComputed(`${networkId}/${stack}`, () =>
+      (this.networkUsers().get(networkId) ?? []).filter(({ spec }) => stackOf(spec) !== stack),
+    );
+  }
 
   /** Before the change. */
   readonly volumeUses = lazy(() =>

@@ -29,8 +29,11 @@ export interface VolumeOrigin {
 export interface GrantMethods {
   /** Returns the pattern's grants after the change. */
   'grant.add': { params: { stack: string; allows: readonly string[] }; result: GrantResult };
-  /** Removes the given grants of the pattern; all of them if none is given. */
-  'grant.remove': { params: { stack: string; allows: readonly string[] }; result: GrantResult };
+  /** Removes the given grants of the pattern; all of them if none is given. A repeated call returns null. */
+  'grant.remove': {
+    params: { stack: string; allows: readonly string[]; once?: string };
+    result: GrantResult | null;
+  };
   'grant.list': { params: Record<string, never>; result: StackGrant[] };
 }
 

@@ -301,7 +301,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   'task.inspect': { summary: 'Returns a task.', parameters: { ref } },
   'task.explain': { summary: 'Explains why a task is on its node, or on none.', parameters: { ref } },
   'task.stats': { summary: 'Returns the resource usage of running tasks.', parameters: { service } },
-  ...grantShapes,
+  ...grantShapes(once),
   'network.create': {
     summary: 'Creates a network.',
     parameters: { spec: spec('NetworkSpec'), once },

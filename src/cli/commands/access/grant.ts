@@ -72,8 +72,8 @@ export function registerGrant(program: SwarmdCommand, run: Run): void {
   });
 }
 
-function report(cli: CliEnv, stack: string, { warnings }: GrantResult): number {
+function report(cli: CliEnv, stack: string, result: GrantResult | null): number {
   printLine(cli, stack);
-  for (const warning of warnings) printError(cli, `warning: ${warning}`);
+  for (const warning of result?.warnings ?? []) printError(cli, `warning: ${warning}`);
   return 0;
 }

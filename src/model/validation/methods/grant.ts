@@ -4,7 +4,8 @@ import * as z from 'zod';
 const stack = z.string().describe('A pattern of stack names; `*` matches any text.');
 const allows = z.array(z.unknown()).describe('Grants, each as `KIND` or `KIND=VALUE`.');
 
-export const grantShapes = {
+/** @param once the schema of an idempotency key. */
+export const grantShapes = (once: z.ZodType<string | null>) => ({
   'grant.add': {
     summary: 'Lets non-admins use settings in the matching stacks that reach a node or another stack.',
     parameters: { stack, allows },
@@ -12,6 +13,6 @@ export const grantShapes = {
   'grant.list': { summary: "Lists the grants that can apply to the caller's stacks.", parameters: {} },
   'grant.remove': {
     summary: 'Removes grants of a pattern; all of them if the list is empty. Running tasks stay.',
-    parameters: { stack, allows },
+    parameters: { stack, allows, once },
   },
-};
+});

@@ -34,7 +34,10 @@ const PLAIN = 'services: {web: {image: web:1}}';
 const PRIVILEGED = 'services: {web: {image: web:1, privileged: true}}';
 const LOCKED = /service shop_web has access that is not granted.*swarmd grant add shop privileged$/;
 
-const withImage = (spec: ServiceSpec): ServiceSpec => ({ ...spec, task: { ...spec.task, container: { ...spec.task.container, image: 'other:1' } } });
+const withImage = (spec: ServiceSpec): ServiceSpec => ({
+  ...spec,
+  task: { ...spec.task, container: { ...spec.task.container, image: 'other:1' } },
+});
 const deployerOf = (...stacks: string[]): Caller => ({ ...DEPLOYER, stacks });
 const mounting = (volume: string, declaration = '{}'): string =>
   `services: {app: {image: app:1, volumes: ["${volume}:/data"]}}\nvolumes: {${volume}: ${declaration}}`;
@@ -44,7 +47,8 @@ function taskOf(cluster: TeamCluster, name: string): Task {
   return task ?? assert.fail(`${name} has no task`);
 }
 
-const enter = async (cluster: TeamCluster, caller: Caller, task: Task): Promise<void> => admitEntry(cluster.store, caller, task);
+const enter = async (cluster: TeamCluster, caller: Caller, task: Task): Promise<void> =>
+  admitEntry(cluster.store, caller, task);
 
 describe('a stack of a deployer', () => {
   test('an ordinary file is deployed, changed, rolled back, entered and removed without a grant', async () => {
@@ -67,8 +71,14 @@ describe('a stack of a deployer', () => {
   b: {image: b, cap_add: [net_admin], network_mode: host}`;
     const planned = await cluster.denies(() => cluster.as(DEPLOYER, 'stack.plan', target(text)), /./);
     assert.equal(await cluster.denies(() => cluster.deployAs(DEPLOYER, text), /./), planned);
-    assert.match(planned, /service shop_a: task.container.mounts\[0\].source needs bind=\/srv\/it's:ro, task.container.privileged needs privileged; service shop_b: /);
-    assert.match(planned, /swarmd grant add shop 'bind=\/srv\/it'\\''s:ro' privileged capability=NET_ADMIN host-namespace=network$/);
+    assert.match(
+      planned,
+      /service shop_a: task.container.mounts\[0\].source needs bind=\/srv\/it's:ro, task.container.privileged needs privileged; service shop_b: /,
+    );
+    assert.match(
+      planned,
+      /swarmd grant add shop 'bind=\/srv\/it'\\''s:ro' privileged capability=NET_ADMIN host-namespace=network$/,
+    );
   });
 
   test('a deployment in chunks is judged whole, before anything is staged', async () => {
@@ -88,7 +98,8 @@ describe('a stack of a deployer', () => {
     const cluster = new TeamCluster();
     const configs = ['a', 'b', 'c'].map((name) => `  ${name}: {content: ${name.repeat(400_000)}}`).join('\n');
     await cluster.grant('privileged');
-    cluster.log.before = async () => void cluster.log.apply([{ kind: 'delete', table: 'grant', id: 'shop', expect: null }]);
+    cluster.log.before = async () =>
+      void cluster.log.apply([{ kind: 'delete', table: 'grant', id: 'shop', expect: null }]);
     const text = `services: {web: {image: web:1, privileged: true, configs: [a, b, c]}}\nconfigs:\n${configs}`;
     await assert.rejects(cluster.deployAs(DEPLOYER, text), { code: 'PERMISSION_DENIED' });
     assert.equal(cluster.store.count('service'), 0);
@@ -99,9 +110,15 @@ describe('a stack of a deployer', () => {
     const caller = deployerOf('shop', 'blog');
     await cluster.deployAs(caller, ORDINARY);
     for (const labels of [labelsOf('blog'), {}]) {
-      await cluster.denies(() => cluster.updateAs(caller, 'shop_db', (spec) => ({ ...spec, labels })), /must keep its label/);
+      await cluster.denies(
+        () => cluster.updateAs(caller, 'shop_db', (spec) => ({ ...spec, labels })),
+        /must keep its label/,
+      );
       const version = cluster.store.byName('secret', 'shop_password')?.meta.version;
-      await cluster.denies(() => cluster.as(caller, 'secret.update', { ref: 'shop_password', version, labels }), /must keep its label/);
+      await cluster.denies(
+        () => cluster.as(caller, 'secret.update', { ref: 'shop_password', version, labels }),
+        /must keep its label/,
+      );
     }
   });
 
@@ -109,15 +126,22 @@ describe('a stack of a deployer', () => {
     const cluster = new TeamCluster();
     const hint = /add --label com.docker.stack.namespace=shop, and start its name with shop_$/;
     await cluster.denies(() => cluster.as(DEPLOYER, 'service.create', { spec: aSpec({ labels: {} }) }), hint);
-    await cluster.denies(() => cluster.as(DEPLOYER, 'secret.create', { spec: { name: 'key', data: 'eA==' } }), hint);
+    await cluster.denies(
+      () => cluster.as(DEPLOYER, 'secret.create', { spec: { name: 'key', data: 'eA==' } }),
+      hint,
+    );
   });
 
   test("a neighbour's secret is not adopted by name, and the refusal does not confirm its content", async () => {
     const cluster = new TeamCluster();
     await cluster.deployAs(LOCAL_ADMIN, ORDINARY, 'blog');
-    const text = 'services: {web: {image: web:1, secrets: [key]}}\nsecrets: {key: {name: blog_password, environment: VALUE}}';
+    const text =
+      'services: {web: {image: web:1, secrets: [key]}}\nsecrets: {key: {name: blog_password, environment: VALUE}}';
     const guess = (VALUE: string): Promise<string> =>
-      cluster.denies(() => cluster.as(deployerOf('shop', 'blog'), 'stack.plan', target(text, { VALUE })), /secret=blog_password/);
+      cluster.denies(
+        () => cluster.as(deployerOf('shop', 'blog'), 'stack.plan', target(text, { VALUE })),
+        /secret=blog_password/,
+      );
     assert.equal(await guess('one'), await guess('two'));
   });
 
@@ -125,18 +149,30 @@ describe('a stack of a deployer', () => {
     const cluster = new TeamCluster();
     await cluster.deployAs(LOCAL_ADMIN, PRIVILEGED);
     await cluster.deployAs(LOCAL_ADMIN, PLAIN);
-    await cluster.denies(() => cluster.as(DEPLOYER, 'stack.apply', { stack: 'shop', revision: 1 }), /needs privileged/);
+    await cluster.denies(
+      () => cluster.as(DEPLOYER, 'stack.apply', { stack: 'shop', revision: 1 }),
+      /needs privileged/,
+    );
     const { version } = cluster.service('shop_web').meta;
-    await cluster.denies(() => cluster.as(DEPLOYER, 'service.rollback', { ref: 'shop_web', version }), /needs privileged/);
+    await cluster.denies(
+      () => cluster.as(DEPLOYER, 'service.rollback', { ref: 'shop_web', version }),
+      /needs privileged/,
+    );
   });
 
   test('no grant allows an ingress network, and an operator gets none outside stacks', async () => {
     const cluster = new TeamCluster();
     await cluster.call('grant.add', { stack: '*', allows: ['privileged', 'network-options'] });
     const spec = { name: 'shop_in', labels: labelsOf('shop'), ingress: true };
-    await cluster.denies(() => cluster.as(OPERATOR, 'network.create', { spec }), /ingress is only for admins/);
+    await cluster.denies(
+      () => cluster.as(OPERATOR, 'network.create', { spec }),
+      /ingress is only for admins/,
+    );
     const service = aSpec({ labels: {} }, {}, { privileged: true });
-    await cluster.denies(() => cluster.as(OPERATOR, 'service.create', { spec: service }), /only stacks get grants/);
+    await cluster.denies(
+      () => cluster.as(OPERATOR, 'service.create', { spec: service }),
+      /only stacks get grants/,
+    );
   });
 });
 
@@ -150,11 +186,20 @@ describe('a service with access that is not granted', () => {
       await cluster.denies(() => cluster.updateAs(caller, 'shop_web', withImage), LOCKED);
       await cluster.denies(() => cluster.deployAs(caller, PLAIN), LOCKED);
       const { version } = cluster.service('shop_web').meta;
-      await cluster.denies(() => cluster.as(caller, 'service.rollback', { ref: 'shop_web', version }), LOCKED);
-      await cluster.denies(() => enter(cluster, caller, taskOf(cluster, 'shop_web')), /grant add shop privileged$/);
+      await cluster.denies(
+        () => cluster.as(caller, 'service.rollback', { ref: 'shop_web', version }),
+        LOCKED,
+      );
+      await cluster.denies(
+        () => enter(cluster, caller, taskOf(cluster, 'shop_web')),
+        /grant add shop privileged$/,
+      );
       await cluster.deployAs(caller, PRIVILEGED);
       const mode = { kind: 'replicated', replicas: 3 } as const;
-      await cluster.denies(() => cluster.updateAs(caller, 'shop_web', (spec) => withImage({ ...spec, mode })), LOCKED);
+      await cluster.denies(
+        () => cluster.updateAs(caller, 'shop_web', (spec) => withImage({ ...spec, mode })),
+        LOCKED,
+      );
       await cluster.updateAs(caller, 'shop_web', (spec) => ({ ...spec, mode }));
       await cluster.as(caller, 'service.remove', { ref: 'shop_web' });
       assert.equal(cluster.store.byName('service', 'shop_web'), undefined);
@@ -163,7 +208,10 @@ describe('a service with access that is not granted', () => {
 
   test('a job cannot be run, by a run or by its own spec', async () => {
     const cluster = new TeamCluster();
-    await cluster.deployAs(LOCAL_ADMIN, 'services: {web: {image: once, privileged: true, deploy: {mode: replicated-job}}}');
+    await cluster.deployAs(
+      LOCAL_ADMIN,
+      'services: {web: {image: once, privileged: true, deploy: {mode: replicated-job}}}',
+    );
     await cluster.run(2);
     await cluster.denies(() => cluster.as(DEPLOYER, 'service.run', { ref: 'shop_web' }), LOCKED);
     await cluster.denies(() => cluster.updateAs(DEPLOYER, 'shop_web', (spec) => spec), LOCKED);
@@ -183,7 +231,10 @@ describe('a service with access that is not granted', () => {
   test("a neighbour's secret that an admin gave it locks it for a deployer only", async () => {
     const cluster = new TeamCluster();
     await cluster.as(LOCAL_ADMIN, 'secret.create', { spec: { name: 'root', data: 'eA==' } });
-    await cluster.deployAs(LOCAL_ADMIN, 'services: {web: {image: web:1, secrets: [root]}}\nsecrets: {root: {external: true}}');
+    await cluster.deployAs(
+      LOCAL_ADMIN,
+      'services: {web: {image: web:1, secrets: [root]}}\nsecrets: {root: {external: true}}',
+    );
     await cluster.run(1);
     await cluster.denies(() => cluster.updateAs(DEPLOYER, 'shop_web', withImage), /secret=root$/);
     await cluster.denies(() => enter(cluster, DEPLOYER, taskOf(cluster, 'shop_web')), /secret=root$/);
@@ -192,7 +243,8 @@ describe('a service with access that is not granted', () => {
 
   test('its configs cannot be replaced', async () => {
     const cluster = new TeamCluster();
-    const text = 'services: {web: {image: web:1, privileged: true, configs: [run]}}\nconfigs: {run: {content: good}}';
+    const text =
+      'services: {web: {image: web:1, privileged: true, configs: [run]}}\nconfigs: {run: {content: good}}';
     await cluster.deployAs(LOCAL_ADMIN, text);
     await cluster.denies(() => cluster.deployAs(DEPLOYER, text.replace('good', 'evil')), LOCKED);
     await assert.rejects(cluster.as(DEPLOYER, 'config.remove', { ref: 'shop_run' }), /is in use/);
@@ -242,11 +294,20 @@ describe('names', () => {
   }
 
   test('an ambiguous volume stays with the stack that used it, after that stack is gone', async () => {
-    const [short, long] = [['shop', mounting('db_data')], ['shop_db', mounting('data')]] as const;
-    for (const [[owner, own], [other, foreign]] of [[short, long], [long, short]] as const) {
+    const [short, long] = [
+      ['shop', mounting('db_data')],
+      ['shop_db', mounting('data')],
+    ] as const;
+    for (const [[owner, own], [other, foreign]] of [
+      [short, long],
+      [long, short],
+    ] as const) {
       const cluster = new TeamCluster();
       await deployAndRemove(cluster, own, owner);
-      await cluster.denies(() => cluster.deployAs(deployerOf(other), foreign, other), /another stack has used shop_db_data/);
+      await cluster.denies(
+        () => cluster.deployAs(deployerOf(other), foreign, other),
+        /another stack has used shop_db_data/,
+      );
       await cluster.deployAs(deployerOf(owner), own, owner);
     }
   });
@@ -265,14 +326,24 @@ describe('names', () => {
     await cluster.deployAs(DEPLOYER, mounting('db_data'));
     await cluster.deployAs(LOCAL_ADMIN, PLAIN, 'shop_db');
     await cluster.updateAs(DEPLOYER, 'shop_app', withImage);
-    await cluster.denies(() => cluster.deployAs(DEPLOYER, mounting('db_logs')), /has the prefix of another stack/);
+    await cluster.denies(
+      () => cluster.deployAs(DEPLOYER, mounting('db_logs')),
+      /has the prefix of another stack/,
+    );
   });
 
   test('a volume that was created to bind still does without its options', async () => {
     const cluster = new TeamCluster();
-    await deployAndRemove(cluster, mounting('data', '{driver_opts: {type: none, o: bind, device: /etc}}'), 'shop');
+    await deployAndRemove(
+      cluster,
+      mounting('data', '{driver_opts: {type: none, o: bind, device: /etc}}'),
+      'shop',
+    );
     for (const caller of [DEPLOYER, OPERATOR])
-      await cluster.denies(() => cluster.deployAs(caller, mounting('data')), /was created with bind=\/etc.*volume=shop_data$/);
+      await cluster.denies(
+        () => cluster.deployAs(caller, mounting('data')),
+        /was created with bind=\/etc.*volume=shop_data$/,
+      );
     await cluster.grant('volume=shop_data');
     await cluster.deployAs(DEPLOYER, mounting('data'));
   });
@@ -283,10 +354,22 @@ describe('names', () => {
     const joining = (name: string, aliases = ''): string =>
       `services: {${name}: {image: a, networks: {proxy: {aliases: [${aliases}]}}}}\nnetworks: {proxy: {external: true}}`;
     await cluster.deployAs(LOCAL_ADMIN, joining('web', 'auth'), 'blog');
-    await cluster.as(LOCAL_ADMIN, 'service.create', { spec: aSpec({ name: 'gate', labels: {} }, { networks: [{ target: 'proxy' }] }) });
+    await cluster.as(LOCAL_ADMIN, 'service.create', {
+      spec: aSpec({ name: 'gate', labels: {} }, { networks: [{ target: 'proxy' }] }),
+    });
     await cluster.grant('network=proxy');
-    for (const text of [joining('gate'), joining('auth'), joining('app', 'web'), joining('app', 'AUTH'), joining('app', 'web.1'), joining('app', 'next_db')])
-      await cluster.denies(() => cluster.deployAs(DEPLOYER, text), /could answer for another name on network proxy/);
+    for (const text of [
+      joining('gate'),
+      joining('auth'),
+      joining('app', 'web'),
+      joining('app', 'AUTH'),
+      joining('app', 'web.1'),
+      joining('app', 'next_db'),
+    ])
+      await cluster.denies(
+        () => cluster.deployAs(DEPLOYER, text),
+        /could answer for another name on network proxy/,
+      );
     await cluster.deployAs(DEPLOYER, joining('web', 'store, shop_www'));
   });
 });

@@ -22,11 +22,24 @@ function aRepository() {
       remote.requests++;
       return ok(id());
     },
-    load: async () => ok({ commit: { id: id(), subject: 'Change' }, definition: target(remote.text).definition ?? assert.fail(), warnings: [] }),
+    load: async () =>
+      ok({
+        commit: { id: id(), subject: 'Change' },
+        definition: target(remote.text).definition ?? assert.fail(),
+        warnings: [],
+      }),
   };
   cluster.overrides = { repositories };
   const meta = { version: 0, createdAt: 0, updatedAt: 0 };
-  const identity = { id: 'ci', meta, name: 'ci', kind: 'token', role: 'deployer', stacks: ['shop'], expiresAt: 100_000 } as const;
+  const identity = {
+    id: 'ci',
+    meta,
+    name: 'ci',
+    kind: 'token',
+    role: 'deployer',
+    stacks: ['shop'],
+    expiresAt: 100_000,
+  } as const;
   cluster.log.apply([{ kind: 'create', table: 'identity', object: identity }]);
   const source = () => cluster.store.get('source', 'shop') ?? assert.fail('no source');
   return {
@@ -34,9 +47,19 @@ function aRepository() {
     remote,
     source,
     follow: (caller: Caller, spec: object = {}, more: object = {}) =>
-      cluster.as(caller, 'source.follow', { stack: 'shop', spec: { url: 'https://git.invalid/shop', resolveImage: 'never', ...spec }, ...more }),
+      cluster.as(caller, 'source.follow', {
+        stack: 'shop',
+        spec: { url: 'https://git.invalid/shop', resolveImage: 'never', ...spec },
+        ...more,
+      }),
     push: (text: string) => Object.assign(remote, { text, commits: remote.commits + 1 }),
-    poll: () => syncSource({ ...cluster.context, repositories, caller: OWN_CALLER }, source(), 'poll', new AbortController().signal),
+    poll: () =>
+      syncSource(
+        { ...cluster.context, repositories, caller: OWN_CALLER },
+        source(),
+        'poll',
+        new AbortController().signal,
+      ),
     container: () => cluster.service('shop_web').spec.task.container,
   };
 }
@@ -72,7 +95,10 @@ describe('a followed repository', () => {
       else cluster.log.apply([{ kind: 'delete', table: 'identity', id: 'ci', expect: null }]);
       push(PLAIN.replace('web:1', 'web:2'));
       await poll();
-      assert.match(source().problem?.message ?? '', /the identity of ci, who followed it, was revoked or has expired/);
+      assert.match(
+        source().problem?.message ?? '',
+        /the identity of ci, who followed it, was revoked or has expired/,
+      );
       assert.deepEqual([container().image, remote.requests], ['web:1', 1]);
       await follow(LOCAL_ADMIN);
       assert.deepEqual([container().image, source().by], ['web:2', undefined]);
@@ -84,14 +110,22 @@ describe('a followed repository', () => {
     for (const caller of [DEPLOYER, OPERATOR])
       for (const url of ['/srv/repository', 'file:///srv/repository'])
         await cluster.denies(() => follow(caller, { url }), /url is only for admins/);
-    await cluster.as(LOCAL_ADMIN, 'secret.create', { spec: { name: 'blog_git', labels: labelsOf('blog'), data: 'eA==' } });
-    await cluster.denies(() => follow({ ...DEPLOYER, stacks: ['shop', 'blog'] }, { credentials: 'blog_git' }), /secret=blog_git$/);
+    await cluster.as(LOCAL_ADMIN, 'secret.create', {
+      spec: { name: 'blog_git', labels: labelsOf('blog'), data: 'eA==' },
+    });
+    await cluster.denies(
+      () => follow({ ...DEPLOYER, stacks: ['shop', 'blog'] }, { credentials: 'blog_git' }),
+      /secret=blog_git$/,
+    );
     assert.equal(remote.requests, 0);
   });
 
   test("a secret that later has the credentials' name is checked too", async () => {
     const { cluster, remote, follow, poll, source } = aRepository();
-    const create = (caller: Caller, stack: string) => cluster.as(caller, 'secret.create', { spec: { name: 'shop_git', labels: labelsOf(stack), data: 'eA==' } });
+    const create = (caller: Caller, stack: string) =>
+      cluster.as(caller, 'secret.create', {
+        spec: { name: 'shop_git', labels: labelsOf(stack), data: 'eA==' },
+      });
     await create(DEPLOYER, 'shop');
     await follow(DEPLOYER, { credentials: 'shop_git' });
     await cluster.as(DEPLOYER, 'secret.remove', { ref: 'shop_git' });
@@ -103,11 +137,21 @@ describe('a followed repository', () => {
 
   test("a deployer gains nothing from an admin's source", async () => {
     const { cluster, follow, push, poll, source, container } = aRepository();
-    await cluster.as(LOCAL_ADMIN, 'secret.create', { spec: { name: 'shop_git', labels: labelsOf('shop'), data: 'eA==' } });
-    const registryAuth = { 'registry.invalid': Buffer.from('{"username":"a","password":"b"}').toString('base64url') };
+    await cluster.as(LOCAL_ADMIN, 'secret.create', {
+      spec: { name: 'shop_git', labels: labelsOf('shop'), data: 'eA==' },
+    });
+    const registryAuth = {
+      'registry.invalid': Buffer.from('{"username":"a","password":"b"}').toString('base64url'),
+    };
     await follow(LOCAL_ADMIN, { credentials: 'shop_git' }, { registryAuth });
-    await cluster.denies(() => cluster.as(DEPLOYER, 'source.sync', { stack: 'shop', force: true }), /only an admin can force/);
-    await cluster.denies(() => cluster.as(DEPLOYER, 'secret.remove', { ref: 'shop_git' }), /repository that an admin follows/);
+    await cluster.denies(
+      () => cluster.as(DEPLOYER, 'source.sync', { stack: 'shop', force: true }),
+      /only an admin can force/,
+    );
+    await cluster.denies(
+      () => cluster.as(DEPLOYER, 'secret.remove', { ref: 'shop_git' }),
+      /repository that an admin follows/,
+    );
     await follow(DEPLOYER);
     assert.deepEqual(source().registryAuth, {});
     push(PRIVILEGED);
@@ -132,7 +176,10 @@ describe('an atomic deployment', () => {
   test('does not bring back a service that the deployer could not create', async () => {
     const cluster = new TeamCluster();
     await cluster.elect();
-    await cluster.deployAs(LOCAL_ADMIN, 'services: {agent: {image: agent:1, privileged: true, network_mode: none}}');
+    await cluster.deployAs(
+      LOCAL_ADMIN,
+      'services: {agent: {image: agent:1, privileged: true, network_mode: none}}',
+    );
     await cluster.deployAs(DEPLOYER, CRASH, 'shop', { atomicTimeoutMs: 2_000, prune: true });
     await cluster.run(5);
     const { atomic } = await cluster.call('stack.inspect', { stack: 'shop' });
@@ -151,13 +198,21 @@ test('removing a grant ends the automatic updates of the services that need it, 
   await cluster.updateAs(DEPLOYER, 'shop_web', (spec) => ({ ...spec, labels: { ...spec.labels, a: 'b' } }));
   await cluster.run(1);
   const tasks = cluster.store.all('task');
-  const { allows, warnings } = await cluster.call('grant.remove', { stack: 'shop', allows: ['privileged'] });
+  const { allows, warnings } =
+    (await cluster.call('grant.remove', { stack: 'shop', allows: ['privileged'] })) ?? assert.fail();
   assert.deepEqual([allows, warnings.length], [['gpu'], 1]);
   assert.match(warnings[0] ?? '', /^service shop_web keeps running.*automatic image updates are turned off$/);
   const { spec, previousSpec } = cluster.service('shop_web');
-  assert.deepEqual([spec.autoUpdate, previousSpec?.autoUpdate, cluster.service('shop_plain').spec.autoUpdate], [undefined, undefined, autoUpdate]);
+  assert.deepEqual(
+    [spec.autoUpdate, previousSpec?.autoUpdate, cluster.service('shop_plain').spec.autoUpdate],
+    [undefined, undefined, autoUpdate],
+  );
   await cluster.run(2);
-  const states = (all: typeof tasks): string[] => all.map(({ id, desiredState }) => `${id} ${desiredState}`).sort();
+  const states = (all: typeof tasks): string[] =>
+    all.map(({ id, desiredState }) => `${id} ${desiredState}`).sort();
   assert.deepEqual(states(cluster.store.all('task')), states(tasks));
-  await cluster.denies(() => cluster.updateAs(DEPLOYER, 'shop_web', (one) => ({ ...one, autoUpdate })), /needs privileged/);
+  await cluster.denies(
+    () => cluster.updateAs(DEPLOYER, 'shop_web', (one) => ({ ...one, autoUpdate })),
+    /needs privileged/,
+  );
 });
