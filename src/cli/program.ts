@@ -18,6 +18,8 @@ import { registerDashboard } from './commands/dashboard.ts';
 import { registerDoctor } from './commands/doctor.ts';
 import { registerServiceExplain, registerTask, registerWhatIf } from './commands/service/explain.ts';
 import { registerGrant } from './commands/access/grant.ts';
+import { registerEvents } from './commands/history/events.ts';
+import { registerTimeline } from './commands/history/timeline.ts';
 import { registerImage } from './commands/image/image.ts';
 import { registerInstall } from './commands/install.ts';
 import { registerAttach, registerExec, registerPortForward } from './commands/exec.ts';
@@ -123,6 +125,8 @@ export function createProgram(run: Run): SwarmdCommand {
   registerQuota(program, run);
   registerAudit(program, run);
   registerWebhook(program, run);
+  registerEvents(program, run);
+  registerTimeline(program, run);
   registerWhatIf(program, run);
   registerDashboard(program, run);
   registerSnapshot(program, run);
@@ -158,6 +162,8 @@ const GROUPS: Readonly<Record<string, string>> = {
   service: helpGroups.work,
   task: helpGroups.work,
   whatif: helpGroups.cluster,
+  events: helpGroups.cluster,
+  timeline: helpGroups.cluster,
   dashboard: helpGroups.cluster,
   stack: helpGroups.work,
   package: helpGroups.work,

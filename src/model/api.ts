@@ -13,6 +13,7 @@ import type { ClusterExamination, NodeExamination } from './doctor.ts';
 import type { GrantMethods } from './access/grant.ts';
 import type { ImageMethods } from './images/objects.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './forecast.ts';
+import type { EventMethods } from './history/event-api.ts';
 import type { QuotaMethods } from './access/quota.ts';
 import type { WebhookMethods } from './history/webhook.ts';
 import type { SourceMethods } from './follow/api.ts';
@@ -227,6 +228,7 @@ export interface ApiMethods
   extends AuditMethods,
     JoinTokenMethods,
     IdentityMethods,
+    EventMethods,
     ImageMethods,
     GrantMethods,
     StackMethods,

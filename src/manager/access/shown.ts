@@ -1,5 +1,6 @@
 /** Each kind of object as a restricted caller gets it. The caller has checked that the object is visible. */
 import { MASK, maskNetworkSpec, maskService, maskTaskSpec } from '../../model/access/masks.ts';
+import type { HistoryEvent } from '../../model/history/event.ts';
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { Forecast } from '../../model/forecast.ts';
 import type { ImageView } from '../../model/images/objects.ts';
@@ -118,4 +119,11 @@ export function shownImage(sight: Sight, image: ImageView): ImageView | null {
       : sight.owns(service);
   });
   return usedBy.length > 0 || image.usedBy.length === 0 ? { ...image, usedBy } : null;
+}
+
+export function shownEvent(sight: Sight, event: HistoryEvent): HistoryEvent {
+  // A node's event names no other object, and a host may have the name of a service.
+  if (event.kind === 'node') return event;
+  const { message, attributes, cause } = event;
+  return { ...event, ...sight.redact({ message, attributes, ...(cause && { cause }) }) };
 }

@@ -18,6 +18,7 @@ import { findStack } from '../stacks/views.ts';
 import type { NamedTable, StateView } from '../state/view.ts';
 import {
   shownChanges,
+  shownEvent,
   shownForecast,
   shownImage,
   shownNetwork,
@@ -180,6 +181,17 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
       for (const service of params.services) sight.requireNotNeighbours('service', nameOf(service?.spec));
       return { ...params, remove: params.remove.map((ref) => ownId(sight, 'service', String(ref))) };
     },
+  },
+
+  // The methods select the events. Their messages quote errors, which may name a neighbour.
+  'event.list': {
+    result: (sight, page) => ({ ...page, events: page.events.map((event) => shownEvent(sight, event)) }),
+  },
+  'event.timeline': {
+    result: (sight, story) => ({
+      ...story,
+      lines: story.lines.map((line) => ({ ...line, message: sight.redact(line.message) })),
+    }),
   },
 
   'task.list': {

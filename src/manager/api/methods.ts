@@ -46,6 +46,8 @@ import {
   runService,
   updateService,
 } from './services.ts';
+import { listEvents } from '../events/list.ts';
+import { timelineOf } from '../events/timeline.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../follow/sources.ts';
 import { untagImage } from '../images/untag.ts';
 import { quotaMethods } from '../quotas/methods.ts';
@@ -111,6 +113,8 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   ...quotaMethods,
   ...webhookMethods,
   ...grantMethods,
+  'event.list': listEvents,
+  'event.timeline': timelineOf,
   'task.list': (context, params) => listTasks(context.view, params),
   'task.inspect': (context, { ref }) => inspectTask(context.view, ref),
   'task.explain': explainTaskOf,
@@ -153,7 +157,7 @@ export function isLeaderMethod(name: string): name is LeaderMethod {
  * limit of a forwarded response.
  */
 export function isRead(name: LeaderMethod): boolean {
-  return /\.(?:list|inspect)$|^stack\.(?:plan|history|revision)$/.test(name);
+  return /\.(?:list|inspect|timeline)$|^stack\.(?:plan|history|revision)$/.test(name);
 }
 
 /** Whether the parameters or the result of a forwarded call can exceed the size of an RPC message. */

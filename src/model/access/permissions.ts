@@ -54,6 +54,9 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'service.remove': ['deployer', 'change'],
   'service.deploy': ['deployer', 'change'],
 
+  'event.list': ['viewer', 'read'],
+  'event.timeline': ['viewer', 'read'],
+
   'task.list': ['viewer', 'read'],
   'task.inspect': ['viewer', 'read'],
   'task.explain': ['viewer', 'read'],

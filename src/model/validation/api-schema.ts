@@ -8,6 +8,7 @@ import * as z from 'zod';
 import { SwarmdError } from '../../base/errors.ts';
 import { isObject } from '../../base/is-object.ts';
 import type { ApiMethod, ApiParams } from '../api.ts';
+import { eventShapes } from './methods/events.ts';
 import { joinTokenShapes } from './join-token.ts';
 import { certificateTerms, identityShapes } from './identity-schema.ts';
 import {
@@ -293,6 +294,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: { stack: stackName, once },
   },
   ...quotaShapes(once),
+  ...eventShapes,
   ...webhookShapes(once),
   'task.list': {
     summary: 'Lists tasks.',

@@ -6,6 +6,7 @@
  * 2. The cost is that of the changes. Only a failed update reads more: the tasks of its service.
  * 3. No event has the value of a variable, a label, an argument, a secret or a config.
  */
+import type { AuditEntry } from '../../../model/audit/record.ts';
 import type { HistoryEvent } from '../../../model/history/event.ts';
 import type { Change } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -21,7 +22,7 @@ export function deriveEvents(
   changes: readonly Change[],
   { index, at }: { readonly index: number; readonly at: number },
 ): HistoryEvent[] {
-  const entry: Entry = { view, index, at, by: undefined, events: [] };
+  const entry: Entry = { view, index, at, by: callerOf(changes), events: [] };
   for (const change of changes) {
     const { table } = change;
     if (table === 'task') taskEvents(entry, change.before, change.after);
@@ -32,4 +33,12 @@ export function deriveEvents(
       resourceEvents(entry, table, change.before, change.after);
   }
   return entry.events;
+}
+
+/** The client whose change this is. Its audit record is the last change of the entry. */
+function callerOf(changes: readonly Change[]): string | undefined {
+  const last = changes.at(-1);
+  if (last?.table !== 'audit' || last.after?.budget !== 'change') return undefined;
+  const { caller } = JSON.parse(last.after.packed) as AuditEntry;
+  return caller.via === 'cluster' ? undefined : caller.name;
 }

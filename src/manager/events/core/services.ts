@@ -26,7 +26,7 @@ export function serviceEvents(entry: Entry, before: Service | null, after: Servi
   if (after === null || after.pendingDelete)
     emit(entry, subject, 'removed', `${name} removed`, { cause: deploymentCause(entry, stack) });
   else if (before === null)
-    emit(entry, subject, 'created', `${name} created ${modeText(after)}`, {
+    emit(entry, subject, 'created', `${name} created ${modeText(after)}`, { attributes: { mode: spec.mode.kind },
       cause: deploymentCause(entry, stack),
     });
   else {

@@ -24,8 +24,11 @@ export function taskEvents(entry: Entry, before: Task | null, after: Task | null
   if (before === null) return;
   const { name } = subject;
   const { state } = after.status;
-  if (isDesired(before) && !isDesired(after) && !isTerminalState(state))
-    emit(entry, subject, 'stopping', `${name} stopping`, { cause: stopCause(entry.view, after) });
+  if (isDesired(before) && !isDesired(after) && !isTerminalState(state)) {
+    // No node will report the end of a task that none was given.
+    const action = taskStateRank[state] < taskStateRank.assigned ? 'cancelled' : 'stopping';
+    emit(entry, subject, action, `${name} ${action}`, { cause: stopCause(entry.view, after) });
+  }
   if (after.finished === true && before.finished !== true && state !== 'complete')
     emit(entry, subject, 'abandoned', `${name} not restarted, by its restart policy`);
 }
@@ -55,21 +58,21 @@ function subjectOf({ view }: Entry, task: Task, nodeId: string): Subject {
 function placementEvents(entry: Entry, subject: Subject, before: Task | null, task: Task): void {
   const { name, nodeName: to = '' } = subject;
   let cause = recordedCause(entry.view, task, name);
+  const replaces = task.origin?.taskId ?? task.movedFrom;
+  const attributes = replaces === undefined ? undefined : { replaces };
   if (before === null) {
     cause ??= newSlotCause(entry.view, task);
-    const replaces = task.origin?.taskId ?? task.movedFrom;
-    const attributes = replaces === undefined ? undefined : { replaces };
     emit(entry, subject, 'created', `${name} created`, { cause, attributes });
     if (cause?.kind === 'task-failed') crashLoopEvent(entry, subject, task, cause);
   }
   if (task.nodeId === '') return;
-  emit(entry, subject, 'assigned', `${name} assigned to ${to}`, { cause });
+  emit(entry, subject, 'assigned', `${name} assigned to ${to}`, { cause, attributes });
   const from = formerNode(entry, task);
   // This one is about the node that lost the task, whose timeline would not show where it went.
   if (from !== '' && from !== task.nodeId)
     emit(entry, subjectOf(entry, task, from), 'replaced', `${name} replaced on ${to}`, {
       cause,
-      attributes: { to },
+      attributes: { ...attributes, to },
     });
 }
 

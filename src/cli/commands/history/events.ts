@@ -1,0 +1,122 @@
+/** `swarmd events`: follows the events of the whole cluster. */
+import { sleep } from '../../../base/clock.ts';
+import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
+import {
+  type EventFilter,
+  type EventListParams,
+  type EventListResult,
+  LATEST,
+} from '../../../model/history/event-api.ts';
+import { eventKinds } from '../../../model/history/event.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { parseFilters } from '../../flags/filters.ts';
+import { coverageWarnings, eventText } from '../../output/events.ts';
+import { printError, printRaw } from '../../output/format.ts';
+import { type RangeFlags, rangeOf, withRangeFlags } from './range.ts';
+
+/** How long one poll waits; below the idle timeouts of common proxies. */
+const POLL_MS = 20_000;
+const RETRY_MS = 500;
+
+/** The errors of a daemon that is restarting, or of a cluster that is electing a leader. */
+const TRANSIENT: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'NO_LEADER', 'TIMEOUT', 'CANCELLED', 'OUTCOME_UNKNOWN']);
+
+interface Flags extends RangeFlags {
+  readonly filter: readonly string[];
+  readonly format?: string;
+  readonly after?: string;
+}
+
+export function registerEvents(program: SwarmdCommand, run: Run): void {
+  const command = withRangeFlags(program.sub('events', 'follow what happens in the cluster, tasks included'))
+    .value('--after <id>', 'continue after the event with this id')
+    .list('-f, --filter <filter>', 'kind=, action=, stack=, service=, node= or alert=true')
+    .oneOf('--format <format>', 'json prints one object per line', ['text', 'json']);
+  withConnectionFlags(command).run(run, (_args, self) => events(run.cli, self));
+}
+
+function filterOf(command: SwarmdCommand, values: readonly string[]): EventFilter {
+  // `type` and `event` are the names in `docker events`.
+  const filters = parseFilters(values, ['kind', 'action', 'stack', 'service', 'node', 'alert', 'type', 'event']);
+  const list = (...keys: string[]): string[] => keys.flatMap((key) => filters.get(key) ?? []);
+  for (const [key, words] of [['kind', eventKinds], ['type', eventKinds], ['alert', ['true']]] as const) {
+    const wrong = list(key).find((value) => !words.some((word) => word === value));
+    if (wrong !== undefined)
+      throw new UsageError(`the filter ${key} takes ${words.join(', ')}, not "${wrong}"`, fullName(command));
+  }
+  const lists = {
+    kinds: list('kind', 'type'),
+    actions: list('action', 'event'),
+    stacks: list('stack'),
+    services: list('service'),
+    nodes: list('node'),
+  };
+  const given = Object.entries(lists).filter(([, members]) => members.length > 0);
+  return { ...Object.fromEntries(given), ...(filters.has('alert') && { alertsOnly: true }) };
+}
+
+async function events(cli: CliEnv, command: SwarmdCommand): Promise<number> {
+  const flags = command.opts<Flags>();
+  const query = { ...rangeOf(command, cli), ...filterOf(command, flags.filter) };
+  const isPast = query.sinceMs !== undefined || (query.untilMs ?? Infinity) <= cli.clock.nowMs();
+  const after = flags.after ?? (isPast ? undefined : LATEST);
+  const { output } = cli.openStdio();
+  const closed = new AbortController();
+  // `swarmd events | head` ends here.
+  output.once('error', () => closed.abort());
+  const signal = AbortSignal.any([cli.interrupt, closed.signal]);
+  return await withApi(command, cli, async (api) => {
+    let warned: readonly string[] = [];
+    try {
+      for await (const page of pages(cli, api, { ...query, ...(after !== undefined && { after }) }, signal)) {
+        const warnings = coverageWarnings(page, query);
+        for (const warning of warnings) if (!warned.includes(warning)) printError(cli, warning);
+        warned = warnings;
+        if (page.events.length === 0) continue;
+        printRaw(cli, page.events.map((event) => `${eventText(cli, event, flags.format)}\n`).join(''));
+        // The next page is requested once the reader has taken this one, so a slow one costs one page of memory.
+        await new Promise<void>((resolve) => {
+          const done = (): void => {
+            signal.removeEventListener('abort', done);
+            resolve();
+          };
+          signal.addEventListener('abort', done);
+          output.write('', done);
+        });
+      }
+    } catch (error) {
+      // Ctrl-C is the normal way to stop following.
+      if (!signal.aborted) throw error;
+    }
+    return 0;
+  });
+}
+
+/** Yields pages until the range ends. After the first, a failed call is repeated with its cursor, so nothing is lost. */
+async function* pages(
+  cli: CliEnv,
+  api: ApiConnection,
+  query: EventListParams,
+  signal: AbortSignal,
+): AsyncGenerator<EventListResult> {
+  // This call does not wait: it turns `latest` into a cursor that a retry can use.
+  let page = await api.call('event.list', query, { signal });
+  yield page;
+  let isInterrupted = false;
+  while (!page.done) {
+    signal.throwIfAborted();
+    try {
+      page = await api.call('event.list', { ...query, after: page.cursor, waitMs: POLL_MS }, { signal });
+    } catch (error) {
+      if (signal.aborted || !(error instanceof SwarmdError) || !TRANSIENT.has(error.code)) throw error;
+      if (!isInterrupted) printError(cli, `warning: ${error.message}; trying again, and no event is skipped`);
+      isInterrupted = true;
+      await sleep(cli.clock, RETRY_MS, signal);
+      continue;
+    }
+    isInterrupted = false;
+    yield page;
+  }
+}
