@@ -330,7 +330,7 @@ export class WorkerAssembly {
 
   /** Stops and removes every task and network of this node. */
   async leave(): Promise<void> {
-    await this.#stopTasks();
+    await this.#stopTasks(true);
     await this.#dataPlane.stop();
     try {
       const left = await this.#networks.removeAll(AbortSignal.timeout(LEAVE_TIMEOUT_MS));
@@ -342,8 +342,8 @@ export class WorkerAssembly {
     await this.#close();
   }
 
-  async #stopTasks(): Promise<void> {
-    const left = await this.#agent.leave(AbortSignal.timeout(LEAVE_TIMEOUT_MS));
+  async #stopTasks(leaves = false): Promise<void> {
+    const left = await this.#agent.leave(AbortSignal.timeout(LEAVE_TIMEOUT_MS), leaves);
     if (left.length === 0) return;
     this.#dependencies.log.warn('tasks could not be stopped', { node: this.#identity.nodeId, tasks: left });
   }

@@ -68,6 +68,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
     if (method === 'dispatcher.heartbeat') return dispatcher.heartbeat(params, context);
     if (method === 'dispatcher.status') return await dispatcher.status(params, context);
     if (method === 'dispatcher.restart') return await dispatcher.restart(params, context);
+    if (method === 'dispatcher.leave') return await dispatcher.leave(params, context);
     if (method === LIVENESS_METHOD) return dispatcher.alive(params, context);
     throw new SwarmdError('NOT_FOUND', `there is no session method ${method}`);
   };
@@ -137,6 +138,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
         return manager.dispatcher().alive(params, context);
       },
       'dispatcher.heartbeat': (params, context) => sessionCall('dispatcher.heartbeat', params, context),
+      'dispatcher.leave': (params, context) => sessionCall('dispatcher.leave', params, context),
       'dispatcher.restart': (params, context) => sessionCall('dispatcher.restart', params, context),
       'dispatcher.status': (params, context) => sessionCall('dispatcher.status', params, context),
       [RELAY_TO_LEADER]: async (envelope, context) => {

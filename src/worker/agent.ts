@@ -167,9 +167,9 @@ export class Agent {
 
   /**
    * Stops and removes every task, stops the worker and clears its store. Returns the ids of the tasks that were not yet
-   * removed when `signal` aborted.
+   * removed when `signal` aborted. `forGood` announces to the leader that the node leaves the cluster.
    */
-  async leave(signal: AbortSignal): Promise<readonly string[]> {
+  async leave(signal: AbortSignal, forGood = false): Promise<readonly string[]> {
     this.#dispatch({ kind: 'leave' });
     if (this.#state.tasks.size > 0 && !signal.aborted) {
       await new Promise<void>((resolve) => {
@@ -179,6 +179,7 @@ export class Agent {
     }
     const left = [...this.#state.tasks.keys()];
     await this.#reportLast();
+    if (forGood) await this.#link?.stopForLeave();
     await this.stop();
     await this.#store.clear();
     return left;

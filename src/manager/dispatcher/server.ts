@@ -320,6 +320,20 @@ export class DispatcherServer {
     return null;
   }
 
+  /** Handles the notice of a node that has stopped its tasks to leave the cluster: it is down, but not lost. */
+  async leave(params: unknown, context: RpcContext): Promise<null> {
+    const nodeId = requirePeer(context);
+    await this.#nodes.serially(nodeId, async () => {
+      if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
+      // If this write fails, the session expires as usual.
+      await this.#setState(nodeId, 'down', 'it left the cluster', { reason: 'Left' });
+      this.#core.forget(nodeId);
+      this.#flushSoon();
+      this.#dependencies.log.info('node left the cluster', { node: nodeId });
+    });
+    return null;
+  }
+
   /** Ends every session. */
   async stop(): Promise<void> {
     this.#abort.abort(notLeading());

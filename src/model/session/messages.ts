@@ -2,8 +2,8 @@
  * Messages between a worker and the dispatcher, over one RPC connection.
  *
  * The worker opens the stream `dispatcher.session` (SessionRequest in, SessionMessage out) and calls
- * `dispatcher.heartbeat`, `dispatcher.status`, `dispatcher.restart` and `dispatcher.alive`. Calls to the worker are in
- * ../task-io.ts.
+ * `dispatcher.heartbeat`, `dispatcher.status`, `dispatcher.restart`, `dispatcher.leave` and `dispatcher.alive`. Calls
+ * to the worker are in ../task-io.ts.
  *
  * Invariant: within a session, assignment sequence numbers increase by one and the first set is `complete`. On a gap,
  * the worker opens a new session.

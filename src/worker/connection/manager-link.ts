@@ -95,12 +95,21 @@ export class ManagerLink {
         await sleep(clock, RECONNECT_BASE_MS, this.#abort.signal);
       if (this.#session?.id === undefined)
         throw new SwarmdError('NO_LEADER', 'there is no session with a leader');
-      await this.#session.announceRestart();
+      await this.#session.announce('restart');
     } catch (error) {
       log.warn('cannot announce the restart; the leader may reschedule the tasks of this node', {
         error: errorMessage(error),
       });
     }
+    await this.stop();
+  }
+
+  /** Announces that the node leaves the cluster, then stops. Never rejects: unannounced, the node counts as lost. */
+  async stopForLeave(): Promise<void> {
+    const session = this.connected ? this.#session : null;
+    await session?.announce('leave').catch((error: unknown) => {
+      this.#dependencies.log.debug('cannot announce the leave', { error: errorMessage(error) });
+    });
     await this.stop();
   }
 

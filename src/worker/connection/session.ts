@@ -169,11 +169,11 @@ export class Session {
     });
   }
 
-  async announceRestart(): Promise<void> {
+  async announce(what: 'restart' | 'leave'): Promise<void> {
     // Stop heartbeats first: one would now be rejected, and end the session before the response arrives.
     this.#close();
     const options = { signal: this.#signal, timeoutMs: RESTART_NOTICE_MS };
-    await this.#connection.call('dispatcher.restart', { sessionId: this.id }, options);
+    await this.#connection.call(`dispatcher.${what}`, { sessionId: this.id }, options);
   }
 
   destroy(): void {

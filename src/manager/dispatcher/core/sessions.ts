@@ -305,7 +305,7 @@ export class DispatcherCore {
     for (const [nodeId, until] of this.#awaited) if (nowMs >= until) gone.push(nodeId);
     for (const nodeId of gone) {
       const seenMs = this.#sessions.get(nodeId)?.liveness.lastSeenMs ?? this.#lastSeen.get(nodeId);
-      this.#forget(nodeId);
+      this.forget(nodeId);
       if (seenMs !== undefined) this.#lastSeen.set(nodeId, seenMs);
     }
     return gone;
@@ -433,11 +433,12 @@ export class DispatcherCore {
   #memberChanged(id: NodeId, before: ClusterNode | null, after: ClusterNode | null): void {
     const session = this.#sessions.get(id);
     this.#managers += Number(after?.manager !== undefined) - Number(before?.manager !== undefined);
-    if (after === null) this.#forget(id);
+    if (after === null) this.forget(id);
     else if (session !== undefined) session.isManager = after.spec.role === 'manager';
   }
 
-  #forget(nodeId: NodeId): void {
+  /** Ends the node's session, and expects no other. */
+  forget(nodeId: NodeId): void {
     this.#lastSeen.delete(nodeId);
     this.#sessions.delete(nodeId);
     this.#awaited.delete(nodeId);

@@ -681,6 +681,17 @@ describe('dispatcher server: a daemon that restarts', () => {
     await pass(it, 1);
     assert.equal(stateOf(it.log), 'down');
     assert.match(it.log.store.get('node', 'n1')?.status.message ?? '', /not back from a restart/);
+    const { reason, silentMs } = it.log.store.get('node', 'n1')?.status ?? assert.fail();
+    assert.deepEqual([reason, silentMs], ['RestartOverdue', RESTART_PERIODS_MAX * HEARTBEAT_MS]);
+  });
+
+  it('is down at once if it leaves instead, and stays so for that reason', async () => {
+    const it = setUp();
+    const session = openSession(it);
+    await it.server.leave({ sessionId: await session.welcome() }, session.context);
+    assert.equal(stateOf(it.log), 'down');
+    await pass(it, 10);
+    assert.equal(it.log.store.get('node', 'n1')?.status.reason, 'Left');
   });
 
   it('is a node like any other once it is back', async () => {
