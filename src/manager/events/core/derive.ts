@@ -25,13 +25,14 @@ export function deriveEvents(
   const entry: Entry = { view, index, at, by: callerOf(changes), events: [] };
   for (const change of changes) {
     const { table } = change;
-    if (table === 'task') taskEvents(entry, change.before, change.after);
-    else if (table === 'service') serviceEvents(entry, change.before, change.after);
+    if (table === 'service') serviceEvents(entry, change.before, change.after);
     else if (table === 'node') nodeEvents(entry, change.before, change.after);
     else if (table === 'stack') stackEvents(entry, change.before, change.after);
     else if (table === 'network' || table === 'secret' || table === 'config')
       resourceEvents(entry, table, change.before, change.after);
   }
+  // A plan changes a service's tasks before the service, but the cause should be read first.
+  for (const change of changes) if (change.table === 'task') taskEvents(entry, change.before, change.after);
   return entry.events;
 }
 

@@ -174,6 +174,5 @@ function dependencyEvents(step: Step): void {
       entry,
       subject,
       'waiting',
-      `${name} ${wait.message}${wait.problem === '' ? '' : ` (${brief(wait.problem)})`}`,
-    );
+      `${name} ${wait.message}${wait.problem === '' ? '' : ` (${brief(wait.problem)})`}`, { attributes: { state: wait.state } });
 }

@@ -1,5 +1,6 @@
 /** Names what differs between two specs of a service. Of all values it shows only the image. */
 import { deepEqual } from '../../../base/deep-equal.ts';
+import { STACK_IMAGE_LABEL } from '../../../model/objects.ts';
 import type { Labels, ServiceSpec } from '../../../model/spec.ts';
 
 /** The keys that were added (`+KEY`), removed (`-KEY`) or given another value, sorted by key. */
@@ -55,9 +56,10 @@ export function specChanges(before: ServiceSpec, after: ServiceSpec): string[] {
     ...changedFields(before.task, after.task, ['container']),
     ...changedFields(before, after, [
       'task',
-      'dockerEcho',
+      'dockerEcho', 'labels',
       ...(after.mode.kind === 'replicated' ? ['mode' as const] : []),
     ]),
+    ...(changedKeys(before.labels, after.labels).some((key) => key !== STACK_IMAGE_LABEL) ? ['labels'] : []),
   ];
   return [...new Set(changes)];
 }

@@ -50,9 +50,9 @@ function verbText(verb: string, slots: readonly (readonly [string, Outcome])[]):
 function outcomesText({ outcomes, ends }: Line): string {
   const groups = Map.groupBy(outcomes, ([, { verb }]) => verb);
   const text = Array.from(groups, ([verb, slots]) => verbText(verb, slots)).join('; ');
-  // The head has just named the only task.
-  const [only] = ends?.names.size === 1 ? ends.names : [];
-  return only !== undefined && text.startsWith(`${only} `) ? text.slice(only.length + 1) : text;
+  // The head has just named these tasks.
+  const named = `${namesText([...(ends?.names ?? [])], 'task')} `;
+  return ends !== undefined && groups.size === 1 && text.startsWith(named) ? text.slice(named.length) : text;
 }
 
 function headText({ head, count, ends }: Line): string {

@@ -71,9 +71,14 @@ export class Story {
       last.toMs = event.atMs;
       return;
     }
+    // Of the steps of a wait in which nothing is wrong, the last one is enough.
+    if (action === 'waiting' && last?.first.attributes['state'] === 'waiting' && event.attributes['state'] === 'waiting') {
+      Object.assign(last, { head: message, toMs: event.atMs });
+      return;
+    }
     const line = this.#begin(event, message);
     for (const kind of OPENS[action] ?? []) this.#open.set(`${serviceId} ${kind}`, line);
-    if (action === 'created' && event.attributes['mode'] === 'global') this.#open.set(`${serviceId} one task per node`, line);
+    if (action === 'created' && event.attributes['mode'] === 'global') this.#open.set(`${serviceId}: global`, line);
     if (action === 'update-completed') this.#open.delete(`${serviceId} update`);
     if (action === 'updated' || action === 'rollback-started') this.#epoch++;
   }
@@ -111,22 +116,23 @@ export class Story {
   #starts(event: HistoryEvent, known: Followed | undefined): void {
     const { action, objectId, cause, nodeName, atMs } = event;
     const task = known ?? this.#follow(objectId, { line: this.#lineOfNew(event), cause: cause?.kind, role: 'starting' });
-    if (action === 'created') return record(task.line, event, 'created');
+    const isRestart = task.line.ends !== undefined;
+    if (action === 'created') return record(task.line, event, isRestart ? 'to be restarted' : 'created');
     if (action === 'waiting') {
       task.waitsSinceMs ??= atMs;
       return record(task.line, event, event.message.slice(event.name.length + 1));
     }
     if (action === 'replaced') {
       // In the timeline of the node that lost the task, this is its last event.
-      if (task.line.outcomes.get(event.name)?.verb === 'assigned to') return;
+      if (task.line.outcomes.get(event.name)?.node !== undefined && known !== undefined) return;
       this.#followed.delete(objectId);
       return record(task.line, event, 'replaced on', event.attributes['to']);
     }
     if (atMs - (task.waitsSinceMs ?? atMs) > NOTABLE_WAIT_MS)
       task.line = this.#recent(event, `${event.serviceId} waited`, 'no longer waiting');
     delete task.waitsSinceMs;
-    if (action === 'assigned') return record(task.line, event, 'assigned to', nodeName);
-    const verb = task.line.ends === undefined ? 'replaced on' : 'restarted on';
+    if (action === 'assigned') return record(task.line, event, isRestart ? 'restarting on' : 'assigned to', nodeName);
+    const verb = isRestart ? 'restarted on' : 'replaced on';
     record(task.line, event, NEW_SLOTS.has(task.cause) ? 'running on' : verb, nodeName);
     if (task.cause !== 'run') this.#followed.delete(objectId);
   }
@@ -143,7 +149,8 @@ export class Story {
   #stops(event: HistoryEvent, followed: Followed | undefined): void {
     const { action, objectId, cause, name } = event;
     this.#followed.delete(objectId);
-    if (followed?.role === 'starting' && followed.cause !== 'run') record(followed.line, event, 'stopped before it ran');
+    if (followed?.line.ends !== undefined) followed.line.outcomes.delete(name);
+    else if (followed?.role === 'starting' && followed.cause !== 'run') record(followed.line, event, 'stopped before it ran');
     if (cause === undefined) return;
     const line = this.#lineOf(event, cause);
     // The slot's replacement says more.
@@ -153,7 +160,7 @@ export class Story {
 
   #ends(event: HistoryEvent, followed: Followed | undefined): void {
     const { action, objectId, name, serviceId, message, attributes } = event;
-    if (followed?.role === 'starting' && followed.line.ends === undefined) record(followed.line, event, action);
+    if (followed?.role === 'starting' && followed.line.ends === undefined) record(followed.line, event, action === 'failed' && followed.cause !== 'run' ? 'failed to start' : action);
     const [verb, detail] = action === 'failed' ? ['failed', attributes['error'] ?? ''] : ['exited', 'exit code 0'];
     const line = this.#recent(event, `${serviceId} ${this.#epoch} ${verb} ${detail}`, message, FAILURE_WINDOW_MS);
     if (line.ends !== undefined) line.count++;
@@ -188,9 +195,13 @@ export class Story {
     if (opened !== undefined) return opened;
     if (kind.startsWith('node-') || kind === 'constraint') return this.#recent(event, message, message);
     const isNamed = kind === 'task-failed' || kind === 'task-ended' || kind === 'service-removed';
-    // The key must differ from that of the service's event, which does not expire.
-    const key = kind === 'global' ? `${serviceId} ${message}` : `${serviceId}: ${message}`;
-    return this.#recent(event, key, isNamed ? message : `${serviceName}: ${message}`);
+    const head = isNamed ? message : `${serviceName}: ${message}`;
+    // The key differs from that of the service's event, which does not expire.
+    const key = `${serviceId}: ${kind}`;
+    const open = this.#open.get(key);
+    const isAgain = kind === 'global' && open?.outcomes.has(event.name) === true;
+    if (isAgain || (kind !== 'global' && open?.head !== head)) this.#open.delete(key);
+    return this.#recent(event, key, head, kind === 'run' ? FAILURE_WINDOW_MS : FOLD_WINDOW_MS);
   }
 
   /** The line with this key if it is still going on, or else a new one. */

@@ -2,7 +2,7 @@
 import { counted, type EventCause } from '../../../model/history/event.ts';
 import type { Service, Task, TaskStatus } from '../../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal, isJob } from '../../../model/placement/service-mode.ts';
 import { TASK_ORIGIN_LEVEL, type TaskOrigin } from '../../../model/status/task-origin.ts';
 import { exitIn, isNodeChangedError, NODE_CHANGED } from '../../../model/status/texts.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
@@ -77,17 +77,19 @@ function updateCause({ updateStatus }: Service): EventCause {
 export function recordedCause(view: StateView, task: Task, name: string): EventCause | undefined {
   if (task.origin !== undefined) return originCause(view, name, task.origin);
   if (task.movedFrom !== undefined) return REBALANCE;
-  const service = task.update === undefined ? undefined : view.get('service', task.serviceId);
-  return service?.specVersion === task.specVersion ? updateCause(service) : undefined;
+  const service = view.get('service', task.serviceId);
+  if (service !== undefined && isJob(service.spec)) return runCause(task);
+  return task.update !== undefined && service?.specVersion === task.specVersion ? updateCause(service) : undefined;
 }
 
 /** The cause of a task that was just created and records none: it fills a slot that was empty. */
 export function newSlotCause(view: StateView, task: Task): EventCause | undefined {
   const service = view.get('service', task.serviceId);
+  if (service === undefined || task.update !== undefined) return undefined;
   // Below this level, a replacement records no cause either.
-  if (service === undefined || clusterLevel(view) < TASK_ORIGIN_LEVEL) return undefined;
+  if (clusterLevel(view) < TASK_ORIGIN_LEVEL) return undefined;
   if (service.spec.mode.kind === 'global') return { kind: 'global', message: 'one task per node' };
-  return replicasCause(service) ?? runCause(service);
+  return replicasCause(service);
 }
 
 function replicasCause({ spec: { mode } }: Service): EventCause | undefined {
@@ -96,7 +98,7 @@ function replicasCause({ spec: { mode } }: Service): EventCause | undefined {
 }
 
 /** The cause of what a job does for its current run. */
-function runCause({ jobIteration = 0 }: Service): EventCause {
+function runCause({ jobIteration = 0 }: Pick<Task, 'jobIteration'>): EventCause {
   return { kind: 'run', message: jobIteration === 0 ? 'first run' : 'new run' };
 }
 
