@@ -10,6 +10,7 @@ import { RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';
 import { WAITING_CLIENTS_MAX } from '../../../src/dns/forwarder.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { SUBNET_PREFIX_MAX } from '../../../src/manager/allocator/network-allocation.ts';
+import { EVENT_FILTER_VALUES_MAX, EVENT_PAGE_MAX, EVENT_WAIT_MS_MAX, TIMELINE_LINES_MAX } from '../../../src/model/history/event-api.ts';
 import { MEASURED_SERVICES_MAX } from '../../../src/manager/cluster-metrics.ts';
 import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../../src/daemon/follow/git.ts';
@@ -170,6 +171,10 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'disk space that images leave free': size(RESERVED_BYTES),
     'an unused image that has a name': time(UNUSED_NAMED_MS),
     'an unused image without a name': time(UNUSED_UNNAMED_MS),
+    'events in one response': count(EVENT_PAGE_MAX),
+    'wait for an event': time(EVENT_WAIT_MS_MAX),
+    'values of one filter of events': count(EVENT_FILTER_VALUES_MAX),
+    'lines of a timeline': count(TIMELINE_LINES_MAX),
     'a holder that sends nothing': time(FETCH_SILENCE_MS),
     'an image pull without progress': time(PULL_SILENCE_MS),
     'an API call, for a leader': time(LEADER_WAIT_MS),
