@@ -14,7 +14,11 @@ function localTime(ms: number): string {
   return shifted.toISOString().slice(0, 19).replace('T', ' ');
 }
 
-function storyText(cli: CliEnv, { message, by, alert }: Pick<HistoryEvent, 'message' | 'by' | 'alert'>, span = ''): string {
+function storyText(
+  cli: CliEnv,
+  { message, by, alert }: Pick<HistoryEvent, 'message' | 'by' | 'alert'>,
+  span = '',
+): string {
   const notes = [...(by === undefined ? [] : [`by ${by}`]), ...(span === '' ? [] : [span])];
   const text = escapeValue(notes.length === 0 ? message : `${message}  [${notes.join(', ')}]`);
   return alert === undefined ? text : styled(cli, 'red', `${text}  [alert: ${alert}]`);
@@ -34,7 +38,10 @@ export function timelineText(cli: CliEnv, lines: readonly TimelineLine[]): strin
     const span = toMs - fromMs > NOTABLE_SPAN_MS ? `over ${roughDuration(toMs - fromMs)}` : '';
     return `  ${localTime(fromMs).slice(11)}  ${storyText(cli, line, span)}\n`;
   };
-  return Array.from(days, ([day, ofDay]) => `${styled(cli, 'bold', day)}\n${ofDay.map(lineText).join('')}`).join('');
+  return Array.from(
+    days,
+    ([day, ofDay]) => `${styled(cli, 'bold', day)}\n${ofDay.map(lineText).join('')}`,
+  ).join('');
 }
 
 /** Where the requested time is not covered by the manager's history. */

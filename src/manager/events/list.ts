@@ -18,7 +18,10 @@ export type EventContext = Pick<NodeApiContext, 'caller' | 'view' | 'events' | '
 
 export function logOf({ events }: EventContext): EventLog {
   if (events !== undefined) return events;
-  throw new SwarmdError('FAILED_PRECONDITION', 'this manager keeps no history; see its log, or use another manager');
+  throw new SwarmdError(
+    'FAILED_PRECONDITION',
+    'this manager keeps no history; see its log, or use another manager',
+  );
 }
 
 function invalid(message: string): SwarmdError {
@@ -34,14 +37,20 @@ function check(params: EventListParams): void {
   checkRange(params);
   if (!Number.isInteger(limit) || limit < 1 || limit > EVENT_PAGE_MAX)
     throw invalid(`limit must be a whole number from 1 to ${EVENT_PAGE_MAX}`);
-  if (waitMs < 0 || waitMs > EVENT_WAIT_MS_MAX) throw invalid(`waitMs must be from 0 to ${EVENT_WAIT_MS_MAX}`);
+  if (waitMs < 0 || waitMs > EVENT_WAIT_MS_MAX)
+    throw invalid(`waitMs must be from 0 to ${EVENT_WAIT_MS_MAX}`);
   for (const name of ['kinds', 'actions', 'stacks', 'services', 'nodes'] as const) {
     const values: readonly unknown[] = params[name] ?? [''];
-    if (values.length === 0 || values.length > EVENT_FILTER_VALUES_MAX || values.some((one) => typeof one !== 'string'))
+    if (
+      values.length === 0 ||
+      values.length > EVENT_FILTER_VALUES_MAX ||
+      values.some((one) => typeof one !== 'string')
+    )
       throw invalid(`the filter ${name} must be a list of 1 to ${EVENT_FILTER_VALUES_MAX} strings`);
   }
   const unknown = params.kinds?.find((kind) => !eventKinds.some((known) => known === kind));
-  if (unknown !== undefined) throw invalid(`invalid kind of event "${unknown}": must be one of ${eventKinds.join(', ')}`);
+  if (unknown !== undefined)
+    throw invalid(`invalid kind of event "${unknown}": must be one of ${eventKinds.join(', ')}`);
 }
 
 export async function listEvents(
@@ -52,7 +61,8 @@ export async function listEvents(
   check(params);
   const log = logOf(context);
   const { sinceMs, untilMs = Infinity, limit = EVENT_PAGE_MAX, waitMs = 0 } = params;
-  const matches = (event: HistoryEvent): boolean => isVisible(context.caller, event) && matchesFilter(params, event);
+  const matches = (event: HistoryEvent): boolean =>
+    isVisible(context.caller, event) && matchesFilter(params, event);
   const startedMs = context.nowMs();
   let after = params.after === LATEST ? log.head() : params.after;
   for (let hasWaited = false; ; hasWaited = true) {
@@ -67,6 +77,7 @@ export async function listEvents(
     after = cursor;
     await log.wait(cursor, leftMs, signal);
     // The caller is gone, or its token was revoked.
-    if (signal.aborted) throw new SwarmdError('CANCELLED', 'the call was cancelled', { cause: signal.reason });
+    if (signal.aborted)
+      throw new SwarmdError('CANCELLED', 'the call was cancelled', { cause: signal.reason });
   }
 }

@@ -35,7 +35,10 @@ export async function timelineOf(
   const story = new Story();
   const gaps = new Map<number, Coverage['gaps'][number]>();
   for (let after: string | undefined; ; ) {
-    const page = await logOf(context).read({ ...range, after, about: ids, matches, limit: PAGE_EVENTS }, signal);
+    const page = await logOf(context).read(
+      { ...range, after, about: ids, matches, limit: PAGE_EVENTS },
+      signal,
+    );
     for (const event of page.events) story.add(event);
     for (const gap of page.gaps) gaps.set(gap.fromMs, gap);
     after = page.cursor;
@@ -46,7 +49,10 @@ export async function timelineOf(
 
 function existing({ view, caller }: EventContext): Candidate[] {
   const services = [...view.all('service')]
-    .filter(({ spec, pendingDelete }) => !pendingDelete && isVisible(caller, { kind: 'service', stack: stackOf(spec) }))
+    .filter(
+      ({ spec, pendingDelete }) =>
+        !pendingDelete && isVisible(caller, { kind: 'service', stack: stackOf(spec) }),
+    )
     .map(({ id, spec }): Candidate => ({ kind: 'service', id, name: spec.name, exists: true }));
   const nodes = Array.from(view.all('node'), (node): Candidate => {
     return { kind: 'node', id: node.id, name: hostnameOf(node), exists: true };
@@ -69,12 +75,19 @@ async function removed(
     (event.kind === 'service' || event.kind === 'node') &&
     isVisible(context.caller, event) &&
     test(candidateOf(event));
-  const { events } = await logOf(context).read({ about, matches, limit: NAMESAKES_MAX, newest: true }, signal);
+  const { events } = await logOf(context).read(
+    { about, matches, limit: NAMESAKES_MAX, newest: true },
+    signal,
+  );
   return events.map(candidateOf);
 }
 
 /** One object, or the objects of one kind that had the name one after the other. */
-async function resolve(context: EventContext, text: string, signal: AbortSignal): Promise<[Candidate, ...Candidate[]]> {
+async function resolve(
+  context: EventContext,
+  text: string,
+  signal: AbortSignal,
+): Promise<[Candidate, ...Candidate[]]> {
   const [, kind, ref = ''] = /^(?:(service|node)\/)?(.*)$/s.exec(text) ?? [];
   if (ref === '') throw new SwarmdError('INVALID_ARGUMENT', 'the name is empty; give a service or a node');
   const isOfKind = (one: Candidate): boolean => kind === undefined || one.kind === kind;
@@ -88,15 +101,27 @@ async function resolve(context: EventContext, text: string, signal: AbortSignal)
     found = await removed(context, undefined, hasPrefix, signal);
   const [first, ...others] = found;
   if (first === undefined) {
-    const near = nearest(ref, all.map(({ name }) => name));
+    const near = nearest(
+      ref,
+      all.map(({ name }) => name),
+    );
     const hint = near === null ? '' : `; did you mean ${near}?`;
-    throw new SwarmdError('NOT_FOUND', `there is no ${kind ?? 'service or node'} ${ref}, now or in the history${hint}`);
+    throw new SwarmdError(
+      'NOT_FOUND',
+      `there is no ${kind ?? 'service or node'} ${ref}, now or in the history${hint}`,
+    );
   }
   if (others.some((one) => one.kind !== first.kind))
-    throw new SwarmdError('AMBIGUOUS', `${ref} is both a service and a node; give service/${ref} or node/${ref}`);
+    throw new SwarmdError(
+      'AMBIGUOUS',
+      `${ref} is both a service and a node; give service/${ref} or node/${ref}`,
+    );
   if (others.some(({ exists }) => exists || exact.length === 0)) {
     const ids = found.slice(0, 5).map(({ id }) => id);
-    throw new SwarmdError('AMBIGUOUS', `${found.length} ${first.kind}s match ${ref}; give an id: ${ids.join(', ')}`);
+    throw new SwarmdError(
+      'AMBIGUOUS',
+      `${found.length} ${first.kind}s match ${ref}; give an id: ${ids.join(', ')}`,
+    );
   }
   return [first, ...others];
 }

@@ -29,36 +29,69 @@ before(async () => {
 after(() => cluster.remove());
 
 test('a killed node is told as the cause of a replacement, and alerts; one that leaves does not', async () => {
-  const [killed, leaving] = await Promise.all([cluster.join('w1', m1, 'worker'), cluster.join('w2', m1, 'worker')]);
+  const [killed, leaving] = await Promise.all([
+    cluster.join('w1', m1, 'worker'),
+    cluster.join('w2', m1, 'worker'),
+  ]);
   const [killedId, leavingId] = await Promise.all([nodeIdOf(killed), nodeIdOf(leaving)]);
   await leaving.run('leave');
   assert.equal((await m1.call('node.inspect', { ref: leavingId })).status.reason, 'Left');
 
-  await m1.run('service', 'create', '-d', '--runtime', 'process', '--name', 'web', '--replicas', '4', 'sleep', '600');
+  await m1.run(
+    'service',
+    'create',
+    '-d',
+    '--runtime',
+    'process',
+    '--name',
+    'web',
+    '--replicas',
+    '4',
+    'sleep',
+    '600',
+  );
   const lost = (await m1.waitForRunning('web', 4)).find(({ nodeId }) => nodeId === killedId) ?? assert.fail();
   await killed.kill();
   const host = RegExp.escape(hostname());
-  const sentence = new RegExp(`^  [\\d:]{8}  ${host} silent for [\\d.]+ s → down → web\\.${lost.slot} replaced on ${host}`, 'm');
+  const sentence = new RegExp(
+    `^  [\\d:]{8}  ${host} silent for [\\d.]+ s → down → web\\.${lost.slot} replaced on ${host}`,
+    'm',
+  );
   const tells = async (ref: string): Promise<boolean> => sentence.test(await m2.run('timeline', ref));
-  await waitFor('the replacement', async () => (await m2.tasks('web')).filter(({ status }) => status.state === 'running').length === 5, PATIENT);
+  await waitFor(
+    'the replacement',
+    async () => (await m2.tasks('web')).filter(({ status }) => status.state === 'running').length === 5,
+    PATIENT,
+  );
   assert.ok(await tells('web'), await m2.run('timeline', 'web'));
 
   await m1.call('node.remove', { ref: killedId, force: false });
   assert.ok(await tells(killedId));
-  const alerts = eventsIn(await m3.run('events', '--since=1h', '--until=0s', '-f', 'alert=true', '--format=json'));
-  assert.deepEqual(alerts.map(({ alert, nodeId }) => [alert, nodeId]), [['node-lost', killedId]]);
+  const alerts = eventsIn(
+    await m3.run('events', '--since=1h', '--until=0s', '-f', 'alert=true', '--format=json'),
+  );
+  assert.deepEqual(
+    alerts.map(({ alert, nodeId }) => [alert, nodeId]),
+    [['node-lost', killedId]],
+  );
 });
 
 test('events are neither lost nor repeated when the leader is killed and the daemon that is read restarts', async (t) => {
   const { cursor } = await m1.call('event.list', { after: 'latest' });
-  const readers = [m1, m2].map((daemon) => daemon.follow(['events', '--after', cursor, '--format=json'], `${daemon.name}-events`));
+  const readers = [m1, m2].map((daemon) =>
+    daemon.follow(['events', '--after', cursor, '--format=json'], `${daemon.name}-events`),
+  );
   t.after(() => Promise.all(readers.map((reader) => reader.stop())));
   const create = async (name: string): Promise<void> => {
     const params = { spec: { name, labels: {}, data: 'YQ==' }, once: name.padEnd(16, '_') };
     await waitFor(`config ${name}`, () => m3.call('config.create', params).then(() => true), PATIENT);
   };
   const seen = (name: string): Promise<unknown> =>
-    waitFor(`${name} in both outputs`, () => readers.every((reader) => eventsIn(reader.output()).some((event) => event.name === name)), PATIENT);
+    waitFor(
+      `${name} in both outputs`,
+      () => readers.every((reader) => eventsIn(reader.output()).some((event) => event.name === name)),
+      PATIENT,
+    );
 
   await create('before');
   await seen('before');

@@ -10,7 +10,12 @@ import { RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';
 import { WAITING_CLIENTS_MAX } from '../../../src/dns/forwarder.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { SUBNET_PREFIX_MAX } from '../../../src/manager/allocator/network-allocation.ts';
-import { EVENT_FILTER_VALUES_MAX, EVENT_PAGE_MAX, EVENT_WAIT_MS_MAX, TIMELINE_LINES_MAX } from '../../../src/model/history/event-api.ts';
+import {
+  EVENT_FILTER_VALUES_MAX,
+  EVENT_PAGE_MAX,
+  EVENT_WAIT_MS_MAX,
+  TIMELINE_LINES_MAX,
+} from '../../../src/model/history/event-api.ts';
 import { MEASURED_SERVICES_MAX } from '../../../src/manager/cluster-metrics.ts';
 import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../../src/daemon/follow/git.ts';

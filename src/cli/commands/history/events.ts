@@ -21,7 +21,13 @@ const POLL_MS = 20_000;
 const RETRY_MS = 500;
 
 /** The errors of a daemon that is restarting, or of a cluster that is electing a leader. */
-const TRANSIENT: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'NO_LEADER', 'TIMEOUT', 'CANCELLED', 'OUTCOME_UNKNOWN']);
+const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
+  'UNAVAILABLE',
+  'NO_LEADER',
+  'TIMEOUT',
+  'CANCELLED',
+  'OUTCOME_UNKNOWN',
+]);
 
 interface Flags extends RangeFlags {
   readonly filter: readonly string[];
@@ -39,9 +45,22 @@ export function registerEvents(program: SwarmdCommand, run: Run): void {
 
 function filterOf(command: SwarmdCommand, values: readonly string[]): EventFilter {
   // `type` and `event` are the names in `docker events`.
-  const filters = parseFilters(values, ['kind', 'action', 'stack', 'service', 'node', 'alert', 'type', 'event']);
+  const filters = parseFilters(values, [
+    'kind',
+    'action',
+    'stack',
+    'service',
+    'node',
+    'alert',
+    'type',
+    'event',
+  ]);
   const list = (...keys: string[]): string[] => keys.flatMap((key) => filters.get(key) ?? []);
-  for (const [key, words] of [['kind', eventKinds], ['type', eventKinds], ['alert', ['true']]] as const) {
+  for (const [key, words] of [
+    ['kind', eventKinds],
+    ['type', eventKinds],
+    ['alert', ['true']],
+  ] as const) {
     const wrong = list(key).find((value) => !words.some((word) => word === value));
     if (wrong !== undefined)
       throw new UsageError(`the filter ${key} takes ${words.join(', ')}, not "${wrong}"`, fullName(command));

@@ -15,7 +15,9 @@ export function isVisible(caller: Authority, { kind, stack }: Pick<Subject, 'kin
 export const ID_PREFIX_MIN = 12;
 
 function isNamed(refs: readonly string[] | undefined, name?: string, id?: string): boolean {
-  return refs?.some((ref) => ref === name || (ref.length >= ID_PREFIX_MIN && id?.startsWith(ref) === true)) ?? true;
+  return (
+    refs?.some((ref) => ref === name || (ref.length >= ID_PREFIX_MIN && id?.startsWith(ref) === true)) ?? true
+  );
 }
 
 export function matchesFilter(filter: EventFilter, event: HistoryEvent): boolean {

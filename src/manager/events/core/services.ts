@@ -26,7 +26,8 @@ export function serviceEvents(entry: Entry, before: Service | null, after: Servi
   if (after === null || after.pendingDelete)
     emit(entry, subject, 'removed', `${name} removed`, { cause: deploymentCause(entry, stack) });
   else if (before === null)
-    emit(entry, subject, 'created', `${name} created ${modeText(after)}`, { attributes: { mode: spec.mode.kind },
+    emit(entry, subject, 'created', `${name} created ${modeText(after)}`, {
+      attributes: { mode: spec.mode.kind },
       cause: deploymentCause(entry, stack),
     });
   else {
@@ -174,5 +175,7 @@ function dependencyEvents(step: Step): void {
       entry,
       subject,
       'waiting',
-      `${name} ${wait.message}${wait.problem === '' ? '' : ` (${brief(wait.problem)})`}`, { attributes: { state: wait.state } });
+      `${name} ${wait.message}${wait.problem === '' ? '' : ` (${brief(wait.problem)})`}`,
+      { attributes: { state: wait.state } },
+    );
 }

@@ -56,7 +56,8 @@ export function specChanges(before: ServiceSpec, after: ServiceSpec): string[] {
     ...changedFields(before.task, after.task, ['container']),
     ...changedFields(before, after, [
       'task',
-      'dockerEcho', 'labels',
+      'dockerEcho',
+      'labels',
       ...(after.mode.kind === 'replicated' ? ['mode' as const] : []),
     ]),
     ...(changedKeys(before.labels, after.labels).some((key) => key !== STACK_IMAGE_LABEL) ? ['labels'] : []),

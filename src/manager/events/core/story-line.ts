@@ -38,13 +38,23 @@ function byName(a: string, b: string): number {
 
 /** `web.1, web.3 running on node-1, web.2 on node-2`, or `40 tasks running on 5 nodes`. */
 function verbText(verb: string, slots: readonly (readonly [string, Outcome])[]): string {
-  const namesOf = (some: typeof slots): string => namesText(some.map(([name]) => name), 'task');
-  const byNode = Map.groupBy(slots.toSorted(([a], [b]) => byName(a, b)), ([, { node }]) => node);
+  const namesOf = (some: typeof slots): string =>
+    namesText(
+      some.map(([name]) => name),
+      'task',
+    );
+  const byNode = Map.groupBy(
+    slots.toSorted(([a], [b]) => byName(a, b)),
+    ([, { node }]) => node,
+  );
   const nodes = [...byNode.keys()].filter((node) => node !== undefined);
   if (nodes.length === 0) return `${namesOf(slots)} ${verb}`;
   if (slots.length > NAMES_MAX) return `${namesOf(slots)} ${verb} ${namesText(nodes, 'node')}`;
   const preposition = verb.split(' ').at(-1);
-  return Array.from(byNode, ([node, some], at) => `${namesOf(some)} ${at === 0 ? verb : preposition} ${node}`).join(', ');
+  return Array.from(
+    byNode,
+    ([node, some], at) => `${namesOf(some)} ${at === 0 ? verb : preposition} ${node}`,
+  ).join(', ');
 }
 
 function outcomesText({ outcomes, ends }: Line): string {

@@ -72,13 +72,18 @@ export class Story {
       return;
     }
     // Of the steps of a wait in which nothing is wrong, the last one is enough.
-    if (action === 'waiting' && last?.first.attributes['state'] === 'waiting' && event.attributes['state'] === 'waiting') {
+    if (
+      action === 'waiting' &&
+      last?.first.attributes['state'] === 'waiting' &&
+      event.attributes['state'] === 'waiting'
+    ) {
       Object.assign(last, { head: message, toMs: event.atMs });
       return;
     }
     const line = this.#begin(event, message);
     for (const kind of OPENS[action] ?? []) this.#open.set(`${serviceId} ${kind}`, line);
-    if (action === 'created' && event.attributes['mode'] === 'global') this.#open.set(`${serviceId}: global`, line);
+    if (action === 'created' && event.attributes['mode'] === 'global')
+      this.#open.set(`${serviceId}: global`, line);
     if (action === 'update-completed') this.#open.delete(`${serviceId} update`);
     if (action === 'updated' || action === 'rollback-started') this.#epoch++;
   }
@@ -88,7 +93,8 @@ export class Story {
     const line = this.#lines.at(-1);
     if (line?.first.action !== 'run-started') return false;
     const earlier = this.#lines.at(-2);
-    const isRepeated = earlier?.head === line.head && earlier.tail !== undefined && earlier.first.by === line.first.by;
+    const isRepeated =
+      earlier?.head === line.head && earlier.tail !== undefined && earlier.first.by === line.first.by;
     if (isRepeated) {
       this.#lines.pop();
       earlier.count++;
@@ -100,12 +106,14 @@ export class Story {
   #taskEvent(event: HistoryEvent): void {
     const { action, objectId } = event;
     const followed = this.#followed.get(objectId);
-    if (['created', 'waiting', 'assigned', 'replaced', 'running'].includes(action)) this.#starts(event, followed);
+    if (['created', 'waiting', 'assigned', 'replaced', 'running'].includes(action))
+      this.#starts(event, followed);
     else if (['stopping', 'cancelled', 'evicted', 'orphaned'].includes(action)) this.#stops(event, followed);
     else if (action === 'unhealthy' || action === 'healthy') this.#health(event);
     else if (action === 'abandoned') record(followed?.line ?? this.#begin(event, ''), event, 'not restarted');
     else if (followed?.role === 'stopping' && action !== 'failed') {
-      if (followed.line.outcomes.get(event.name)?.verb === 'stopping') record(followed.line, event, 'stopped');
+      if (followed.line.outcomes.get(event.name)?.verb === 'stopping')
+        record(followed.line, event, 'stopped');
       this.#followed.delete(objectId);
     } else if (action === 'completed' && followed?.cause === 'run') {
       record(followed.line, event, 'completed');
@@ -115,7 +123,8 @@ export class Story {
 
   #starts(event: HistoryEvent, known: Followed | undefined): void {
     const { action, objectId, cause, nodeName, atMs } = event;
-    const task = known ?? this.#follow(objectId, { line: this.#lineOfNew(event), cause: cause?.kind, role: 'starting' });
+    const task =
+      known ?? this.#follow(objectId, { line: this.#lineOfNew(event), cause: cause?.kind, role: 'starting' });
     const isRestart = task.line.ends !== undefined;
     if (action === 'created') return record(task.line, event, isRestart ? 'to be restarted' : 'created');
     if (action === 'waiting') {
@@ -131,7 +140,8 @@ export class Story {
     if (atMs - (task.waitsSinceMs ?? atMs) > NOTABLE_WAIT_MS)
       task.line = this.#recent(event, `${event.serviceId} waited`, 'no longer waiting');
     delete task.waitsSinceMs;
-    if (action === 'assigned') return record(task.line, event, isRestart ? 'restarting on' : 'assigned to', nodeName);
+    if (action === 'assigned')
+      return record(task.line, event, isRestart ? 'restarting on' : 'assigned to', nodeName);
     const verb = isRestart ? 'restarted on' : 'replaced on';
     record(task.line, event, NEW_SLOTS.has(task.cause) ? 'running on' : verb, nodeName);
     if (task.cause !== 'run') this.#followed.delete(objectId);
@@ -150,7 +160,8 @@ export class Story {
     const { action, objectId, cause, name } = event;
     this.#followed.delete(objectId);
     if (followed?.line.ends !== undefined) followed.line.outcomes.delete(name);
-    else if (followed?.role === 'starting' && followed.cause !== 'run') record(followed.line, event, 'stopped before it ran');
+    else if (followed?.role === 'starting' && followed.cause !== 'run')
+      record(followed.line, event, 'stopped before it ran');
     if (cause === undefined) return;
     const line = this.#lineOf(event, cause);
     // The slot's replacement says more.
@@ -160,9 +171,20 @@ export class Story {
 
   #ends(event: HistoryEvent, followed: Followed | undefined): void {
     const { action, objectId, name, serviceId, message, attributes } = event;
-    if (followed?.role === 'starting' && followed.line.ends === undefined) record(followed.line, event, action === 'failed' && followed.cause !== 'run' ? 'failed to start' : action);
-    const [verb, detail] = action === 'failed' ? ['failed', attributes['error'] ?? ''] : ['exited', 'exit code 0'];
-    const line = this.#recent(event, `${serviceId} ${this.#epoch} ${verb} ${detail}`, message, FAILURE_WINDOW_MS);
+    if (followed?.role === 'starting' && followed.line.ends === undefined)
+      record(
+        followed.line,
+        event,
+        action === 'failed' && followed.cause !== 'run' ? 'failed to start' : action,
+      );
+    const [verb, detail] =
+      action === 'failed' ? ['failed', attributes['error'] ?? ''] : ['exited', 'exit code 0'];
+    const line = this.#recent(
+      event,
+      `${serviceId} ${this.#epoch} ${verb} ${detail}`,
+      message,
+      FAILURE_WINDOW_MS,
+    );
     if (line.ends !== undefined) line.count++;
     line.ends ??= { names: new Set(), verb, detail };
     line.ends.names.add(name);

@@ -79,7 +79,9 @@ export function recordedCause(view: StateView, task: Task, name: string): EventC
   if (task.movedFrom !== undefined) return REBALANCE;
   const service = view.get('service', task.serviceId);
   if (service !== undefined && isJob(service.spec)) return runCause(task);
-  return task.update !== undefined && service?.specVersion === task.specVersion ? updateCause(service) : undefined;
+  return task.update !== undefined && service?.specVersion === task.specVersion
+    ? updateCause(service)
+    : undefined;
 }
 
 /** The cause of a task that was just created and records none: it fills a slot that was empty. */

@@ -25,7 +25,9 @@ export const eventShapes = {
       alertsOnly: z.boolean().describe('Only events that need a person.').optional(),
       after: z
         .string()
-        .describe(`The \`cursor\` of the previous page, the ID of an event, or \`${LATEST}\` for new events only.`)
+        .describe(
+          `The \`cursor\` of the previous page, the ID of an event, or \`${LATEST}\` for new events only.`,
+        )
         .optional(),
       limit: number(`The most events to return; ${EVENT_PAGE_MAX} by default and at most.`),
       waitMs: number(`If no event matches yet, wait this long for one; at most ${EVENT_WAIT_MS_MAX}.`),

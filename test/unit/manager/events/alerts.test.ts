@@ -17,14 +17,18 @@ async function failingUpdate(update: Partial<UpdateConfig>): Promise<EventCluste
   return cluster;
 }
 
-const updateAlerts = (cluster: EventCluster): string[] => cluster.alerts().filter((alert) => alert.startsWith('update'));
+const updateAlerts = (cluster: EventCluster): string[] =>
+  cluster.alerts().filter((alert) => alert.startsWith('update'));
 
 test('a silent node and an overdue restart are lost; a restart and a leave are not', () => {
   const cluster = new EventCluster();
   cluster.setNode('n1', { state: 'disconnected', message: RESTARTING_MESSAGE });
   cluster.setNode('n1', { state: 'ready' });
   cluster.setNode('n1', { state: 'down', reason: 'Left' });
-  assert.deepEqual(cluster.events.map(({ action }) => action), ['restarting', 'ready', 'left']);
+  assert.deepEqual(
+    cluster.events.map(({ action }) => action),
+    ['restarting', 'ready', 'left'],
+  );
   assert.deepEqual(cluster.alerts(), []);
   for (const why of [{ silentMs: 3_000 }, { reason: 'RestartOverdue', silentMs: 60_000 }] as const) {
     cluster.setNode('n1', { state: 'ready' });
@@ -50,7 +54,9 @@ for (const order of ['stop-first', 'start-first'] as const) {
   test(`a ${order} update that rolls back by itself alerts, with the reason`, async () => {
     const cluster = await failingUpdate({ failureAction: 'rollback', order });
     await cluster.run(15);
-    assert.deepEqual(updateAlerts(cluster), [`update-failed: ${FAILURE} → web rolling back: image web:1 (was crash)`]);
+    assert.deepEqual(updateAlerts(cluster), [
+      `update-failed: ${FAILURE} → web rolling back: image web:1 (was crash)`,
+    ]);
     assert.equal(cluster.messages('rollback-completed').length, 1);
   });
 }
@@ -67,11 +73,16 @@ test('an atomic deployment that fails alerts once', async () => {
   await cluster.elect();
   await cluster.apply(target('services: {web: {image: web}}'), { atomicTimeoutMs: 60_000 });
   await cluster.run(7);
-  await cluster.apply(target('services: {web: {image: web}, db: {image: stuck}}'), { atomicTimeoutMs: 5_000 });
+  await cluster.apply(target('services: {web: {image: web}, db: {image: stuck}}'), {
+    atomicTimeoutMs: 5_000,
+  });
   await cluster.run(15);
   assert.deepEqual(cluster.messages('succeeded'), ['stack shop revision 1 is up']);
   assert.equal(cluster.alerts().length, 1);
-  assert.match(cluster.alerts()[0] ?? '', /^update-failed: stack shop revision 2 failed: service shop_db: not up in time.* → rolled back to revision 1$/);
+  assert.match(
+    cluster.alerts()[0] ?? '',
+    /^update-failed: stack shop revision 2 failed: service shop_db: not up in time.* → rolled back to revision 1$/,
+  );
 });
 
 for (const taskHistoryLimit of [0, 5]) {

@@ -69,7 +69,11 @@ test('a crash at the moment of a drain elsewhere is not blamed on the drain', as
     'n2 drained → web.2 replaced on n1',
   ]);
   const failed = cluster.events.find(({ action }) => action === 'failed');
-  assert.deepEqual(failed?.attributes, { error: 'exit code 137, out of memory', exitCode: '137', oom: 'true' });
+  assert.deepEqual(failed?.attributes, {
+    error: 'exit code 137, out of memory',
+    exitCode: '137',
+    oom: 'true',
+  });
 });
 
 test('a start-first drain and a removed node are causes', async () => {
@@ -80,7 +84,10 @@ test('a start-first drain and a removed node are causes', async () => {
   await cluster.run(2);
   await cluster.call('node.remove', { ref: 'n3', force: true });
   await cluster.run(2);
-  assert.deepEqual(cluster.messages('replaced'), ['n2 drained → web.2 replaced on n3', 'node n3 removed → web.2 replaced on n1']);
+  assert.deepEqual(cluster.messages('replaced'), [
+    'n2 drained → web.2 replaced on n3',
+    'node n3 removed → web.2 replaced on n1',
+  ]);
 });
 
 test('below feature level 4 a replacement records nothing, and gets no cause rather than a wrong one', async () => {
@@ -202,10 +209,22 @@ test("a stack's revision, a dependency's update and a shared provider are causes
     await cluster.apply(target(file(image)));
     await cluster.run(14);
   }
-  assert.deepEqual(cluster.messages('deployed'), ['stack shop deployed as revision 1', 'stack shop deployed as revision 2']);
-  assert.deepEqual(cluster.messages('updated'), ['stack shop revision 2 → shop_db updated: image db:2 (was db:1)']);
-  assert.ok((await cluster.story('shop_web')).includes('dependency shop_db updated → shop_web restarted → shop_web.1 replaced on n1'));
-  assert.match((await cluster.story('shop_side')).at(-1) ?? '', /the task of shop_db that it shares with was replaced → shop_side.1 replaced on n1$/);
+  assert.deepEqual(cluster.messages('deployed'), [
+    'stack shop deployed as revision 1',
+    'stack shop deployed as revision 2',
+  ]);
+  assert.deepEqual(cluster.messages('updated'), [
+    'stack shop revision 2 → shop_db updated: image db:2 (was db:1)',
+  ]);
+  assert.ok(
+    (await cluster.story('shop_web')).includes(
+      'dependency shop_db updated → shop_web restarted → shop_web.1 replaced on n1',
+    ),
+  );
+  assert.match(
+    (await cluster.story('shop_side')).at(-1) ?? '',
+    /the task of shop_db that it shares with was replaced → shop_side.1 replaced on n1$/,
+  );
 });
 
 test('no event has the value of a variable, an argument, a label, a secret or a config', async () => {
@@ -215,10 +234,17 @@ test('no event has the value of a variable, an argument, a label, a secret or a 
   await cluster.call('config.create', { spec: { name: 'conf', labels: {}, data } });
   await cluster.create('web', {}, { container: { ...container, env: ['A=hunter2', 'B=hunter2'] } });
   const changed = { ...container, env: ['A=hunter3', 'C=hunter2'], args: ['hunter2'] };
-  await cluster.update('web', (spec) => ({ ...spec, labels: { l: 'hunter2' }, task: { ...spec.task, container: changed } }));
+  await cluster.update('web', (spec) => ({
+    ...spec,
+    labels: { l: 'hunter2' },
+    task: { ...spec.task, container: changed },
+  }));
   cluster.setNode('n1', {}, { labels: { n: 'hunter2' } });
   await cluster.run(1);
-  assert.deepEqual(cluster.messages('updated'), ['web updated: env A -B +C, args, labels', 'n1 updated: labels +n']);
+  assert.deepEqual(cluster.messages('updated'), [
+    'web updated: env A -B +C, args, labels',
+    'n1 updated: labels +n',
+  ]);
   assert.deepEqual(cluster.messages('created').slice(0, 2), ['secret key created', 'config conf created']);
   assert.doesNotMatch(JSON.stringify(cluster.events), new RegExp(`hunter|${data}`));
 });

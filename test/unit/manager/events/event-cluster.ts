@@ -30,7 +30,10 @@ export class EventCluster extends StackCluster {
     this.log.onApplied = (changes) => {
       const entry = { index: this.store.index, at: this.log.nowMs };
       const events = deriveEvents(this.store, changes, entry);
-      const applied = this.#replica.apply(entry.index, { at: entry.at, actions: this.log.batches.at(-1) ?? [] });
+      const applied = this.#replica.apply(entry.index, {
+        at: entry.at,
+        actions: this.log.batches.at(-1) ?? [],
+      });
       assert.deepEqual(deriveEvents(this.#replica, applied.changes, entry), events);
       for (const event of events) this.events.push(event);
       this.eventLog.append(events);
@@ -42,7 +45,10 @@ export class EventCluster extends StackCluster {
   #reloadReplica(): void {
     const contents = decodeCheckpoint(encodeCheckpoint(this.store.contents()));
     assert.ok(contents.ok);
-    const tables = Object.entries(contents.value.tables).map(([name, objects]) => [name, objects.toReversed()]);
+    const tables = Object.entries(contents.value.tables).map(([name, objects]) => [
+      name,
+      objects.toReversed(),
+    ]);
     this.#replica.load({ ...contents.value, tables: Object.fromEntries(tables) as StoreContents['tables'] });
   }
 
@@ -65,7 +71,10 @@ export class EventCluster extends StackCluster {
   }
 
   async setImage(name: string, image: string): Promise<void> {
-    await this.update(name, (spec) => ({ ...spec, task: { ...spec.task, container: { ...spec.task.container, image } } }));
+    await this.update(name, (spec) => ({
+      ...spec,
+      task: { ...spec.task, container: { ...spec.task.container, image } },
+    }));
   }
 
   addNode(id: string): void {
@@ -92,7 +101,9 @@ export class EventCluster extends StackCluster {
   report(name: string, change: Partial<TaskStatus>): void {
     const { id, nodeId, status } = this.running(name)[0] ?? assert.fail(`${name} runs no task`);
     assert.ok(nodeId !== '');
-    this.log.apply([{ kind: 'report-task', id, nodeId, status: { ...status, at: this.log.nowMs, ...change } }]);
+    this.log.apply([
+      { kind: 'report-task', id, nodeId, status: { ...status, at: this.log.nowMs, ...change } },
+    ]);
   }
 
   messages(action: string): string[] {
@@ -110,7 +121,12 @@ export class EventCluster extends StackCluster {
     caller: Caller = LOCAL_ADMIN,
     signal = new AbortController().signal,
   ): Promise<ApiResult<M>> {
-    return (await runMethod({ ...this.context, caller, events: this.eventLog }, method, params, signal)) as ApiResult<M>;
+    return (await runMethod(
+      { ...this.context, caller, events: this.eventLog },
+      method,
+      params,
+      signal,
+    )) as ApiResult<M>;
   }
 
   async story(ref: string, caller?: Caller): Promise<string[]> {

@@ -18,7 +18,8 @@ async function neighbours(): Promise<EventCluster> {
   const cluster = new EventCluster();
   cluster.addNode('n2');
   cluster.setNode('n2', { state: 'down' });
-  for (const stack of ['shop', 'bank']) await cluster.apply(target('services: {web: {image: web}}', {}, stack));
+  for (const stack of ['shop', 'bank'])
+    await cluster.apply(target('services: {web: {image: web}}', {}, stack));
   await cluster.call('secret.create', { spec: { name: 'key', labels: {}, data: 'YQ==' } });
   await cluster.create('loose');
   return cluster;
@@ -45,14 +46,25 @@ test('filters select by kind, action, stack, service, node and alert', async () 
   assert.deepEqual(await names({ kinds: ['stack', 'secret'] }), ['shop', 'bank', 'key']);
   assert.deepEqual(await names({ stacks: ['bank'], actions: ['running'] }), ['bank_web.1']);
   assert.deepEqual(await names({ services: ['loose'] }), ['loose', 'loose.1']);
-  assert.deepEqual(await names({ services: [cluster.service('loose').id.slice(0, 12)] }), ['loose', 'loose.1']);
+  assert.deepEqual(await names({ services: [cluster.service('loose').id.slice(0, 12)] }), [
+    'loose',
+    'loose.1',
+  ]);
   assert.deepEqual(await names({ nodes: ['n2'] }), ['n2']);
   assert.deepEqual(await names({ alertsOnly: true }), ['n2']);
 });
 
 test('bad parameters are refused', async () => {
   const cluster = new EventCluster();
-  const bad = [{ limit: 0 }, { limit: 1_001 }, { waitMs: 1e9 }, { kinds: ['pod'] }, { nodes: [1] }, { after: 'x' }, { sinceMs: 2, untilMs: 1 }];
+  const bad = [
+    { limit: 0 },
+    { limit: 1_001 },
+    { waitMs: 1e9 },
+    { kinds: ['pod'] },
+    { nodes: [1] },
+    { after: 'x' },
+    { sinceMs: 2, untilMs: 1 },
+  ];
   for (const params of bad)
     await assert.rejects(cluster.read('event.list', params as EventListParams), { code: 'INVALID_ARGUMENT' });
 });
@@ -88,13 +100,24 @@ test('a range is done only once its end has passed', async () => {
 test('a scoped caller sees nodes and its own stacks, and a viewer no secrets', async () => {
   const cluster = await neighbours();
   const { events } = await cluster.read('event.list', {}, deployer);
-  assert.deepEqual(events, cluster.events.filter(({ kind, stack }) => kind === 'node' || stack === 'shop'));
-  assert.deepEqual(await cluster.story('n1', deployer), ['shop_web: 1 replica desired → shop_web.1 running on n1']);
+  assert.deepEqual(
+    events,
+    cluster.events.filter(({ kind, stack }) => kind === 'node' || stack === 'shop'),
+  );
+  assert.deepEqual(await cluster.story('n1', deployer), [
+    'shop_web: 1 replica desired → shop_web.1 running on n1',
+  ]);
   await cluster.call('service.remove', { ref: 'loose' });
   for (const ref of ['bank_web', 'loose'])
-    await assert.rejects(cluster.story(ref, deployer), { code: 'NOT_FOUND', message: /^there is no service or node/ });
+    await assert.rejects(cluster.story(ref, deployer), {
+      code: 'NOT_FOUND',
+      message: /^there is no service or node/,
+    });
   const viewed = await cluster.read('event.list', {}, { ...LOCAL_ADMIN, role: 'viewer' });
-  assert.deepEqual(viewed.events, cluster.events.filter(({ kind }) => kind !== 'secret'));
+  assert.deepEqual(
+    viewed.events,
+    cluster.events.filter(({ kind }) => kind !== 'secret'),
+  );
 });
 
 test("an error that names a neighbour's service does not show it to a scoped caller", async () => {
@@ -124,7 +147,10 @@ test('a name that is both a service and a node, or neither, is an error that say
   cluster.addNode('build');
   await cluster.create('build');
   await cluster.call('node.remove', { ref: 'build', force: true });
-  await assert.rejects(cluster.story('build'), { code: 'AMBIGUOUS', message: /give service\/build or node\/build/ });
+  await assert.rejects(cluster.story('build'), {
+    code: 'AMBIGUOUS',
+    message: /give service\/build or node\/build/,
+  });
   assert.ok((await cluster.story('node/build')).includes('build removed'));
   assert.match((await cluster.story('service/build'))[0] ?? '', /^build created/);
   await assert.rejects(cluster.story('buidl'), { code: 'NOT_FOUND' });
@@ -135,9 +161,13 @@ test('a name that is both a service and a node, or neither, is an error that say
 test('a long story keeps its newest lines', () => {
   const story = new Story();
   const node = { kind: 'node', action: 'updated', objectId: 'n1', name: 'n1', attributes: {} } as const;
-  for (let at = 1; at <= 2_500; at++) story.add({ ...node, id: `${at}.0`, atMs: at, message: `change ${at}` });
+  for (let at = 1; at <= 2_500; at++)
+    story.add({ ...node, id: `${at}.0`, atMs: at, message: `change ${at}` });
   const { lines, truncated } = story.result();
-  assert.deepEqual([lines.length, lines.at(-1)?.message, truncated], [TIMELINE_LINES_MAX, 'change 2500', true]);
+  assert.deepEqual(
+    [lines.length, lines.at(-1)?.message, truncated],
+    [TIMELINE_LINES_MAX, 'change 2500', true],
+  );
 });
 
 test('the events of tasks are derived without reading other tasks or nodes', async () => {
