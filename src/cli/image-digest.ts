@@ -18,6 +18,7 @@ import type { SwarmdCommand } from './command.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
 import { listPushed } from './commands/image/pushed.ts';
 import { endpointOf } from './connection/host.ts';
+import { mayCall } from './connection/permitted.ts';
 import { printError } from './output/format.ts';
 
 export type { ResolvedImage, ResolveMode };
@@ -31,7 +32,7 @@ export async function resolveImage(
   registryAuth?: string,
 ): Promise<ResolvedImage> {
   const pushed = image === '' ? [] : await listPushed(api, cli.interrupt);
-  const found = exactImage(pushed, image) ?? (await queryRegistry(cli, command, image, registryAuth));
+  const found = exactImage(pushed, image) ?? (await queryRegistry(cli, command, api, image, registryAuth));
   if (found !== null) return found;
   printError(
     cli,
@@ -65,7 +66,7 @@ export async function pinStack(
   registryAuthOf: (image: string) => string | undefined,
 ): Promise<ServiceSpec[]> {
   const query = async (image: string): Promise<ResolvedImage> => {
-    const found = await queryRegistry(cli, command, image, registryAuthOf(image));
+    const found = await queryRegistry(cli, command, api, image, registryAuthOf(image));
     if (found !== null) return found;
     const others = 'others pull it by its tag and may get different ones';
     printError(
@@ -82,16 +83,21 @@ export async function pinStack(
 async function queryRegistry(
   cli: CliEnv,
   command: SwarmdCommand,
+  api: ApiConnection,
   image: string,
   registryAuth: string | undefined,
 ): Promise<ResolvedImage | null> {
   if (image === '') return { image };
+  const seesLocalImages = await mayCall(api, 'engine.read', cli.interrupt);
   const timeout = new AbortController();
   const timer = cli.clock.setTimer(RESOLVE_TIMEOUT_MS, () => timeout.abort());
   const signal = AbortSignal.any([cli.interrupt, timeout.signal]);
   const headers = registryAuth === undefined ? {} : { 'X-Registry-Auth': registryAuth };
-  const query: QueryEngine = (path) =>
-    cli.queryEngine(endpointOf(command, cli), path, path.startsWith('/images/') ? {} : headers, signal);
+  const query: QueryEngine = async (path) => {
+    const isLocal = path.startsWith('/images/');
+    if (isLocal && !seesLocalImages) return { status: 404, body: null };
+    return await cli.queryEngine(endpointOf(command, cli), path, isLocal ? {} : headers, signal);
+  };
   let found: ResolvedImage | null = null;
   try {
     found = await resolveWith(query, image, (text) => printError(cli, `warning: ${text}`));

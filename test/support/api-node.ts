@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { seededRandom } from '../../src/base/random.ts';
+import type { Denial, EngineRequest } from '../../src/http/access/gate.ts';
 import { EventFeed } from '../../src/http/docker/event-feed.ts';
 import { HttpServer } from '../../src/http/server.ts';
 import { eventsOf } from '../../src/manager/api/events.ts';
@@ -33,6 +34,9 @@ export interface HttpAnswer {
 export interface ApiNode {
   /** Whom the next requests come from; at first the local admin. */
   caller: Caller;
+  readonly denials: Denial[];
+  /** The requests that the gate let through to the engine. */
+  readonly passed: EngineRequest[];
   readonly socketPath: string;
   readonly nodeId: NodeId;
   readonly log: MemoryLog;
@@ -115,9 +119,14 @@ export async function startApiNode(
     events,
     log: silentLogger,
     callerOf: () => api.caller,
+    observer: {
+ denied: (denial) => api.denials.push(denial),
+ passing: async (request) => void api.passed.push(request),
+ },
     endpoint: {
       call: async (method, params, signal, caller) => {
         if (method === 'info') return info;
+        if (method === 'whoami') return caller;
         if (options.isWorker === true && !isForOwnContainers(method))
           throw new SwarmdError('NOT_A_MANAGER', 'this node is a worker');
         if (!isLeaderMethod(method)) throw new SwarmdError('NOT_FOUND', `there is no API method ${method}`);
@@ -132,6 +141,8 @@ export async function startApiNode(
   });
   const api: ApiNode = {
     caller: LOCAL_ADMIN,
+ denials: [],
+ passed: [],
     socketPath,
     nodeId,
     log,

@@ -6,6 +6,7 @@
  */
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { randomBase36, seededRandom } from '../../../src/base/random.ts';
+import { LOCAL_ADMIN } from '../../../src/model/access/caller.ts';
 import type {
   ApiClient,
   ApiMethod,
@@ -308,7 +309,7 @@ export class FakeApi implements ApiClient {
       return this.#cluster();
     },
     'cluster.rotate-root': () => this.#cluster(),
-    whoami: notFaked,
+    whoami: () => LOCAL_ADMIN,
     'identity.create': notFaked,
     'identity.list': notFaked,
     'identity.remove': notFaked,

@@ -11,6 +11,7 @@ import { CLUSTER_IMAGES_LEVEL, clusterDigest, imageName } from '../../../model/i
 import { withExactImages } from '../../../model/images/resolve.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { mayCall } from '../../connection/permitted.ts';
 import { printError } from '../../output/format.ts';
 import { listPushed } from './pushed.ts';
 
@@ -76,6 +77,10 @@ export async function buildImages(
   const builds = inBuildOrder(plan.builds);
   await requireClusterImages(api, signal);
   if (options.dryRun === true) return await previewBuilds(cli, api, plan);
+  if (!(await mayCall(api, 'image.push', signal))) {
+    const advice = 'push the image to a registry, and name it with "image" alone';
+    throw new SwarmdError('PERMISSION_DENIED', `building ${plan.builds[0]?.image} needs the role admin, because it runs on the node's engine; ${advice}`);
+  }
   await runBuilds(cli, command, builds, options);
   const pushed = new Map<string, ImageView>();
   for (const build of builds.keys()) {

@@ -1,0 +1,17 @@
+/** Tells what the daemon lets this client do, so that a command makes no optional call that would be denied and recorded. */
+import { type Caller, LOCAL_ADMIN } from '../../model/access/caller.ts';
+import { isPermitted, type Operation } from '../../model/access/permissions.ts';
+import { unsupportedPart } from '../../model/unsupported.ts';
+import type { ApiConnection } from '../context.ts';
+
+const callers = new WeakMap<ApiConnection, Promise<Caller>>();
+
+export async function mayCall(api: ApiConnection, operation: Operation, signal: AbortSignal): Promise<boolean> {
+  const ask = (): Promise<Caller> =>
+    api.call('whoami', {}, { signal }).catch((error: unknown) => {
+      // A daemon without roles has only admins.
+      if (unsupportedPart(error) === 'method') return LOCAL_ADMIN;
+      throw error;
+    });
+  return isPermitted(await callers.getOrInsertComputed(api, ask), operation);
+}
