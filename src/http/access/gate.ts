@@ -9,6 +9,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import { denialOf, isOperation, type Operation } from '../../model/access/permissions.ts';
 import type { ApiEndpoint } from '../api-routes.ts';
+import { statusOfCode } from '../wire.ts';
 import { engineOperation, enginePath, METHOD_ROUTE, operationOf, UNKNOWN_ROUTE } from './operations.ts';
 
 export interface Denial {
@@ -57,6 +58,12 @@ export class Gate {
 
   /** Applies to every route that is added afterwards, and to requests that match none. */
   guard(app: FastifyInstance): void {
+    // Each API formats the errors of its own routes. This serves HTTP methods that no route has.
+    app.setErrorHandler((error, _request, reply) => {
+      if (!(error instanceof SwarmdError)) throw error;
+      const { code, message, details } = error;
+      return reply.status(statusOfCode[code]).send({ code, message, details });
+    });
     app.addHook('onRequest', async ({ raw, method, url, params, routeOptions }) => {
       const route = routeOptions.url ?? UNKNOWN_ROUTE;
       const operation = operationOf({ method, url, params, route });

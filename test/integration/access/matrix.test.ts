@@ -1,0 +1,140 @@
+/** Every role against every operation and route, with real tokens over TLS, through a manager that does not lead. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { API_PREFIX } from '../../../src/http/wire.ts';
+import { isPermitted, permissions } from '../../../src/model/access/permissions.ts';
+import { STACK_LABEL } from '../../../src/model/objects.ts';
+import type { Daemon } from '../../e2e/lib/daemon.ts';
+import { type Answer, type RecordingEngine, sendSample, startRecordingEngine } from '../../support/access/requests.ts';
+import { isRead, type Sample, samples, type Subject } from '../../support/access/samples.ts';
+import {
+  assertUnmarked, authorities, type Call, type CallerName, callerNames, forbiddenMarks, NEIGHBOUR, neighbourIds, OWN, plantMarks,
+} from '../../support/access/scene.ts';
+import { freePort } from '../../support/free-port.ts';
+import { waitFor } from '../../support/wait.ts';
+import { addressOf, LocalCluster, NODE_FLAGS } from '../lib/cluster.ts';
+
+const cluster = new LocalCluster();
+const slow = { timeoutMs: 60_000 };
+const tokens = new Map<CallerName, string>();
+let leader: Daemon;
+let follower: Daemon;
+let engine: RecordingEngine;
+let tcp: { host: string; port: number; ca: string };
+let own: Subject;
+let neighbour: Subject;
+const call: Call = (method, params) => leader.call(method, params);
+
+async function subjectOf(stack: string): Promise<Subject> {
+  const task = await waitFor('a task', async () => (await leader.tasks(`${stack}_web`))[0], slow);
+  return { stack, taskId: task.id, nodeId: (await call('info', {})).nodeId };
+}
+
+before(async () => {
+  const engineSocket = join(cluster.place.directory, 'engine.sock');
+  engine = await startRecordingEngine(engineSocket, false);
+  leader = await cluster.init('m1', '--dispatcher-heartbeat', '20s');
+  const port = await freePort();
+  follower = cluster.daemon('m2');
+  await follower.start(
+    'join',
+    ...NODE_FLAGS,
+    ...['--engine-host', `unix://${engineSocket}`, '--api-addr', `127.0.0.1:${port}`],
+    ...['--token', (await call('cluster.tokens', { rotate: null })).manager, await addressOf(leader)],
+  );
+  tcp = { host: '127.0.0.1', port, ca: (await call('cluster.inspect', {})).rootCertificatePem };
+  for (const name of callerNames) {
+    const { role, stacks } = authorities[name];
+    const create = () => call('identity.create', { name, role, ...(stacks === null ? {} : { stacks }) });
+    tokens.set(name, (await waitFor('the feature level', create, slow)).token);
+  }
+  await plantMarks(call);
+  [own, neighbour] = await Promise.all([subjectOf(OWN), subjectOf(NEIGHBOUR)]);
+  const ping = { method: 'GET', path: '/_ping' };
+  await waitFor('the API on TCP', async () => (await send('admin', ping)).status === 200, slow);
+});
+after(() => {
+  cluster.remove();
+  engine.close();
+});
+
+function send(name: CallerName, sample: Omit<Sample, 'operation'>): Promise<Answer> {
+  return sendSample(tcp, sample, tokens.get(name));
+}
+
+const titleOf = ({ method, path }: Sample): string => `${method} ${path}`;
+
+test('every operation of the table has a sample', () => {
+  assert.deepEqual(new Set(samples(own).map(({ operation }) => operation)), new Set(Object.keys(permissions)));
+});
+
+for (const name of callerNames) {
+  test(`${name} is denied exactly what the table denies, and nothing denied reaches the engine`, async () => {
+    for (const sample of samples(own)) {
+      engine.received.length = 0;
+      const { status, text } = await send(name, sample);
+      const isAllowed = isPermitted(authorities[name], sample.operation);
+      const seen = `${titleOf(sample)}: ${status} ${text.slice(0, 300)}`;
+      assert.equal(status !== 403 && status !== 401, isAllowed, seen);
+      if (!isAllowed) assert.match(text, /may not .*: it needs /, seen);
+      if (!isAllowed || !sample.operation.startsWith('engine.')) {
+        if (name !== 'admin') assert.equal(engine.received.length, 0, seen);
+      } else assert.deepEqual(engine.received.map(({ headers }) => headers.authorization), [undefined], seen);
+    }
+  });
+}
+
+test('a client without credentials gets nothing over TCP', async () => {
+  engine.received.length = 0;
+  for (const sample of samples(own)) assert.equal((await sendSample(tcp, sample)).status, 401, titleOf(sample));
+  assert.equal(engine.received.length, 0);
+});
+
+test('no read returns a mark that its caller may not see', async () => {
+  const ids = await neighbourIds(call);
+  for (const name of callerNames) {
+    const marks = forbiddenMarks(authorities[name], ids);
+    for (const sample of samples(own).filter(isRead)) {
+      const { status, text } = await send(name, sample);
+      assertUnmarked(text, marks, `${titleOf(sample)} as ${name}`);
+      const needsMore = /^(?:engine\.|image\.inspect|\w+\.doctor)/.test(sample.operation);
+      if (isPermitted(authorities[name], sample.operation) && !needsMore)
+        assert.equal(status, 200, `${titleOf(sample)} as ${name}: ${text}`);
+    }
+  }
+});
+
+test("a scoped caller is denied every request that names a neighbour's object", async () => {
+  const naming = samples(neighbour).filter((sample) => {
+    const text = JSON.stringify(sample);
+    return text.includes(NEIGHBOUR) || text.includes(neighbour.taskId);
+  });
+  assert.ok(naming.length > 20, String(naming.length));
+  for (const name of ['scoped-viewer', 'deployer'] as const)
+    for (const sample of naming) assert.equal((await send(name, sample)).status, 403, `${titleOf(sample)} as ${name}`);
+});
+
+test("logs and exec reach the caller's own tasks only, by any kind of ref", async () => {
+  for (const stack of [OWN, NEIGHBOUR]) {
+    const flags = ['--name', `${stack}_shell`, '--label', `${STACK_LABEL}=${stack}`, '--runtime', 'process'];
+    await leader.run('service', 'create', '-d', ...flags, '--', 'sh', '-c', `echo in ${stack}; exec sleep 600`);
+  }
+  const [theirs] = await leader.waitForRunning(`${NEIGHBOUR}_shell`, 1, slow.timeoutMs);
+  await leader.waitForRunning(`${OWN}_shell`, 1, slow.timeoutMs);
+  const logs = (name: CallerName, ref: string): Promise<Answer> =>
+    send(name, { method: 'POST', path: `${API_PREFIX}/service.logs`, body: { ref, follow: false, tail: null, sinceMs: null } });
+  await waitFor('its output', async () => (await logs('scoped-viewer', `${OWN}_shell.1`)).text.includes(`in ${OWN}`), slow);
+  for (const ref of [`${NEIGHBOUR}_shell`, `${NEIGHBOUR}_shell.1`, theirs?.id.slice(0, 12) ?? '']) {
+    assert.match((await logs('scoped-viewer', ref)).text, /^[^\n]*PERMISSION_DENIED[^\n]*\n?$/);
+    const { code, stderr } = await as('deployer', 'exec', ref, 'true');
+    assert.notEqual(code, 0);
+    assert.match(stderr, /deployer \(deployer\) may not reach service or task .*: it has access only to the stacks shop\*/);
+  }
+  assert.match((await as('viewer', 'exec', `${OWN}_shell`, 'true')).stderr, /it needs the role deployer/);
+  assert.equal((await as('admin', 'exec', `${NEIGHBOUR}_shell`, 'echo', 'hello')).stdout, 'hello\n');
+});
+
+function as(name: CallerName, ...args: readonly string[]): ReturnType<Daemon['cli']> {
+  return follower.cli(args, { env: { SWARMD_TOKEN: tokens.get(name) ?? '' }, timeoutMs: slow.timeoutMs });
+}

@@ -1,0 +1,189 @@
+/**
+ * A sample request of every operation and route. Those that read name the objects of one stack; those that would
+ * change something name what does not exist or cannot be done, so that any role may send them in any order.
+ */
+import { routeOperations } from '../../../src/http/access/operations.ts';
+import { API_PREFIX } from '../../../src/http/wire.ts';
+import { isOperation, type Operation, permissions } from '../../../src/model/access/permissions.ts';
+import type { ApiMethod } from '../../../src/model/api.ts';
+import { markedService, markedStack } from './scene.ts';
+
+export interface Sample {
+  readonly operation: Operation;
+  readonly method: string;
+  readonly path: string;
+  readonly body?: object;
+  /** The protocol to upgrade to. */
+  readonly upgrade?: string;
+}
+
+/** What the samples name. */
+export interface Subject {
+  readonly stack: string;
+  readonly nodeId: string;
+  readonly taskId: string;
+}
+
+const ref = 'absent';
+const entering = { listen: null, advertise: null, dataPath: null, availability: null };
+
+function methodParams({ stack, nodeId, taskId }: Subject): Readonly<Record<ApiMethod, object>> {
+  const service = `${stack}_web`;
+  const other = `${stack}-absent`;
+  const target = { stack, definition: markedStack(stack, 3), revision: null, prune: false };
+  return {
+    info: {},
+    whoami: {},
+    'audit.list': {},
+
+    'identity.list': {},
+    'identity.create': { name: '', role: 'viewer' },
+    'identity.remove': { ref },
+    'identity.revoke-legacy': { serial: ref },
+    'join-token.issue': { role: ref },
+    'join-token.list': {},
+    'join-token.revoke': { name: ref },
+    'grant.list': {},
+    'grant.add': { stack: '', allows: [] },
+    'grant.remove': { stack: '', allows: [] },
+    'quota.list': {},
+    'quota.set': { pattern: '' },
+    'quota.remove': { pattern: ref },
+    'webhook.list': {},
+    'webhook.create': { name: ref, url: '' },
+    'webhook.remove': { name: ref },
+    'webhook.test': { name: ref },
+
+    'cluster.inspect': {},
+    'cluster.doctor': { nodes: [ref] },
+    'cluster.update': { version: 0, spec: {} },
+    'cluster.rotate-root': { certificatePem: ref, keyPem: ref },
+    'cluster.tokens': { rotate: null },
+    'cluster.unlock-key': { rotate: false },
+    'cluster.certificate': { name: '', hosts: null },
+    'cluster.snapshot': {},
+
+    'node.list': {},
+    'node.inspect': { ref: nodeId },
+    'node.forecast': { lose: [], drain: [nodeId] },
+    // A valid call would examine the machine.
+    'node.doctor': { [ref]: true },
+    'node.update': { ref, version: 0, spec: {} },
+    'node.remove': { ref, force: false },
+    'node.init': { ...entering, force: false, spec: null },
+    'node.join': { ...entering, token: ref, remotes: [] },
+    'node.leave': { force: false },
+    'node.unlock': { key: ref },
+
+    'service.list': { stack: null },
+    'service.inspect': { ref: service },
+    'service.autoscaling': {},
+    'service.explain': { ref: service },
+    'service.forecast': { service, spec: markedService(stack, 2) },
+    'service.create': { spec: {} },
+    'service.update': { ref, version: 0, spec: {} },
+    'service.rollback': { ref, version: 0 },
+    'service.run': { ref, replace: false },
+    'service.remove': { ref },
+    'service.deploy': { services: [], remove: [ref] },
+
+    'task.list': { service: null, node: null, stack: null },
+    'task.inspect': { ref: taskId },
+    'task.explain': { ref: taskId },
+    'task.stats': { service: null },
+
+    'stack.list': {},
+    'stack.inspect': { stack },
+    'stack.history': { stack },
+    'stack.revision': { stack, revision: 1 },
+    'stack.plan': { ...target, definition: markedStack(stack, 2) },
+    'stack.apply': { ...target, definition: null, digest: null },
+    'stack.remove': { stack: other },
+    'source.follow': { stack: other, spec: {}, dryRun: true },
+    'source.sync': { stack: other, force: false },
+    'source.remove': { stack: other },
+
+    'network.list': { stack: null },
+    'network.inspect': { ref: `${stack}_net` },
+    'network.create': { spec: {} },
+    'network.remove': { ref },
+    'network.connect': { ref, node: ref, container: ref, address: null },
+    'network.disconnect': { ref, node: ref, container: ref },
+
+    'secret.list': { stack: null },
+    'secret.inspect': { ref: `${stack}_key` },
+    'secret.create': { spec: {} },
+    'secret.update': { ref, version: 0, labels: {}, data: null },
+    'secret.remove': { ref },
+
+    'config.list': { stack: null },
+    'config.inspect': { ref: `${stack}_settings` },
+    'config.create': { spec: {} },
+    'config.update': { ref, version: 0, labels: {}, data: null },
+    'config.remove': { ref },
+
+    'image.list': {},
+    'image.inspect': { ref },
+    'image.push': { image: '' },
+    'image.untag': { ref },
+  };
+}
+
+/** Requests that swarmd passes to the engine. */
+export const engineSamples: readonly Sample[] = [
+  { operation: 'engine.registry', method: 'GET', path: '/v1.41/distribution/localhost:5000/a/web:1/json' },
+  { operation: 'engine.registry', method: 'POST', path: '/auth', body: {} },
+  { operation: 'engine.read', method: 'GET', path: '/images/json' },
+  { operation: 'engine.read', method: 'GET', path: '/volumes' },
+  { operation: 'engine.read', method: 'GET', path: '/containers/c/logs?stdout=1' },
+  { operation: 'engine.change', method: 'POST', path: '/build', body: {} },
+  { operation: 'engine.change', method: 'POST', path: '/networks/prune' },
+  { operation: 'engine.change', method: 'PUT', path: '/containers/c/archive?path=/', body: {} },
+  { operation: 'engine.change', method: 'POST', path: '/session', upgrade: 'h2c' },
+  { operation: 'engine.change', method: 'POST', path: '/auth', upgrade: 'tcp' },
+  { operation: 'engine.reveal', method: 'GET', path: '/containers/c/archive?path=/' },
+  { operation: 'engine.reveal', method: 'GET', path: '/containers/c/export' },
+  { operation: 'engine.reveal', method: 'GET', path: '/images/a/web/get' },
+  { operation: 'engine.reveal', method: 'POST', path: '/containers/c/exec', body: {} },
+  { operation: 'engine.reveal', method: 'POST', path: '/v1.41/exec/e/start', upgrade: 'tcp' },
+  { operation: 'engine.reveal', method: 'POST', path: '/containers/c/attach?stream=1', upgrade: 'tcp' },
+];
+
+function routeSample(route: string, operation: Operation, { stack, nodeId, taskId }: Subject): Sample {
+  const [method = '', pattern = ''] = route.split(' ');
+  const ids: Readonly<Record<string, string>> = {
+    nodes: nodeId,
+    services: `${stack}_web`,
+    tasks: taskId,
+    networks: `${stack}_net`,
+    secrets: `${stack}_key`,
+    configs: `${stack}_settings`,
+  };
+  const id = method === 'GET' ? (ids[pattern.split('/')[1] ?? ''] ?? ref) : ref;
+  const query = pattern === '/events' ? `?since=1&until=${Math.floor(Date.now() / 1000)}.0` : '';
+  const path = pattern.replace(/:\w+/, id).replace(/logs$/, 'logs?stdout=1') + query;
+  const body = pattern === '/networks/create' ? { Driver: 'overlay' } : {};
+  return { operation, method, path, ...(method === 'POST' ? { body } : {}) };
+}
+
+export function samples(subject: Subject): Sample[] {
+  const own = (operation: string, body: object): Sample => {
+    if (!isOperation(operation)) throw new Error(`${operation} is not in the table of permissions`);
+    return { operation, method: 'POST', path: `${API_PREFIX}/${operation}`, body };
+  };
+  const promotion = { Role: 'worker', Availability: 'active' };
+  return [
+    ...Object.entries(methodParams(subject)).map(([name, params]) => own(name, params)),
+    own('service.logs', { ref: `${subject.stack}_web`, follow: false, tail: null, sinceMs: null }),
+    { operation: 'task.channel', method: 'POST', path: `${API_PREFIX}/task.channel`, upgrade: 'swarmd-channel' },
+    { operation: 'node.set-role', method: 'POST', path: `/nodes/${subject.nodeId}/update?version=0`, body: promotion },
+    ...Object.entries(routeOperations)
+      .filter(([route]) => !route.startsWith(`POST ${API_PREFIX}/`))
+      .map(([route, operation]) => routeSample(route, operation, subject)),
+    ...engineSamples,
+  ];
+}
+
+export function isRead({ operation }: Sample): boolean {
+  return permissions[operation][1] === 'read';
+}
