@@ -73,6 +73,7 @@ export class TaskAccess {
     caller: Caller,
   ): AsyncGenerator<ServiceLogBatch> {
     authorize(caller, 'service.logs');
+    this.#denyEarly(caller, params.ref);
     const after: Record<string, string> = { ...params.after };
     for (let tries = 1; ; tries++) {
       try {
@@ -87,6 +88,15 @@ export class TaskAccess {
         if (!params.follow || !isTransient || signal.aborted || tries >= RESUME_TRIES_MAX) throw error;
       }
       await sleep(this.#dependencies.clock, RESUME_WAIT_MS, signal);
+    }
+  }
+
+  /** The leader's denial arrives after the status of the response is sent, so this replica is asked first. */
+  #denyEarly(caller: Caller, ref: string): void {
+    try {
+      logSourceId({ caller, view: this.#dependencies.stateMachine.store }, ref);
+    } catch (error) {
+      if (!(error instanceof SwarmdError) || error.code === 'PERMISSION_DENIED') throw error;
     }
   }
 

@@ -273,7 +273,7 @@ export interface ApiMethods
   };
   /**
    * Issues a certificate and key for the API over TCP: for a client, or for a daemon reached at `hosts`. A client
-   * certificate grants full access to this API.
+   * certificate is an identity, with a role.
    */
   'cluster.certificate': {
     params: { name: string; hosts: readonly string[] | null } & Partial<IdentityTerms>;

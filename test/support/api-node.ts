@@ -120,9 +120,9 @@ export async function startApiNode(
     log: silentLogger,
     callerOf: () => api.caller,
     observer: {
- denied: (denial) => api.denials.push(denial),
- passing: async (request) => void api.passed.push(request),
- },
+      denied: (denial) => api.denials.push(denial),
+      passing: async (request) => void api.passed.push(request),
+    },
     endpoint: {
       call: async (method, params, signal, caller) => {
         if (method === 'info') return info;
@@ -141,8 +141,8 @@ export async function startApiNode(
   });
   const api: ApiNode = {
     caller: LOCAL_ADMIN,
- denials: [],
- passed: [],
+    denials: [],
+    passed: [],
     socketPath,
     nodeId,
     log,

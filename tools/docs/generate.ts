@@ -3,9 +3,11 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { commandReference, refusedFlags } from './commands.ts';
 import { ignoredComposeKeys } from './compose-keys.ts';
 import { metricReference } from './metrics.ts';
+import { permissionTable } from './permissions.ts';
 
 /** The generator of each page, by the page's path in the repository. */
 const generators: Readonly<Record<string, () => string>> = {
+  'docs/access/ROLES.md': permissionTable,
   'docs/CLI.md': refusedFlags,
   'docs/CONTAINER-SETTINGS.md': ignoredComposeKeys,
   'docs/METRICS.md': metricReference,

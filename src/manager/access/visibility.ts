@@ -101,6 +101,10 @@ function ownTarget<P extends StackTarget>(sight: Sight, params: P): P {
     const specs: unknown = params.definition?.[`${table}s`];
     if (Array.isArray(specs)) for (const spec of specs) sight.requireNotNeighbours(table, nameOf(spec));
   }
+  // These are compared with the payloads too.
+  const guesses: unknown = params.definition?.formerPayloads;
+  for (const guess of Array.isArray(guesses) ? guesses : [])
+    sight.requireNotNeighbours(guess?.kind === 'config' ? 'config' : 'secret', nameOf(guess));
   return params;
 }
 

@@ -23,7 +23,7 @@ function changing<T extends object, K extends keyof T>(
 }
 
 /** Hides the user, the password and the query of a URL. */
-function maskUrl(url: string): string {
+export function maskUrl(url: string): string {
   return url.replace(/^(\w+:\/\/)[^/]*@/, `$1${MASK}@`).replace(/^(\w+:\/\/[^?]*\?).*/s, `$1${MASK}`);
 }
 

@@ -68,13 +68,20 @@ test('a deployer manages its stack, a viewer reads it, and neither sees the neig
   await docker('deployer', 'service update -d --env-add A=1 shop_web');
   await docker('deployer', 'service scale -d shop_web=2');
   assert.match(await docker('deployer', 'service inspect shop_web'), /PASSWORD=hunter2/);
-  for (const words of READS) assert.doesNotMatch(await docker('scoped-viewer', words), /theirs|hunter2/, words);
+  for (const words of READS)
+    assert.doesNotMatch(await docker('scoped-viewer', words), /theirs|hunter2/, words);
   await docker('operator', 'node update --availability pause vm');
   await docker('deployer', 'stack rm shop');
   assert.equal(await docker('operator', 'stack ls --format {{.Name}}'), 'theirs\n');
 });
 
 test('a denial says what is needed', async () => {
-  assert.match((await attempt('deployer', 'service rm theirs_web')).stderr, /it has access only to the stacks shop\*/);
-  assert.match((await attempt('operator', 'ps')).stderr, /may not use the node's engine .*: it needs the role admin/);
+  assert.match(
+    (await attempt('deployer', 'service rm theirs_web')).stderr,
+    /it has access only to the stacks shop\*/,
+  );
+  assert.match(
+    (await attempt('operator', 'ps')).stderr,
+    /may not use the node's engine .*: it needs the role admin/,
+  );
 });

@@ -1,15 +1,30 @@
 /** Every role against every operation and route, with real tokens over TLS, through a manager that does not lead. */
 import assert from 'node:assert/strict';
+import { Agent } from 'node:https';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { API_PREFIX } from '../../../src/http/wire.ts';
 import { isPermitted, permissions } from '../../../src/model/access/permissions.ts';
 import { STACK_LABEL } from '../../../src/model/objects.ts';
 import type { Daemon } from '../../e2e/lib/daemon.ts';
-import { type Answer, type RecordingEngine, sendSample, startRecordingEngine } from '../../support/access/requests.ts';
+import {
+  type Answer,
+  type RecordingEngine,
+  sendSample,
+  startRecordingEngine,
+} from '../../support/access/requests.ts';
 import { isRead, type Sample, samples, type Subject } from '../../support/access/samples.ts';
 import {
-  assertUnmarked, authorities, type Call, type CallerName, callerNames, forbiddenMarks, NEIGHBOUR, neighbourIds, OWN, plantMarks,
+  assertUnmarked,
+  authorities,
+  type Call,
+  type CallerName,
+  callerNames,
+  forbiddenMarks,
+  NEIGHBOUR,
+  neighbourIds,
+  OWN,
+  plantMarks,
 } from '../../support/access/scene.ts';
 import { freePort } from '../../support/free-port.ts';
 import { waitFor } from '../../support/wait.ts';
@@ -17,11 +32,12 @@ import { addressOf, LocalCluster, NODE_FLAGS } from '../lib/cluster.ts';
 
 const cluster = new LocalCluster();
 const slow = { timeoutMs: 60_000 };
+const agent = new Agent({ keepAlive: true });
 const tokens = new Map<CallerName, string>();
 let leader: Daemon;
 let follower: Daemon;
 let engine: RecordingEngine;
-let tcp: { host: string; port: number; ca: string };
+let tcp: { host: string; port: number; ca: string; agent: Agent };
 let own: Subject;
 let neighbour: Subject;
 const call: Call = (method, params) => leader.call(method, params);
@@ -43,7 +59,7 @@ before(async () => {
     ...['--engine-host', `unix://${engineSocket}`, '--api-addr', `127.0.0.1:${port}`],
     ...['--token', (await call('cluster.tokens', { rotate: null })).manager, await addressOf(leader)],
   );
-  tcp = { host: '127.0.0.1', port, ca: (await call('cluster.inspect', {})).rootCertificatePem };
+  tcp = { host: '127.0.0.1', port, agent, ca: (await call('cluster.inspect', {})).rootCertificatePem };
   for (const name of callerNames) {
     const { role, stacks } = authorities[name];
     const create = () => call('identity.create', { name, role, ...(stacks === null ? {} : { stacks }) });
@@ -57,6 +73,7 @@ before(async () => {
 after(() => {
   cluster.remove();
   engine.close();
+  agent.destroy();
 });
 
 function send(name: CallerName, sample: Omit<Sample, 'operation'>): Promise<Answer> {
@@ -66,7 +83,10 @@ function send(name: CallerName, sample: Omit<Sample, 'operation'>): Promise<Answ
 const titleOf = ({ method, path }: Sample): string => `${method} ${path}`;
 
 test('every operation of the table has a sample', () => {
-  assert.deepEqual(new Set(samples(own).map(({ operation }) => operation)), new Set(Object.keys(permissions)));
+  assert.deepEqual(
+    new Set(samples(own).map(({ operation }) => operation)),
+    new Set(Object.keys(permissions)),
+  );
 });
 
 for (const name of callerNames) {
@@ -80,14 +100,20 @@ for (const name of callerNames) {
       if (!isAllowed) assert.match(text, /may not .*: it needs /, seen);
       if (!isAllowed || !sample.operation.startsWith('engine.')) {
         if (name !== 'admin') assert.equal(engine.received.length, 0, seen);
-      } else assert.deepEqual(engine.received.map(({ headers }) => headers.authorization), [undefined], seen);
+      } else
+        assert.deepEqual(
+          engine.received.map(({ headers }) => headers.authorization),
+          [undefined],
+          seen,
+        );
     }
   });
 }
 
 test('a client without credentials gets nothing over TCP', async () => {
   engine.received.length = 0;
-  for (const sample of samples(own)) assert.equal((await sendSample(tcp, sample)).status, 401, titleOf(sample));
+  for (const sample of samples(own))
+    assert.equal((await sendSample(tcp, sample)).status, 401, titleOf(sample));
   assert.equal(engine.received.length, 0);
 });
 
@@ -112,24 +138,45 @@ test("a scoped caller is denied every request that names a neighbour's object", 
   });
   assert.ok(naming.length > 20, String(naming.length));
   for (const name of ['scoped-viewer', 'deployer'] as const)
-    for (const sample of naming) assert.equal((await send(name, sample)).status, 403, `${titleOf(sample)} as ${name}`);
+    for (const sample of naming)
+      assert.equal((await send(name, sample)).status, 403, `${titleOf(sample)} as ${name}`);
 });
 
 test("logs and exec reach the caller's own tasks only, by any kind of ref", async () => {
   for (const stack of [OWN, NEIGHBOUR]) {
     const flags = ['--name', `${stack}_shell`, '--label', `${STACK_LABEL}=${stack}`, '--runtime', 'process'];
-    await leader.run('service', 'create', '-d', ...flags, '--', 'sh', '-c', `echo in ${stack}; exec sleep 600`);
+    await leader.run(
+      'service',
+      'create',
+      '-d',
+      ...flags,
+      '--',
+      'sh',
+      '-c',
+      `echo in ${stack}; exec sleep 600`,
+    );
   }
   const [theirs] = await leader.waitForRunning(`${NEIGHBOUR}_shell`, 1, slow.timeoutMs);
   await leader.waitForRunning(`${OWN}_shell`, 1, slow.timeoutMs);
   const logs = (name: CallerName, ref: string): Promise<Answer> =>
-    send(name, { method: 'POST', path: `${API_PREFIX}/service.logs`, body: { ref, follow: false, tail: null, sinceMs: null } });
-  await waitFor('its output', async () => (await logs('scoped-viewer', `${OWN}_shell.1`)).text.includes(`in ${OWN}`), slow);
+    send(name, {
+      method: 'POST',
+      path: `${API_PREFIX}/service.logs`,
+      body: { ref, follow: false, tail: null, sinceMs: null },
+    });
+  await waitFor(
+    'its output',
+    async () => (await logs('scoped-viewer', `${OWN}_shell.1`)).text.includes(`in ${OWN}`),
+    slow,
+  );
   for (const ref of [`${NEIGHBOUR}_shell`, `${NEIGHBOUR}_shell.1`, theirs?.id.slice(0, 12) ?? '']) {
     assert.match((await logs('scoped-viewer', ref)).text, /^[^\n]*PERMISSION_DENIED[^\n]*\n?$/);
     const { code, stderr } = await as('deployer', 'exec', ref, 'true');
     assert.notEqual(code, 0);
-    assert.match(stderr, /deployer \(deployer\) may not reach service or task .*: it has access only to the stacks shop\*/);
+    assert.match(
+      stderr,
+      /deployer \(deployer\) may not reach service or task .*: it has access only to the stacks shop\*/,
+    );
   }
   assert.match((await as('viewer', 'exec', `${OWN}_shell`, 'true')).stderr, /it needs the role deployer/);
   assert.equal((await as('admin', 'exec', `${NEIGHBOUR}_shell`, 'echo', 'hello')).stdout, 'hello\n');

@@ -25,7 +25,7 @@ export function sendSample(
     ...(upgrade === undefined ? {} : { connection: 'Upgrade', upgrade }),
   };
   return new Promise((resolve, reject) => {
-    const call = ('ca' in to ? secureRequest : request)({ ...to, method, path, headers, agent: false });
+    const call = ('ca' in to ? secureRequest : request)({ agent: false, ...to, method, path, headers });
     call.once('upgrade', (_response, socket) => {
       socket.destroy();
       resolve({ status: 101, text: '' });
@@ -57,7 +57,10 @@ const engineAnswers: Readonly<Record<string, unknown>> = {
 };
 
 /** Without `describesHost` it knows no path, so that a real daemon starts no runtime on it. */
-export async function startRecordingEngine(socketPath: string, describesHost: boolean): Promise<RecordingEngine> {
+export async function startRecordingEngine(
+  socketPath: string,
+  describesHost: boolean,
+): Promise<RecordingEngine> {
   const received: IncomingMessage[] = [];
   const server = createServer((from, to) => {
     if (SAMPLE_HEADER in from.headers) received.push(from);

@@ -175,8 +175,18 @@ export function samples(subject: Subject): Sample[] {
   return [
     ...Object.entries(methodParams(subject)).map(([name, params]) => own(name, params)),
     own('service.logs', { ref: `${subject.stack}_web`, follow: false, tail: null, sinceMs: null }),
-    { operation: 'task.channel', method: 'POST', path: `${API_PREFIX}/task.channel`, upgrade: 'swarmd-channel' },
-    { operation: 'node.set-role', method: 'POST', path: `/nodes/${subject.nodeId}/update?version=0`, body: promotion },
+    {
+      operation: 'task.channel',
+      method: 'POST',
+      path: `${API_PREFIX}/task.channel`,
+      upgrade: 'swarmd-channel',
+    },
+    {
+      operation: 'node.set-role',
+      method: 'POST',
+      path: `/nodes/${subject.nodeId}/update?version=0`,
+      body: promotion,
+    },
     ...Object.entries(routeOperations)
       .filter(([route]) => !route.startsWith(`POST ${API_PREFIX}/`))
       .map(([route, operation]) => routeSample(route, operation, subject)),

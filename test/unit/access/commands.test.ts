@@ -75,7 +75,10 @@ it('a deployer deploys, changes and removes its stack, with pinned images', asyn
   await run('deployer', 'up --no-wait -p shop');
   await run('deployer', 'secret ls');
   await run('deployer', 'stack rm -d shop');
-  assert.deepEqual(asked.filter((path) => !path.startsWith('/distribution/')), []);
+  assert.deepEqual(
+    asked.filter((path) => !path.startsWith('/distribution/')),
+    [],
+  );
 });
 
 it('a viewer reads without values, and is told which role a change needs', async (t) => {

@@ -6,7 +6,13 @@ import { join } from 'node:path';
 import { after, before, beforeEach, describe, it } from 'node:test';
 import Fastify from 'fastify';
 import { Gate } from '../../../src/http/access/gate.ts';
-import { ENGINE_ROUTE, engineOperation, METHOD_ROUTE, routeOperations, UNKNOWN_ROUTE } from '../../../src/http/access/operations.ts';
+import {
+  ENGINE_ROUTE,
+  engineOperation,
+  METHOD_ROUTE,
+  routeOperations,
+  UNKNOWN_ROUTE,
+} from '../../../src/http/access/operations.ts';
 import { addApiRoutes } from '../../../src/http/api-routes.ts';
 import { addDockerRoutes, addEngineRoute } from '../../../src/http/docker/router.ts';
 import { isClosed } from '../../../src/manager/access/visibility.ts';
@@ -14,7 +20,13 @@ import { LOCAL_ADMIN } from '../../../src/model/access/caller.ts';
 import { isPermitted, permissions } from '../../../src/model/access/permissions.ts';
 import type { ApiMethod } from '../../../src/model/api.ts';
 import { methodShapes } from '../../../src/model/validation/api-schema.ts';
-import { type Answer, HOST_MARK, type RecordingEngine, sendSample, startRecordingEngine } from '../../support/access/requests.ts';
+import {
+  type Answer,
+  HOST_MARK,
+  type RecordingEngine,
+  sendSample,
+  startRecordingEngine,
+} from '../../support/access/requests.ts';
 import { engineSamples } from '../../support/access/samples.ts';
 import { aCaller, authorities } from '../../support/access/scene.ts';
 import { type ApiNode, startApiNode } from '../../support/api-node.ts';
@@ -49,11 +61,20 @@ describe('the table of permissions', () => {
 
   it('lets a viewer change and reveal nothing, and leaves secrets of the cluster to admins', () => {
     const rows = Object.entries(permissions);
-    assert.deepEqual(rows.filter(([, [least, effect]]) => least === 'viewer' && effect !== 'read'), []);
+    assert.deepEqual(
+      rows.filter(([, [least, effect]]) => least === 'viewer' && effect !== 'read'),
+      [],
+    );
     const revealing = rows.filter(([, [least, effect]]) => effect === 'reveal' && least !== 'admin');
-    assert.deepEqual(revealing.map(([name]) => name), ['task.channel']);
+    assert.deepEqual(
+      revealing.map(([name]) => name),
+      ['task.channel'],
+    );
     const ofOperators = rows.filter(([, [least, effect]]) => least === 'operator' && effect !== 'read');
-    assert.deepEqual(ofOperators.map(([name]) => name), ['node.update']);
+    assert.deepEqual(
+      ofOperators.map(([name]) => name),
+      ['node.update'],
+    );
   });
 
   it('gives a request to the engine its effect in any spelling', () => {
@@ -135,7 +156,11 @@ describe('the gate', () => {
   });
 
   it('answers what is unknown with 404 to an admin, and with 403 to others', async () => {
-    const unknown = [['POST', '/swarmd/v1/no.such'], ['POST', '/swarmd/v1/constructor'], ['GET', '/swarmd/v1/a/b']] as const;
+    const unknown = [
+      ['POST', '/swarmd/v1/no.such'],
+      ['POST', '/swarmd/v1/constructor'],
+      ['GET', '/swarmd/v1/a/b'],
+    ] as const;
     for (const [method, path] of unknown) assert.equal((await send(method, path)).status, 403, path);
     node.caller = LOCAL_ADMIN;
     for (const [method, path] of unknown) assert.equal((await send(method, path)).status, 404, path);
@@ -156,7 +181,10 @@ describe('the gate', () => {
     await send('POST', '/swarmd/v1/cluster.tokens', {});
     await send('POST', '/swarmd/v1/stack.inspect', { stack: 'other' });
     await send('GET', '/v1.41/containers/json?all=1');
-    await sendSample({ socketPath: node.socketPath }, { method: 'POST', path: '/exec/e/start', upgrade: 'tcp' });
+    await sendSample(
+      { socketPath: node.socketPath },
+      { method: 'POST', path: '/exec/e/start', upgrade: 'tcp' },
+    );
     assert.deepEqual(
       node.denials.map(({ caller, operation, request }) => [caller.name, operation, request]),
       [
@@ -186,6 +214,9 @@ describe('the gate', () => {
       return await send('POST', '/swarmd/v1/node.update', params);
     };
     assert.equal((await update({ availability: 'drain', labels: { zone: 'a' } })).status, 200);
-    assert.match((await update({ role: 'worker' })).text, /may not call node.set-role: it needs the role admin/);
+    assert.match(
+      (await update({ role: 'worker' })).text,
+      /may not call node.set-role: it needs the role admin/,
+    );
   });
 });

@@ -11,7 +11,21 @@ import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { sendSample } from '../../support/access/requests.ts';
 import { isRead, samples } from '../../support/access/samples.ts';
 import {
-  aCaller, assertUnmarked, authorities, base64, type Call, type CallerName, callerNames, forbiddenMarks, markedService, markedStack, NEIGHBOUR, neighbourIds, OWN, plantMarks, VALUE_MARK,
+  aCaller,
+  assertUnmarked,
+  authorities,
+  base64,
+  type Call,
+  type CallerName,
+  callerNames,
+  forbiddenMarks,
+  markedService,
+  markedStack,
+  NEIGHBOUR,
+  neighbourIds,
+  OWN,
+  plantMarks,
+  VALUE_MARK,
 } from '../../support/access/scene.ts';
 import { type ApiNode, startApiNode } from '../../support/api-node.ts';
 import { aNetwork, aServiceSpec, aTaskSpec } from '../../support/fixtures/builders.ts';
@@ -73,7 +87,8 @@ describe('reads', () => {
       }
     }
     // The same reads do return the marks to those who may see them.
-    for (const mark of [NEIGHBOUR, VALUE_MARK, base64(VALUE_MARK), ...ids]) assert.ok(all.get('operator')?.includes(mark), mark);
+    for (const mark of [NEIGHBOUR, VALUE_MARK, base64(VALUE_MARK), ...ids])
+      assert.ok(all.get('operator')?.includes(mark), mark);
     assert.ok(all.get('deployer')?.includes(`${VALUE_MARK}-${OWN}`));
     assert.ok(all.get('viewer')?.includes(NEIGHBOUR));
     assert.match(all.get('scoped-viewer') ?? '', /"Type":"service","Action":"create"/);
@@ -81,22 +96,36 @@ describe('reads', () => {
 
   it('keep the names of the variables for a viewer', async () => {
     const { spec, previousSpec } = await viewer('service.inspect', { ref: `${OWN}_web` });
-    for (const container of [spec.task.container, spec.task.sidecars?.[0]?.container, previousSpec?.task.container])
+    for (const container of [
+      spec.task.container,
+      spec.task.sidecars?.[0]?.container,
+      previousSpec?.task.container,
+    ])
       assert.deepEqual(container?.env, [`PASSWORD=${MASK}`]);
   });
 
   it('mask the credentials in the URL of an artifact, and leave a variable that is unset', () => {
     const artifacts = [{ source: 'https://me:pw@example.com/a.tgz?token=t' }, { source: '/opt/a' }];
-    const { container } = maskTaskSpec(aTaskSpec({ container: { ...aTaskSpec().container, env: ['A', 'B=x\ny=z'], artifacts } }));
+    const { container } = maskTaskSpec(
+      aTaskSpec({ container: { ...aTaskSpec().container, env: ['A', 'B=x\ny=z'], artifacts } }),
+    );
     assert.deepEqual(container.env, ['A', `B=${MASK}`]);
-    assert.deepEqual(container.artifacts, [{ source: `https://${MASK}@example.com/a.tgz?${MASK}` }, { source: '/opt/a' }]);
+    assert.deepEqual(container.artifacts, [
+      { source: `https://${MASK}@example.com/a.tgz?${MASK}` },
+      { source: '/opt/a' },
+    ]);
   });
 
   it('show the networks that a stack uses or was granted, without their settings', async () => {
-    const names = async (): Promise<string[]> => (await deployer('network.list', { stack: null })).map(({ spec }) => spec.name).sort();
-    await admin('network.create', { spec: { ...aNetwork('').spec, name: 'proxy', labels: { owner: 'ops' } } });
+    const names = async (): Promise<string[]> =>
+      (await deployer('network.list', { stack: null })).map(({ spec }) => spec.name).sort();
+    await admin('network.create', {
+      spec: { ...aNetwork('').spec, name: 'proxy', labels: { owner: 'ops' } },
+    });
     assert.deepEqual(await names(), ['ingress', `${OWN}_net`]);
-    node.log.apply([{ kind: 'create', table: 'grant', object: { id: OWN, meta: META, allows: ['network=prox*'] } }]);
+    node.log.apply([
+      { kind: 'create', table: 'grant', object: { id: OWN, meta: META, allows: ['network=prox*'] } },
+    ]);
     await admin('service.create', { spec: aMember(OWN, 'client', onNetwork(`${NEIGHBOUR}_net`)) });
     assert.deepEqual(await names(), ['ingress', 'proxy', `${OWN}_net`, `${NEIGHBOUR}_net`]);
     const { spec } = await deployer('network.inspect', { ref: `${NEIGHBOUR}_net` });
@@ -105,25 +134,53 @@ describe('reads', () => {
   });
 
   it('show the images that the stacks in scope need, and those that nothing needs', async () => {
-    for (const [digit, name] of [['1', OWN], ['2', NEIGHBOUR], ['3', 'fresh']] as const) {
+    for (const [digit, name] of [
+      ['1', OWN],
+      ['2', NEIGHBOUR],
+      ['3', 'fresh'],
+    ] as const) {
       const platform = { os: 'linux', architecture: 'x86_64' };
       const names = [`${name}-app:1`];
-      const object = { id: `sha256:${digit.repeat(64)}`, meta: META, names, pushedAs: `${name}-app:1`, platform, sizeBytes: 1, holders: [] };
+      const object = {
+        id: `sha256:${digit.repeat(64)}`,
+        meta: META,
+        names,
+        pushedAs: `${name}-app:1`,
+        platform,
+        sizeBytes: 1,
+        holders: [],
+      };
       node.log.apply([{ kind: 'create', table: 'image', object }]);
     }
-    for (const [stack, image] of [[OWN, OWN], [NEIGHBOUR, OWN], [NEIGHBOUR, NEIGHBOUR]] as const) {
+    for (const [stack, image] of [
+      [OWN, OWN],
+      [NEIGHBOUR, OWN],
+      [NEIGHBOUR, NEIGHBOUR],
+    ] as const) {
       const task = aTaskSpec({ container: { ...aTaskSpec().container, image: `${image}-app:1` } });
       await admin('service.create', { spec: aMember(stack, image, { task }) });
     }
     const images = await deployer('image.list', {});
-    assert.deepEqual(images.map(({ pushedAs, usedBy }) => [pushedAs, usedBy]), [['shop-app:1', ['shop_shop']], ['fresh-app:1', []]]);
-    await assert.rejects(deployer('image.inspect', { ref: `${NEIGHBOUR}-app:1` }), { code: 'PERMISSION_DENIED' });
+    assert.deepEqual(
+      images.map(({ pushedAs, usedBy }) => [pushedAs, usedBy]),
+      [
+        ['shop-app:1', ['shop_shop']],
+        ['fresh-app:1', []],
+      ],
+    );
+    await assert.rejects(deployer('image.inspect', { ref: `${NEIGHBOUR}-app:1` }), {
+      code: 'PERMISSION_DENIED',
+    });
   });
 });
 
 describe('refs', () => {
   it("of a neighbour's objects are denied to every method that changes one", async () => {
-    const { id, meta: { version }, spec } = await admin('service.inspect', { ref: `${NEIGHBOUR}_web` });
+    const {
+      id,
+      meta: { version },
+      spec,
+    } = await admin('service.inspect', { ref: `${NEIGHBOUR}_web` });
     const payload = { version, labels: {}, data: base64('a guess') };
     const target = { stack: OWN, revision: null, prune: false };
     const [mine, theirs] = [markedStack(OWN, 2), markedStack(NEIGHBOUR, 2)];
@@ -145,11 +202,25 @@ describe('refs', () => {
       () => deployer('config.update', { ref: `${NEIGHBOUR}_settings`, ...payload }),
       () => deployer('config.remove', { ref: `${NEIGHBOUR}_settings` }),
       () => deployer('stack.remove', { stack: NEIGHBOUR }),
+      () =>
+        deployer('stack.plan', {
+          ...target,
+          definition: {
+            ...mine,
+            formerPayloads: [{ kind: 'secret', name: `${NEIGHBOUR}_key`, data: payload.data, origin: 'f:1' }],
+          },
+        }),
       () => deployer('stack.plan', { ...target, definition: { ...mine, services: theirs.services } }),
       () => deployer('stack.plan', { ...target, definition: { ...mine, secrets: theirs.secrets } }),
-      () => deployer('source.follow', { stack: OWN, spec: { credentials: `${NEIGHBOUR}_key` } as never, dryRun: true }),
+      () =>
+        deployer('source.follow', {
+          stack: OWN,
+          spec: { credentials: `${NEIGHBOUR}_key` } as never,
+          dryRun: true,
+        }),
     ];
-    for (const call of calls) await assert.rejects(call(), { code: 'PERMISSION_DENIED', message: /may not reach/ }, String(call));
+    for (const call of calls)
+      await assert.rejects(call(), { code: 'PERMISSION_DENIED', message: /may not reach/ }, String(call));
     assert.equal(node.log.store.index, index);
   });
 
@@ -157,17 +228,27 @@ describe('refs', () => {
     const { id } = await admin('service.inspect', { ref: `${OWN}_web` });
     await admin('service.create', { spec: aServiceSpec(id.slice(0, 6)) });
     assert.equal((await deployer('service.inspect', { ref: id.slice(0, 6) })).id, id);
-    await assert.rejects(deployer('service.inspect', { ref: 'the-bank_wed' }), { message: 'service the-bank_wed not found' });
+    await assert.rejects(deployer('service.inspect', { ref: 'the-bank_wed' }), {
+      message: 'service the-bank_wed not found',
+    });
     await assert.rejects(deployer('service.inspect', { ref: 'shop_wed' }), /did you mean shop_web/);
     await admin('service.create', { spec: aMember('xhop2', 'web') });
-    await assert.rejects(deployer('stack.inspect', { stack: 'shop2' }), (error: Error) => !error.message.includes('xhop2'));
+    await assert.rejects(
+      deployer('stack.inspect', { stack: 'shop2' }),
+      (error: Error) => !error.message.includes('xhop2'),
+    );
   });
 });
 
 describe('errors and warnings', () => {
   it('name no neighbour', async () => {
-    const endpoint = { mode: 'vip', ports: [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'ingress' }] } as const;
-    await admin('service.create', { spec: aMember(NEIGHBOUR, 'front', { endpoint, ...onNetwork(`${OWN}_net`) }) });
+    const endpoint = {
+      mode: 'vip',
+      ports: [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'ingress' }],
+    } as const;
+    await admin('service.create', {
+      spec: aMember(NEIGHBOUR, 'front', { endpoint, ...onNetwork(`${OWN}_net`) }),
+    });
     await admin('service.create', { spec: aServiceSpec('plain', onNetwork(`${OWN}_net`)) });
     await assert.rejects(deployer('service.create', { spec: aMember(OWN, 'front', { endpoint }) }), {
       message: /^port '8080' is already in use by service '\[hidden\]' \(\[hidden\]\)/,
@@ -177,7 +258,9 @@ describe('errors and warnings', () => {
       details: { services: ['[hidden]', 'shop_web', '[hidden]'] },
     });
     const { warnings } = await deployer('stack.remove', { stack: OWN });
-    assert.deepEqual(warnings, ['network shop_net is in use by service [hidden], service [hidden], and was kept']);
+    assert.deepEqual(warnings, [
+      'network shop_net is in use by service [hidden], service [hidden], and was kept',
+    ]);
   });
 });
 
@@ -187,7 +270,10 @@ describe('a masked spec', () => {
     const refusal = { code: 'INVALID_ARGUMENT', message: /task\.container\.env\.0 has <hidden by swarmd>/ };
     await assert.rejects(admin('service.update', { ref: id, version: meta.version, spec }), refusal);
     const definition = { ...markedStack(OWN), services: [maskServiceSpec(markedService(OWN))] };
-    await assert.rejects(admin('stack.plan', { stack: OWN, definition, revision: null, prune: false }), refusal);
+    await assert.rejects(
+      admin('stack.plan', { stack: OWN, definition, revision: null, prune: false }),
+      refusal,
+    );
   });
 });
 

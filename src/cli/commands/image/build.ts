@@ -79,7 +79,10 @@ export async function buildImages(
   if (options.dryRun === true) return await previewBuilds(cli, api, plan);
   if (!(await mayCall(api, 'image.push', signal))) {
     const advice = 'push the image to a registry, and name it with "image" alone';
-    throw new SwarmdError('PERMISSION_DENIED', `building ${plan.builds[0]?.image} needs the role admin, because it runs on the node's engine; ${advice}`);
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `building ${plan.builds[0]?.image} needs the role admin, because it runs on the node's engine; ${advice}`,
+    );
   }
   await runBuilds(cli, command, builds, options);
   const pushed = new Map<string, ImageView>();

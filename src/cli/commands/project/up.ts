@@ -52,7 +52,8 @@ async function up(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const endpoint = endpointOf(command, cli);
   return await withApi(command, cli, async (api) => {
     if (!prune) await warnOfOrphans(cli, api, loaded);
-    if (!options.dryRun && (await mayCall(api, 'engine.read', cli.interrupt))) await rejectRunningCompose(cli, endpoint, loaded.name);
+    if (!options.dryRun && (await mayCall(api, 'engine.read', cli.interrupt)))
+      await rejectRunningCompose(cli, endpoint, loaded.name);
     const placed = await keepWithData(cli, api, endpoint, loaded);
     const plan = flags.build
       ? await buildImages(cli, command, api, placed, options)

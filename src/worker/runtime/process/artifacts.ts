@@ -14,6 +14,7 @@ import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/clock.ts';
+import { maskUrl } from '../../../model/access/masks.ts';
 import type { Artifact, ContainerSpec } from '../../../model/spec.ts';
 import { type Command, exitCodeOf, keepOutput, startCommand } from './command.ts';
 import { pathBelow } from './files.ts';
@@ -75,8 +76,10 @@ async function download(
   signal: AbortSignal,
   report: OnProgress,
 ): Promise<void> {
-  const { source, sha256 } = artifact;
-  const response = await fetch(source, { signal }).catch((cause: unknown) => {
+  const { sha256 } = artifact;
+  // Viewers read the status of a task.
+  const source = maskUrl(artifact.source);
+  const response = await fetch(artifact.source, { signal }).catch((cause: unknown) => {
     signal.throwIfAborted();
     throw new SwarmdError('UNAVAILABLE', `${source} cannot be fetched: ${reasonOf(cause)}`, { cause });
   });
@@ -185,7 +188,8 @@ async function placeFile(
   artifact: Artifact,
   user: ProcessUser | null,
 ): Promise<void> {
-  const { source, target = '', unpack, sha256 } = artifact;
+  const { target = '', unpack, sha256 } = artifact;
+  const source = maskUrl(artifact.source);
   if (sha256 !== undefined && !isUrl(artifact)) {
     const hash = createHash('sha256');
     await pipeline(createReadStream(path), hash);
@@ -197,7 +201,7 @@ async function placeFile(
     await extract(directory, createReadStream(path), { source, compressed: kind === 'gzip' }, user);
     return;
   }
-  const name = target === '' || target.endsWith('/') ? join(target, fileName(source)) : target;
+  const name = target === '' || target.endsWith('/') ? join(target, fileName(artifact.source)) : target;
   const place = join(work, pathBelow(name));
   await createDirectoryIn(work, join(pathBelow(name), '..'), user);
   // Remove first, so that a symlink of that name is replaced instead of followed.

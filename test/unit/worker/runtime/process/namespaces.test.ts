@@ -249,6 +249,7 @@ describe('a process task', () => {
       ],
       [{ source: join(source, 'bin/app'), sha256: wrong }, 'INVALID_ARGUMENT', /has the digest/],
       [{ source: `${at}/none` }, 'NOT_FOUND', /its server answered 404/],
+      [{ source: `${at}/none?signature=s` }, 'NOT_FOUND', /none\?<hidden by swarmd> cannot be fetched/],
       [{ source: 'http://127.0.0.1:1/x' }, 'UNAVAILABLE', /cannot be fetched/],
     ] as const) {
       await assert.rejects(run('true', [artifact]), { code, message });

@@ -1,0 +1,23 @@
+/** The table of permissions, for docs/access/ROLES.md. */
+import { routeOperations } from '../../src/http/access/operations.ts';
+import { API_PREFIX } from '../../src/http/wire.ts';
+import { roles } from '../../src/model/access/caller.ts';
+import { permissions } from '../../src/model/access/permissions.ts';
+import { code, table } from './markdown.ts';
+
+export function permissionTable(): string {
+  const routes = Object.entries(routeOperations).filter(
+    ([route]) => !route.startsWith(`POST ${API_PREFIX}/`),
+  );
+  const rows = Object.entries(permissions)
+    .toSorted(
+      ([a, [first]], [b, [second]]) => roles.indexOf(first) - roles.indexOf(second) || (a < b ? -1 : 1),
+    )
+    .map(([name, [least, effect, reach]]) => [
+      code(name),
+      reach === undefined ? least : `${least}, ${reach}`,
+      effect,
+      routes.flatMap(([route, operation]) => (operation === name ? [code(route)] : [])).join(', '),
+    ]);
+  return table(['Operation', 'Least role', 'Effect', 'Other routes'], rows);
+}
