@@ -18,6 +18,7 @@ const benchmarks: readonly string[] = [
   'metrics',
   'pipeline',
   'requests',
+  'denials',
   'stacks/run',
   'large-overlay',
   'endpoints',

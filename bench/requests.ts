@@ -3,17 +3,29 @@
  * three managers of swarmd and to three of Docker's Swarm mode, alternating on this machine. On both sides the workers
  * have joined and disconnected while their nodes still count as ready, so that they do not compete for the CPUs.
  *
- * `node bench/requests.ts [--nodes 1000] [--services 1000] [--replicas 10] [--runs 3] [--at-once 32]`. Every run has a
- * new cluster, which gets that many services twice. Swarm mode needs root and engines that it can start.
+ * swarmd runs twice: with a deployer's token and the audit log, and as a copy of the same source that is held at feature
+ * level 3, which has neither.
+ *
+ * `node bench/requests.ts [--nodes 1000] [--services 1000] [--replicas 10] [--runs 3] [--at-once 32] [--no-swarm-mode]`.
+ * Every run has a new cluster, which gets that many services twice. Swarm mode needs root and engines that it can start.
  */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { SUPPORTED_FEATURE_LEVEL } from '../src/base/feature-level.ts';
+import { ACCESS_LEVEL } from '../src/model/access/caller.ts';
+import { STACK_LABEL } from '../src/model/objects.ts';
 import { Engine } from '../test/e2e/lib/engine.ts';
 import { makeTestBed } from '../test/e2e/lib/hosts.ts';
+import { LocalCluster } from '../test/integration/lib/cluster.ts';
+import { commandOf, editedCopy } from '../test/support/release.ts';
 import { waitFor } from '../test/support/wait.ts';
+import { projectRoot } from '../tools/imports/check.ts';
 import { canRunEngine } from './lib/bed.ts';
-import { print, printHeading, spreadOf, spreadText } from './lib/results.ts';
-import { setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
+import { print, printHeading, ratioText, spreadOf, spreadText } from './lib/results.ts';
+import { setHeartbeat, startManagersIn, startWorkers } from './lib/fleet.ts';
 import { EngineCalls, forEachAtOnce } from './lib/raw-engine.ts';
 import { initSwarm } from './lib/swarm-mode.ts';
 
@@ -24,6 +36,7 @@ const { values } = parseArgs({
     replicas: { type: 'string', default: '10' },
     runs: { type: 'string', default: '3' },
     'at-once': { type: 'string', default: '32' },
+    'no-swarm-mode': { type: 'boolean', default: false },
   },
 });
 const atOnce = Number(values['at-once']);
@@ -36,6 +49,7 @@ const STEP_MS_MAX = 150_000;
 /** Three managers with their nodes; the socket is the leader's. */
 interface Managers {
   readonly socketPath: string;
+  readonly token?: string;
   remove(): void;
 }
 
@@ -46,12 +60,23 @@ interface Swarm {
   readonly TLSInfo: { readonly TrustRoot: string };
 }
 
-async function startSwarmd(): Promise<Managers> {
-  const { cluster, leader } = await startManagers();
+const STACK = 'bench';
+const heldBack = editedCopy(projectRoot, mkdtempSync(join(tmpdir(), 'swarmd-bench-')), [
+  [`SUPPORTED_FEATURE_LEVEL = ${SUPPORTED_FEATURE_LEVEL}`, `SUPPORTED_FEATURE_LEVEL = ${ACCESS_LEVEL - 1}`],
+]);
+process.on('exit', () => rmSync(heldBack, { recursive: true, force: true }));
+
+async function startSwarmd(tree: string): Promise<Managers> {
+  const cluster = new LocalCluster();
+  cluster.command = commandOf(tree);
+  const { leader } = await startManagersIn(cluster);
   const links = await startWorkers(leader, Number(values.nodes));
   await setHeartbeat(leader, HEARTBEAT_MS);
   await Promise.all(links.map((link) => link.stop()));
-  return { socketPath: leader.socketPath, remove: () => cluster.remove() };
+  const managers = { socketPath: leader.socketPath, remove: () => cluster.remove() };
+  if (tree === heldBack) return managers;
+  const { token } = await leader.call('identity.create', { name: 'ci', role: 'deployer', stacks: [STACK] });
+  return { ...managers, token };
 }
 
 async function startSwarmMode(): Promise<Managers> {
@@ -88,8 +113,8 @@ async function assignedAt(calls: EngineCalls, filters: object): Promise<number[]
 
 /** Seconds from the first request until all tasks are assigned. `round` counts from 1 in each cluster. */
 async function create(managers: Managers, round: number): Promise<number> {
-  const calls = new EngineCalls(managers, atOnce);
-  const names = Array.from({ length: Number(values.services) }, (_, index) => `r${round}-${index}`);
+  const calls = new EngineCalls(managers, atOnce, managers.token);
+  const names = Array.from({ length: Number(values.services) }, (_, index) => `${STACK}_r${round}-${index}`);
   const template = { ContainerSpec: { Image: 'web:1' }, Placement: { Constraints: ['node.role==worker'] } };
   // The leader is still closing the workers' connections, or clearing up after the list of all tasks.
   await sleep(3_000);
@@ -97,6 +122,7 @@ async function create(managers: Managers, round: number): Promise<number> {
   await forEachAtOnce(names, atOnce, async (name) => {
     await calls.call('POST', '/services/create', {
       Name: name,
+      Labels: { [STACK_LABEL]: STACK },
       TaskTemplate: template,
       Mode: { Replicated: { Replicas: replicas } },
     });
@@ -124,8 +150,9 @@ printHeading(
   `requests: ${values.services} x ${replicas} tasks, ${atOnce} requests at once, 3 managers, ${values.nodes} nodes`,
 );
 const systems = [
-  { name: 'swarmd', start: startSwarmd },
-  ...(canRunEngine('Swarm mode is left out') ? [{ name: 'Swarm mode', start: startSwarmMode }] : []),
+  { name: 'swarmd', start: () => startSwarmd(projectRoot) },
+  { name: 'swarmd without authorization and audit', start: () => startSwarmd(heldBack) },
+  ...(!values['no-swarm-mode'] && canRunEngine('Swarm mode is left out') ? [{ name: 'Swarm mode', start: startSwarmMode }] : []),
 ].map((system) => ({ ...system, first: [] as number[], second: [] as number[] }));
 for (let run = 0; run < Number(values.runs); run++) {
   for (const { start, first, second } of systems) {
@@ -139,3 +166,6 @@ for (const { name, first, second } of systems)
   print(
     `${name}: in a new cluster ${spreadText(spreadOf(first), 's')}; once more ${spreadText(spreadOf(second), 's')}`,
   );
+const [audited, plain] = systems;
+const ratio = (round: 'first' | 'second'): string => ratioText(spreadOf(audited?.[round] ?? []), spreadOf(plain?.[round] ?? []));
+print(`with authorization and audit, to without: ${ratio('first')} in a new cluster, ${ratio('second')} once more`);

@@ -37,8 +37,11 @@ export interface Managers {
 }
 
 /** Three managers that take no tasks. `flags` are the leader's. */
-export async function startManagers(...flags: string[]): Promise<Managers> {
-  const cluster = new LocalCluster();
+export function startManagers(...flags: string[]): Promise<Managers> {
+  return startManagersIn(new LocalCluster(), flags);
+}
+
+export async function startManagersIn(cluster: LocalCluster, flags: readonly string[] = []): Promise<Managers> {
   const leader = await cluster.init('m1', ...flags);
   const followers = [
     await cluster.join('m2', leader, 'manager'),

@@ -12,8 +12,11 @@ const USER_BRIDGE = 'bench-raw';
 export class EngineCalls {
   readonly #socketPath: string;
   readonly #agent: Agent;
+  readonly #authorization: Readonly<Record<string, string>>;
 
-  constructor(engine: Pick<Engine, 'socketPath'>, atOnce: number) {
+  /** `token` is for a socket of swarmd. */
+  constructor(engine: Pick<Engine, 'socketPath'>, atOnce: number, token?: string) {
+    this.#authorization = token === undefined ? {} : { Authorization: `Bearer ${token}` };
     this.#socketPath = engine.socketPath;
     this.#agent = new Agent({ keepAlive: true, maxSockets: atOnce });
   }
@@ -23,6 +26,7 @@ export class EngineCalls {
     return await new Promise((resolve, reject) => {
       const body = json === undefined ? '' : JSON.stringify(json);
       const headers = {
+        ...this.#authorization,
         Host: 'engine',
         'Content-Type': 'application/json',
         'Content-Length': Buffer.byteLength(body),

@@ -11,6 +11,7 @@ import { Daemon, plainPlace, type Place } from '../../e2e/lib/daemon.ts';
 import { freePort } from '../../support/free-port.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
+import { swarmdCommand } from '../../support/swarmd-command.ts';
 
 /** The first port that process tasks may be given: published ports of tests stay below. */
 const TASK_PORT_FIRST = 20_000;
@@ -42,6 +43,8 @@ function exitOnSignal(): void {
 /** The daemons of one test file. */
 export class LocalCluster {
   readonly place: Place;
+  /** The program of the daemons that are made from now on. */
+  command = swarmdCommand;
   readonly #daemons: Daemon[] = [];
   readonly #atExit = (): void => this.remove();
 
@@ -55,6 +58,7 @@ export class LocalCluster {
   /** A daemon that is not started yet; `env` is added to its environment. */
   daemon(name: string, env: Readonly<Record<string, string>> = {}): Daemon {
     const daemon = new Daemon(this.place, name, { env });
+    daemon.command = this.command;
     this.#daemons.push(daemon);
     return daemon;
   }
