@@ -9,7 +9,17 @@ import { parseArgs } from 'node:util';
 import { LocalCluster } from '../test/integration/lib/cluster.ts';
 import { waitFor } from '../test/support/wait.ts';
 import { EngineCalls, forEachAtOnce } from './lib/raw-engine.ts';
-import { cpuSeconds, mebibytes, memoryOf, print, printHeading, printTable, ratioText, spreadOf, spreadText } from './lib/results.ts';
+import {
+  cpuSeconds,
+  mebibytes,
+  memoryOf,
+  print,
+  printHeading,
+  printTable,
+  ratioText,
+  spreadOf,
+  spreadText,
+} from './lib/results.ts';
 
 const { values } = parseArgs({
   options: {
@@ -19,14 +29,27 @@ const { values } = parseArgs({
     runs: { type: 'string', default: '3' },
   },
 });
-const [calls, connections, replicas] = [Number(values.calls), Number(values.connections), Number(values.replicas)];
+const [calls, connections, replicas] = [
+  Number(values.calls),
+  Number(values.connections),
+  Number(values.replicas),
+];
 const STEP_MS_MAX = 600_000;
 
 const cluster = new LocalCluster();
 const leader = await cluster.init('m1');
 for (const name of ['m2', 'm3']) await cluster.join(name, leader, 'manager');
 const { token } = await leader.call('identity.create', { name: 'flood', role: 'viewer' });
-const flags = ['--runtime', 'process', '--replicas', values.replicas, '--update-delay', '400ms', '--update-monitor', '100ms'];
+const flags = [
+  '--runtime',
+  'process',
+  '--replicas',
+  values.replicas,
+  '--update-delay',
+  '400ms',
+  '--update-monitor',
+  '100ms',
+];
 await leader.run('service', 'create', '--name', 'web', ...flags, '-d', 'sleep', '86400');
 await leader.waitForRunning('web', replicas, STEP_MS_MAX);
 
@@ -62,7 +85,9 @@ async function flood(): Promise<number> {
   return (performance.now() - startedMs) / 1_000;
 }
 
-printHeading(`denials: ${calls} denied calls on ${connections} connections during an update of ${replicas} tasks`);
+printHeading(
+  `denials: ${calls} denied calls on ${connections} connections during an update of ${replicas} tasks`,
+);
 const times = { without: [] as number[], with: [] as number[] };
 const rows = [['flood', 'update', 'flood took', "leader's CPU", 'its memory after', 'at most']];
 for (let run = 0; run < Number(values.runs); run++) {
@@ -75,12 +100,18 @@ for (let run = 0; run < Number(values.runs); run++) {
     times[kind].push(seconds);
     const used = cpuSeconds(leader.pid) - cpu;
     const memory = [memoryOf(leader.pid).rss, peak].map(mebibytes);
-    rows.push([kind, ...[seconds, flooded, used].map((one) => (one === null ? '-' : `${one.toFixed(1)} s`)), ...memory]);
+    rows.push([
+      kind,
+      ...[seconds, flooded, used].map((one) => (one === null ? '-' : `${one.toFixed(1)} s`)),
+      ...memory,
+    ]);
   }
 }
 printTable(rows);
 const [without, flooded] = [spreadOf(times.without), spreadOf(times.with)];
-print(`update: ${spreadText(without, 's')} without, ${spreadText(flooded, 's')} with; ratio ${ratioText(flooded, without)}`);
+print(
+  `update: ${spreadText(without, 's')} without, ${spreadText(flooded, 's')} with; ratio ${ratioText(flooded, without)}`,
+);
 const { records } = await waitFor('every denial to be recorded', async () => {
   const page = await leader.call('audit.list', { kind: 'denial' });
   const total = page.records.reduce((sum, { count = 1 }) => sum + count, 0);

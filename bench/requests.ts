@@ -152,7 +152,9 @@ printHeading(
 const systems = [
   { name: 'swarmd', start: () => startSwarmd(projectRoot) },
   { name: 'swarmd without authorization and audit', start: () => startSwarmd(heldBack) },
-  ...(!values['no-swarm-mode'] && canRunEngine('Swarm mode is left out') ? [{ name: 'Swarm mode', start: startSwarmMode }] : []),
+  ...(!values['no-swarm-mode'] && canRunEngine('Swarm mode is left out')
+    ? [{ name: 'Swarm mode', start: startSwarmMode }]
+    : []),
 ].map((system) => ({ ...system, first: [] as number[], second: [] as number[] }));
 for (let run = 0; run < Number(values.runs); run++) {
   for (const { start, first, second } of systems) {
@@ -167,5 +169,8 @@ for (const { name, first, second } of systems)
     `${name}: in a new cluster ${spreadText(spreadOf(first), 's')}; once more ${spreadText(spreadOf(second), 's')}`,
   );
 const [audited, plain] = systems;
-const ratio = (round: 'first' | 'second'): string => ratioText(spreadOf(audited?.[round] ?? []), spreadOf(plain?.[round] ?? []));
-print(`with authorization and audit, to without: ${ratio('first')} in a new cluster, ${ratio('second')} once more`);
+const ratio = (round: 'first' | 'second'): string =>
+  ratioText(spreadOf(audited?.[round] ?? []), spreadOf(plain?.[round] ?? []));
+print(
+  `with authorization and audit, to without: ${ratio('first')} in a new cluster, ${ratio('second')} once more`,
+);

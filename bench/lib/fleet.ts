@@ -41,7 +41,10 @@ export function startManagers(...flags: string[]): Promise<Managers> {
   return startManagersIn(new LocalCluster(), flags);
 }
 
-export async function startManagersIn(cluster: LocalCluster, flags: readonly string[] = []): Promise<Managers> {
+export async function startManagersIn(
+  cluster: LocalCluster,
+  flags: readonly string[] = [],
+): Promise<Managers> {
   const leader = await cluster.init('m1', ...flags);
   const followers = [
     await cluster.join('m2', leader, 'manager'),

@@ -21,7 +21,7 @@ import type { MetricValues } from '../../model/metrics.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ChannelPurpose } from '../../model/task-io.ts';
 import { DenialLog } from './denials.ts';
-import { callSubject, channelSubject, detailOf, short, type Subject, targetOf } from './entries.ts';
+import { callSubject, channelSubject, reasonOf, short, type Subject, targetOf } from './entries.ts';
 import { AuditOutbox } from './outbox.ts';
 import { Repeats } from './repeats.ts';
 
@@ -115,7 +115,7 @@ export class Auditor implements AccessObserver {
       this.#entry(
         caller,
         { kind: 'denial', operation, outcome: 'denied' },
-        { ...callSubject(operation, params), detail: detailOf(error.message) },
+        { ...callSubject(operation, params), detail: reasonOf(error.message) },
       ),
     );
   }

@@ -15,9 +15,14 @@ export function short(text: string): string {
   return clip(text, AUDIT_NAME_MAX);
 }
 
-/** The text as a record's `detail`, or `instead` if it seems to hold a credential. */
-export function detailOf(text: string, instead = '(hidden)'): string {
-  return clip(withoutUrlSecrets(holdsCredential(text) ? instead : text), AUDIT_TEXT_MAX);
+function detailOf(text: string): string {
+  return clip(withoutUrlSecrets(text), AUDIT_TEXT_MAX);
+}
+
+/** The message of a denial, which may quote the setting that was denied. */
+export function reasonOf(message: string): string {
+  // In a message, `secret.create: it needs` assigns nothing.
+  return holdsCredential(message.replaceAll(': ', ' ')) ? '(hidden)' : detailOf(message);
 }
 
 /** `task` is undefined if this manager's replica does not have it yet. */
@@ -40,7 +45,8 @@ function purposeText(purpose: ChannelPurpose): string {
       const head = container === undefined ? 'exec' : `exec in ${container}`;
       const words = command.map((word) => (/^[^\s"]+$/.test(word) ? word : JSON.stringify(word)));
       const program = holdsCredential(command[0]) ? '' : ` ${words[0]}`;
-      return detailOf(`${head}: ${words.join(' ')}`, `${head}:${program} (arguments hidden)`);
+      const isHidden = holdsCredential([command, command.join(' ')]);
+      return detailOf(isHidden ? `${head}:${program} (arguments hidden)` : `${head}: ${words.join(' ')}`);
     }
     case 'attach':
       return 'attach';

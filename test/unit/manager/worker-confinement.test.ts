@@ -147,6 +147,23 @@ const rules = {
     'relay.leader': MANAGERS,
     'relay.node': MANAGERS,
     'images.register': MANAGERS,
+    'audit.deliver.forwarded': MANAGERS,
+    async 'audit.deliver'() {
+      leader.log.apply([{ kind: 'raise-level', level: 4 }]);
+      const caller = { name: 'local', via: 'socket', from: '' };
+      const entry = {
+        kind: 'change',
+        at: 1,
+        caller,
+        operation: 'x',
+        outcome: 'allowed',
+        objects: [],
+        node: 'other',
+      };
+      await leader.handlers.calls['audit.deliver']([{ id: 'a', entry }], aContext(leader.connections.me));
+      const [{ owner, packed }] = leader.store.all('audit');
+      assert.deepEqual([owner, JSON.parse(packed).node], ['me', aNode('me').description.hostname]);
+    },
     'dispatcher.heartbeat': needsOwnSession('dispatcher.heartbeat'),
     'dispatcher.restart': needsOwnSession('dispatcher.restart'),
     'dispatcher.alive': needsOwnSession('dispatcher.alive'),

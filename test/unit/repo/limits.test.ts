@@ -6,6 +6,12 @@ import { STACK_NAME_MAX } from '../../../src/cli/commands/package/release.ts';
 import { PACKAGE_BYTES_MAX } from '../../../src/compose/package/package.ts';
 import { ENV_EXPANSION_MAX } from '../../../src/compose/env-file.ts';
 import { YAML_NODES_MAX, YAML_TEXT_MAX } from '../../../src/compose/yaml/tree.ts';
+import { FLUSH_INTERVAL_MS } from '../../../src/daemon/audit/denials.ts';
+import { QUEUED_ENTRIES_MAX } from '../../../src/daemon/audit/outbox.ts';
+import { KEYS_MAX } from '../../../src/daemon/audit/tally.ts';
+import { REFUSALS_PER_SECOND } from '../../../src/http/access/pacer.ts';
+import { AUDIT_PAGE_MAX } from '../../../src/model/audit/api.ts';
+import { AUDIT_AGE_MS, AUDIT_BYTES, AUDIT_TEXT_MAX } from '../../../src/model/audit/record.ts';
 import { RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';
 import { WAITING_CLIENTS_MAX } from '../../../src/dns/forwarder.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
@@ -197,6 +203,13 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'automatically assigned published ports': `${DYNAMIC_PORT_FIRST}-${DYNAMIC_PORT_LAST}`,
     'ports of process tasks': `${PROCESS_PORT_FIRST}-${PROCESS_PORT_LAST}`,
     'log of a process task, per stream': `${size(PROCESS_LOG_BYTES_MAX)} to ${size(2 * PROCESS_LOG_BYTES_MAX)}`,
+    'age of an audit record': `${time(AUDIT_AGE_MS.default)} by default, at least ${time(AUDIT_AGE_MS.min)}`,
+    'size of the audit log': `${size(AUDIT_BYTES.default)} by default, ${size(AUDIT_BYTES.min)} to ${size(AUDIT_BYTES.max)}`,
+    'a value, command or reason in an audit record': `${AUDIT_TEXT_MAX} characters`,
+    'records in a page of `audit.list`': count(AUDIT_PAGE_MAX),
+    'audit records that a daemon queues': count(QUEUED_ENTRIES_MAX),
+    'records of denials from one daemon': `${KEYS_MAX + 1} every ${time(FLUSH_INTERVAL_MS)}`,
+    'refusals on one listener': `${count(REFUSALS_PER_SECOND)} a second`,
     'a log line': size(LOG_LINE_BYTES_MAX),
     'local volumes that a node reports': count(REPORTED_VOLUMES_MAX),
     'DNS queries waiting for upstream servers': count(WAITING_CLIENTS_MAX),
