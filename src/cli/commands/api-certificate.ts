@@ -23,10 +23,11 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
   withTermsFlags(command, 'what it may do (default: admin)', '90d');
   withConnectionFlags(command).run(run, ([directory], self) => {
     if (directory === undefined) throw new UsageError('an output directory is required', fullName(self), 1);
+    const terms = termsOf(self, cli.clock.nowMs());
     return withApi(self, cli, async (api) => {
       const { name = 'client' } = self.opts<{ name?: string }>();
       const options = { signal: cli.interrupt };
-      const issued = await api.call('cluster.certificate', { name, hosts: null, ...termsOf(self) }, options);
+      const issued = await api.call('cluster.certificate', { name, hosts: null, ...terms }, options);
       const path = resolve(cli.cwd, directory);
       mkdirSync(path, { recursive: true, mode: 0o700 });
       // Docker and its client libraries expect these file names.
@@ -38,7 +39,7 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
         writeFileSync(join(path, file), text, { mode: 0o600 });
       }
       const { identity } = issued;
-      const isDefault = identity === undefined || Object.keys(termsOf(self)).length === 0;
+      const isDefault = identity === undefined || Object.keys(terms).length === 0;
       const grant = isDefault ? 'grants full access to this cluster for 90 days' : grantText(identity);
       printLine(cli, `The certificate in ${path} ${grant}.\n`);
       const { rootRotation } = await api.call('cluster.inspect', {}, options);

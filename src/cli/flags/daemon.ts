@@ -36,7 +36,7 @@ export function withLocationFlags(command: SwarmdCommand): SwarmdCommand {
 export function withDaemonFlags(command: SwarmdCommand): SwarmdCommand {
   return withLocationFlags(command)
     .value('--socket <path>', 'API socket (default: swarmd.sock in the data directory)')
-    .value('--api-addr <host:port>', 'also serve the API over TCP, with mutual TLS (port: 2376)')
+    .value('--api-addr <host:port>', 'also serve the API over TCP, with TLS (port: 2376)')
     .value(
       '--api-certs <dir>',
       "directory with cert.pem, key.pem and the clients' ca.pem for --api-addr (default: the cluster's own)",

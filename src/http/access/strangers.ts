@@ -1,15 +1,25 @@
 /**
- * Bounds the TCP connections that have not authenticated, in number and in time. The oldest makes room for a new one,
- * so idle connections cannot keep clients out.
+ * Bounds the TCP connections that have not authenticated: their number, their time and what they have sent. The oldest
+ * makes room for a new one, so idle connections cannot keep clients out.
  */
 import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../base/clock.ts';
 
-export const STRANGERS_MAX = 256;
+/** High enough for a burst of real clients, whose handshakes overlap. */
+export const STRANGERS_MAX = 2_048;
 /** The time for a handshake and a first request that is let in. */
 export const STRANGER_MS = 15_000;
+/** What all of them together may have sent. Each could otherwise hold a megabyte of unfinished headers. */
+export const STRANGERS_BYTES_MAX = 32 * 1024 * 1024;
+export const SWEEP_MS = 200;
 
-type Connection = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'destroy'>;
+type Connection = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'bytesRead' | 'destroy'>;
+
+interface Stranger {
+  readonly socket: Connection;
+  readonly sinceMs: number;
+  readonly bytesBefore: number;
+}
 
 /** A TLS socket and the TCP socket below it have nothing else in common that is public. */
 function keyOf({ remoteAddress, remotePort, localAddress }: Connection): string {
@@ -18,7 +28,8 @@ function keyOf({ remoteAddress, remotePort, localAddress }: Connection): string 
 
 export class Strangers {
   readonly #clock: Clock;
-  readonly #open = new Map<string, { readonly socket: Connection; readonly timer: Timer }>();
+  readonly #open = new Map<string, Stranger>();
+  #timer: Timer | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -29,22 +40,39 @@ export class Strangers {
     const key = keyOf(socket);
     if (!this.#open.has(key)) {
       const [oldest] = this.#open.keys();
-      if (oldest !== undefined && this.#open.size >= STRANGERS_MAX) this.#take(oldest)?.destroy();
-      const timer = this.#clock.setTimer(STRANGER_MS, () => this.#take(key)?.destroy());
-      this.#open.set(key, { socket, timer });
+      if (oldest !== undefined && this.#open.size >= STRANGERS_MAX) this.#close(oldest);
+      this.#open.set(key, { socket, sinceMs: this.#clock.monotonicMs(), bytesBefore: socket.bytesRead });
+      this.#schedule();
     }
-    return () => void this.#take(key);
+    return () => void this.#open.delete(key);
   }
 
   /** The connection has authenticated. */
   admit(socket: Connection): void {
-    if (this.#open.size > 0) this.#take(keyOf(socket));
+    if (this.#open.size > 0) this.#open.delete(keyOf(socket));
   }
 
-  #take(key: string): Connection | undefined {
-    const stranger = this.#open.get(key);
-    stranger?.timer.cancel();
+  #close(key: string): void {
+    this.#open.get(key)?.socket.destroy();
     this.#open.delete(key);
-    return stranger?.socket;
+  }
+
+  #schedule(): void {
+    if (this.#timer !== null) return;
+    this.#timer = this.#clock.setTimer(SWEEP_MS, () => {
+      this.#timer = null;
+      this.#sweep();
+      if (this.#open.size > 0) this.#schedule();
+    });
+  }
+
+  /** Closes those whose time is over and, if too much was sent, those that sent more than their share. */
+  #sweep(): void {
+    const sent = ({ socket, bytesBefore }: Stranger): number => socket.bytesRead - bytesBefore;
+    const total = this.#open.values().reduce((sum, stranger) => sum + sent(stranger), 0);
+    const share = total > STRANGERS_BYTES_MAX ? STRANGERS_BYTES_MAX / this.#open.size : total;
+    const nowMs = this.#clock.monotonicMs();
+    for (const [key, stranger] of this.#open)
+      if (nowMs - stranger.sinceMs >= STRANGER_MS || sent(stranger) > share) this.#close(key);
   }
 }

@@ -14,6 +14,9 @@ import { AUDIT_PAGE_MAX } from '../../../src/model/audit/api.ts';
 import { AUDIT_AGE_MS, AUDIT_BYTES, AUDIT_TEXT_MAX } from '../../../src/model/audit/record.ts';
 import { RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';
 import { WAITING_CLIENTS_MAX } from '../../../src/dns/forwarder.ts';
+import { STRANGER_MS, STRANGERS_BYTES_MAX, STRANGERS_MAX } from '../../../src/http/access/strangers.ts';
+import { EXPIRED_KEPT_MS } from '../../../src/manager/access/identity-reaper.ts';
+import { IDENTITIES_MAX, PATTERNS_MAX as IDENTITY_PATTERNS_MAX } from '../../../src/model/access/identity.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { SUBNET_PREFIX_MAX } from '../../../src/manager/allocator/network-allocation.ts';
 import {
@@ -157,6 +160,12 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'clock skew between nodes': time(backdateMs),
     'one Raft entry': `${BATCH_BYTES_MAX / 1e6} MB, ${count(BATCH_ACTIONS_MAX)} actions`,
     'an API request body': size(REQUEST_BYTES_MAX),
+    'tokens, client certificates and sign-ins': count(IDENTITIES_MAX),
+    'stack patterns of an identity': count(IDENTITY_PATTERNS_MAX),
+    'time that an expired identity stays listed': time(EXPIRED_KEPT_MS),
+    'TCP connections that have not authenticated': count(STRANGERS_MAX),
+    'time for a TCP connection to authenticate': time(STRANGER_MS),
+    'data from all such connections': size(STRANGERS_BYTES_MAX),
     'a message between nodes': size(defaultLimits.messageBytesMax),
     'idempotency keys': `${count(OUTCOMES_MAX)}, for ${time(OUTCOME_TTL_MS)}`,
     'heartbeats that the leader aims for': `${HEARTBEATS_PER_SECOND} per second`,

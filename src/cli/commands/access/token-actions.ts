@@ -25,7 +25,7 @@ import { grantText, termsOf } from './token-terms.ts';
 
 export function create(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const { name, quiet } = command.opts<{ name?: string; quiet?: boolean }>();
-  const { role, ...terms } = termsOf(command);
+  const { role, ...terms } = termsOf(command, cli.clock.nowMs());
   if (name === undefined || role === undefined)
     throw new UsageError('--name and --role are required', fullName(command), 1);
   return withApi(command, cli, async (api) => {

@@ -2,11 +2,12 @@
 import { type Authority, roles } from '../../../model/access/caller.ts';
 import type { IdentityTerms } from '../../../model/access/identity.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
-import type { SwarmdCommand } from '../../command.ts';
+import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
+import { parseTime } from '../../flags/time.ts';
 import { FlagReader, unwrap } from '../../flags/values.ts';
 
 /** Omits what was not given, since an older daemon rejects these parameters. */
-export function termsOf(command: SwarmdCommand): Partial<IdentityTerms> {
+export function termsOf(command: SwarmdCommand, nowMs: number): Partial<IdentityTerms> {
   const flags = new FlagReader(command.opts());
   const role = flags.oneOf('role', roles);
   const stacks = flags.list('stack').flatMap((patterns) => patterns.split(','));
@@ -14,10 +15,16 @@ export function termsOf(command: SwarmdCommand): Partial<IdentityTerms> {
   return {
     ...(role === undefined ? {} : { role }),
     ...(stacks.length === 0 ? {} : { stacks }),
-    ...(expires === undefined
-      ? {}
-      : { ttlMs: Math.ceil(unwrap('expires', parseDurationMs(expires, 'with days'))) }),
+    ...(expires === undefined ? {} : { ttlMs: lifetimeOf(command, expires, nowMs) }),
   };
+}
+
+function lifetimeOf(command: SwarmdCommand, text: string, nowMs: number): number {
+  const ttlMs = /^\d{4}-/.test(text)
+    ? parseTime(command, '--expires', text, nowMs) - nowMs
+    : unwrap('expires', parseDurationMs(text, 'with days'));
+  if (ttlMs < 1_000) throw new UsageError('--expires must be at least a second from now', fullName(command));
+  return Math.ceil(ttlMs);
 }
 
 /** As in "grants the role deployer in shop until 2026-03-01T14:05:00.000Z". */

@@ -15,7 +15,7 @@ export function withTermsFlags(
   return command
     .oneOf('--role <role>', role, roles)
     .list(`--stack ${stacks}`, 'stacks that a viewer or deployer reaches, such as shop or "team-*"')
-    .value('--expires <duration>', `time until it expires, such as 12h or 30d (default: ${lifetime})`);
+    .value('--expires <when>', `when it expires, such as 12h, 30d or 2027-01-31 (default: ${lifetime})`);
 }
 
 export function registerToken(program: SwarmdCommand, run: Run): void {

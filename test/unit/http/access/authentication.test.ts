@@ -8,11 +8,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, it } from 'node:test';
+import { connect as connectTls } from 'node:tls';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { tokenProxy } from '../../../../src/cli/commands/image/token-proxy.ts';
-import { STRANGER_MS, STRANGERS_MAX, Strangers } from '../../../../src/http/access/strangers.ts';
+import {
+  STRANGER_MS,
+  STRANGERS_BYTES_MAX,
+  STRANGERS_MAX,
+  Strangers,
+} from '../../../../src/http/access/strangers.ts';
 import { askEngine, connectApi, type Transport } from '../../../../src/http/client.ts';
 import { EventFeed } from '../../../../src/http/docker/event-feed.ts';
 import { HttpServer, type HttpServerOptions } from '../../../../src/http/server.ts';
@@ -278,7 +284,13 @@ it('connections that do not authenticate are bounded in number and time', () => 
   const strangers = new Strangers(clock);
   const closed: number[] = [];
   const socketAt = (remotePort: number) =>
-    ({ remoteAddress: 'a', localAddress: 'b', remotePort, destroy: () => closed.push(remotePort) }) as never;
+    ({
+      remoteAddress: 'a',
+      localAddress: 'b',
+      remotePort,
+      bytesRead: 0,
+      destroy: () => closed.push(remotePort),
+    }) as never;
   for (let port = 0; port <= STRANGERS_MAX; port++) strangers.add(socketAt(port));
   assert.deepEqual(closed, [0]);
   strangers.admit(socketAt(7));
@@ -286,16 +298,21 @@ it('connections that do not authenticate are bounded in number and time', () => 
   assert.deepEqual([closed.length, closed.includes(7)], [STRANGERS_MAX, false]);
 });
 
-it('silent connections make room for a client', async () => {
+it('connections that hold unfinished headers are closed long before their time is over', async () => {
   const host = await listenTls();
   const port = Number(host.split(':')[2]);
-  const silent = Array.from({ length: STRANGERS_MAX }, () =>
-    connect(port, '127.0.0.1')
+  const head = `GET / HTTP/1.1\r\nX: ${'x'.repeat(1_000_000)}`;
+  const holders = Array.from({ length: Math.ceil(STRANGERS_BYTES_MAX / head.length) + 1 }, () =>
+    connectTls({ host: '127.0.0.1', port, ca })
       .on('error', () => {})
       .resume(),
   );
-  cleanups.push(() => silent.map((socket) => socket.destroy()));
-  await Promise.all(silent.map((socket) => once(socket, 'connect')));
+  cleanups.push(() => holders.map((socket) => socket.destroy()));
+  const silent = connect(port, '127.0.0.1').resume();
+  cleanups.push(() => silent.destroy());
+  await once(silent, 'connect');
+  for (const socket of holders) socket.write(head);
+  await waitFor('one to be closed', () => holders.some((socket) => socket.destroyed), { timeoutMs: 30_000 });
   assert.equal(await whoami(host, { ca }, await c.token('ci')), 'ci admin token');
-  await waitFor('the oldest to be closed', () => silent.some((socket) => socket.destroyed));
+  assert.equal(silent.destroyed, false);
 });
