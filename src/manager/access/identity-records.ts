@@ -5,7 +5,7 @@
 import { hash as digestOf, timingSafeEqual } from 'node:crypto';
 import { SwarmdError } from '../../base/errors.ts';
 import { type Random, randomBase36 } from '../../base/random.ts';
-import { type Authority, type Caller, roles } from '../../model/access/caller.ts';
+import { type Authority, type Caller, roles, stackPatternProblem } from '../../model/access/caller.ts';
 import {
   type Credential,
   IDENTITIES_MAX,
@@ -80,10 +80,8 @@ export function checkedAuthority({ role, stacks = [] }: IdentityTerms): Authorit
     throw invalid(`an ${role} reaches all stacks; only a viewer or a deployer can have stack patterns`);
   if (stacks.length > PATTERNS_MAX) throw invalid(`an identity has at most ${PATTERNS_MAX} stack patterns`);
   for (const pattern of stacks as readonly unknown[]) {
-    if (typeof pattern === 'string' && /^[\w.*-]{1,64}$/.test(pattern)) continue;
-    throw invalid(
-      `invalid stack pattern ${JSON.stringify(pattern)}: use up to 64 letters, digits and "_.-", and * for any text`,
-    );
+    const problem = stackPatternProblem(pattern);
+    if (problem !== null) throw invalid(problem);
   }
   return { role, stacks: [...new Set(stacks)] };
 }

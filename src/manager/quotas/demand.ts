@@ -1,7 +1,7 @@
 /**
  * What a service counts against a quota.
- * Invariant: it covers what the managers may run for the service without another admitted change, except for the surge
- * of replacements, tasks that are stopping, and the tasks of a global service on nodes that become eligible later.
+ * Invariant: it covers the service's spec, its existing tasks and an automatic rollback, but not the surge of
+ * replacements or tasks that are stopping.
  */
 import type { QuotaAmounts } from '../../model/access/quota.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';

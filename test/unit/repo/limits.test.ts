@@ -98,6 +98,15 @@ import { LISTEN_WAIT_MS } from '../../../src/worker/tasks/listening-sockets.ts';
 import { MEASURED_TASKS_MAX } from '../../../src/worker/tasks/stats.ts';
 import { SHARES_MAX } from '../../../src/model/placement/sharing.ts';
 import { DEPENDENCIES_MAX, REMOVAL_WAIT_MS } from '../../../src/model/stack/dependencies.ts';
+import {
+  MESSAGE_EVENTS_MAX,
+  QUEUE_MESSAGES_MAX,
+  RETRY_FOR_MS,
+} from '../../../src/manager/webhooks/core/queue.ts';
+import { ATTEMPT_TIMEOUT_MS } from '../../../src/manager/webhooks/post.ts';
+import { GATHER_MS, RETRY_MAX_MS } from '../../../src/manager/webhooks/sender.ts';
+import { QUOTAS_MAX } from '../../../src/model/access/quota.ts';
+import { WEBHOOKS_MAX } from '../../../src/model/history/webhook.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -209,6 +218,12 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'a file read from a commit': size(FILE_BYTES_MAX),
     'loading a commit': `${time(git.loadMs)}, ${size(git.loadHeapBytes)} of heap, a stack of ${size(git.definitionBytes)}`,
     'rolled-back digests of a service': count(REJECTED_DIGESTS_MAX),
+    quotas: count(QUOTAS_MAX),
+    webhooks: count(WEBHOOKS_MAX),
+    "alerts that share a webhook's message": `within ${time(GATHER_MS)}, ${MESSAGE_EVENTS_MAX} listed`,
+    'messages that wait for a webhook': count(QUEUE_MESSAGES_MAX),
+    'an attempt to deliver a message': time(ATTEMPT_TIMEOUT_MS),
+    'retries of a message': `for ${time(RETRY_FOR_MS)}, at most ${time(RETRY_MAX_MS)} apart`,
     'automatically assigned published ports': `${DYNAMIC_PORT_FIRST}-${DYNAMIC_PORT_LAST}`,
     'ports of process tasks': `${PROCESS_PORT_FIRST}-${PROCESS_PORT_LAST}`,
     'log of a process task, per stream': `${size(PROCESS_LOG_BYTES_MAX)} to ${size(2 * PROCESS_LOG_BYTES_MAX)}`,
