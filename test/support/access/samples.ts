@@ -35,6 +35,8 @@ function methodParams({ stack, nodeId, taskId }: Subject): Readonly<Record<ApiMe
     info: {},
     whoami: {},
     'audit.list': {},
+    'event.list': { sinceMs: 0 },
+    'event.timeline': { ref: nodeId },
 
     'identity.list': {},
     'identity.create': { name: '', role: 'viewer' },

@@ -31,6 +31,7 @@ describe("swarmd's own API: its description", () => {
     assert.equal(document.openapi, '3.1.0');
     const own = [
       'info',
+      'whoami',
       'node.init',
       'node.join',
       'node.leave',
