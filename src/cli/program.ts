@@ -20,6 +20,7 @@ import { registerServiceExplain, registerTask, registerWhatIf } from './commands
 import { registerGrant } from './commands/access/grant.ts';
 import { registerEvents } from './commands/history/events.ts';
 import { registerTimeline } from './commands/history/timeline.ts';
+import { registerDiff } from './commands/history/diff.ts';
 import { registerImage } from './commands/image/image.ts';
 import { registerInstall } from './commands/install.ts';
 import { registerAttach, registerExec, registerPortForward } from './commands/exec.ts';
@@ -127,6 +128,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerWebhook(program, run);
   registerEvents(program, run);
   registerTimeline(program, run);
+  registerDiff(program, run);
   registerWhatIf(program, run);
   registerDashboard(program, run);
   registerSnapshot(program, run);

@@ -127,6 +127,8 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   certificateLifeMs: { flag: 'cert-expiry' },
   auditMaxAgeMs: { flag: 'audit-max-age' },
   auditMaxBytes: { flag: 'audit-max-size' },
+  historyMaxAgeMs: { flag: 'history-max-age' },
+  historyMaxBytes: { flag: 'history-max-size' },
   defaultAddressPool: { flag: 'default-addr-pool' },
   subnetSize: { flag: 'default-addr-pool-mask-length' },
   subnet: { flag: 'subnet' },

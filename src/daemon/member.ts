@@ -4,7 +4,6 @@
  * Invariant: a member whose log can no longer be written reports that once, and never serves a state that may not be
  * durable.
  */
-import { rm } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../base/clock.ts';
@@ -22,6 +21,7 @@ import { CONSENSUS_PORT, type NodeExamination } from '../model/doctor.ts';
 import { READ_METHOD } from '../model/images/messages.ts';
 import type { MetricValues } from '../model/metrics.ts';
 import type { ManagerPeer } from '../model/session/messages.ts';
+import { Sealer } from '../raft/storage/encryption.ts';
 import type { RaftNodeEvents } from '../raft/types.ts';
 import { defaultPort, formatAddress, parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
@@ -42,7 +42,7 @@ import { ChangeQueue } from './identity/change-queue.ts';
 import { IdentityStore } from './identity/identity-store.ts';
 import { RootTrust } from './identity/root-trust.ts';
 import { withIdentityCalls } from './identity/duplicates.ts';
-import { type Credentials, removeIdentity } from './identity/identity.ts';
+import { type Credentials, removeIdentity, removeManagerData } from './identity/identity.ts';
 import { logKeysOf, UNLOCKED } from './identity/key-file.ts';
 import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
 import { memberImages, withImageCalls } from './member-images.ts';
@@ -98,6 +98,7 @@ export class Member {
   readonly #autolock: Autolock;
   readonly #trust: RootTrust;
   readonly #changes = new ChangeQueue();
+  readonly #historyCipher = new Sealer();
   #managers: readonly ManagerPeer[] = [];
   #server: RpcServer | null = null;
   #manager: Manager | null = null;
@@ -151,7 +152,11 @@ export class Member {
     this.#autolock = new Autolock({
       ...shared,
       manager: () => this.#manager,
-      setLogKeys: (keys) => this.#consensus?.setKeys(keys),
+      setLogKeys: (keys) => {
+        this.#consensus?.setKeys(keys);
+        this.#historyCipher.setKeys(keys);
+        void this.#manager?.history?.reseal();
+      },
     });
     this.#trust = new RootTrust({
       ...shared,
@@ -257,6 +262,7 @@ export class Member {
   async #startManager(start: Membership['start']): Promise<void> {
     const { raftId, nodeId } = this.#stored.identity;
     const self = { id: raftId, nodeId, address: this.advertised, voter: true };
+    this.#historyCipher.setKeys(logKeysOf(this.#stored.lock));
     this.#manager = await Manager.open(
       { dataDir: this.#options.dataDir, self, start },
       {
@@ -267,6 +273,7 @@ export class Member {
         onFatal: (error) => this.#dependencies.onFatal(error),
         openRaft: (raftOptions, events) => this.#openConsensus(raftOptions, events),
         repositories: await GitRepositories.open({ directory: join(this.#options.dataDir, 'git') }),
+        historyCipher: this.#historyCipher,
         onBlocked: (nodeIds) => this.#consensus?.block(nodeIds),
       },
     );
@@ -335,7 +342,7 @@ export class Member {
 
   async #promote(raftId: number): Promise<void> {
     // A log left from an earlier time as a manager belongs to another Raft member.
-    await rm(join(this.#options.dataDir, 'raft'), { recursive: true, force: true });
+    await removeManagerData(this.#options.dataDir);
     await this.#stored.save({
       identity: { ...this.#stored.identity, role: 'manager', raftId, raftStart: 'join' },
     });
@@ -357,7 +364,7 @@ export class Member {
       identity: { ...this.#stored.identity, role: 'worker', raftId: 0, managers },
       lock: UNLOCKED,
     });
-    await rm(join(this.#options.dataDir, 'raft'), { recursive: true, force: true });
+    await removeManagerData(this.#options.dataDir);
   }
 
   /** A manager's worker tries its own manager first, which knows the leader. */

@@ -33,6 +33,8 @@ import type { NodeApiContext } from './api/context.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import type { Repositories } from './follow/repositories.ts';
+import { type AssemblyDependencies, openHistory } from './history/assembly.ts';
+import type { History } from './history/history.ts';
 import { BlockedNodes, translateLeaderError, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
 import { callLarge } from './large-calls.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
@@ -70,7 +72,7 @@ export type OpenRaft = (
   dependencies: RaftNodeDependencies,
 ) => Promise<RaftNode>;
 
-export interface ManagerDependencies {
+export interface ManagerDependencies extends Pick<AssemblyDependencies, 'historyCipher'> {
   readonly pool: Pick<ConnectionPool, 'get' | 'notify'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -101,6 +103,7 @@ export class Manager {
   /** Task logs and channels. */
   readonly tasks: TaskAccess;
   readonly metrics: ManagerMetrics;
+  history: History | undefined;
   readonly identities: IdentityVerifier;
   readonly #options: ManagerOptions;
   readonly #dependencies: ManagerDependencies;
@@ -167,7 +170,13 @@ export class Manager {
   /** Opens the log and starts Raft. Throws LOCKED, CORRUPT or RESOURCE_EXHAUSTED about the data directory. */
   static async open(options: ManagerOptions, dependencies: ManagerDependencies): Promise<Manager> {
     const manager = new Manager(options, dependencies);
-    await manager.#open();
+    const members = () => manager.#raft.status().members;
+    manager.history = await openHistory(options, dependencies, manager.stateMachine, members);
+    await manager.#open().catch(async (error: unknown) => {
+      await manager.history?.stop();
+      throw error;
+    });
+    void manager.history?.startWhen(manager.untilCurrent());
     return manager;
   }
 
@@ -318,6 +327,7 @@ export class Manager {
       calls: this.#calls,
       relay: this.#relay,
       tasks: this.tasks,
+      history: this.history,
       raft: this.#raft,
       api: () => this.#apiContext(),
       announcement: () => this.#announcement(),
@@ -382,6 +392,7 @@ export class Manager {
     await this.#leadership?.stop();
     this.#leadership = null;
     await this.#raft.stop();
+    await this.history?.stop();
   }
 
   #onStatus(): void {
@@ -452,6 +463,8 @@ export class Manager {
       removeMember: (raftId, signal) => this.#raft.removeMember(raftId, signal),
       transferLeadership: (signal) => this.#raft.transferLeadership(null, signal),
       leaving: this.#leaving,
+      events: this.history,
+      history: this.history,
       withLocks: (claims, run) => this.#writes.run(claims, run),
       withoutPlanning: (run) => this.#leadership?.stacks.withoutPlanning(run) ?? run(),
       connectionOf: (nodeId) => this.#leadership?.dispatcher.connectionOf(nodeId) ?? null,

@@ -19,6 +19,8 @@ import type { DispatcherServer } from './dispatcher/server.ts';
 import type { BlockedNodes } from './membership/errors.ts';
 import { admitNode, parseJoinRequest, renewCertificate } from './membership/join.ts';
 import { type ForwardedCall, LARGE_CALL_METHOD, serveLarge } from './large-calls.ts';
+import { historyHandlers } from './history/assembly.ts';
+import type { History } from './history/history.ts';
 import { type ImageCallDependencies, imageCalls } from './images/calls.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './membership/node-claims.ts';
@@ -38,6 +40,7 @@ export interface RpcDependencies {
   readonly calls: LeaderForwarder;
   readonly relay: SessionRelay;
   readonly tasks: TaskAccess;
+  readonly history?: History | undefined;
   readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void } & ImageCallDependencies['raft'];
   api(): NodeApiContext;
   announcement(): AnnouncementContext;
@@ -72,8 +75,10 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
     if (method === LIVENESS_METHOD) return dispatcher.alive(params, context);
     throw new SwarmdError('NOT_FOUND', `there is no session method ${method}`);
   };
+  const history = historyHandlers(manager.history, requireManager);
   return {
     calls: {
+      ...history.calls,
       ...imageCalls(manager),
       ...auditCalls(manager),
       'api.call': (params, context) => {
@@ -152,6 +157,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       },
     },
     streams: {
+      ...history.streams,
       'dispatcher.session': async (params, stream, context) => {
         manager.blocked.rejectIfBlocked(context.connection.peer);
         if (!(await manager.relay.relay(params, stream, context)))

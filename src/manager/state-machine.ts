@@ -52,6 +52,8 @@ export class StoreStateMachine {
   removedBytes = 0;
   /** The leader's wall-clock timestamp on the last applied entry; null before the first. */
   lastEntryAt: number | null = null;
+  /** Called when Raft takes a snapshot, after which it may drop the entries applied so far. */
+  onSnapshot: (() => void) | null = null;
   readonly #log: Logger;
   readonly #listeners = new Set<ChangeListener>();
   /** The highest feature level seen in an entry. */
@@ -93,6 +95,7 @@ export class StoreStateMachine {
 
   snapshot(): Iterable<Uint8Array> {
     this.#requireSupportedLevel();
+    this.onSnapshot?.();
     return checkpointPieces(this.store.contents());
   }
 

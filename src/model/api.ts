@@ -11,6 +11,8 @@ import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './o
 import type { ScalingCondition, ServiceConditions, TaskView } from './status/conditions.ts';
 import type { ClusterExamination, NodeExamination } from './doctor.ts';
 import type { GrantMethods } from './access/grant.ts';
+import type { AtTime } from './history/at-time.ts';
+import type { PastMethods } from './history/past.ts';
 import type { ImageMethods } from './images/objects.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './forecast.ts';
 import type { EventMethods } from './history/event-api.ts';
@@ -226,6 +228,7 @@ export interface EnterParams {
 
 export interface ApiMethods
   extends AuditMethods,
+    PastMethods,
     JoinTokenMethods,
     IdentityMethods,
     EventMethods,
@@ -255,7 +258,7 @@ export interface ApiMethods
   /** This manager's state, including at least every acknowledged change. `state` is base64. */
   'cluster.snapshot': { params: Record<never, never>; result: ClusterSnapshot };
 
-  'cluster.inspect': { params: Record<never, never>; result: ClusterView };
+  'cluster.inspect': { params: AtTime; result: ClusterView };
   /** Everything but the address pool may be changed. */
   'cluster.update': { params: { version: number; spec: ClusterSpec } & Keyed; result: ClusterView };
   'cluster.tokens': {
@@ -286,8 +289,8 @@ export interface ApiMethods
     };
   };
 
-  'node.list': { params: Record<never, never>; result: NodeView[] };
-  'node.inspect': { params: { ref: string }; result: NodeView };
+  'node.list': { params: AtTime; result: NodeView[] };
+  'node.inspect': { params: { ref: string } & AtTime; result: NodeView };
   'node.update': { params: { ref: string; version: number; spec: NodeSpec } & Keyed; result: NodeView };
   'node.remove': { params: { ref: string; force: boolean } & Keyed; result: RemovedNode | null };
 
@@ -298,8 +301,8 @@ export interface ApiMethods
   };
 
   'service.create': { params: { spec: ServiceSpec } & WithRegistryAuth & Keyed; result: ServiceView };
-  'service.list': { params: { stack: string | null }; result: ServiceView[] };
-  'service.inspect': { params: { ref: string }; result: ServiceView };
+  'service.list': { params: { stack: string | null } & AtTime; result: ServiceView[] };
+  'service.inspect': { params: { ref: string } & AtTime; result: ServiceView };
   'service.update': {
     params: { ref: string; version: number; spec: ServiceSpec } & WithRegistryAuth & Keyed;
     result: ServiceView;
@@ -326,17 +329,17 @@ export interface ApiMethods
 
   /** `service` and `node` are refs. Null matches all. */
   'task.list': {
-    params: { service: string | null; node: string | null; stack: string | null };
+    params: { service: string | null; node: string | null; stack: string | null } & AtTime;
     result: TaskView[];
   };
-  'task.inspect': { params: { ref: string }; result: TaskView };
+  'task.inspect': { params: { ref: string } & AtTime; result: TaskView };
   'task.explain': { params: { ref: string }; result: TaskPlacementExplanation };
   /** The resource usage of a service's running tasks, of one task, or of all tasks (null). */
   'task.stats': { params: { service: string | null }; result: TaskStatsView };
 
   'network.create': { params: { spec: NetworkSpec } & Keyed; result: Network };
-  'network.list': { params: { stack: string | null }; result: Network[] };
-  'network.inspect': { params: { ref: string }; result: Network };
+  'network.list': { params: { stack: string | null } & AtTime; result: Network[] };
+  'network.inspect': { params: { ref: string } & AtTime; result: Network };
   'network.remove': { params: { ref: string } & Keyed; result: null };
   /** Attaches a standalone container (by id) on `node` (a ref) to an attachable network. */
   'network.connect': {

@@ -321,4 +321,7 @@ export interface ClusterSpec extends DockerEcho {
   /** Limits of the audit log; 90 days and 16 MiB by default. */
   readonly auditMaxAgeMs?: number;
   readonly auditMaxBytes?: number;
+  /** How long each manager keeps its history, and how much disk space that may take. Defaults: 7 days and 1 GiB. */
+  readonly historyMaxAgeMs?: number;
+  readonly historyMaxBytes?: number;
 }

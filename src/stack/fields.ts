@@ -41,6 +41,11 @@ export function serviceFields(before: ServiceSpec, after: ServiceSpec): FieldCha
   return differences(before, after, []).filter(({ path }) => path[1] !== STACK_IMAGE_LABEL);
 }
 
+/** The changed settings of any other object. */
+export function changedFields(before: object, after: object): FieldChange[] {
+  return differences(before, after, []);
+}
+
 type Members = Readonly<Record<string, unknown>>;
 
 /** The members of an object, or the items of a list by their names; null for any other value. */

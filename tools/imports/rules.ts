@@ -57,6 +57,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/quotas/**',
       'manager/webhooks/**',
       'manager/stacks/**',
+      'manager/history/**',
       'manager/follow/**',
       'manager/audit/**',
       'manager/events/**',

@@ -49,7 +49,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     const user = flags.text('default-process-user');
     if (Object.keys(settings).length === 0 && user === undefined) {
       throw new UsageError(
-        'nothing to change; specify --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user, --audit-max-age, --audit-max-size or --autolock',
+        'nothing to change; specify --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user, --audit-max-age, --audit-max-size, --history-max-age, --history-max-size or --autolock',
         fullName(self),
         1,
       );

@@ -41,8 +41,8 @@ export class FlagReader {
     return text === undefined ? undefined : unwrap(flag, parse(text));
   }
 
-  durationMs(flag: string): number | undefined {
-    const value = this.#parsed(flag, parseDurationMs);
+  durationMs(flag: string, units?: 'with days'): number | undefined {
+    const value = this.#parsed(flag, (text) => parseDurationMs(text, units));
     if (value !== undefined && value < 0) throw new UsageError(`--${flag} must not be negative`);
     return value;
   }

@@ -181,6 +181,8 @@ function taskPorts(task: Task): string {
 export function nodeRow(node: NodeView, selfId: string): Row {
   const id = node.id;
   const { managerStatus } = node;
+  // The history does not have who led or could be reached.
+  const unrecorded = node.manager === undefined ? '' : 'Manager';
   return {
     ID: id,
     Self: id === selfId,
@@ -189,7 +191,7 @@ export function nodeRow(node: NodeView, selfId: string): Row {
     Availability: titled(node.spec.availability),
     ManagerStatus:
       managerStatus === undefined
-        ? ''
+        ? unrecorded
         : managerStatus.leader
           ? 'Leader'
           : managerStatus.reachable

@@ -110,7 +110,12 @@ function fieldText({ path, old, new: next, masked }: FieldChange): string {
   return (short[0] === short[1] ? texts(false) : short).join(' -> ');
 }
 
-function keyText(kind: ObjectChange['kind'], { path }: FieldChange): string {
+/** A change of a deployment, or one between two times. */
+interface ShownChange extends Pick<ObjectChange, 'name' | 'action' | 'fields'> {
+  readonly kind: string;
+}
+
+function keyText(kind: string, { path }: FieldChange): string {
   return kind === 'service' ? composePath(path) : path.join('.');
 }
 
@@ -128,6 +133,19 @@ const MARKS = {
   keep: ['=', 'yellow'],
 } as const;
 
+/** A marked line for the object, and under it one for each field, and `note` unless it is empty. */
+export function changeLines(
+  cli: CliEnv,
+  { kind, name, action, fields }: ShownChange,
+  note: string,
+): string[] {
+  const [mark, style] = MARKS[action];
+  const details = fields.map((field) => `${keyText(kind, field)}: ${fieldText(field)}`).toSorted();
+  if (note !== '') details.push(note);
+  const heading = styled(cli, style, escapeValue(`${mark} ${kind} ${name}`));
+  return [heading, ...details.map((line) => `    ${escapeValue(line)}`)];
+}
+
 /** Prints each changed object with its old and new values and the tasks that restart, and then the totals. */
 export function printDiff(cli: CliEnv, plan: StackChanges): void {
   const lines: string[] = [];
@@ -136,13 +154,8 @@ export function printDiff(cli: CliEnv, plan: StackChanges): void {
   const isShown = ({ action, fields, restarts = [] }: ObjectChange): boolean =>
     action !== 'keep' || fields.length + restarts.length > 0;
   for (const change of inDeployOrder(plan.changes, isShown)) {
-    const { kind, name, action, fields } = change;
-    if (action !== 'keep') counts[action]++;
-    const [mark, style] = MARKS[action];
-    const details = fields.map((field) => `${keyText(kind, field)}: ${fieldText(field)}`).toSorted();
-    if (kind === 'service') details.push(restartsText(change));
-    lines.push(styled(cli, style, escapeValue(`${mark} ${kind} ${name}`)));
-    for (const line of details) if (line !== '') lines.push(`    ${escapeValue(line)}`);
+    if (change.action !== 'keep') counts[change.action]++;
+    lines.push(...changeLines(cli, change, change.kind === 'service' ? restartsText(change) : ''));
   }
   lines.push(
     hasChanges(plan)
@@ -152,11 +165,14 @@ export function printDiff(cli: CliEnv, plan: StackChanges): void {
   printRaw(cli, `${lines.join('\n')}\n`);
 }
 
-/** The plan for `--format json`: each field also has its compose key. */
-export function withComposeKeys(plan: StackChanges): unknown {
-  const changes = plan.changes.map((change) => ({
+/** A change for `--format json`: each field also has its compose key. */
+export function withKeys(change: ShownChange): unknown {
+  return {
     ...change,
     fields: change.fields.map((field) => ({ key: keyText(change.kind, field), ...field })),
-  }));
-  return { ...plan, changes };
+  };
+}
+
+export function withComposeKeys(plan: StackChanges): unknown {
+  return { ...plan, changes: plan.changes.map(withKeys) };
 }

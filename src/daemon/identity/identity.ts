@@ -157,9 +157,15 @@ export async function writeIdentity(
 
 /** Removes the identity and all cluster data from the data directory. The daemon's own options stay. */
 export async function removeIdentity(dataDir: string): Promise<void> {
-  for (const name of [files.identity, files.key, files.certificate, files.root, 'raft', 'worker', 'tasks']) {
+  for (const name of [files.identity, files.key, files.certificate, files.root, 'worker', 'tasks']) {
     await rm(join(dataDir, name), { recursive: true, force: true });
   }
+  await removeManagerData(dataDir);
+}
+
+/** Removes the Raft log and the history. */
+export async function removeManagerData(dataDir: string): Promise<void> {
+  for (const name of ['raft', 'history']) await rm(join(dataDir, name), { recursive: true, force: true });
 }
 
 async function writeDurably(path: string, text: string, mode: number): Promise<void> {

@@ -197,6 +197,8 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
       lines: story.lines.map((line) => ({ ...line, message: sight.redact(line.message) })),
     }),
   },
+  // It also goes by `context.caller` itself, because it compares two states.
+  'history.diff': { params: inScope },
 
   'task.list': {
     params: (sight, params) => ownService(sight, inScope(sight, params)),

@@ -8,6 +8,7 @@ import type { RpcConnection } from '../../rpc/types.ts';
 import type { Repositories } from '../follow/repositories.ts';
 import type { DraftStore } from '../forecast/forecast.ts';
 import type { EventLog } from '../history/event-log.ts';
+import type { History } from '../history/history.ts';
 import type { Claims } from '../keyed-lock.ts';
 import type { PendingRemovals } from '../membership/pending-removals.ts';
 import type { Proposer } from '../state/actions.ts';
@@ -49,6 +50,10 @@ export interface NodeApiContext extends FollowContext {
   raftStatus(): RaftStatus;
   /** The events that this manager has recorded. Absent in the simulator. */
   readonly events?: EventLog | undefined;
+  /** This manager's past states. Absent in the simulator. */
+  readonly history?: Pick<History, 'viewAt'> | undefined;
+  /** Set if `view` and `nowMs` are those of a past time, for which `raftStatus` does not hold. */
+  readonly isPast?: true;
   /** Removes a manager from the Raft cluster; resolves once that is committed. */
   removeMember(raftId: number, signal: AbortSignal): Promise<void>;
   /** Transfers leadership to another manager. */

@@ -10,6 +10,7 @@ import { grantMethods } from '../access/grants.ts';
 import { withAdmission } from '../admission/admission.ts';
 import { withAudit } from '../audit/changes.ts';
 import { listAudit } from '../audit/list.ts';
+import { contextAt, diffHistory } from '../history/methods.ts';
 import { inspectImage, listImages } from '../images/records.ts';
 import type { Claims } from '../keyed-lock.ts';
 import { joinTokenMethods } from '../membership/join-tokens.ts';
@@ -115,6 +116,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   ...grantMethods,
   'event.list': listEvents,
   'event.timeline': timelineOf,
+  'history.diff': diffHistory,
   'task.list': (context, params) => listTasks(context.view, params),
   'task.inspect': (context, { ref }) => inspectTask(context.view, ref),
   'task.explain': explainTaskOf,
@@ -158,6 +160,7 @@ export function isLeaderMethod(name: string): name is LeaderMethod {
  */
 export function isRead(name: LeaderMethod): boolean {
   return /\.(?:list|inspect|timeline)$|^stack\.(?:plan|history|revision)$/.test(name);
+  return /\.(?:list|inspect)$|^stack\.(?:plan|history|revision)$|^history\.diff$/.test(name);
 }
 
 /** Whether the parameters or the result of a forwarded call can exceed the size of an RPC message. */
@@ -180,8 +183,9 @@ export async function runMethod(
   signal: AbortSignal,
 ): Promise<unknown> {
   authorize(context.caller, name);
-  const { once, ...parsed } = parseParams(name, params) as Readonly<Record<string, unknown>>;
-  const run = keyedRun(withAdmission(withAudit(context, name)), name, parsed, idempotencyKey(once), signal);
+  const { once, at, ...parsed } = parseParams(name, params) as Readonly<Record<string, unknown>>;
+  const timed = typeof at === 'number' ? await contextAt(context, at, signal) : context;
+  const run = keyedRun(withAdmission(withAudit(timed, name)), name, parsed, idempotencyKey(once), signal);
   const claims = claimsOf(name, parsed);
   if (claims === null) return await run();
   return await context.withLocks(claims, async () => {

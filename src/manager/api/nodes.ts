@@ -23,12 +23,14 @@ import { required } from './services.ts';
 import { abandonedData } from './volume-views.ts';
 
 export function listNodes(context: NodeApiContext): NodeView[] {
+  if (context.isPast) return [...context.view.all('node')];
   const status = context.raftStatus();
   return [...context.view.all('node')].map((node) => nodeView(node, status));
 }
 
 export function inspectNode(context: NodeApiContext, ref: string): NodeView {
-  return nodeView(findNode(context.view, ref), context.raftStatus());
+  const node = findNode(context.view, ref);
+  return context.isPast ? node : nodeView(node, context.raftStatus());
 }
 
 export async function updateNode(

@@ -67,6 +67,14 @@ export const features: readonly Feature[] = [
       (action.object.spec.auditMaxAgeMs ?? action.object.spec.auditMaxBytes) !== undefined,
   },
   {
+    name: 'a limit of the history',
+    level: 4,
+    isUsedBy: (action) =>
+      'object' in action &&
+      action.table === 'cluster' &&
+      (action.object.spec.historyMaxAgeMs ?? action.object.spec.historyMaxBytes) !== undefined,
+  },
+  {
     name: 'a default user for process tasks',
     level: 2,
     isUsedBy: (action) =>

@@ -56,6 +56,7 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
 
   'event.list': ['viewer', 'read'],
   'event.timeline': ['viewer', 'read'],
+  'history.diff': ['viewer', 'read'],
 
   'task.list': ['viewer', 'read'],
   'task.inspect': ['viewer', 'read'],

@@ -1,4 +1,5 @@
 /** The API methods of stacks. */
+import type { AtTime } from '../history/at-time.ts';
 import type { SourceView } from '../follow/source.ts';
 import type { StackDefinition, StackObjectKind, StackPackage } from './definition.ts';
 import type { RevisionCause, Stack, StackRevision } from './objects.ts';
@@ -84,8 +85,8 @@ export interface StackMethods {
     };
     result: StackChanges;
   };
-  'stack.list': { params: Record<never, never>; result: StackView[] };
-  'stack.inspect': { params: { stack: string }; result: StackView };
+  'stack.list': { params: AtTime; result: StackView[] };
+  'stack.inspect': { params: { stack: string } & AtTime; result: StackView };
   /** Oldest first. */
   'stack.history': { params: { stack: string }; result: RevisionSummary[] };
   'stack.revision': { params: { stack: string; revision: number }; result: StackRevision };

@@ -21,6 +21,7 @@ import {
 import { quotaShapes } from './methods/quota.ts';
 import { webhookShapes } from './methods/webhook.ts';
 import { grantShapes } from './methods/grant.ts';
+import { at, pastShapes } from './methods/past.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import { sourceSpecSchema } from './source.ts';
 import { stackDefinitionSchema } from './stack.ts';
@@ -141,7 +142,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: { nodes: array('Nodes to examine besides the leader; empty for all, up to a limit.') },
   },
   'cluster.snapshot': { summary: 'Returns the whole state, including secrets.', parameters: {} },
-  'cluster.inspect': { summary: 'Returns the cluster.', parameters: {}, returns: 'ClusterSpec' },
+  'cluster.inspect': { summary: 'Returns the cluster.', parameters: { at }, returns: 'ClusterSpec' },
   'cluster.update': {
     summary: 'Updates the cluster settings, except for the address pool.',
     parameters: { version, spec: spec('ClusterSpec'), once },
@@ -174,8 +175,8 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   },
   ...joinTokenShapes,
   ...identityShapes(once),
-  'node.list': { summary: 'Lists nodes.', parameters: {}, returns: ['NodeSpec'] },
-  'node.inspect': { summary: 'Returns a node.', parameters: { ref }, returns: 'NodeSpec' },
+  'node.list': { summary: 'Lists nodes.', parameters: { at }, returns: ['NodeSpec'] },
+  'node.inspect': { summary: 'Returns a node.', parameters: { ref, at }, returns: 'NodeSpec' },
   'node.update': {
     summary: 'Updates the labels, role or availability of a node.',
     parameters: { ref, version, spec: spec('NodeSpec'), once },
@@ -191,8 +192,8 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: { spec: spec('ServiceSpec'), registryAuth, once },
     returns: 'ServiceSpec',
   },
-  'service.list': { summary: 'Lists services.', parameters: { stack }, returns: ['ServiceSpec'] },
-  'service.inspect': { summary: 'Returns a service.', parameters: { ref }, returns: 'ServiceSpec' },
+  'service.list': { summary: 'Lists services.', parameters: { stack, at }, returns: ['ServiceSpec'] },
+  'service.inspect': { summary: 'Returns a service.', parameters: { ref, at }, returns: 'ServiceSpec' },
   'service.update': {
     summary: 'Updates a service and replaces its tasks according to its update settings.',
     parameters: { ref, version, spec: spec('ServiceSpec'), registryAuth, once },
@@ -254,10 +255,10 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       once,
     },
   },
-  'stack.list': { summary: 'Lists stacks.', parameters: {} },
+  'stack.list': { summary: 'Lists stacks.', parameters: { at } },
   'stack.inspect': {
     summary: 'Returns a stack with its objects, and the services that differ from its revision.',
-    parameters: { stack: stackName },
+    parameters: { stack: stackName, at },
   },
   'stack.history': {
     summary: 'Lists the revisions of a stack, oldest first.',
@@ -296,11 +297,12 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   ...quotaShapes(once),
   ...eventShapes,
   ...webhookShapes(once),
+  ...pastShapes,
   'task.list': {
     summary: 'Lists tasks.',
-    parameters: { service, node: stringOrNull('A node; null for all.'), stack },
+    parameters: { service, node: stringOrNull('A node; null for all.'), stack, at },
   },
-  'task.inspect': { summary: 'Returns a task.', parameters: { ref } },
+  'task.inspect': { summary: 'Returns a task.', parameters: { ref, at } },
   'task.explain': { summary: 'Explains why a task is on its node, or on none.', parameters: { ref } },
   'task.stats': { summary: 'Returns the resource usage of running tasks.', parameters: { service } },
   ...grantShapes(once),
@@ -309,8 +311,8 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: { spec: spec('NetworkSpec'), once },
     returns: 'NetworkSpec',
   },
-  'network.list': { summary: 'Lists networks.', parameters: { stack }, returns: ['NetworkSpec'] },
-  'network.inspect': { summary: 'Returns a network.', parameters: { ref }, returns: 'NetworkSpec' },
+  'network.list': { summary: 'Lists networks.', parameters: { stack, at }, returns: ['NetworkSpec'] },
+  'network.inspect': { summary: 'Returns a network.', parameters: { ref, at }, returns: 'NetworkSpec' },
   'network.remove': { summary: 'Removes an unused network.', parameters: { ref, once } },
   'network.connect': {
     summary: 'Connects a standalone container to an attachable network.',

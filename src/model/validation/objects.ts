@@ -1,6 +1,7 @@
 /** Schemas and validation rules for node, network, cluster, secret and config specs. Errors never quote a payload. */
 import * as z from 'zod';
 import { Buffer } from 'node:buffer';
+import { HISTORY_BYTES_MIN, HISTORY_AGE_MS_MIN } from '../history/retention.ts';
 import type { Result } from '../../base/result.ts';
 import {
   CERTIFICATE_LIFETIME_MS_MAX,
@@ -199,6 +200,8 @@ export const clusterSpecSchema = object<ClusterSpec>({
   autolock: z.boolean().optional(),
   auditMaxAgeMs: integer(AUDIT_AGE_MS.min).optional(),
   auditMaxBytes: integer(AUDIT_BYTES.min, AUDIT_BYTES.max).optional(),
+  historyMaxAgeMs: integer(HISTORY_AGE_MS_MIN).optional(),
+  historyMaxBytes: integer(HISTORY_BYTES_MIN).optional(),
 });
 
 function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {

@@ -7,6 +7,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { withApiAt, withAtFlag } from '../../connection/past.ts';
 import { retryOnConflict } from '../../connection/conflict-retry.ts';
 import { forEachRef, inspectNode } from '../../connection/lookup.ts';
 import { naturalCompare, printError, printInspect, printLine, printList } from '../../output/format.ts';
@@ -108,9 +109,8 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     .sub('ls', 'list nodes')
     .alias('list')
     .flag('--versions', "add a column with each node's swarmd version");
-  withListFlags(list).run(run, (_args, command) => {
-    const { cli } = run;
-    return withApi(command, cli, async (api) => {
+  withListFlags(withAtFlag(list)).run(run, (_args, command) =>
+    withApiAt(command, run.cli, async (api, cli) => {
       const options = command.opts<{
         filter: string[];
         format?: string;
@@ -146,8 +146,8 @@ function registerList(parent: SwarmdCommand, run: Run): void {
       printList(cli, rows, [...nodeColumns, ...extra], options);
       if (options.format === undefined && options.quiet !== true) printWarnings(cli, listed);
       return 0;
-    });
-  });
+    }),
+  );
 }
 
 /** Warnings printed below `node ls`; further ones are only counted. */
@@ -171,9 +171,8 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
     .argument('<node...>', 'names, ids or "self"')
     .value('-f, --format <format>', 'json or a template such as "{{.Status.State}}"')
     .flag('--pretty', 'print in a human-readable format');
-  withConnectionFlags(command).run(run, (refs, self) => {
-    const { cli } = run;
-    return withApi(self, cli, async (api) => {
+  withConnectionFlags(withAtFlag(command)).run(run, (refs, self) =>
+    withApiAt(self, run.cli, async (api, cli) => {
       const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
       const found: NodeView[] = [];
       const exitCode = await forEachRef(
@@ -186,8 +185,8 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
       if (pretty === true) for (const node of found) cli.terminal.stdout.write(prettyNode(node));
       else printInspect(cli, found, format);
       return exitCode;
-    });
-  });
+    }),
+  );
 }
 
 function registerUpdate(parent: SwarmdCommand, run: Run): void {
@@ -246,9 +245,8 @@ function registerPs(parent: SwarmdCommand, run: Run): void {
   const command = parent
     .sub('ps', 'list the tasks of nodes')
     .argument('[node...]', 'names or ids (default: self)');
-  withTaskFlags(command).run(run, (refs, self) => {
-    const { cli } = run;
-    return withApi(self, cli, async (api) => {
+  withTaskFlags(withAtFlag(command)).run(run, (refs, self) =>
+    withApiAt(self, run.cli, async (api, cli) => {
       const signal = cli.interrupt;
       const nodes = await api.call('node.list', {}, { signal });
       const lists = [];
@@ -258,8 +256,8 @@ function registerPs(parent: SwarmdCommand, run: Run): void {
       }
       printTasks(cli, lists.flat(), nodes, self.opts());
       return 0;
-    });
-  });
+    }),
+  );
 }
 
 function registerRemove(parent: SwarmdCommand, run: Run): void {

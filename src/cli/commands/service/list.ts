@@ -8,6 +8,7 @@ import { autoUpdateFacts } from '../../output/auto-update.ts';
 import { autoscaleFacts, type ScaledView, withAutoscaling } from '../../output/autoscale.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { withApiAt, withAtFlag } from '../../connection/past.ts';
 import { forEachRef, withNearestName } from '../../connection/lookup.ts';
 import { naturalCompare, printError, printInspect, printLine, printList } from '../../output/format.ts';
 import { printFailure } from '../../output/errors.ts';
@@ -46,18 +47,14 @@ export function withTaskFlags(command: SwarmdCommand): SwarmdCommand {
 }
 
 export function registerServiceList(parent: SwarmdCommand, run: Run): void {
-  withListFlags(parent.sub('ls', 'list services').alias('list')).run(run, async (_args, command) => {
-    const { cli } = run;
-    const services = await withApi(command, cli, async (api) =>
-      withAutoscaling(
-        api,
-        await api.call('service.list', { stack: null }, { signal: cli.interrupt }),
-        cli.interrupt,
-      ),
-    );
-    printServices(cli, services, command.opts<ListFlags>(), []);
-    return 0;
-  });
+  const list = parent.sub('ls', 'list services').alias('list');
+  withListFlags(withAtFlag(list)).run(run, (_args, command) =>
+    withApiAt(command, run.cli, async (api, cli) => {
+      const services = await api.call('service.list', { stack: null }, { signal: cli.interrupt });
+      printServices(cli, await withAutoscaling(api, services, cli.interrupt), command.opts<ListFlags>(), []);
+      return 0;
+    }),
+  );
 }
 
 /** Prints services as `service ls` and `stack services` do. */
@@ -119,9 +116,8 @@ export function printTasks(
 
 export function registerServicePs(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('ps', 'list the tasks of services').argument('<service...>', 'names or ids');
-  withTaskFlags(command).run(run, async (refs, self) => {
-    const { cli } = run;
-    return withApi(self, cli, async (api) => {
+  withTaskFlags(withAtFlag(command)).run(run, async (refs, self) =>
+    withApiAt(self, run.cli, async (api, cli) => {
       const signal = cli.interrupt;
       const nodes = await api.call('node.list', {}, { signal });
       const tasks: Task[] = [];
@@ -143,8 +139,8 @@ export function registerServicePs(parent: SwarmdCommand, run: Run): void {
       if (options.quiet !== true && options.format === undefined)
         for (const note of notes) printError(cli, note);
       return exitCode;
-    });
-  });
+    }),
+  );
 }
 
 /** Notes on a service's autoscaling, automatic updates, and its last and next scheduled run. */
@@ -196,9 +192,8 @@ export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
     .argument('<service...>', 'names or ids')
     .value('-f, --format <format>', 'json or a template such as "{{.Spec.Name}}"')
     .flag('--pretty', 'print in a human-readable format');
-  withConnectionFlags(command).run(run, (refs, self) => {
-    const { cli } = run;
-    return withApi(self, cli, async (api) => {
+  withConnectionFlags(withAtFlag(command)).run(run, (refs, self) =>
+    withApiAt(self, run.cli, async (api, cli) => {
       const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
       const found: ScaledView[] = [];
       const exitCode = await forEachRef(
@@ -214,8 +209,8 @@ export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
           cli.terminal.stdout.write(prettyService(service, networks, cli.clock.nowMs()));
       } else printInspect(cli, found, format);
       return exitCode;
-    });
-  });
+    }),
+  );
 }
 
 export function registerServiceRemove(parent: SwarmdCommand, run: Run): void {

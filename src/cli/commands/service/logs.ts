@@ -2,10 +2,10 @@
 import { escapeValue } from '../../../base/control-characters.ts';
 import type { ServiceLogBatch } from '../../../model/api.ts';
 import type { LogRecord } from '../../../model/task-io.ts';
-import { parseDurationMs } from '../../../model/quantities.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { parseTime, timeOf } from '../../flags/time.ts';
 import { printRaw, shortId } from '../../output/format.ts';
 import { withNearestService } from './list.ts';
 
@@ -123,12 +123,7 @@ function parseTail(command: SwarmdCommand, text: string): number | null {
 }
 
 function parseSince(command: SwarmdCommand, text: string, nowMs: number): number {
-  const duration = parseDurationMs(text);
-  if (duration.ok) return nowMs - duration.value;
-  const at = /^[0-9]+(\.[0-9]+)?$/.test(text) ? Number(text) * 1000 : Date.parse(text);
-  if (!Number.isNaN(at)) return at;
-  throw new UsageError(
-    `--since takes a duration such as 10m or a time such as 2026-01-31T12:00:00Z, not "${text}"`,
-    fullName(command),
-  );
+  // Version 0.1.0 takes every form that Date does.
+  const atMs = timeOf(text, nowMs) ?? Date.parse(text);
+  return Number.isNaN(atMs) ? parseTime(command, '--since', text, nowMs) : atMs;
 }

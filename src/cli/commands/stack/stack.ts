@@ -6,6 +6,7 @@ import { withAutoscaling } from '../../output/autoscale.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection } from '../../context.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { withApiAt, withAtFlag } from '../../connection/past.ts';
 import { naturalCompare, printError, printList } from '../../output/format.ts';
 import { printServices, printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { registerStackConfig } from './config.ts';
@@ -91,9 +92,8 @@ async function serviceCounts(
 
 function registerPs(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('ps', 'list the tasks of a stack').argument('<stack>', 'name');
-  withTaskFlags(command).run(run, (args, self) => {
-    const { cli } = run;
-    return withApi(self, cli, async (api) => {
+  withTaskFlags(withAtFlag(command)).run(run, (args, self) =>
+    withApiAt(self, run.cli, async (api, cli) => {
       const stack = args[0] ?? '';
       await stackServices(cli, api, stack);
       const signal = cli.interrupt;
@@ -103,18 +103,17 @@ function registerPs(parent: SwarmdCommand, run: Run): void {
       ]);
       printTasks(cli, tasks, nodes, self.opts());
       return 0;
-    });
-  });
+    }),
+  );
 }
 
 function registerServices(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('services', 'list the services of a stack').argument('<stack>', 'name');
-  withListFlags(command).run(run, (args, self) => {
-    const { cli } = run;
-    return withApi(self, cli, async (api) => {
+  withListFlags(withAtFlag(command)).run(run, (args, self) =>
+    withApiAt(self, run.cli, async (api, cli) => {
       const services = await stackServices(cli, api, args[0] ?? '');
       printServices(cli, await withAutoscaling(api, services, cli.interrupt), self.opts(), ['service']);
       return 0;
-    });
-  });
+    }),
+  );
 }

@@ -85,6 +85,8 @@ export function clusterSpecFromDocker(spec: DockerSwarmSpec, stored: ClusterSpec
     heartbeatMs: heartbeatMs ?? stored.heartbeatMs,
     placementStrategy: stored.placementStrategy,
     dockerEcho: stored.dockerEcho,
+    historyMaxAgeMs: stored.historyMaxAgeMs,
+    historyMaxBytes: stored.historyMaxBytes,
     logDriver:
       spec.TaskDefaults === undefined
         ? stored.logDriver
