@@ -22,6 +22,7 @@ const benchmarks: readonly string[] = [
   'stacks/run',
   'large-overlay',
   'endpoints',
+  'history',
   'idle',
   'ingress',
   'network',

@@ -159,8 +159,7 @@ export function isLeaderMethod(name: string): name is LeaderMethod {
  * limit of a forwarded response.
  */
 export function isRead(name: LeaderMethod): boolean {
-  return /\.(?:list|inspect|timeline)$|^stack\.(?:plan|history|revision)$/.test(name);
-  return /\.(?:list|inspect)$|^stack\.(?:plan|history|revision)$|^history\.diff$/.test(name);
+  return /\.(?:list|inspect|timeline|diff)$|^stack\.(?:plan|history|revision)$/.test(name);
 }
 
 /** Whether the parameters or the result of a forwarded call can exceed the size of an RPC message. */
