@@ -128,7 +128,13 @@ export const importRules: readonly ImportRule[] = [
   },
   {
     files: ['manager/admission/**'],
-    mayImport: [...LEAVES, 'manager/quotas/**', 'manager/state/**', 'manager/allocator/**'],
+    mayImport: [...LEAVES, 'manager/state/**'],
+    pure: true,
+  },
+  // It wraps the proposer.
+  {
+    files: ['manager/admission/admission.ts'],
+    mayImport: [...LEAVES, 'manager/admission/**', 'manager/quotas/**', 'manager/state/**'],
   },
   {
     files: ['manager/quotas/{check,demand,scaling,usage}.ts'],

@@ -14,8 +14,8 @@ export interface Finding {
   readonly needs: readonly Need[];
 }
 
-const OBJECTS_SHOWN_MAX = 20;
-const ITEMS_SHOWN_MAX = 100;
+export const OBJECTS_SHOWN_MAX = 20;
+export const ITEMS_SHOWN_MAX = 100;
 const TEXT_LENGTH_MAX = 1_100;
 
 function shellWord(text: string): string {

@@ -44,7 +44,7 @@ export interface GrantResult {
 
 /** The most grants of one pattern. */
 export const GRANTS_MAX = 1_000;
-const GRANT_LENGTH_MAX = 1_024;
+export const GRANT_LENGTH_MAX = 1_024;
 
 /** A placeholder for the value of a kind, or the valid values; null if it takes none. */
 type KindShape = string | readonly string[] | null;

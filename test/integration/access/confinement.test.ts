@@ -97,6 +97,12 @@ test('an ordinary file needs no grant, with either client', async () => {
   }
 });
 
+test('a package is confined too', async () => {
+  const path = file('agent.yml', `x-package: {name: agent, version: 1.0.0}\n${GREEDY}`);
+  await fails(swarmd('package', 'install', path, 'shop3'), /swarmd grant add shop3 /);
+  assert.deepEqual(await daemon.call('service.list', { stack: 'shop3' }), []);
+});
+
 test('a service without a stack label is told what to add', async () => {
   for (const client of [swarmd, docker])
     await fails(

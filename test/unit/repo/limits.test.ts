@@ -18,6 +18,8 @@ import { STRANGER_MS, STRANGERS_BYTES_MAX, STRANGERS_MAX } from '../../../src/ht
 import { EXPIRED_KEPT_MS } from '../../../src/manager/access/identity-reaper.ts';
 import { IDENTITIES_MAX, PATTERNS_MAX as IDENTITY_PATTERNS_MAX } from '../../../src/model/access/identity.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
+import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admission/refusal.ts';
+import { GRANT_LENGTH_MAX, GRANTS_MAX } from '../../../src/model/access/grant.ts';
 import { SUBNET_PREFIX_MAX } from '../../../src/manager/allocator/network-allocation.ts';
 import {
   EVENT_FILTER_VALUES_MAX,
@@ -196,6 +198,9 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'the removed dependants of a removed service': `${time(REMOVAL_WAIT_MS)} plus their stop grace period`,
     'a new task in an update': time(UPDATE_START_DEADLINE_MS),
     "a task's published ports to open": time(LISTEN_WAIT_MS),
+    'grants of one pattern': count(GRANTS_MAX),
+    'length of a grant': `${count(GRANT_LENGTH_MAX)} characters`,
+    'objects that a refusal names': `${OBJECTS_SHOWN_MAX}, with ${ITEMS_SHOWN_MAX} settings each`,
     'images in a cluster': count(IMAGES_MAX),
     'disk space that images leave free': size(RESERVED_BYTES),
     'an unused image that has a name': time(UNUSED_NAMED_MS),
