@@ -84,6 +84,8 @@ function commandLines(text: string): string[][] {
 function parse(args: readonly string[]): void {
   const program = commandTree();
   for (const command of allCommands(program).values()) command.action(() => {});
+  // A group that takes arguments, such as `join-token`, has an action too.
+  for (const group of program.commands) if (group.registeredArguments.length > 0) group.action(() => {});
   program.parse(args, { from: 'user' });
 }
 
