@@ -184,6 +184,7 @@ it('every method leaves a record, and none has a secret that was sent or made', 
       const cluster = new StackCluster(4);
       const [stored] = cluster.store.all('cluster');
       const object = { ...stored, rootCertificatePem: root.certificatePem, rootKeyPem: root.privateKeyPem };
+      object.joinSecrets = { manager: 'm'.repeat(25), worker: 'w'.repeat(25) };
       cluster.log.apply([{ kind: 'update', table: 'cluster', object, expect: stored.meta.version }]);
       const data = Buffer.from(planted).toString('base64');
       const auth = Buffer.from(JSON.stringify({ username: 'u', password: planted })).toString('base64url');
@@ -265,7 +266,7 @@ it('every method leaves a record, and none has a secret that was sent or made', 
       const { token } = await call('identity.create', { name: 'ci', role: 'viewer' });
       const [{ hash }] = cluster.store.all('identity');
       await call('identity.remove', { ref: 'ci' });
-      await call('identity.revoke-legacy', { serial: 'ab12' });
+      await call('identity.revoke-legacy', { serial: 'ab12'.repeat(8) });
       const { secret } = await call('webhook.create', {
         name: 'hook',
         url: `https://hooks.invalid/${planted}`,
