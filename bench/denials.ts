@@ -1,9 +1,9 @@
 /**
- * A rolling update with and without a flood of denied calls at the leader: its time, the leader's memory and CPU, and
+ * Rolling updates with and without a flood of denied calls at the leader: their time, the leader's memory and CPU, and
  * what the flood writes. Tasks are processes on three managers.
  *
- * `node bench/denials.ts [--calls 100000] [--connections 32] [--replicas 120] [--runs 3]`. The daemon paces its
- * refusals, so the default number of replicas makes the update last about as long as the flood.
+ * `node bench/denials.ts [--calls 100000] [--connections 32] [--replicas 30] [--runs 5]`. Updates have no delay, and
+ * follow one another while the flood lasts. `--runs` updates before it, and as many after it, are the baseline.
  */
 import { parseArgs } from 'node:util';
 import { LocalCluster } from '../test/integration/lib/cluster.ts';
@@ -25,8 +25,8 @@ const { values } = parseArgs({
   options: {
     calls: { type: 'string', default: '100000' },
     connections: { type: 'string', default: '32' },
-    replicas: { type: 'string', default: '120' },
-    runs: { type: 'string', default: '3' },
+    replicas: { type: 'string', default: '30' },
+    runs: { type: 'string', default: '5' },
   },
 });
 const [calls, connections, replicas] = [
@@ -40,16 +40,7 @@ const cluster = new LocalCluster();
 const leader = await cluster.init('m1');
 for (const name of ['m2', 'm3']) await cluster.join(name, leader, 'manager');
 const { token } = await leader.call('identity.create', { name: 'flood', role: 'viewer' });
-const flags = [
-  '--runtime',
-  'process',
-  '--replicas',
-  values.replicas,
-  '--update-delay',
-  '400ms',
-  '--update-monitor',
-  '100ms',
-];
+const flags = ['--runtime', 'process', '--replicas', values.replicas, '--update-monitor', '100ms'];
 await leader.run('service', 'create', '--name', 'web', ...flags, '-d', 'sleep', '86400');
 await leader.waitForRunning('web', replicas, STEP_MS_MAX);
 
@@ -64,58 +55,62 @@ async function update(): Promise<number> {
       const { updateStatus: status } = await leader.call('service.inspect', { ref: 'web' });
       return status?.state === 'completed' && status.startedAt !== before?.startedAt ? status : undefined;
     },
-    { timeoutMs: STEP_MS_MAX, everyMs: 500 },
+    { timeoutMs: STEP_MS_MAX, everyMs: 200 },
   );
   return (completedAt - startedAt) / 1_000;
 }
 
-/** Sends the denied calls, and returns the seconds that they took. */
-async function flood(): Promise<number> {
+/** Sends the denied calls, and returns the leader's resident memory after each fifth of them. */
+async function flood(): Promise<number[]> {
   const client = new EngineCalls(leader, connections, token);
-  const startedMs = performance.now();
+  const memory: number[] = [];
   await forEachAtOnce(
-    Array.from({ length: calls }, (_, at) => at),
+    Array.from({ length: calls }, (_, at) => at + 1),
     connections,
-    async (at) => {
-      const text = await client.call('DELETE', `/services/s${at}`, undefined, [403]);
+    async (count) => {
+      const text = await client.call('DELETE', `/services/s${count}`, undefined, [403]);
       if (!text.includes('may not')) throw new Error(`a call was not denied: ${text}`);
+      if (count % Math.floor(calls / 5) === 0) memory.push(memoryOf(leader.pid).rss);
     },
   );
   client.close();
-  return (performance.now() - startedMs) / 1_000;
+  return memory;
+}
+
+const rows = [['', 'an update', 'took', "leader's CPU", 'its memory after']];
+
+/** Updates the service as long as `goesOn`, adds a row, and returns the times. */
+async function phase(name: string, goesOn: (done: number) => boolean): Promise<number[]> {
+  const [startedMs, cpu] = [performance.now(), cpuSeconds(leader.pid)];
+  const times: number[] = [];
+  while (goesOn(times.length)) times.push(await update());
+  const seconds = [(performance.now() - startedMs) / 1_000, cpuSeconds(leader.pid) - cpu];
+  const memory = mebibytes(memoryOf(leader.pid).rss);
+  rows.push([name, spreadText(spreadOf(times), 's'), ...seconds.map((one) => `${one.toFixed(1)} s`), memory]);
+  return times;
 }
 
 printHeading(
-  `denials: ${calls} denied calls on ${connections} connections during an update of ${replicas} tasks`,
+  `denials: ${calls} denied calls on ${connections} connections during updates of ${replicas} tasks`,
 );
-const times = { without: [] as number[], with: [] as number[] };
-const rows = [['flood', 'update', 'flood took', "leader's CPU", 'its memory after', 'at most']];
-for (let run = 0; run < Number(values.runs); run++) {
-  for (const kind of ['without', 'with'] as const) {
-    const cpu = cpuSeconds(leader.pid);
-    let peak = 0;
-    const sampler = setInterval(() => (peak = Math.max(peak, memoryOf(leader.pid).rss)), 250);
-    const [seconds, flooded] = await Promise.all([update(), kind === 'with' ? flood() : null]);
-    clearInterval(sampler);
-    times[kind].push(seconds);
-    const used = cpuSeconds(leader.pid) - cpu;
-    const memory = [memoryOf(leader.pid).rss, peak].map(mebibytes);
-    rows.push([
-      kind,
-      ...[seconds, flooded, used].map((one) => (one === null ? '-' : `${one.toFixed(1)} s`)),
-      ...memory,
-    ]);
-  }
-}
+const isBaseline = (done: number): boolean => done < Number(values.runs);
+// The first update compiles the code.
+await update();
+const before = await phase('before', isBaseline);
+let isFlooding = true;
+const [during, memory] = await Promise.all([
+  phase('flood', () => isFlooding),
+  flood().finally(() => (isFlooding = false)),
+]);
+const after = await phase('after', isBaseline);
 printTable(rows);
-const [without, flooded] = [spreadOf(times.without), spreadOf(times.with)];
 print(
-  `update: ${spreadText(without, 's')} without, ${spreadText(flooded, 's')} with; ratio ${ratioText(flooded, without)}`,
+  `an update with the flood, to one without: ${ratioText(spreadOf(during), spreadOf([...before, ...after]))}`,
 );
+print(`the leader's memory after each fifth of the flood: ${memory.map(mebibytes).join(', ')}`);
 const { records } = await waitFor('every denial to be recorded', async () => {
   const page = await leader.call('audit.list', { kind: 'denial' });
-  const total = page.records.reduce((sum, { count = 1 }) => sum + count, 0);
-  return total === calls * Number(values.runs) ? page : undefined;
+  return page.records.reduce((sum, { count = 1 }) => sum + count, 0) === calls ? page : undefined;
 });
 print(`the denials are counted in ${records.length} records`);
 cluster.remove();

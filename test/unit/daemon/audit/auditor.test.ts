@@ -189,7 +189,7 @@ it('refusals beyond a burst are sent at a fixed rate', () => {
   const clock = new ManualClock();
   const pacer = new RefusalPacer(clock);
   let sent = 0;
-  for (let count = 0; count < 3_000; count++) pacer.pace(() => sent++);
+  for (let count = 0; count < 2 * REFUSALS_PER_SECOND; count++) pacer.pace(() => sent++);
   assert.equal(sent, REFUSAL_BURST);
   clock.advance(1_000);
   assert.equal(sent, REFUSAL_BURST + REFUSALS_PER_SECOND);
