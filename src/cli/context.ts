@@ -45,6 +45,8 @@ export interface Endpoint {
   readonly certPathSource?: string;
   /** The API token to present. */
   readonly token?: string;
+  /** Verifies a tcp:// daemon while there is neither a token nor a `certPath`. */
+  readonly rootDigest?: string;
   /** ssh fails instead of prompting. */
   readonly neverPrompts?: true;
 }

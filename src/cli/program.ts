@@ -10,6 +10,7 @@ import {
 } from './commands/cluster.ts';
 import { registerAudit } from './commands/access/audit.ts';
 import { registerToken } from './commands/access/token.ts';
+import { registerSignIn } from './commands/access/oidc.ts';
 import { registerApiCertificate } from './commands/api-certificate.ts';
 import { registerCompletion } from './commands/completion.ts';
 import { registerContext } from './commands/context.ts';
@@ -102,6 +103,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerInfo(program, run);
   registerDoctor(program, run);
   registerContext(program, run);
+  registerSignIn(program, run);
   registerJoinToken(program, run);
   registerToken(program, run);
   registerApiCertificate(program, run);

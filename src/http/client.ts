@@ -110,7 +110,11 @@ export function connectApi(host: string, given?: Transport, token?: string): Api
 /** For a token and a tcp:// address: TLS, verified by the root that the token names. Otherwise undefined. */
 export function pinnedTransport(host: string, token: string | undefined): Dialer | undefined {
   if (token === undefined || !host.startsWith('tcp://')) return undefined;
-  const { rootDigest } = parseToken(token);
+  return pinnedDialer(host, parseToken(token).rootDigest);
+}
+
+/** TLS to the tcp:// address, verified by the root certificate that has this digest. */
+export function pinnedDialer(host: string, rootDigest: string): Dialer {
   let root: string | null = null;
   return {
     isReusable: true,

@@ -28,7 +28,6 @@ import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachment
 import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
 import type { TaskAccess } from './task-access.ts';
 import { auditCalls } from './audit/delivery.ts';
-import { withAudit } from './audit/changes.ts';
 import { type Caller, clusterCaller } from '../model/access/caller.ts';
 
 /** The notification method that carries Raft messages. */
@@ -98,7 +97,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       'node.join.forwarded': (params, context) => {
         requireManager(context);
         const { request, observed } = params as { request: JoinRequest; observed: string };
-        return admitNode(joinContext(manager, observed), request, observed, context.signal);
+        return admitNode(manager.api(), request, observed, context.signal);
       },
       [ANNOUNCE_METHOD]: (params, context) => {
         const nodeId = requireManager(context);
@@ -193,16 +192,12 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
   };
 }
 
-function joinContext(manager: RpcDependencies, from: string): NodeApiContext {
-  return withAudit(manager.api(), 'node.join', { ...clusterCaller('join'), from });
-}
-
 async function join(manager: RpcDependencies, params: unknown, context: RpcContext): Promise<unknown> {
   const request = parseJoinRequest(params);
   const observed = hostOf(context.connection.remoteAddress);
   const { signal } = context;
   return await manager.calls.atLeader<unknown>(signal, {
-    local: () => admitNode(joinContext(manager, observed), request, observed, signal),
+    local: () => admitNode(manager.api(), request, observed, signal),
     remote: (connection) => connection.call('node.join.forwarded', { request, observed }, { signal }),
   });
 }

@@ -5,6 +5,7 @@
  * Objects are addressed by `ref`: an id, an id prefix or a name. An update carries the version it is based on. Errors
  * are SwarmdErrors.
  */
+import type { OidcMethods } from './access/oidc.ts';
 import type { JoinTokenMethods } from './access/join-token.ts';
 import type { IdentityMethods, IdentityTerms, IdentityView } from './access/identity.ts';
 import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './objects.ts';
@@ -230,6 +231,7 @@ export interface ApiMethods
   extends AuditMethods,
     PastMethods,
     JoinTokenMethods,
+    OidcMethods,
     IdentityMethods,
     EventMethods,
     ImageMethods,

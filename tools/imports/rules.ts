@@ -226,6 +226,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   dns2: ['dns/codec.ts'],
   ws: ['rpc/**'],
   '@peculiar/x509': ['pki/**'],
+  'openid-client': ['manager/oidc/relying-party.ts'],
   fastify: ['http/**'],
   commander: ['cli/**'],
   preact: ['dashboard/browser/**'],

@@ -12,6 +12,7 @@ import {
   findContext,
   type NamedContext,
   readContexts,
+  requireContextName,
   writeContexts,
 } from '../connection/context-store.ts';
 import type { CliEnv } from '../context.ts';
@@ -27,8 +28,6 @@ import {
   printList,
 } from '../output/format.ts';
 import { printFailure } from '../output/errors.ts';
-
-const NAME = /^[a-zA-Z0-9][\w.+-]{0,63}$/;
 
 const columns: readonly Column[] = [
   ['NAME', 'Name', ({ Name, Current }) => (Current === true ? `${Name} *` : String(Name))],
@@ -58,10 +57,7 @@ export async function create(
   [name = '']: readonly string[],
 ): Promise<number> {
   const { from, ...fields } = await fieldsOf(cli, command);
-  if (!NAME.test(name)) {
-    const rule = 'use up to 64 letters, digits and "_.+-", beginning with a letter or digit';
-    throw new SwarmdError('INVALID_ARGUMENT', `invalid context name "${printable(name)}": ${rule}`);
-  }
+  requireContextName(name);
   const store = readContexts(cli);
   if (name === DEFAULT_CONTEXT || store.contexts.some((context) => context.name === name))
     throw new SwarmdError('ALREADY_EXISTS', `context "${name}" already exists`);
@@ -199,7 +195,8 @@ function withChanges(cli: CliEnv, before: NamedContext, fields: Fields): NamedCo
   if (isMoved) printError(cli, 'Warning: the token is not kept for another host; set one with --token');
   const token = isMoved ? '' : (fields.token ?? before.token ?? '');
   const description = fields.description ?? before.description;
-  const context = { name: before.name, description, host, ...(token === '' ? {} : { token }) };
+  const pinned = before.rootDigest === undefined ? {} : { rootDigest: before.rootDigest };
+  const context = { name: before.name, description, host, ...pinned, ...(token === '' ? {} : { token }) };
   const isTcp = host.startsWith('tcp://');
   const given = fields.certPath ?? (isTcp ? before.certPath : undefined) ?? '';
   if (given === '') return context;

@@ -1,6 +1,13 @@
 /** A command's connections to daemons: Unix sockets, TLS, and one shared ssh tunnel per host. */
 import { systemClock } from '../../base/clock.ts';
-import { askEngine, connectApi, parseTarget, pinnedTransport, type Transport } from '../../http/client.ts';
+import {
+  askEngine,
+  connectApi,
+  parseTarget,
+  pinnedDialer,
+  pinnedTransport,
+  type Transport,
+} from '../../http/client.ts';
 import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
 import { type SshSettings, sshLauncher } from '../../remote/ssh.ts';
 import type { Tunnel } from '../../remote/tunnel.ts';
@@ -51,9 +58,11 @@ export class Connections {
 
   #transport(endpoint: Endpoint): Transport | undefined {
     if (isSshUrl(endpoint.host)) return { dial: async () => await (await this.#tunnel(endpoint)).dial() };
-    if (endpoint.certPath === undefined || !endpoint.host.startsWith('tcp://'))
-      return pinnedTransport(endpoint.host, endpoint.token);
-    return readClientCertificates(endpoint.certPath, endpoint.certPathSource ?? 'certificates');
+    const { host, certPath, certPathSource = 'certificates', token, rootDigest } = endpoint;
+    if (!host.startsWith('tcp://')) return undefined;
+    if (certPath !== undefined) return readClientCertificates(certPath, certPathSource);
+    if (token === undefined && rootDigest !== undefined) return pinnedDialer(host, rootDigest);
+    return pinnedTransport(host, token);
   }
 
   #tunnel(endpoint: Endpoint): Promise<Tunnel> {

@@ -11,9 +11,11 @@ import {
 import { dirname, isAbsolute, join } from 'node:path';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { rejectNewerFormat } from '../../base/stored-format.ts';
+import { printable } from '../../remote/text.ts';
 import type { CliEnv } from '../context.ts';
 
 const FORMAT = 1;
+const NAME = /^[a-zA-Z0-9][\w.+-]{0,63}$/;
 
 /** The built-in context: the daemon of this machine. It is never stored. */
 export const DEFAULT_CONTEXT = 'default';
@@ -28,6 +30,8 @@ export interface NamedContext {
   readonly certPath?: string;
   /** The API token for this host. It is never printed. */
   readonly token?: string;
+  /** The digest of the cluster's root certificate, kept by `login` for the next sign-in. */
+  readonly rootDigest?: string;
 }
 
 export interface ContextStore {
@@ -36,7 +40,7 @@ export interface ContextStore {
   readonly contexts: readonly NamedContext[];
 }
 
-function storePath({ env, home }: CliEnv): string {
+export function storePath({ env, home }: CliEnv): string {
   const configHome = env['XDG_CONFIG_HOME'] ?? '';
   return join(isAbsolute(configHome) ? configHome : join(home, '.config'), 'swarmd', 'contexts.json');
 }
@@ -68,8 +72,15 @@ function isAbsent(path: string, error: unknown): boolean {
 }
 
 function isContext(value: unknown): value is NamedContext {
-  const { name, description, host, certPath = '', token = '' } = (value ?? {}) as Record<string, unknown>;
-  return [name, description, host, certPath, token].every((field) => typeof field === 'string');
+  const {
+    name,
+    description,
+    host,
+    certPath = '',
+    token = '',
+    rootDigest = '',
+  } = (value ?? {}) as Record<string, unknown>;
+  return [name, description, host, certPath, token, rootDigest].every((field) => typeof field === 'string');
 }
 
 /** Replaces the file atomically; a symbolic link to it stays one. */
@@ -95,4 +106,10 @@ export function findContext({ contexts }: ContextStore, name: string): NamedCont
   const found = contexts.find((context) => context.name === name);
   if (found !== undefined) return found;
   throw new SwarmdError('NOT_FOUND', `context "${name}" does not exist; see "swarmd context ls"`);
+}
+
+export function requireContextName(name: string): void {
+  if (NAME.test(name)) return;
+  const rule = 'use up to 64 letters, digits and "_.+-", beginning with a letter or digit';
+  throw new SwarmdError('INVALID_ARGUMENT', `invalid context name "${printable(name)}": ${rule}`);
 }

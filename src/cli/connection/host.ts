@@ -54,8 +54,12 @@ function selectedEndpoint(command: SwarmdCommand, cli: CliEnv): Endpoint {
     return certPath === '' ? { host } : { host, certPath, certPathSource: 'SWARMD_CERT_PATH' };
   }
   if (selection.context === DEFAULT_CONTEXT) return { host: `unix://${localSocketOf(command, cli)}` };
-  const { name, host, certPath, token } = findContext(readContexts(cli), selection.context);
-  const endpoint = token === undefined ? { host } : { host, token };
+  const { name, host, certPath, token, rootDigest } = findContext(readContexts(cli), selection.context);
+  const endpoint = {
+    host,
+    ...(token === undefined ? {} : { token }),
+    ...(rootDigest === undefined ? {} : { rootDigest }),
+  };
   return certPath === undefined ? endpoint : { ...endpoint, certPath, certPathSource: `context "${name}"` };
 }
 

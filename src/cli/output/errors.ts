@@ -15,7 +15,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
 };
 
 const CREDENTIALS_HINT =
-  'Credentials come from SWARMD_TOKEN, SWARMD_CERT_PATH or the context. An admin creates a token with `swarmd token create`.';
+  'Credentials come from SWARMD_TOKEN, SWARMD_CERT_PATH or the context. Sign in with `swarmd login`, or have an admin run `swarmd token create`.';
 
 /** Prints a failure and returns the exit code. */
 export function reportFailure(cli: CliEnv, error: unknown): number {
@@ -29,8 +29,9 @@ export function reportFailure(cli: CliEnv, error: unknown): number {
     return error.exitCode;
   }
   const isKnown = error instanceof SwarmdError;
-  // A daemon that is locked or in no cluster gives its own advice.
-  const ofCode = isKnown && error.details['isMember'] !== false ? HINTS[error.code] : undefined;
+  // A daemon that is locked or in no cluster gives its own advice, as does a refused sign-in.
+  const hasAdvice = isKnown && (error.details['isMember'] === false || 'signIn' in error.details);
+  const ofCode = isKnown && !hasAdvice ? HINTS[error.code] : undefined;
   const hint = isAuthenticationError(error) ? CREDENTIALS_HINT : ofCode;
   // Any other error is a bug, and a bug report needs the stack.
   const needsStack = !isKnown || (error.code === 'INTERNAL' && cli.env['SWARMD_DEBUG'] !== undefined);

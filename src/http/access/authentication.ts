@@ -12,12 +12,13 @@ import type { TLSSocket } from 'node:tls';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { systemClock } from '../../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
-import type { Caller } from '../../model/access/caller.ts';
+import { type Caller, strangerCaller } from '../../model/access/caller.ts';
 import type { Credential } from '../../model/access/identity.ts';
-import { type Operation, permissions } from '../../model/access/permissions.ts';
+import { isOpenToStrangers, type Operation, permissions } from '../../model/access/permissions.ts';
 import { unauthenticated } from '../../model/access/token.ts';
 import { API_PREFIX, statusOfCode } from '../wire.ts';
 import { isCredential, type Peer, type Proof, proofOf, tlsPeer } from './credentials.ts';
+import { SignInLimits } from './sign-in-limits.ts';
 import { Strangers } from './strangers.ts';
 import { pathOf } from '../docker/url.ts';
 import type { AccessObserver } from './gate.ts';
@@ -65,6 +66,7 @@ export function callerOf(request: IncomingMessage): Caller {
 export class Authenticator {
   readonly #options: AuthenticatorOptions;
   readonly #peers = new WeakMap<Socket, Peer>();
+  readonly #signIns = new SignInLimits(systemClock());
   readonly #strangers = new Strangers(systemClock());
   /** The peer of every connection of a unix socket. */
   readonly #socketPeer: Peer | null;
@@ -99,7 +101,10 @@ export class Authenticator {
       const end = (reason: SwarmdError): void => this.#endRequest(request.raw, reply.raw, route, reason);
       const isRechecked = (verifier: Verifier): boolean =>
         route.method === null ? RECHECKED_ROUTES.test(route.url) : verifier.rechecks(route.method);
-      this.#admit(request.raw, proof, { isRechecked, stream: reply.raw, end }).then(
+      const admitted = isSignIn(proof, route)
+        ? this.#admitStranger(request.raw)
+        : this.#admit(request.raw, proof, { isRechecked, stream: reply.raw, end });
+      admitted.then(
         () => done(),
         (error: unknown) => {
           reply.hijack();
@@ -152,6 +157,18 @@ export class Authenticator {
       callers.set(request, caller);
     } else callers.set(request, proof);
     this.#strangers.admit(request.socket);
+  }
+
+  /** The connection stays a stranger's, with its time started again. */
+  async #admitStranger(request: IncomingMessage): Promise<void> {
+    const { from } = this.#peerOf(request);
+    this.#signIns.admit(from, request.headers);
+    // A worker's error would tell a stranger the managers' addresses.
+    await this.#verifier();
+    if (request.socket.destroyed) throw new SwarmdError('CANCELLED', 'the client went away');
+    this.#strangers.admit(request.socket);
+    this.#strangers.add(request.socket);
+    callers.set(request, strangerCaller(from));
   }
 
   async #verifier(): Promise<Verifier> {
@@ -209,6 +226,14 @@ interface Route {
   /** The method of swarmd's own API, if it is a call of one. */
   readonly method: string | null;
   readonly isChange: boolean;
+}
+
+function isSignIn(proof: Proof, { method }: Route): boolean {
+  return (
+    proof instanceof SwarmdError &&
+    proof.details['authentication'] === 'missing' &&
+    isOpenToStrangers(method ?? '')
+  );
 }
 
 function routeOf(request: FastifyRequest): Route {

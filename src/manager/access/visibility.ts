@@ -137,6 +137,13 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'cluster.certificate': CLOSED,
   'cluster.snapshot': CLOSED,
 
+  'oidc.set': CLOSED,
+  'oidc.inspect': CLOSED,
+  'oidc.unset': CLOSED,
+  'oidc.begin': PUBLIC,
+  'oidc.finish': PUBLIC,
+  'oidc.logout': PUBLIC,
+
   'join-token.issue': CLOSED,
   'join-token.list': CLOSED,
   'join-token.revoke': CLOSED,

@@ -14,6 +14,7 @@ import { contextAt, diffHistory } from '../history/methods.ts';
 import { inspectImage, listImages } from '../images/records.ts';
 import type { Claims } from '../keyed-lock.ts';
 import { joinTokenMethods } from '../membership/join-tokens.ts';
+import { oidcMethods } from '../oidc/sign-in.ts';
 import type { Outcome } from '../state/actions.ts';
 import { atMostOnce, type IdempotencyKey, idempotencyKey } from './idempotency.ts';
 import { connectContainer, disconnectContainer } from './containers.ts';
@@ -85,6 +86,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   ...identityMethods,
   'cluster.doctor': examineCluster,
   ...joinTokenMethods,
+  ...oidcMethods,
   'node.list': (context) => listNodes(context),
   'node.inspect': (context, { ref }) => inspectNode(context, ref),
   'node.update': updateNode,
@@ -184,7 +186,9 @@ export async function runMethod(
   authorize(context.caller, name);
   const { once, at, ...parsed } = parseParams(name, params) as Readonly<Record<string, unknown>>;
   const timed = typeof at === 'number' ? await contextAt(context, at, signal) : context;
-  const run = keyedRun(withAdmission(withAudit(timed, name)), name, parsed, idempotencyKey(once), signal);
+  // A sign-in's caller is a stranger. It records its one change itself, under the name that the provider vouches for.
+  const guarded = name === 'oidc.finish' ? context : withAdmission(withAudit(timed, name));
+  const run = keyedRun(guarded, name, parsed, idempotencyKey(once), signal);
   const claims = claimsOf(name, parsed);
   if (claims === null) return await run();
   return await context.withLocks(claims, async () => {

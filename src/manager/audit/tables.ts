@@ -60,7 +60,7 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   chunk: null,
   source: { ...namedByStack, compared: ['spec', 'registryAuth'], shown: ['spec'] },
   identity: { name: ({ name }) => name, shown: ['kind', 'role', 'stacks', 'expiresAt'], reader: 'admin' },
-  provider: { shown: ['issuer'], reader: 'admin' },
+  provider: { shown: ['issuer', 'clientId', 'groupsClaim', 'groups'], reader: 'admin' },
   grant: { stack: ({ id }) => id, shown: ['allows'], reader: 'admin' },
   quota: { shown: ['limits'], reader: 'admin' },
   joinToken: { shown: ['role', 'usesMax', 'labels', 'expiresAt', 'uses'], reader: 'admin' },

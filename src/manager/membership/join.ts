@@ -2,6 +2,7 @@
 import { createHmac } from 'node:crypto';
 import { SwarmdError } from '../../base/errors.ts';
 import { BASE_FEATURE_LEVEL } from '../../base/feature-level.ts';
+import { clusterCaller } from '../../model/access/caller.ts';
 import { newId, type NodeId } from '../../model/ids.ts';
 import type { ClusterNode, NodeDescription } from '../../model/objects.ts';
 import type { JoinResponse, JoinRequest } from '../../model/session/messages.ts';
@@ -12,6 +13,7 @@ import { commitLatest } from '../api/commit.ts';
 import type { ApiContext, StackContext } from '../api/context.ts';
 import { atMostOnce } from '../api/idempotency.ts';
 import { theCluster } from '../api/nodes.ts';
+import { withAudit } from '../audit/changes.ts';
 import { managerPeers } from '../dispatcher/core/assignments.ts';
 import type { Action, Outcome } from '../state/actions.ts';
 import { findJoinToken, hashOfJoinToken, JOIN_TOKENS_LOCK, spendJoinToken } from './join-tokens.ts';
@@ -67,8 +69,13 @@ export async function admitNode(
   }
   const tokenHash = hashOfJoinToken(token.value);
   const permanentRole = roleOfSecret(token.value.secret, cluster.joinSecrets);
-  const { role, labels } =
-    permanentRole === null ? findJoinToken(context.view, tokenHash) : { role: permanentRole, labels: {} };
+  const {
+    id: tokenName,
+    role,
+    labels,
+  } = permanentRole === null
+    ? findJoinToken(context.view, tokenHash)
+    : { id: `(permanent, ${permanentRole})`, role: permanentRole, labels: {} };
   const nodeId = newId<NodeId>(context.random);
   const raftId = role === 'manager' ? newRaftId(context.random) : 0;
   const address = request.address === '' ? observedAddress : request.address;
@@ -99,9 +106,11 @@ export async function admitNode(
   // API clients choose their own keys. One that could predict this key could make the join "find" a manager's node.
   const key = createHmac('sha256', cluster.rootKeyPem).update(tokenHash).update(request.csrPem).digest('hex');
   const spend = (): Action[] => [spendJoinToken(findJoinToken(context.view, tokenHash), context.nowMs())];
+  const caller = { ...clusterCaller(`join token ${tokenName}`), from: observedAddress };
+  const audited = withAudit(context, 'node.join', caller);
   const node = await (permanentRole === null
-    ? context.withLocks(JOIN_TOKENS_LOCK, () => addNode(context, fresh, key, spend, signal))
-    : addNode(context, fresh, key, () => [], signal));
+    ? context.withLocks(JOIN_TOKENS_LOCK, () => addNode(audited, fresh, key, spend, signal))
+    : addNode(audited, fresh, key, () => [], signal));
   return {
     nodeId: node.id,
     role,

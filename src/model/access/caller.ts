@@ -18,7 +18,7 @@ export interface Authority {
 export interface Caller extends Authority {
   readonly name: string;
   /** How it was authenticated. `cluster`: the call is swarmd's own. */
-  readonly via: 'socket' | 'token' | 'certificate' | 'oidc' | 'cluster';
+  readonly via: 'socket' | 'token' | 'certificate' | 'oidc' | 'cluster' | 'none';
   /** The client's address, or the socket that it used. */
   readonly from: string;
   /** The id of its record in the table `identity`, if it has one. */
@@ -34,6 +34,11 @@ export interface Caller extends Authority {
 /** The caller of what a part of swarmd does by itself, such as `autoscaler`. */
 export function clusterCaller(part: string): Caller {
   return { name: part, via: 'cluster', from: '', role: 'admin', stacks: null };
+}
+
+/** A client without credentials. It may call only what the table of permissions opens to strangers. */
+export function strangerCaller(from: string): Caller {
+  return { name: 'stranger', via: 'none', from, role: 'viewer', stacks: [] };
 }
 
 export const OWN_CALLER: Caller = clusterCaller('swarmd');

@@ -1,5 +1,6 @@
 /** The credentials of the API's clients, and the methods that manage them. */
 import type { Meta } from '../meta.ts';
+import type { SignInOrigin } from './oidc.ts';
 import type { Authority, Caller, Role } from './caller.ts';
 
 /** The most records of all kinds that a cluster keeps. */
@@ -19,6 +20,8 @@ export interface Identity extends Authority {
   readonly expiresAt: number | null;
   /** Of a certificate: the digest of the root that signed it. */
   readonly rootDigest?: string;
+  /** Of a sign-in. */
+  readonly origin?: SignInOrigin;
 }
 
 /** An identity as the API returns it. */

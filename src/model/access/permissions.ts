@@ -6,8 +6,11 @@ import { type Authority, type Caller, includesRole, type Role } from './caller.t
 /** `change` and `reveal` are audited. `reveal` returns something secret, or opens a way to it. */
 export type Effect = 'read' | 'change' | 'reveal';
 
-/** The least role that may do it, what it does, and whether it is closed to callers with stack patterns. */
-export type Permission = readonly [least: Role, effect: Effect, reach?: 'all stacks'];
+/**
+ * The least role that may do it, what it does, and whether it is closed to callers with stack patterns, or open to
+ * clients without credentials.
+ */
+export type Permission = readonly [least: Role, effect: Effect, reach?: 'all stacks' | 'strangers too'];
 
 const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   info: ['viewer', 'read'],
@@ -26,6 +29,13 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'cluster.unlock-key': ['admin', 'reveal'],
   'cluster.certificate': ['admin', 'reveal'],
   'cluster.snapshot': ['admin', 'reveal'],
+
+  'oidc.set': ['admin', 'change'],
+  'oidc.inspect': ['admin', 'read'],
+  'oidc.unset': ['admin', 'change'],
+  'oidc.begin': ['viewer', 'read', 'strangers too'],
+  'oidc.finish': ['viewer', 'change', 'strangers too'],
+  'oidc.logout': ['viewer', 'change'],
 
   'join-token.issue': ['admin', 'change'],
   'join-token.list': ['admin', 'read'],
@@ -142,11 +152,19 @@ export function isOperation(name: string): name is Operation {
   return Object.hasOwn(permissions, name);
 }
 
+export function isOpenToStrangers(operation: string): boolean {
+  return isOperation(operation) && permissions[operation][2] === 'strangers too';
+}
+
 /** Whether the role may do the operation. The objects that it names must be in scope too. */
-export function isPermitted({ role, stacks }: Authority, operation: string): boolean {
+export function isPermitted(
+  { role, stacks, via }: Authority & Partial<Pick<Caller, 'via'>>,
+  operation: string,
+): boolean {
+  if (via === 'none') return isOpenToStrangers(operation);
   if (!isOperation(operation)) return false;
   const [least, , reach] = permissions[operation];
-  return includesRole(role, least) && (reach === undefined || stacks === null);
+  return includesRole(role, least) && (reach !== 'all stacks' || stacks === null);
 }
 
 /** A client chooses the names that a denial quotes. */

@@ -102,5 +102,5 @@ export function clip(text: string, max: number): string {
 
 export function auditCaller({ name, role, via, from }: Caller): AuditCaller {
   const who = { name: clip(name, AUDIT_NAME_MAX), via, from: clip(from, AUDIT_NAME_MAX) };
-  return via === 'cluster' ? who : { ...who, role };
+  return via === 'cluster' || via === 'none' ? who : { ...who, role };
 }

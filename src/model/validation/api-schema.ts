@@ -18,6 +18,7 @@ import {
   nodeSpecSchema,
   secretSpecSchema,
 } from './objects.ts';
+import { oidcShapes } from './methods/oidc.ts';
 import { quotaShapes } from './methods/quota.ts';
 import { webhookShapes } from './methods/webhook.ts';
 import { grantShapes } from './methods/grant.ts';
@@ -174,6 +175,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     },
   },
   ...joinTokenShapes,
+  ...oidcShapes,
   ...identityShapes(once),
   'node.list': { summary: 'Lists nodes.', parameters: { at }, returns: ['NodeSpec'] },
   'node.inspect': { summary: 'Returns a node.', parameters: { ref, at }, returns: 'NodeSpec' },

@@ -4,7 +4,7 @@ import { Agent } from 'node:https';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { API_PREFIX } from '../../../src/http/wire.ts';
-import { isPermitted, permissions } from '../../../src/model/access/permissions.ts';
+import { isOpenToStrangers, isPermitted, permissions } from '../../../src/model/access/permissions.ts';
 import { STACK_LABEL } from '../../../src/model/objects.ts';
 import type { Daemon } from '../../e2e/lib/daemon.ts';
 import {
@@ -110,10 +110,13 @@ for (const name of callerNames) {
   });
 }
 
-test('a client without credentials gets nothing over TCP', async () => {
+test('a client without credentials gets nothing over TCP but to sign in', async () => {
   engine.received.length = 0;
-  for (const sample of samples(own))
-    assert.equal((await sendSample(tcp, sample)).status, 401, titleOf(sample));
+  for (const sample of samples(own)) {
+    const { status, text } = await sendSample(tcp, sample);
+    if (isOpenToStrangers(sample.operation)) assert.match(text, /has no identity provider/);
+    else assert.equal(status, 401, titleOf(sample));
+  }
   assert.equal(engine.received.length, 0);
 });
 
@@ -124,7 +127,7 @@ test('no read returns a mark that its caller may not see', async () => {
     for (const sample of samples(own).filter(isRead)) {
       const { status, text } = await send(name, sample);
       assertUnmarked(text, marks, `${titleOf(sample)} as ${name}`);
-      const needsMore = /^(?:engine\.|image\.inspect|\w+\.doctor)/.test(sample.operation);
+      const needsMore = /^(?:engine\.|image\.inspect|oidc\.|\w+\.doctor)/.test(sample.operation);
       if (isPermitted(authorities[name], sample.operation) && !needsMore)
         assert.equal(status, 200, `${titleOf(sample)} as ${name}: ${text}`);
     }

@@ -82,6 +82,18 @@ import {
   STACK_REQUEST_BYTES_MAX,
 } from '../../../src/model/stack/limits.ts';
 import { FILE_OBJECT_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '../../../src/model/validation/names.ts';
+import {
+  JOIN_TOKEN_LABELS_BYTES_MAX,
+  JOIN_TOKENS_MAX,
+  SPENT_JOIN_TOKEN_MS,
+} from '../../../src/model/access/join-token.ts';
+import * as oidc from '../../../src/model/access/oidc.ts';
+import * as strangers from '../../../src/http/access/sign-in-limits.ts';
+import {
+  PROVIDER_RESPONSE_BYTES_MAX,
+  PROVIDER_TIMEOUT_MS,
+} from '../../../src/manager/oidc/provider-fetch.ts';
+import { PROVIDER_CALLS_MAX } from '../../../src/manager/oidc/sign-in.ts';
 import { REPLICAS_MAX } from '../../../src/model/validation/service-schema.ts';
 import {
   backdateMs,
@@ -113,6 +125,8 @@ import { WEBHOOKS_MAX } from '../../../src/model/history/webhook.ts';
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
   bytes >= 2 ** 20 ? `${count(bytes / 2 ** 20)} MiB` : `${count(bytes / 1024)} KiB`;
+
+const rate = ({ perSecond, burst }): string => `${perSecond} per second, ${burst} at once`;
 
 const DAY_MS = 86_400_000;
 
@@ -157,6 +171,19 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'namespaces and `volumes_from` entries that a service shares': count(SHARES_MAX),
     'dependencies of a service': count(DEPENDENCIES_MAX),
     'restarts counted in a restart window': count(WINDOW_RESTARTS_MAX),
+    'created join tokens': count(JOIN_TOKENS_MAX),
+    'labels of a join token': size(JOIN_TOKEN_LABELS_BYTES_MAX),
+    'an expired or used-up join token': time(SPENT_JOIN_TOKEN_MS),
+    'mapped groups': count(oidc.GROUP_MAPPINGS_MAX),
+    'time to complete a sign-in': time(oidc.SIGN_IN_ATTEMPT_MS),
+    'lifetime of a sign-in': time(oidc.SIGN_IN_MS),
+    'sign-ins of one person': count(oidc.SIGN_INS_PER_PERSON_MAX),
+    'sign-ins of a cluster': count(oidc.SIGN_INS_MAX),
+    'a request without credentials': size(strangers.SIGN_IN_BYTES_MAX),
+    'such requests to a manager from one address': rate(strangers.SIGN_IN_CALLS_PER_ADDRESS),
+    'such requests to a manager from all addresses': rate(strangers.SIGN_IN_CALLS),
+    'a response of the identity provider': `${time(PROVIDER_TIMEOUT_MS)}, ${size(PROVIDER_RESPONSE_BYTES_MAX)}`,
+    'calls that wait for the identity provider': count(PROVIDER_CALLS_MAX),
     'smallest subnet': `/${SUBNET_PREFIX_MAX}`,
     'text that variables add to a file of variables': size(ENV_EXPANSION_MAX),
     'a compose file': `${size(YAML_TEXT_MAX)}, ${count(YAML_NODES_MAX)} YAML nodes with aliases expanded`,

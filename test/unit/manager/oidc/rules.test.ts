@@ -1,0 +1,79 @@
+/** The pure rules of sign-in: names, groups, roles, and what strangers may call and how often. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { ManualClock } from '../../../../src/base/clock.ts';
+import { parseGroupMapping } from '../../../../src/cli/commands/access/oidc-actions.ts';
+import {
+  SIGN_IN_BYTES_MAX,
+  SIGN_IN_CALLS,
+  SIGN_IN_CALLS_PER_ADDRESS,
+  SignInLimits,
+} from '../../../../src/http/access/sign-in-limits.ts';
+import { personOf } from '../../../../src/manager/oidc/claims.ts';
+import { strangerCaller } from '../../../../src/model/access/caller.ts';
+import { authorityOfGroups, coversAuthority } from '../../../../src/model/access/oidc.ts';
+import { isPermitted, permissions } from '../../../../src/model/access/permissions.ts';
+
+it('a stranger may only sign in', () => {
+  const open = Object.keys(permissions).filter((name) => isPermitted(strangerCaller(''), name));
+  assert.deepEqual(open, ['oidc.begin', 'oidc.finish']);
+});
+
+it('a name that a person can choose differs from every address and from that of anybody else', () => {
+  const nameOf = (subject, ...sources) => personOf(subject, sources, 'groups').name;
+  const chosen = { preferred_username: 'ann@example.com\u001b' };
+  assert.match(nameOf('1', chosen), /^ann_example.com_~\w{12}$/);
+  assert.notEqual(nameOf('1', chosen), nameOf('2', chosen));
+  assert.match(nameOf('1', { email_verified: true }, { email: 'ann@example.com' }), /^1~/);
+  assert.match(nameOf('1', { email: 'local', email_verified: true }), /^1~/);
+});
+
+it('groups come from the first source that has the claim, by name or by path', () => {
+  const groupsOf = (claim, ...sources) => personOf('1', sources, claim).groups;
+  assert.deepEqual(groupsOf('groups', { groups: [] }, { groups: ['admins'] }), []);
+  assert.deepEqual(groupsOf('realm.roles', {}, { realm: { roles: ['a', 7] } }), ['a']);
+  assert.deepEqual(groupsOf('https://example.com/g', { 'https://example.com/g': 'a' }), ['a']);
+  assert.equal(groupsOf('constructor.name', {}), null);
+});
+
+it("a lower role's stacks do not widen a higher one's", () => {
+  const mappings = ['a=viewer:x', 'b=viewer', 'cn=c,ou=g=deployer:y,z-*', 'd=operator'].map(
+    parseGroupMapping,
+  );
+  const of = (...groups) => authorityOfGroups(mappings, groups);
+  assert.deepEqual(of('a', 'b'), { role: 'viewer', stacks: null });
+  assert.deepEqual(of('a', 'b', 'cn=c,ou=g'), { role: 'deployer', stacks: ['y', 'z-*'] });
+  assert.equal(of('A'), null);
+  assert.equal(coversAuthority(of('cn=c,ou=g'), of('b')), false);
+  assert.equal(coversAuthority(of('d'), of('b')), true);
+  for (const text of ['a', '=admin', 'a=root', 'a=viewer:'])
+    assert.throws(() => parseGroupMapping(text), /invalid/);
+});
+
+it("strangers' calls are limited in size, by address and overall", () => {
+  const clock = new ManualClock();
+  const limits = new SignInLimits(clock);
+  const admitted = (count: number, from: (i: number) => string, bytes: number | string = 10): number => {
+    let passed = 0;
+    for (let i = 0; i < count; i++) {
+      try {
+        limits.admit(from(i), { 'content-length': String(bytes) });
+        passed += 1;
+      } catch (error) {
+        assert.equal(error.code, 'RESOURCE_EXHAUSTED');
+      }
+    }
+    return passed;
+  };
+  assert.equal(admitted(1, String, SIGN_IN_BYTES_MAX + 1) + admitted(1, String, 'undefined'), 0);
+  assert.equal(
+    admitted(1_000, () => 'one'),
+    SIGN_IN_CALLS_PER_ADDRESS.burst,
+  );
+  assert.equal(admitted(1_000, String), SIGN_IN_CALLS.burst - SIGN_IN_CALLS_PER_ADDRESS.burst);
+  clock.advance(1_000);
+  assert.equal(
+    admitted(1_000, () => 'one'),
+    SIGN_IN_CALLS_PER_ADDRESS.perSecond,
+  );
+});
