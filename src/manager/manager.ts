@@ -27,6 +27,7 @@ import {
   handleAnnouncement,
 } from './membership/address-announcer.ts';
 import { IdentityVerifier } from './access/identity-verifier.ts';
+import { bootstrap } from './membership/bootstrap.ts';
 import { PendingRemovals } from './membership/pending-removals.ts';
 import { isLarge, isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
 import type { NodeApiContext } from './api/context.ts';
@@ -91,8 +92,6 @@ export interface ManagerDependencies extends Pick<AssemblyDependencies, 'history
   readonly repositories?: Repositories;
 }
 
-/** Time for a new cluster's only voter to elect itself and commit the first entry. */
-const BOOTSTRAP_MS = 30_000;
 /** Delay before retrying a failed ReadIndex request. */
 const LEAD_RETRY_MS = 100;
 /** Managers that do not name the caller have no roles, so all their callers are admins. */
@@ -187,7 +186,9 @@ export class Manager {
     const proposer = logProposer(this.#raft, clock, (kind, tookMs) => this.metrics.proposed(kind, tookMs));
     this.#proposer = levelChecked(proposer, this.stateMachine);
     try {
-      if (start.kind === 'init') await this.#bootstrap(start.actions);
+      const changed = (signal: AbortSignal) => this.#calls.changed(signal);
+      if (start.kind === 'init')
+        await bootstrap(start.actions, { proposer: this.#proposer, status: () => this.status(), changed });
     } catch (error) {
       await this.#raft.stop();
       throw error;
@@ -264,20 +265,6 @@ export class Manager {
         onFatal,
       },
     );
-  }
-
-  async #bootstrap(actions: readonly Action[]): Promise<void> {
-    const signal = AbortSignal.timeout(BOOTSTRAP_MS);
-    // The only voter elects itself at once.
-    while (this.#raft.status().role !== 'leader') {
-      if (signal.aborted)
-        throw new SwarmdError('TIMEOUT', 'the new cluster elected no leader; check the log and try again');
-      await this.#calls.changed(signal);
-    }
-    const result = await this.#proposer.propose(actions, signal);
-    if (result.kind !== 'applied') {
-      throw new SwarmdError('INTERNAL', `the new cluster's first entry was not committed (${result.kind})`);
-    }
   }
 
   status(): RaftStatus {

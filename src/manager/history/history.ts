@@ -71,9 +71,12 @@ export class History implements EventLog, HistoryPeer {
   #retrying: Promise<void> | null = null;
   #resealing: Promise<void> = Promise.resolve();
 
-  private constructor({ directory, cipher }: HistoryOptions, dependencies: HistoryDependencies) {
+  private constructor(
+    { directory, cipher, limits = recorderLimits }: HistoryOptions,
+    dependencies: HistoryDependencies,
+  ) {
     this.#deps = dependencies;
-    this.#files = new SegmentFiles(directory, cipher, dependencies.log);
+    this.#files = new SegmentFiles(directory, cipher, limits.freeBytes, dependencies.log);
     this.#views = new PastViews(dependencies.clock);
     this.#waiters = new EventWaiters(dependencies.clock);
   }

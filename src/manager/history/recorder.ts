@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { HistoryEvent } from '../../model/history/event.ts';
-import { HISTORY_BYTES, HISTORY_AGE_MS } from '../../model/history/retention.ts';
+import { HISTORY_BYTES, HISTORY_FREE_BYTES, HISTORY_AGE_MS } from '../../model/history/retention.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import type { Frame } from './frames.ts';
@@ -27,6 +27,8 @@ export interface RecorderLimits {
   readonly segmentWeight: number;
   /** Recording pauses if this many changes wait for the disk. */
   readonly backlogChanges: number;
+  /** Recording pauses if the disk has less free space. */
+  readonly freeBytes: number;
 }
 
 export const recorderLimits: RecorderLimits = {
@@ -34,6 +36,7 @@ export const recorderLimits: RecorderLimits = {
   segmentChanges: 20_000,
   segmentWeight: 4 * 1024 * 1024,
   backlogChanges: 500_000,
+  freeBytes: HISTORY_FREE_BYTES,
 };
 
 const FLUSH_MS = 1_000;

@@ -17,6 +17,7 @@ import {
   rename,
   rm,
   stat,
+  statfs,
   truncate,
   writeFile,
 } from 'node:fs/promises';
@@ -65,11 +66,14 @@ export function newSegment(after: number, firstMs: number): Segment {
 export class SegmentFiles {
   readonly cipher: Cipher;
   readonly #directory: string;
+  readonly #freeBytes: number;
   readonly #log: Logger;
   #segments: Segment[] = [];
   #queue: Promise<unknown> = Promise.resolve();
 
-  constructor(directory: string, cipher: Cipher, log: Logger) {
+  /** @param freeBytes the disk space that new blocks and segments must leave free. */
+  constructor(directory: string, cipher: Cipher, freeBytes: number, log: Logger) {
+    this.#freeBytes = freeBytes;
     this.#directory = directory;
     this.cipher = cipher;
     this.#log = log;
@@ -138,6 +142,7 @@ export class SegmentFiles {
     return this.#run(async () => {
       if (!segment.isOpen) return;
       try {
+        await this.#requireSpace(0);
         let { bytes } = segment;
         let last: Frame | undefined;
         for (const frames of encode()) {
@@ -207,6 +212,7 @@ export class SegmentFiles {
       const end = { lastIndex: last.index, lastMs: last.toMs, isOpen: false };
       const segment = { ...newSegment(after, firstMs), ...end };
       if (this.#segments.some((other) => includes(other, segment))) return;
+      await this.#requireSpace(sizeOf(frames));
       await this.#write(segment, frames);
       this.#list(segment);
       await this.#removeIncludedIn(segment);
@@ -255,6 +261,12 @@ export class SegmentFiles {
       this.#directory,
       `${after}-${firstMs}${isOpen ? '.open' : `-${lastIndex}-${lastMs}.segment`}`,
     );
+  }
+
+  async #requireSpace(bytes: number): Promise<void> {
+    const { bavail, bsize } = await statfs(this.#directory);
+    if (bavail * bsize - bytes < this.#freeBytes)
+      throw new Error(`the disk has only ${Math.floor((bavail * bsize) / 2 ** 20)} MiB free`);
   }
 
   #list(segment: Segment): void {

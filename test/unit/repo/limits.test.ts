@@ -27,6 +27,9 @@ import {
   EVENT_WAIT_MS_MAX,
   TIMELINE_LINES_MAX,
 } from '../../../src/model/history/event-api.ts';
+import { HISTORY_AGE_MS, HISTORY_BYTES } from '../../../src/model/history/retention.ts';
+import { PAST_CALLS_MAX } from '../../../src/manager/history/past-views.ts';
+import { recorderLimits } from '../../../src/manager/history/recorder.ts';
 import { MEASURED_SERVICES_MAX } from '../../../src/manager/cluster-metrics.ts';
 import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../../src/daemon/follow/git.ts';
@@ -232,6 +235,11 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'disk space that images leave free': size(RESERVED_BYTES),
     'an unused image that has a name': time(UNUSED_NAMED_MS),
     'an unused image without a name': time(UNUSED_UNNAMED_MS),
+    'age of the history': time(HISTORY_AGE_MS),
+    'size of the history on a manager': size(HISTORY_BYTES),
+    'disk space that the history leaves free': size(recorderLimits.freeBytes),
+    'changes that wait for the disk': count(recorderLimits.backlogChanges),
+    'calls that wait for a past state, per manager': count(PAST_CALLS_MAX),
     'events in one response': count(EVENT_PAGE_MAX),
     'wait for an event': time(EVENT_WAIT_MS_MAX),
     'values of one filter of events': count(EVENT_FILTER_VALUES_MAX),

@@ -113,6 +113,15 @@ describe('damage', () => {
     assert.equal((await host.history.read({ limit: 100 }, signal)).gaps.length, 1);
   });
 
+  test('a disk that is nearly full is left to the Raft log', async () => {
+    await using world = new World({}, { freeBytes: Number.MAX_SAFE_INTEGER });
+    const host = await world.join();
+    addServices(world, 3);
+    await assert.rejects(host.stateAt(world.nowMs), { message: /has none yet; its log says why/ });
+    assert.deepEqual(host.warnings, ['the history cannot be written, and will have a gap on this manager']);
+    assert.deepEqual([host.files(), host.store.count('service')], [[], 3]);
+  });
+
   test('a disk that falls behind costs a gap instead of memory', async () => {
     await using world = new World({}, { blockChanges: 1, backlogChanges: 5 });
     const host = await world.join();
