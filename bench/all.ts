@@ -22,7 +22,7 @@ const benchmarks: readonly string[] = [
   'stacks/run',
   'large-overlay',
   'endpoints',
-  'history',
+  'history/run',
   'idle',
   'ingress',
   'network',

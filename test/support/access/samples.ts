@@ -37,6 +37,7 @@ function methodParams({ stack, nodeId, taskId }: Subject): Readonly<Record<ApiMe
     'audit.list': {},
     'event.list': { sinceMs: 0 },
     'event.timeline': { ref: nodeId },
+    'history.diff': { sinceMs: Date.now() - 1_000, stack },
 
     'identity.list': {},
     'identity.create': { name: '', role: 'viewer' },

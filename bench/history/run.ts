@@ -2,7 +2,7 @@
  * The history: the cost of recording, its size, and the time to answer for a past moment. The target is one second with
  * 10,000 tasks and a million changes.
  *
- * `node bench/history.ts [--tasks 10000] [--changes 1000000] [--batch 100]`. Needs only Node. It runs a
+ * `node bench/history/run.ts [--tasks 10000] [--changes 1000000] [--batch 100]`. Needs only Node. It runs a
  * manager's state machine and history in this process, without Raft or HTTP, and replaces tasks as rolling updates do.
  */
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
@@ -13,18 +13,18 @@ import { setImmediate } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { ManualClock } from '../src/base/clock.ts';
-import { silentLogger } from '../src/base/log.ts';
-import { seededRandom } from '../src/base/random.ts';
-import { listServices, listTasks } from '../src/manager/api/services.ts';
-import { deriveEvents } from '../src/manager/events/core/derive.ts';
-import { History } from '../src/manager/history/history.ts';
-import type { Action } from '../src/manager/state/actions.ts';
-import { Store } from '../src/manager/state/store.ts';
-import { newId, type NodeId, type TaskId } from '../src/model/ids.ts';
-import { Sealer } from '../src/raft/storage/encryption.ts';
-import { aCluster, aNode, aService, aTask } from '../test/support/fixtures/builders.ts';
-import { print, printHeading } from './lib/results.ts';
+import { ManualClock } from '../../src/base/clock.ts';
+import { silentLogger } from '../../src/base/log.ts';
+import { seededRandom } from '../../src/base/random.ts';
+import { listServices, listTasks } from '../../src/manager/api/services.ts';
+import { deriveEvents } from '../../src/manager/events/core/derive.ts';
+import { History } from '../../src/manager/history/history.ts';
+import type { Action } from '../../src/manager/state/actions.ts';
+import { Store } from '../../src/manager/state/store.ts';
+import { newId, type NodeId, type TaskId } from '../../src/model/ids.ts';
+import { Sealer } from '../../src/raft/storage/encryption.ts';
+import { aCluster, aNode, aService, aTask } from '../../test/support/fixtures/builders.ts';
+import { print, printHeading } from '../lib/results.ts';
 
 const { values } = parseArgs({
   options: {
