@@ -42,9 +42,9 @@ let own: Subject;
 let neighbour: Subject;
 const call: Call = (method, params) => leader.call(method, params);
 
-async function subjectOf(stack: string): Promise<Subject> {
+async function subjectOf(stack: string, sinceMs: number): Promise<Subject> {
   const task = await waitFor('a task', async () => (await leader.tasks(`${stack}_web`))[0], slow);
-  return { stack, taskId: task.id, nodeId: (await call('info', {})).nodeId };
+  return { stack, sinceMs, taskId: task.id, nodeId: (await call('info', {})).nodeId };
 }
 
 before(async () => {
@@ -65,8 +65,11 @@ before(async () => {
     const create = () => call('identity.create', { name, role, ...(stacks === null ? {} : { stacks }) });
     tokens.set(name, (await waitFor('the feature level', create, slow)).token);
   }
+  const start = () => follower.call('event.list', {});
+  await waitFor('the history', async () => (await start()).beginsAtMs !== null, slow);
+  const sinceMs = Date.now();
   await plantMarks(call);
-  [own, neighbour] = await Promise.all([subjectOf(OWN), subjectOf(NEIGHBOUR)]);
+  [own, neighbour] = await Promise.all([subjectOf(OWN, sinceMs), subjectOf(NEIGHBOUR, sinceMs)]);
   const ping = { method: 'GET', path: '/_ping' };
   await waitFor('the API on TCP', async () => (await send('admin', ping)).status === 200, slow);
 });

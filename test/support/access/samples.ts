@@ -6,6 +6,7 @@ import { routeOperations } from '../../../src/http/access/operations.ts';
 import { API_PREFIX } from '../../../src/http/wire.ts';
 import { isOperation, type Operation, permissions } from '../../../src/model/access/permissions.ts';
 import type { ApiMethod } from '../../../src/model/api.ts';
+import { methodShapes } from '../../../src/model/validation/api-schema.ts';
 import { markedService, markedStack } from './scene.ts';
 
 export interface Sample {
@@ -22,12 +23,14 @@ export interface Subject {
   readonly stack: string;
   readonly nodeId: string;
   readonly taskId: string;
+  /** A time within the history, before the objects were made. */
+  readonly sinceMs: number;
 }
 
 const ref = 'absent';
 const entering = { listen: null, advertise: null, dataPath: null, availability: null };
 
-function methodParams({ stack, nodeId, taskId }: Subject): Readonly<Record<ApiMethod, object>> {
+function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Record<ApiMethod, object>> {
   const service = `${stack}_web`;
   const other = `${stack}-absent`;
   const target = { stack, definition: markedStack(stack, 3), revision: null, prune: false };
@@ -35,7 +38,8 @@ function methodParams({ stack, nodeId, taskId }: Subject): Readonly<Record<ApiMe
     info: {},
     whoami: {},
     'audit.list': {},
-    'event.list': { sinceMs: 0 },
+    'event.list': { sinceMs },
+    'history.diff': { sinceMs, stack: null },
     'event.timeline': { ref: nodeId },
     'history.diff': { sinceMs: Date.now() - 1_000, stack },
 
@@ -183,6 +187,9 @@ export function samples(subject: Subject): Sample[] {
   const promotion = { Role: 'worker', Availability: 'active' };
   return [
     ...Object.entries(methodParams(subject)).map(([name, params]) => own(name, params)),
+    ...Object.entries(methodParams(subject))
+      .filter(([name]) => 'at' in methodShapes[name as ApiMethod].parameters)
+      .map(([name, params]) => own(name, { ...params, at: Date.now() })),
     own('service.logs', { ref: `${subject.stack}_web`, follow: false, tail: null, sinceMs: null }),
     {
       operation: 'task.channel',
