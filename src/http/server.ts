@@ -240,6 +240,7 @@ export class HttpServer {
   /** Aborts all requests and stops listening. Idempotent. */
   close(): Promise<void> {
     this.#requests.close();
+    this.#authenticator.close();
     this.#channels.close();
     for (const client of this.#proxied) client.destroy();
     this.#closing ??= this.#app.close();
@@ -247,6 +248,8 @@ export class HttpServer {
   }
 
   #own(client: Duplex): void {
+    // A client that has finished sending still gets output. Only over TLS is that not the default.
+    client.allowHalfOpen = true;
     this.#proxied.add(client);
     client.once('close', () => this.#proxied.delete(client));
     client.on('error', () => client.destroy());

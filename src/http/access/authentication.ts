@@ -88,6 +88,11 @@ export class Authenticator {
     this.#peers.set(socket, tlsPeer(socket, hasOwnCa));
   }
 
+  /** Closes the connections that have not authenticated, which would delay the server's stop. */
+  close(): void {
+    this.#strangers.closeAll();
+  }
+
   /** Applies to every route that is added afterwards. */
   guard(app: FastifyInstance): void {
     app.addHook('onRequest', (request, reply, done) => {

@@ -52,6 +52,10 @@ export class Strangers {
     if (this.#open.size > 0) this.#open.delete(keyOf(socket));
   }
 
+  closeAll(): void {
+    for (const key of this.#open.keys()) this.#close(key);
+  }
+
   #close(key: string): void {
     this.#open.get(key)?.socket.destroy();
     this.#open.delete(key);

@@ -48,7 +48,7 @@ const pairOf = (issued: { certificatePem: string; privateKeyPem: string }) => ({
   key: issued.privateKeyPem,
 });
 
-/** An engine whose logs never end, and whose upgraded connections echo. */
+/** An engine whose logs never end, and whose upgraded connections echo and end with "bye". */
 async function startEngine(path: string): Promise<void> {
   const engine = createServer((from, to) => {
     engineRequests.push(from);
@@ -60,7 +60,7 @@ async function startEngine(path: string): Promise<void> {
     socket
       .on('error', () => {})
       .write('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n');
-    socket.pipe(socket);
+    socket.on('data', (data) => socket.write(data)).on('end', () => socket.end('bye'));
   });
   await once(engine.listen(path), 'listening');
   cleanups.push(() => engine.close().closeAllConnections());
@@ -265,6 +265,15 @@ it('revocation ends long polls, events and engine streams, and the engine never 
   assert.ok(!JSON.stringify(engineRequests.map(({ rawHeaders }) => rawHeaders)).includes(token));
 });
 
+it('a client over TLS gets the output that follows the end of its input, as `docker exec` does', async () => {
+  const port = Number((await listenTls()).split(':')[2]);
+  const options = { host: '127.0.0.1', port, allowHalfOpen: true, ...pairOf(await legacyCertificate()) };
+  const socket = connectTls(options);
+  socket.write('POST /exec/a/start HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n');
+  await once(socket, 'readable');
+  assert.match(await text(socket.end('ping')), /pingbye$/);
+});
+
 it("the CLI's proxy adds the token to requests and upgrades", async () => {
   const path = join(directory, 'proxy.sock');
   const proxy = tokenProxy(await c.token('ci'), () =>
@@ -273,7 +282,7 @@ it("the CLI's proxy adds the token to requests and upgrades", async () => {
   await once(proxy.listen(path), 'listening');
   cleanups.push(() => proxy.close().closeAllConnections());
   assert.equal(await whoami(path), 'ci admin token');
-  assert.equal(await text((await attach(path, {})).end('ping')), 'ping');
+  assert.equal(await text((await attach(path, {})).end('ping')), 'pingbye');
   const open = once((await attach(path, {})).resume(), 'end');
   await c.call('identity.remove', { ref: 'ci' });
   await open;
