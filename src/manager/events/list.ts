@@ -11,7 +11,7 @@ import {
 } from '../../model/history/event-api.ts';
 import { eventKinds, type HistoryEvent } from '../../model/history/event.ts';
 import type { NodeApiContext } from '../api/context.ts';
-import type { EventLog } from '../history/event-log.ts';
+import type { EventLog, HistoryGap } from '../history/event-log.ts';
 import { isVisible, matchesFilter } from './core/filter.ts';
 
 export type EventContext = Pick<NodeApiContext, 'caller' | 'view' | 'events' | 'nowMs'>;
@@ -65,14 +65,16 @@ export async function listEvents(
     isVisible(context.caller, event) && matchesFilter(params, event);
   const startedMs = context.nowMs();
   let after = params.after === LATEST ? log.head() : params.after;
+  const gaps = new Map<number, HistoryGap>();
   for (let hasWaited = false; ; hasWaited = true) {
     const page = await log.read({ after, sinceMs, untilMs: params.untilMs, matches, limit }, signal);
-    const { events, cursor, hasMore: more, beginsAtMs, gaps } = page;
+    const { events, cursor, hasMore: more, beginsAtMs } = page;
+    for (const gap of page.gaps) gaps.set(gap.fromMs, gap);
     const leftMs = Math.min(waitMs, Math.min(startedMs + waitMs, untilMs + 1) - context.nowMs());
     // A cursor that stands still after a wait means that the wait ran out, whatever the wall clock did meanwhile.
-    if (events.length > 0 || more || gaps.length > 0 || leftMs <= 0 || (hasWaited && cursor === after)) {
+    if (events.length > 0 || more || leftMs <= 0 || (hasWaited && cursor === after)) {
       // Only a call that began after the end has passed a linearizable read that covers it.
-      return { events, cursor, more, done: !more && startedMs > untilMs, beginsAtMs, gaps };
+      return { events, cursor, more, done: !more && startedMs > untilMs, beginsAtMs, gaps: [...gaps.values()] };
     }
     after = cursor;
     await log.wait(cursor, leftMs, signal);

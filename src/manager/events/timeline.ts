@@ -1,9 +1,10 @@
 /** `event.timeline`: finds a service or node, also a removed one, and folds its events into a story. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
-import type { Coverage, Timeline } from '../../model/history/event-api.ts';
+import type { Coverage, Timeline, TimeRange } from '../../model/history/event-api.ts';
 import type { HistoryEvent } from '../../model/history/event.ts';
 import { nearest } from '../api/lookup.ts';
+import type { EventQuery } from '../history/event-log.ts';
 import { stackOf } from './core/entry.ts';
 import { ID_PREFIX_MIN, isVisible } from './core/filter.ts';
 import { hostnameOf } from './core/nodes.ts';
@@ -28,7 +29,7 @@ export async function timelineOf(
   signal: AbortSignal,
 ): Promise<Timeline> {
   checkRange(range);
-  const found = await resolve(context, ref, signal);
+  const found = await resolve(context, ref, range, signal);
   const [{ kind, name }] = found;
   const ids = found.map(({ id }) => id);
   const matches = (event: HistoryEvent): boolean => isVisible(context.caller, event);
@@ -60,10 +61,10 @@ function existing({ view, caller }: EventContext): Candidate[] {
   return [...services, ...nodes];
 }
 
-/** The removed services and nodes that `test` accepts. `about` narrows the search. */
+/** The removed services and nodes that `test` accepts. `where` narrows the search. */
 async function removed(
   context: EventContext,
-  about: readonly string[] | undefined,
+  where: Pick<EventQuery, 'about' | 'sinceMs'>,
   test: (candidate: Candidate) => boolean,
   signal: AbortSignal,
 ): Promise<Candidate[]> {
@@ -76,7 +77,7 @@ async function removed(
     isVisible(context.caller, event) &&
     test(candidateOf(event));
   const { events } = await logOf(context).read(
-    { about, matches, limit: NAMESAKES_MAX, newest: true },
+    { ...where, matches, limit: NAMESAKES_MAX, newest: true },
     signal,
   );
   return events.map(candidateOf);
@@ -86,6 +87,7 @@ async function removed(
 async function resolve(
   context: EventContext,
   text: string,
+  { sinceMs }: TimeRange,
   signal: AbortSignal,
 ): Promise<[Candidate, ...Candidate[]]> {
   const [, kind, ref = ''] = /^(?:(service|node)\/)?(.*)$/s.exec(text) ?? [];
@@ -94,11 +96,14 @@ async function resolve(
   const isExact = (one: Candidate): boolean => isOfKind(one) && (one.name === ref || one.id === ref);
   const hasPrefix = (one: Candidate): boolean => isOfKind(one) && one.id.startsWith(ref);
   const all = existing(context).filter(isOfKind);
-  const exact = [...all.filter(isExact), ...(await removed(context, [ref], isExact, signal))];
+  const current = all.filter(isExact);
+  // Beside an existing object, one that was removed before the range has no part in the story.
+  const where = { about: [ref], sinceMs: current.length > 0 ? sinceMs : undefined };
+  const exact = [...current, ...(await removed(context, where, isExact, signal))];
   let found = exact.length > 0 ? exact : all.filter(hasPrefix);
   // This search has no index, so it is only for what looks like an id.
   if (found.length === 0 && ref.length >= ID_PREFIX_MIN && /^[0-9a-z]+$/.test(ref))
-    found = await removed(context, undefined, hasPrefix, signal);
+    found = await removed(context, {}, hasPrefix, signal);
   const [first, ...others] = found;
   if (first === undefined) {
     const near = nearest(

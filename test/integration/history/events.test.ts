@@ -29,10 +29,8 @@ before(async () => {
 after(() => cluster.remove());
 
 test('a killed node is told as the cause of a replacement, and alerts; one that leaves does not', async () => {
-  const [killed, leaving] = await Promise.all([
-    cluster.join('w1', m1, 'worker'),
-    cluster.join('w2', m1, 'worker'),
-  ]);
+  const killed = await cluster.join('w1', m1, 'worker');
+  const leaving = await cluster.join('w2', m1, 'worker');
   const [killedId, leavingId] = await Promise.all([nodeIdOf(killed), nodeIdOf(leaving)]);
   await leaving.run('leave');
   assert.equal((await m1.call('node.inspect', { ref: leavingId })).status.reason, 'Left');

@@ -87,12 +87,14 @@ async function events(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   output.once('error', () => closed.abort());
   const signal = AbortSignal.any([cli.interrupt, closed.signal]);
   return await withApi(command, cli, async (api) => {
-    let warned: readonly string[] = [];
+    let warnedUpToMs: number | null = null;
     try {
       for await (const page of pages(cli, api, { ...query, ...(after !== undefined && { after }) }, signal)) {
-        const warnings = coverageWarnings(page, query);
-        for (const warning of warnings) if (!warned.includes(warning)) printError(cli, warning);
-        warned = warnings;
+        // The history's start moves on, and a gap grows while the manager cannot record: each is reported once.
+        const gaps = page.gaps.filter(({ fromMs }) => fromMs > (warnedUpToMs ?? -Infinity));
+        const beginsAtMs = warnedUpToMs === null ? page.beginsAtMs : null;
+        for (const warning of coverageWarnings({ beginsAtMs, gaps }, query)) printError(cli, warning);
+        warnedUpToMs = gaps.at(-1)?.fromMs ?? warnedUpToMs ?? -Infinity;
         if (page.events.length === 0) continue;
         printRaw(cli, page.events.map((event) => `${eventText(cli, event, flags.format)}\n`).join(''));
         // The next page is requested once the reader has taken this one, so a slow one costs one page of memory.
