@@ -74,7 +74,14 @@ export async function listEvents(
     // A cursor that stands still after a wait means that the wait ran out, whatever the wall clock did meanwhile.
     if (events.length > 0 || more || leftMs <= 0 || (hasWaited && cursor === after)) {
       // Only a call that began after the end has passed a linearizable read that covers it.
-      return { events, cursor, more, done: !more && startedMs > untilMs, beginsAtMs, gaps: [...gaps.values()] };
+      return {
+        events,
+        cursor,
+        more,
+        done: !more && startedMs > untilMs,
+        beginsAtMs,
+        gaps: [...gaps.values()],
+      };
     }
     after = cursor;
     await log.wait(cursor, leftMs, signal);

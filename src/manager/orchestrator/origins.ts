@@ -19,7 +19,7 @@ import type { StateView } from '../state/view.ts';
 import type { PlanBuilder } from './plan-builder.ts';
 
 /** Characters kept of the replaced task's error. */
-const ERROR_LENGTH_MAX = 300;
+const ERROR_LENGTH_MAX = 200;
 
 /** Why a task that has ended, or whose node is lost or drained, is replaced. */
 export function replacementReason(view: StateView, { status, nodeId }: Task): OriginReason {

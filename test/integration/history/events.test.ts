@@ -55,16 +55,15 @@ test('a killed node is told as the cause of a replacement, and alerts; one that 
     `^  [\\d:]{8}  ${host} silent for [\\d.]+ s → down → web\\.${lost.slot} replaced on ${host}`,
     'm',
   );
-  const tells = async (ref: string): Promise<boolean> => sentence.test(await m2.run('timeline', ref));
   await waitFor(
     'the replacement',
     async () => (await m2.tasks('web')).filter(({ status }) => status.state === 'running').length === 5,
     PATIENT,
   );
-  assert.ok(await tells('web'), await m2.run('timeline', 'web'));
+  assert.match(await m2.run('timeline', 'web'), sentence);
 
   await m1.call('node.remove', { ref: killedId, force: false });
-  assert.ok(await tells(killedId));
+  assert.match(await m2.run('timeline', killedId), sentence);
   const alerts = eventsIn(
     await m3.run('events', '--since=1h', '--until=0s', '-f', 'alert=true', '--format=json'),
   );

@@ -66,9 +66,9 @@ export function stackOf({ labels }: { readonly labels: Labels }): string | undef
 const TEXT_MAX = 300;
 
 /** The text on one line, and shortened. */
-export function brief(text: string): string {
+export function brief(text: string, max = TEXT_MAX): string {
   const line = text.trim().replace(/\s+/g, ' ');
-  return line.length > TEXT_MAX ? `${line.slice(0, TEXT_MAX).toWellFormed()}…` : line;
+  return line.length > max ? `${line.slice(0, max).toWellFormed()}…` : line;
 }
 
 /** The cause of a change to an object of `stack`, if this entry deploys that stack. */

@@ -221,7 +221,11 @@ export class Story {
     // The key differs from that of the service's event, which does not expire.
     const key = `${serviceId}: ${kind}`;
     const open = this.#open.get(key);
-    const isAgain = kind === 'global' && open?.outcomes.has(event.name) === true;
+    // A slot that starts a second time belongs to another update, or to its node's return.
+    const former = open?.outcomes.get(event.name);
+    const hasStarted = former !== undefined && former.verb !== 'stopping' && former.verb !== 'stopped';
+    const isAgain =
+      kind === 'global' ? former !== undefined : hasStarted && kind !== 'run' && event.action !== 'stopping';
     if (isAgain || (kind !== 'global' && open?.head !== head)) this.#open.delete(key);
     return this.#recent(event, key, head, kind === 'run' ? FAILURE_WINDOW_MS : FOLD_WINDOW_MS);
   }

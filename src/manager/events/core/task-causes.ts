@@ -24,11 +24,16 @@ export function slotNameOf(view: StateView, { serviceAnnotations, serviceId, slo
   return `${serviceAnnotations.name}.${view.get('node', nodeId)?.description.hostname || nodeId.slice(0, 12)}`;
 }
 
+/** Characters kept of an error, which is one link of a chain. The task has the rest. */
+const ERROR_MAX = 120;
+
 /** The error of a failed task: `exit code 137, out of memory`. */
 export function failureText(error: string): string {
   const exit = exitIn(error);
-  if (exit === null) return brief(error.replace(/^task: /, ''));
-  return exit.reason === '' ? `exit code ${exit.code}` : `exit code ${exit.code}, ${brief(exit.reason)}`;
+  if (exit === null) return brief(error.replace(/^task: /, ''), ERROR_MAX);
+  return exit.reason === ''
+    ? `exit code ${exit.code}`
+    : `exit code ${exit.code}, ${brief(exit.reason, ERROR_MAX)}`;
 }
 
 /** How the task `name` ended on the node `where`, as the cause of what followed. */

@@ -62,8 +62,10 @@ function placementEvents(entry: Entry, subject: Subject, before: Task | null, ta
   const attributes = replaces === undefined ? undefined : { replaces };
   if (before === null) {
     cause ??= newSlotCause(entry.view, task);
-    emit(entry, subject, 'created', `${name} created`, { cause, attributes });
     if (cause?.kind === 'task-failed') crashLoopEvent(entry, subject, task, cause);
+    // One plan may restart a task and then roll its update back: that replacement never starts.
+    if (!isDesired(task)) return;
+    emit(entry, subject, 'created', `${name} created`, { cause, attributes });
   }
   if (task.nodeId === '') return;
   emit(entry, subject, 'assigned', `${name} assigned to ${to}`, { cause, attributes });

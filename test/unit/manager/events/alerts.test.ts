@@ -61,6 +61,18 @@ for (const order of ['stop-first', 'start-first'] as const) {
   });
 }
 
+test('a restart that the rollback supersedes is in no story, and each update has its line on the node', async () => {
+  const cluster = await failingUpdate({ failureAction: 'rollback' });
+  await cluster.run(15);
+  for (const image of ['web:2', 'web:3']) {
+    await cluster.setImage('web', image);
+    await cluster.run(7);
+  }
+  assert.equal((await cluster.story('web'))[2], FAILURE);
+  const update = 'web: update → web.1 replaced on n1';
+  assert.deepEqual((await cluster.story('n1')).slice(-2), [update, update]);
+});
+
 test('a rollback that fails too alerts again', async () => {
   const cluster = await failingUpdate({ failureAction: 'rollback' });
   cluster.crashes = () => true;
