@@ -166,7 +166,7 @@ export class SwarmdCommand extends Command {
     for (let i = 0; i < args.length; i++) {
       const token = args[i] as string;
       const isOperand = !token.startsWith('-') || token === '-';
-      if (token === '--' || (isOperand && (this.#stopsAtOperand || this.commands.length > 0))) {
+      if (token === '--' || (isOperand && (this.#stopsAtOperand || this.#isSubcommand(token)))) {
         return [...result, ...args.slice(i)];
       }
       const replaced = this.#rewrite(token);
@@ -174,6 +174,12 @@ export class SwarmdCommand extends Command {
       if (this.#takesNext(token) && i + 1 < args.length) result.push(args[++i] as string);
     }
     return result;
+  }
+
+  /** A command may have both subcommands and operands of its own, as `join-token` does. */
+  #isSubcommand(operand: string): boolean {
+    if (this.registeredArguments.length === 0) return this.commands.length > 0;
+    return this.commands.some((one) => one.name() === operand || one.aliases().includes(operand));
   }
 
   #rewrite(token: string): string | null {

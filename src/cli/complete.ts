@@ -73,10 +73,11 @@ export function completionTargetAt(program: SwarmdCommand, line: string): Comple
     return option === undefined ? NOTHING : valuesOf(option, given);
   }
   if (current.startsWith('-')) return { kind: 'words', candidates: flagsOf(command) };
-  if (command.commands.length > 0) return { kind: 'words', candidates: commandsOf(command) };
   const last = command.registeredArguments.at(-1);
   const argument = command.registeredArguments[operands] ?? (last?.variadic === true ? last : undefined);
-  return argument === undefined ? NOTHING : byPlaceholder(argument.name(), '');
+  const own = argument === undefined ? NOTHING : byPlaceholder(argument.name(), '');
+  if (own.kind !== 'words' || (operands > 0 && last !== undefined)) return own;
+  return { kind: 'words', candidates: [...own.candidates, ...commandsOf(command)] };
 }
 
 function subcommand(command: SwarmdCommand, word: string): SwarmdCommand | undefined {

@@ -14,10 +14,17 @@ export function commandTree(): SwarmdCommand {
   return createProgram({ cli: system.cli, exitCode: 0 });
 }
 
-/** Every command without subcommands, hidden ones included, by its name without `swarmd`. */
+/** Whether the command only groups others. `join-token` has subcommands, and also runs by itself. */
+function isGroup(command: Command): boolean {
+  return command.commands.length > 0 && command.registeredArguments.length === 0;
+}
+
+/** Every command that is no mere group, hidden ones included, by its name without `swarmd`. */
 export function allCommands(program: SwarmdCommand = commandTree()): ReadonlyMap<string, SwarmdCommand> {
-  const leaves = (command: Command): SwarmdCommand[] =>
-    command.commands.length === 0 ? [command as SwarmdCommand] : command.commands.flatMap(leaves);
+  const leaves = (command: Command): SwarmdCommand[] => [
+    ...(isGroup(command) ? [] : [command as SwarmdCommand]),
+    ...command.commands.flatMap(leaves),
+  ];
   return new Map(leaves(program).map((command) => [shortName(command), command]));
 }
 
@@ -57,7 +64,7 @@ function commandTable(command: Command): string {
 /** The section of one command. Flags that are among `globals` are only named. */
 function section(command: Command, globals: readonly Option[]): string[] {
   const heading = `${command.parent?.parent === null ? '##' : '###'} ${fullName(command)}`;
-  if (command.commands.length > 0) return [heading, commandTable(command)];
+  if (isGroup(command)) return [heading, commandTable(command)];
   const help = command.createHelp();
   const isGlobal = ({ flags, description }: Option): boolean =>
     globals.some((one) => one.flags === flags && one.description === description);
@@ -80,6 +87,7 @@ function section(command: Command, globals: readonly Option[]): string[] {
     shared.length > 0
       ? `Global flags: ${shared.map((option) => code(`--${option.name()}`)).join(', ')}.`
       : '',
+    command.commands.length > 0 ? commandTable(command) : '',
   ].filter((block) => block !== '');
 }
 

@@ -165,6 +165,7 @@ const rules = {
       assert.deepEqual([owner, JSON.parse(packed).node], ['me', aNode('me').description.hostname]);
     },
     'dispatcher.heartbeat': needsOwnSession('dispatcher.heartbeat'),
+    'dispatcher.leave': needsOwnSession('dispatcher.leave'),
     'dispatcher.restart': needsOwnSession('dispatcher.restart'),
     'dispatcher.alive': needsOwnSession('dispatcher.alive'),
     async 'dispatcher.status'() {

@@ -21,7 +21,13 @@ describe('completion', () => {
     assert.ok((await candidates(cli, 'swarmd ')).includes('init'));
     assert.deepEqual(await candidates(cli, 'swarmd service sc'), ['scale']);
     assert.deepEqual(await candidates(cli, 'swarmd service ls --f'), ['--filter', '--format']);
-    assert.deepEqual(await candidates(cli, 'swarmd join-token '), ['worker', 'manager']);
+    assert.deepEqual(await candidates(cli, 'swarmd join-token '), [
+      'worker',
+      'manager',
+      'create',
+      'ls',
+      'rm',
+    ]);
     assert.deepEqual(await candidates(cli, 'swarmd join-token worker '), []);
     // A flag that is refused is not offered.
     assert.deepEqual(await candidates(cli, 'swarmd swarm update --max'), []);

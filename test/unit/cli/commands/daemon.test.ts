@@ -282,6 +282,10 @@ describe('leave, info and join-token', () => {
       (await cli.run('join-token', '--rotate', 'manager')).stdout,
       /--token SWMTKN-1-root-newmanager /,
     );
+    assert.match(
+      (await cli.run('join-token', 'worker', '--rotate=false', '-q=true')).stdout,
+      /^SWMTKN\S+\n$/,
+    );
     assert.equal((await cli.run('join-token', 'boss')).exitCode, 1);
   });
 });
