@@ -59,11 +59,12 @@ describe('the table of permissions', () => {
     }
   });
 
-  it('lets a viewer change and reveal nothing, and leaves secrets of the cluster to admins', () => {
+  it('lets a viewer change nothing but its own session, and leaves secrets of the cluster to admins', () => {
     const rows = Object.entries(permissions);
+    const ofViewers = rows.filter(([, [least, effect]]) => least === 'viewer' && effect !== 'read');
     assert.deepEqual(
-      rows.filter(([, [least, effect]]) => least === 'viewer' && effect !== 'read'),
-      [],
+      ofViewers.map(([name]) => name),
+      ['oidc.finish', 'oidc.logout'],
     );
     const revealing = rows.filter(([, [least, effect]]) => effect === 'reveal' && least !== 'admin');
     assert.deepEqual(
