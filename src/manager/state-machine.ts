@@ -52,6 +52,8 @@ export class StoreStateMachine {
   removedBytes = 0;
   /** The leader's wall-clock timestamp on the last applied entry; null before the first. */
   lastEntryAt: number | null = null;
+  /** The last entry that the last restored snapshot had applied. Entries of Raft's own may lie between it and the snapshot. */
+  restoredIndex = 0;
   /** Called when Raft takes a snapshot, after which it may drop the entries applied so far. */
   onSnapshot: (() => void) | null = null;
   readonly #log: Logger;
@@ -108,6 +110,7 @@ export class StoreStateMachine {
       );
     }
     this.store.load({ ...contents.value, index });
+    this.restoredIndex = contents.value.index;
     this.#notify(null);
   }
 

@@ -37,9 +37,17 @@ export async function openHistory(
     { directory: join(dataDir, 'history'), memberId: self.id, cipher },
     { view: stateMachine.store, clock, log, deriveEvents, peers },
   );
-  stateMachine.subscribe((changes) => history.applied(changes, stateMachine.lastEntryAt ?? 0));
-  stateMachine.onSnapshot = () => history.checkpoint();
+  follow(history, stateMachine);
   return history;
+}
+
+/** Tells a history of everything that a state machine does. */
+export function follow(history: History, stateMachine: StoreStateMachine): void {
+  stateMachine.subscribe((changes) => {
+    if (changes === null) history.restored(stateMachine.restoredIndex);
+    else history.applied(changes, stateMachine.lastEntryAt ?? 0);
+  });
+  stateMachine.onSnapshot = () => history.checkpoint();
 }
 
 /** The RPC methods by which other managers copy segments. `requireManager` throws for any other caller. */

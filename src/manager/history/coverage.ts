@@ -50,14 +50,19 @@ export function timeText(atMs: number): string {
   return new Date(atMs).toISOString().replace('.000Z', 'Z');
 }
 
+/** Rounded up, so that the history has the time that a user copies from a message. */
+function nextSecond(atMs: number): string {
+  return timeText(Math.ceil(atMs / 1000) * 1000);
+}
+
 /** The error for a time that {@link spanAt} finds no span for. */
 export function notRecordedError(spans: readonly Span[], gaps: readonly Gap[], atMs: number): SwarmdError {
   const beginsAtMs = spans[0]?.firstMs ?? null;
   const gap = gaps.findLast(({ fromMs }) => fromMs <= atMs);
   let reason = 'this manager has none yet; its log says why if it cannot write one';
-  if (beginsAtMs !== null) reason = `it begins at ${timeText(beginsAtMs)}`;
+  if (beginsAtMs !== null) reason = `it begins at ${nextSecond(beginsAtMs)}`;
   if (beginsAtMs !== null && gap !== undefined)
-    reason = `${reason}, but no manager that could be reached has recorded the time from ${timeText(gap.fromMs)} to ${timeText(gap.toMs)}`;
+    reason = `${reason}, but no manager that could be reached has recorded the time from ${timeText(gap.fromMs)} to ${nextSecond(gap.toMs)}`;
   const details = { beginsAtMs, ...(gap === undefined ? {} : { gapFromMs: gap.fromMs, gapToMs: gap.toMs }) };
   return new SwarmdError('FAILED_PRECONDITION', `the history does not have ${timeText(atMs)}: ${reason}`, {
     details,

@@ -105,10 +105,14 @@ export class History implements EventLog, HistoryPeer {
     return history;
   }
 
-  /** Takes what the state machine tells its listeners, with the leader's timestamp on the entry. */
-  applied(changes: readonly Change[] | null, stampMs: number): void {
-    if (changes === null) this.#recorder?.restored();
-    else this.#recorder?.applied(changes, stampMs);
+  /** @see Recorder.applied */
+  applied(changes: readonly Change[], stampMs: number): void {
+    this.#recorder?.applied(changes, stampMs);
+  }
+
+  /** @see Recorder.restored */
+  restored(index: number): void {
+    this.#recorder?.restored(index);
   }
 
   /** Call it when Raft takes a snapshot, after which it may drop the entries. */

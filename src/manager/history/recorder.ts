@@ -85,7 +85,7 @@ type Keyframe = readonly (readonly [RecordedTable, readonly RecordedObject[]])[]
 export class Recorder {
   readonly #deps: RecorderDependencies;
   #recording: Recording | null = null;
-  /** The last entry that was recorded or passed over. */
+  /** The last entry that was recorded or missed, or up to which a checkpoint says that nothing else happened. */
   #index: number;
   #lastMs: number;
   /** No entry that was recorded before this start has a later time. */
@@ -126,22 +126,23 @@ export class Recorder {
   /** Records the entry that was just applied. `stampMs` is the leader's timestamp on it. */
   applied(allChanges: readonly Change[], stampMs: number): void {
     const { index } = this.#deps.view;
+    const changes = allChanges.filter(isRecorded);
     if (index <= this.#index) {
-      if (Math.floor(stampMs) <= this.#latestMs) return;
+      // A replayed entry that was recorded cannot be later than the latest record.
+      if (changes.length === 0 || Math.floor(stampMs) <= this.#latestMs) return;
       this.#forgetFrom(index);
     }
-    const changes = allChanges.filter(isRecorded);
     const atMs = this.#timeOf(stampMs);
     const events = this.#eventsOf(allChanges, index, stampMs, atMs);
-    if (changes.length > 0 || events.length > 0) this.#record({ index, atMs, changes, events });
+    if (changes.length === 0 && events.length === 0) return;
+    this.#record({ index, atMs, changes, events });
     this.#index = index;
     const last = events.at(-1);
     if (last !== undefined) this.#deps.onEvent(last.id);
   }
 
-  /** A snapshot has replaced the state. */
-  restored(): void {
-    const { index } = this.#deps.view;
+  /** A snapshot has replaced the state with that after entry `index`. */
+  restored(index: number): void {
     if (index <= this.#index) return;
     this.#end();
     this.#index = index;

@@ -59,6 +59,18 @@ describe('times without an answer', () => {
     });
   });
 
+  test("a snapshot at a leader's empty entry leaves no gap", async () => {
+    await using world = new World();
+    const host = await world.join();
+    const atMs = world.addService('a');
+    host.compact();
+    await host.stop();
+    host.snapshotIndex += 1;
+    world.advance(HOUR_MS);
+    await host.start();
+    assert.deepEqual(await host.stateAt(atMs + 1), world.stateAt(atMs));
+  });
+
   test('a question about a gap copies it from a manager that has come back', async () => {
     await using world = new World();
     const old = await world.join();

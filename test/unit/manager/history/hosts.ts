@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import type { Logger } from '../../../../src/base/log.ts';
 import { deriveEvents } from '../../../../src/manager/events/core/derive.ts';
+import { follow } from '../../../../src/manager/history/assembly.ts';
 import { History } from '../../../../src/manager/history/history.ts';
-import { recordedPart, recordedTables } from '../../../../src/manager/history/recorded-tables.ts';
+import { isRecorded, recordedPart, recordedTables } from '../../../../src/manager/history/recorded-tables.ts';
 import { type RecorderLimits, recorderLimits } from '../../../../src/manager/history/recorder.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { encodeBatch, encodeCheckpoint } from '../../../../src/manager/state/codec.ts';
@@ -32,7 +33,7 @@ export function recordedOf(view: StateView): unknown {
 
 interface Entry {
   readonly data: Uint8Array;
-  /** Its timestamp, raised to that of the last entry that changed something. */
+  /** Its timestamp, raised to that of the last entry that changed a recorded table. */
   readonly atMs: number;
   readonly state: unknown;
   readonly checkpoint: Uint8Array;
@@ -60,7 +61,7 @@ export class World {
     const index = this.store.index + 1;
     const { changes } = this.store.apply(index, { at: stampMs, actions });
     const lastMs = this.entries.at(-1)?.atMs ?? 0;
-    const atMs = changes.length > 0 ? Math.max(stampMs, lastMs) : lastMs;
+    const atMs = changes.some(isRecorded) ? Math.max(stampMs, lastMs) : lastMs;
     this.entries.push({
       data: encodeBatch({ at: stampMs, actions }),
       atMs,
@@ -145,8 +146,7 @@ export class Host {
       { directory, memberId, cipher, limits: this.#world.limits },
       { view: machine.store, clock, log, deriveEvents, peers },
     );
-    machine.subscribe((changes) => history.applied(changes, machine.lastEntryAt ?? 0));
-    machine.onSnapshot = () => history.checkpoint();
+    follow(history, machine);
     this.#machine = machine;
     this.history = history;
     if (this.snapshotIndex > 0) this.install(this.snapshotIndex);
@@ -161,9 +161,11 @@ export class Host {
       this.#machine.apply(from + at + 1, data);
   }
 
+  /** An index past the last entry stands for an entry of Raft's own, which the state machine never sees. */
   install(index: number): void {
     this.snapshotIndex = index;
-    this.#machine.restore(this.#world.entries[index - 1]?.checkpoint ?? new Uint8Array(), index);
+    const entry = this.#world.entries.slice(0, index).at(-1);
+    this.#machine.restore(entry?.checkpoint ?? new Uint8Array(), index);
   }
 
   /** Takes a snapshot and drops the log before it. */

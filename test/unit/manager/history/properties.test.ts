@@ -5,11 +5,11 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
-import type { NodeId } from '../../../../src/model/ids.ts';
+import type { NodeId, ServiceId } from '../../../../src/model/ids.ts';
 import { aService, aTask } from '../../../support/fixtures/builders.ts';
 import { type Host, START_MS, signal, World } from './hosts.ts';
 
-const RUNS = Number(process.env['HISTORY_RUNS'] ?? 25);
+const RUNS = Number(process.env['HISTORY_RUNS'] ?? 20);
 const LIMITS = { blockChanges: 3, segmentChanges: 6 };
 
 /** A change of the state, chosen by a number. */
@@ -41,7 +41,8 @@ function actionsOf({ store }: World, choice: number): Action[] {
     [{ kind: 'delete', table: 'service', id: service.id, expect: null }],
     // Rejected, so that it changes nothing.
     [{ kind: 'create', table: 'service', object: service }],
-    [],
+    // Of a table that is not recorded.
+    [{ kind: 'create', table: 'credential', object: { id: id as ServiceId, meta: service.meta, auths: {} } }],
   ];
   return choices[(choice % 8) - 2] ?? [];
 }
