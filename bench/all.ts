@@ -18,7 +18,7 @@ const benchmarks: readonly string[] = [
   'metrics',
   'pipeline',
   'requests',
-  'denials',
+  'access/denials',
   'stacks/run',
   'large-overlay',
   'endpoints',

@@ -62,7 +62,10 @@ interface Swarm {
 
 const STACK = 'bench';
 const heldBack = editedCopy(projectRoot, mkdtempSync(join(tmpdir(), 'swarmd-bench-')), [
-  [`SUPPORTED_FEATURE_LEVEL: number = ${SUPPORTED_FEATURE_LEVEL}`, `SUPPORTED_FEATURE_LEVEL: number = ${ACCESS_LEVEL - 1}`],
+  [
+    `SUPPORTED_FEATURE_LEVEL: number = ${SUPPORTED_FEATURE_LEVEL}`,
+    `SUPPORTED_FEATURE_LEVEL: number = ${ACCESS_LEVEL - 1}`,
+  ],
 ]);
 process.on('exit', () => rmSync(heldBack, { recursive: true, force: true }));
 
