@@ -24,10 +24,12 @@ export function shownService(sight: Sight, service: ServiceView): ServiceView {
 }
 
 export function shownTask(sight: Sight, task: TaskView): TaskView {
-  const { status, conditions } = task;
+  const { status, conditions, origin } = task;
   // Most tasks have a status of one word.
-  const hasProse = status.error !== '' || status.message.includes(' ');
-  const shown = hasProse ? { ...task, ...sight.redact({ status, ...(conditions && { conditions }) }) } : task;
+  const hasProse = status.error !== '' || status.message.includes(' ') || origin?.kind === 'ended';
+  const shown = hasProse
+    ? { ...task, ...sight.redact({ status, ...(conditions && { conditions }), ...(origin && { origin }) }) }
+    : task;
   return sight.seesValues ? shown : { ...shown, spec: maskTaskSpec(task.spec) };
 }
 

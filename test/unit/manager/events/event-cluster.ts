@@ -115,7 +115,7 @@ export class EventCluster extends StackCluster {
     return this.events.flatMap(({ alert, message }) => (alert === undefined ? [] : `${alert}: ${message}`));
   }
 
-  async read<M extends 'event.list' | 'event.timeline'>(
+  async read<M extends 'event.list' | 'event.timeline' | 'task.list'>(
     method: M,
     params: ApiParams<M>,
     caller: Caller = LOCAL_ADMIN,

@@ -125,7 +125,11 @@ test("an error that names a neighbour's service does not show it to a scoped cal
   cluster.report('shop_web', { state: 'failed', error: 'port in use by service bank_web' });
   await cluster.run(1);
   assert.match(JSON.stringify(await cluster.story('shop_web')), /bank_web/);
-  const seen = [await cluster.read('event.list', {}, deployer), await cluster.story('shop_web', deployer)];
+  const seen = [
+    await cluster.read('event.list', {}, deployer),
+    await cluster.story('shop_web', deployer),
+    await cluster.read('task.list', { service: 'shop_web', node: null, stack: null }, deployer),
+  ];
   assert.doesNotMatch(JSON.stringify(seen), /bank/);
 });
 
