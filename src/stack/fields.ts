@@ -4,6 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../base/deep-equal.ts';
+import { isObject } from '../base/is-object.ts';
 import { STACK_IMAGE_LABEL } from '../model/objects.ts';
 import type { ConfigSpec, ServiceSpec } from '../model/spec.ts';
 import type { FieldChange } from '../model/stack/api.ts';
@@ -32,6 +33,8 @@ export function holdsCredential(value: unknown): boolean {
   if (typeof value === 'object' && value !== null) return Object.values(value).some(holdsCredential);
   if (typeof value !== 'string') return false;
   if (CREDENTIAL_VALUE.test(value)) return true;
+  // Most values assign nothing, and `matchAll` is slow.
+  if (value.search(ASSIGNED_NAME) < 0) return false;
   return value.matchAll(ASSIGNED_NAME).some(([, flag, name]) => isCredentialName(flag ?? name ?? ''));
 }
 
@@ -67,6 +70,7 @@ export function splitVariable(entry: string): [string, string | null] {
 /** The fields below `path` in which two values differ. */
 export function differences(a: unknown, b: unknown, path: readonly string[]): FieldChange[] {
   if (deepEqual(a, b)) return [];
+  if (isObject(a) && isObject(b)) return memberDifferences(a as Members, b as Members, path);
   const [left, right] = [membersOf(a, path.at(-1)), membersOf(b, path.at(-1))];
   if (left === null || right === null) return [fieldChange(path, a, b)];
   const inner = [...new Set([...left.keys(), ...right.keys()])].flatMap((key) =>
@@ -74,6 +78,18 @@ export function differences(a: unknown, b: unknown, path: readonly string[]): Fi
   );
   // Otherwise the same items are in another order.
   return inner.length > 0 ? inner : [{ path, old: [...left.keys()], new: [...right.keys()] }];
+}
+
+/** The usual case, without copies: every change of a service passes here for its audit record. */
+function memberDifferences(a: Members, b: Members, path: readonly string[]): FieldChange[] {
+  const changes: FieldChange[] = [];
+  const compare = (key: string, old: unknown, next: unknown): void => {
+    if (!deepEqual(old, next))
+      for (const change of differences(old, next, [...path, key])) changes.push(change);
+  };
+  for (const key of Object.keys(a)) compare(key, a[key], Object.hasOwn(b, key) ? b[key] : undefined);
+  for (const key of Object.keys(b)) if (!Object.hasOwn(a, key)) compare(key, undefined, b[key]);
+  return changes;
 }
 
 function fieldChange(path: readonly string[], old: unknown, next: unknown): FieldChange {
