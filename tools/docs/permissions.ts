@@ -15,7 +15,7 @@ export function permissionTable(): string {
     )
     .map(([name, [least, effect, reach]]) => [
       code(name),
-      { any: least, 'all stacks': `${least}, all stacks`, 'strangers too': 'none' }[reach ?? 'any'],
+      { any: least, 'all stacks': `${least}, all stacks`, anonymous: 'none' }[reach ?? 'any'],
       effect,
       routes.flatMap(([route, operation]) => (operation === name ? [code(route)] : [])).join(', '),
     ]);

@@ -12,14 +12,14 @@ import type { TLSSocket } from 'node:tls';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { systemClock } from '../../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
-import { type Caller, strangerCaller } from '../../model/access/caller.ts';
+import { type Caller, anonymousCaller } from '../../model/access/caller.ts';
 import type { Credential } from '../../model/access/identity.ts';
-import { isOpenToStrangers, type Operation, permissions } from '../../model/access/permissions.ts';
+import { allowsAnonymous, type Operation, permissions } from '../../model/access/permissions.ts';
 import { unauthenticated } from '../../model/access/token.ts';
 import { API_PREFIX, statusOfCode } from '../wire.ts';
 import { isCredential, type Peer, type Proof, proofOf, tlsPeer } from './credentials.ts';
 import { SignInLimits } from './sign-in-limits.ts';
-import { Strangers } from './strangers.ts';
+import { AnonymousConnections } from './anonymous-connections.ts';
 import { pathOf } from '../docker/url.ts';
 import type { AccessObserver } from './gate.ts';
 import type { RefusalPacer } from './pacer.ts';
@@ -67,7 +67,7 @@ export class Authenticator {
   readonly #options: AuthenticatorOptions;
   readonly #peers = new WeakMap<Socket, Peer>();
   readonly #signIns = new SignInLimits(systemClock());
-  readonly #strangers = new Strangers(systemClock());
+  readonly #anonymous = new AnonymousConnections(systemClock());
   /** The peer of every connection of a unix socket. */
   readonly #socketPeer: Peer | null;
 
@@ -79,7 +79,7 @@ export class Authenticator {
 
   /** Takes note of a new TCP connection. */
   connected(socket: Socket): void {
-    socket.once('close', this.#strangers.add(socket));
+    socket.once('close', this.#anonymous.add(socket));
   }
 
   /** Takes note of a completed handshake. Call it before the connection's first request is read. */
@@ -90,7 +90,7 @@ export class Authenticator {
 
   /** Closes the connections that have not authenticated, which would delay the server's stop. */
   close(): void {
-    this.#strangers.closeAll();
+    this.#anonymous.closeAll();
   }
 
   /** Applies to every route that is added afterwards. */
@@ -107,7 +107,7 @@ export class Authenticator {
       const isRechecked = (verifier: Verifier): boolean =>
         route.method === null ? RECHECKED_ROUTES.test(route.url) : verifier.rechecks(route.method);
       const admitted = isSignIn(proof, route)
-        ? this.#admitStranger(request.raw)
+        ? this.#admitAnonymous(request.raw)
         : this.#admit(request.raw, proof, { isRechecked, stream: reply.raw, end });
       admitted.then(
         () => done(),
@@ -161,19 +161,19 @@ export class Authenticator {
       use.stream.once('close', cancel);
       callers.set(request, caller);
     } else callers.set(request, proof);
-    this.#strangers.admit(request.socket);
+    this.#anonymous.admit(request.socket);
   }
 
-  /** The connection stays a stranger's, with its time started again. */
-  async #admitStranger(request: IncomingMessage): Promise<void> {
+  /** The connection stays an anonymous client's, with its time started again. */
+  async #admitAnonymous(request: IncomingMessage): Promise<void> {
     const { from } = this.#peerOf(request);
     this.#signIns.admit(from, request.headers);
-    // A worker's error would tell a stranger the managers' addresses.
+    // A worker's error would tell an anonymous client the managers' addresses.
     await this.#verifier();
     if (request.socket.destroyed) throw new SwarmdError('CANCELLED', 'the client went away');
-    this.#strangers.admit(request.socket);
-    this.#strangers.add(request.socket);
-    callers.set(request, strangerCaller(from));
+    this.#anonymous.admit(request.socket);
+    this.#anonymous.add(request.socket);
+    callers.set(request, anonymousCaller(from));
   }
 
   async #verifier(): Promise<Verifier> {
@@ -194,7 +194,7 @@ export class Authenticator {
 
   /** Every request that is not let in passes here. */
   #refuse(request: IncomingMessage, error: unknown): SwarmdError {
-    if (this.#socketPeer === null && !request.socket.destroyed) this.#strangers.add(request.socket);
+    if (this.#socketPeer === null && !request.socket.destroyed) this.#anonymous.add(request.socket);
     const refusal = toSwarmdError(error);
     if (refusal.code === 'UNAUTHENTICATED') {
       const { from } = this.#peerOf(request);
@@ -237,7 +237,7 @@ function isSignIn(proof: Proof, { method }: Route): boolean {
   return (
     proof instanceof SwarmdError &&
     proof.details['authentication'] === 'missing' &&
-    isOpenToStrangers(method ?? '')
+    allowsAnonymous(method ?? '')
   );
 }
 

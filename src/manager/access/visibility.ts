@@ -28,12 +28,12 @@ import {
   shownStack,
   shownTask,
 } from './shown.ts';
-import { isRestricted, Sight } from './sight.ts';
+import { isRestricted, CallerScope } from './caller-scope.ts';
 
 interface Rule<P, R> {
   /** Throws unless what the parameters name is in scope. Returns them with ids for refs. */
-  readonly params?: (sight: Sight, params: P) => P;
-  readonly result?: (sight: Sight, result: R, params: P) => R;
+  readonly params?: (scope: CallerScope, params: P) => P;
+  readonly result?: (scope: CallerScope, result: R, params: P) => R;
 }
 
 /** The method tells nothing of any stack, or of any value. */
@@ -42,7 +42,7 @@ const PUBLIC = {};
 const SELF_FILTERED = {};
 /** No role that can be restricted may call it. If the table of permissions says otherwise, the call is denied. */
 const CLOSED = {
-  params({ caller }: Sight): never {
+  params({ caller }: CallerScope): never {
     throw new SwarmdError(
       'PERMISSION_DENIED',
       `${caller.name} (${caller.role}) may not make this call: it needs access to all stacks and values`,
@@ -53,39 +53,39 @@ const CLOSED = {
 const finders = { service: findService, network: findNetwork, secret: findSecret, config: findConfig };
 type Find = (view: StateView, ref: string) => { readonly id: string; readonly spec: Annotations };
 
-function ownId(sight: Sight, table: NamedTable, ref: string): string {
-  const object = sight.find(table, ref, finders[table] as Find);
-  if (!sight.owns(object)) throw sight.denial(table, ref);
+function ownId(scope: CallerScope, table: NamedTable, ref: string): string {
+  const object = scope.find(table, ref, finders[table] as Find);
+  if (!scope.owns(object)) throw scope.denial(table, ref);
   return object.id;
 }
 
-type WithRef = <P extends { readonly ref: string }>(sight: Sight, params: P) => P;
+type WithRef = <P extends { readonly ref: string }>(scope: CallerScope, params: P) => P;
 
 /** The ref must be an object of the caller's stacks. */
 function own(table: NamedTable): WithRef {
-  return (sight, params) => ({ ...params, ref: ownId(sight, table, params.ref) });
+  return (scope, params) => ({ ...params, ref: ownId(scope, table, params.ref) });
 }
 
 /** The ref may also be an object that is shared with them. */
 function seen(table: NamedTable): WithRef {
-  return (sight, params) => ({ ...params, ref: sight.find(table, params.ref, finders[table] as Find).id });
+  return (scope, params) => ({ ...params, ref: scope.find(table, params.ref, finders[table] as Find).id });
 }
 
-const ownTask: WithRef = (sight, params) => ({ ...params, ref: sight.find('task', params.ref, findTask).id });
+const ownTask: WithRef = (scope, params) => ({ ...params, ref: scope.find('task', params.ref, findTask).id });
 
-function ownService<P extends { readonly service: string | null }>(sight: Sight, params: P): P {
-  return params.service === null ? params : { ...params, service: ownId(sight, 'service', params.service) };
+function ownService<P extends { readonly service: string | null }>(scope: CallerScope, params: P): P {
+  return params.service === null ? params : { ...params, service: ownId(scope, 'service', params.service) };
 }
 
-function inScope<P extends { readonly stack: string | null }>(sight: Sight, params: P): P {
-  if (params.stack !== null) sight.requireStack(params.stack);
+function inScope<P extends { readonly stack: string | null }>(scope: CallerScope, params: P): P {
+  if (params.stack !== null) scope.requireStack(params.stack);
   return params;
 }
 
 /** Its NOT_FOUND suggests no neighbour. */
-function existingStack<P extends { readonly stack: string }>(sight: Sight, params: P): P {
-  sight.requireStack(params.stack);
-  if (sight.isScoped) findStack(sight.visible, params.stack);
+function existingStack<P extends { readonly stack: string }>(scope: CallerScope, params: P): P {
+  scope.requireStack(params.stack);
+  if (scope.isScoped) findStack(scope.visible, params.stack);
   return params;
 }
 
@@ -95,27 +95,30 @@ function nameOf(spec: unknown): unknown {
 }
 
 /** A plan compares with the objects of the same names, so it would tell of a neighbour's. */
-function ownTarget<P extends StackTarget>(sight: Sight, params: P): P {
-  sight.requireStack(params.stack);
+function ownTarget<P extends StackTarget>(scope: CallerScope, params: P): P {
+  scope.requireStack(params.stack);
   for (const table of ['service', 'network', 'secret', 'config'] as const) {
     const specs: unknown = params.definition?.[`${table}s`];
-    if (Array.isArray(specs)) for (const spec of specs) sight.requireNotNeighbours(table, nameOf(spec));
+    if (Array.isArray(specs)) for (const spec of specs) scope.requireNotNeighbours(table, nameOf(spec));
   }
   // These are compared with the payloads too.
   const guesses: unknown = params.definition?.formerPayloads;
   for (const guess of Array.isArray(guesses) ? guesses : [])
-    sight.requireNotNeighbours(guess?.kind === 'config' ? 'config' : 'secret', nameOf(guess));
+    scope.requireNotNeighbours(guess?.kind === 'config' ? 'config' : 'secret', nameOf(guess));
   return params;
 }
 
-function redacted<R>(sight: Sight, result: R): R {
-  return sight.redact(result);
+function redacted<R>(scope: CallerScope, result: R): R {
+  return scope.redact(result);
 }
 
 /** The visible objects of a list, each as it is shown. */
-function listOf<T>(isVisible: (sight: Sight, object: T) => boolean, shown: (sight: Sight, object: T) => T) {
-  return (sight: Sight, objects: T[]): T[] =>
-    objects.filter((object) => isVisible(sight, object)).map((object) => shown(sight, object));
+function listOf<T>(
+  isVisible: (scope: CallerScope, object: T) => boolean,
+  shown: (scope: CallerScope, object: T) => T,
+) {
+  return (scope: CallerScope, objects: T[]): T[] =>
+    objects.filter((object) => isVisible(scope, object)).map((object) => shown(scope, object));
 }
 
 const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
@@ -172,12 +175,12 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'node.leave': CLOSED,
   'node.unlock': CLOSED,
 
-  'service.list': { params: inScope, result: listOf((sight, service) => sight.owns(service), shownService) },
+  'service.list': { params: inScope, result: listOf((scope, service) => scope.owns(service), shownService) },
   'service.inspect': { params: own('service'), result: shownService },
   'service.autoscaling': {
-    result: (sight, byId) =>
+    result: (scope, byId) =>
       Object.fromEntries(
-        Object.entries(byId).filter(([id]) => sight.visible.get('service', id) !== undefined),
+        Object.entries(byId).filter(([id]) => scope.visible.get('service', id) !== undefined),
       ),
   },
   'service.explain': { params: own('service'), result: redacted },
@@ -188,42 +191,42 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'service.run': { params: own('service'), result: shownService },
   'service.remove': { params: own('service') },
   'service.deploy': {
-    params(sight, params) {
-      for (const service of params.services) sight.requireNotNeighbours('service', nameOf(service?.spec));
-      return { ...params, remove: params.remove.map((ref) => ownId(sight, 'service', String(ref))) };
+    params(scope, params) {
+      for (const service of params.services) scope.requireNotNeighbours('service', nameOf(service?.spec));
+      return { ...params, remove: params.remove.map((ref) => ownId(scope, 'service', String(ref))) };
     },
   },
 
   // The methods select the events. Their messages quote errors, which may name a neighbour.
   'event.list': {
-    result: (sight, page) => ({ ...page, events: page.events.map((event) => shownEvent(sight, event)) }),
+    result: (scope, page) => ({ ...page, events: page.events.map((event) => shownEvent(scope, event)) }),
   },
   'event.timeline': {
-    result: (sight, story) => ({
+    result: (scope, story) => ({
       ...story,
-      lines: story.lines.map((line) => ({ ...line, message: sight.redact(line.message) })),
+      lines: story.lines.map((line) => ({ ...line, message: scope.redact(line.message) })),
     }),
   },
   // It also goes by `context.caller` itself, because it compares two states.
   'history.diff': { params: inScope },
 
   'task.list': {
-    params: (sight, params) => ownService(sight, inScope(sight, params)),
-    result: listOf((sight, task) => sight.ownsTask(task), shownTask),
+    params: (scope, params) => ownService(scope, inScope(scope, params)),
+    result: listOf((scope, task) => scope.ownsTask(task), shownTask),
   },
   'task.inspect': { params: ownTask, result: shownTask },
   'task.explain': { params: ownTask, result: redacted },
   'task.stats': {
-    params: (sight, { service: ref }) => ({
-      service: ref === null ? null : sight.find('service or task', ref, serviceOrTaskId),
+    params: (scope, { service: ref }) => ({
+      service: ref === null ? null : scope.find('service or task', ref, serviceOrTaskId),
     }),
-    result: (sight, { tasks, missing }) => ({
-      tasks: tasks.filter(({ serviceId }) => sight.visible.get('service', serviceId) !== undefined),
+    result: (scope, { tasks, missing }) => ({
+      tasks: tasks.filter(({ serviceId }) => scope.visible.get('service', serviceId) !== undefined),
       missing,
     }),
   },
 
-  'stack.list': { result: listOf((sight, { id }) => sight.seesStack(id), shownStack) },
+  'stack.list': { result: listOf((scope, { id }) => scope.seesStack(id), shownStack) },
   'stack.inspect': { params: existingStack, result: shownStack },
   'stack.history': { params: existingStack, result: redacted },
   'stack.revision': { params: existingStack },
@@ -232,28 +235,28 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'stack.remove': { params: existingStack, result: shownChanges },
 
   'source.follow': {
-    params(sight, params) {
-      sight.requireStack(params.stack);
+    params(scope, params) {
+      scope.requireStack(params.stack);
       // The manager sends this secret to the repository's host before anything is proposed.
-      const secret = sight.view.byName('secret', String(params.spec.credentials));
-      if (secret !== undefined && !sight.sees('secret', secret))
-        throw sight.denial('secret', secret.spec.name);
+      const secret = scope.view.byName('secret', String(params.spec.credentials));
+      if (secret !== undefined && !scope.sees('secret', secret))
+        throw scope.denial('secret', secret.spec.name);
       return params;
     },
-    result: (sight, result) => ({ ...result, changes: shownChanges(sight, result.changes) }),
+    result: (scope, result) => ({ ...result, changes: shownChanges(scope, result.changes) }),
   },
   'source.sync': {
     params: inScope,
-    result: (sight, result) => ({
+    result: (scope, result) => ({
       ...result,
-      changes: result.changes && shownChanges(sight, result.changes),
+      changes: result.changes && shownChanges(scope, result.changes),
     }),
   },
   'source.remove': { params: inScope },
 
   'network.list': {
     params: inScope,
-    result: listOf((sight, one) => sight.sees('network', one), shownNetwork),
+    result: listOf((scope, one) => scope.sees('network', one), shownNetwork),
   },
   'network.inspect': { params: seen('network'), result: shownNetwork },
   'network.create': { result: shownNetwork },
@@ -261,23 +264,23 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'network.connect': CLOSED,
   'network.disconnect': CLOSED,
 
-  'secret.list': { params: inScope, result: listOf((sight, one) => sight.sees('secret', one), shownPayload) },
+  'secret.list': { params: inScope, result: listOf((scope, one) => scope.sees('secret', one), shownPayload) },
   'secret.inspect': { params: seen('secret'), result: shownPayload },
   'secret.create': { result: shownPayload },
   'secret.update': { params: own('secret'), result: shownPayload },
   'secret.remove': { params: own('secret') },
 
-  'config.list': { params: inScope, result: listOf((sight, one) => sight.sees('config', one), shownPayload) },
+  'config.list': { params: inScope, result: listOf((scope, one) => scope.sees('config', one), shownPayload) },
   'config.inspect': { params: seen('config'), result: shownPayload },
   'config.create': { result: shownPayload },
   'config.update': { params: own('config'), result: shownPayload },
   'config.remove': { params: own('config') },
 
-  'image.list': { result: (sight, images) => images.flatMap((image) => shownImage(sight, image) ?? []) },
+  'image.list': { result: (scope, images) => images.flatMap((image) => shownImage(scope, image) ?? []) },
   'image.inspect': {
-    result(sight, image, { ref }) {
-      const shown = shownImage(sight, image);
-      if (shown === null) throw sight.denial('image', ref);
+    result(scope, image, { ref }) {
+      const shown = shownImage(scope, image);
+      if (shown === null) throw scope.denial('image', ref);
       return shown;
     },
   },
@@ -296,12 +299,12 @@ function serviceOrTaskId(view: StateView, ref: string): string {
 /** The id of the service or task whose logs `ref` names. Throws unless it is in scope. */
 export function logSourceId({ caller, view }: CallContext, ref: string): string {
   if (caller.stacks === null) return ref;
-  return new Sight(caller, view).find('service or task', ref, findLogSource).id;
+  return new CallerScope(caller, view).find('service or task', ref, findLogSource).id;
 }
 
 /** The task to which `ref` opens a channel. Throws unless it is in scope. */
 export function reachableTask({ caller, view }: CallContext, ref: string): Task {
-  return new Sight(caller, view).find('service or task', ref, findReachableTask);
+  return new CallerScope(caller, view).find('service or task', ref, findReachableTask);
 }
 
 /** Whether restricted callers are denied the method whatever their role. */
@@ -323,23 +326,23 @@ export async function runVisibly(
 ): Promise<unknown> {
   if (!isRestricted(caller)) return await run(params);
   const rule = rules[name] as Rule<unknown, unknown>;
-  const checked = rule.params?.(new Sight(caller, view), params) ?? params;
+  const checked = rule.params?.(new CallerScope(caller, view), params) ?? params;
   let result: unknown;
   try {
     result = await run(checked);
   } catch (error) {
-    throw error instanceof SwarmdError ? redactedError(new Sight(caller, view), error, params) : error;
+    throw error instanceof SwarmdError ? redactedError(new CallerScope(caller, view), error, params) : error;
   }
   // The call may have changed what is visible.
-  return rule.result === undefined ? result : rule.result(new Sight(caller, view), result, params);
+  return rule.result === undefined ? result : rule.result(new CallerScope(caller, view), result, params);
 }
 
-function redactedError(sight: Sight, error: SwarmdError, params: unknown): SwarmdError {
-  if (!sight.isScoped) return error;
+function redactedError(scope: CallerScope, error: SwarmdError, params: unknown): SwarmdError {
+  if (!scope.isScoped) return error;
   let words: ReadonlySet<string> | undefined;
   const isKnown = (name: string): boolean =>
     (words ??= new Set(JSON.stringify(params).split(/[^\w.-]+/))).has(name);
-  const { message, details } = sight.redact({ message: error.message, details: error.details }, isKnown);
+  const { message, details } = scope.redact({ message: error.message, details: error.details }, isKnown);
   return new SwarmdError(error.code, message, { details, cause: error });
 }
 

@@ -186,7 +186,7 @@ export async function runMethod(
   authorize(context.caller, name);
   const { once, at, ...parsed } = parseParams(name, params) as Readonly<Record<string, unknown>>;
   const timed = typeof at === 'number' ? await contextAt(context, at, signal) : context;
-  // A sign-in's caller is a stranger. It records its one change itself, under the name that the provider vouches for.
+  // A sign-in's caller is an anonymous client. It records its one change itself, under the name that the provider vouches for.
   const guarded = name === 'oidc.finish' ? context : withAdmission(withAudit(timed, name));
   const run = keyedRun(guarded, name, parsed, idempotencyKey(once), signal);
   const claims = claimsOf(name, parsed);

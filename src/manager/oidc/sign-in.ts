@@ -98,14 +98,14 @@ async function beginSignIn(
   return { ...prompt, ticket: sealTicket(ticket, provider.ticketKey) };
 }
 
-/** With any other redirect, a stranger could begin a sign-in and have a person's browser deliver the code to them. */
+/** With any other redirect, an anonymous client could begin a sign-in and have a person's browser deliver the code to them. */
 function loopbackRedirect(text: string): string {
   const url = text.length <= REDIRECT_LENGTH_MAX ? URL.parse(text) : null;
   if (url?.protocol === 'http:' && isLoopback(url) && url.href === url.origin + url.pathname) return url.href;
   throw new SwarmdError('INVALID_ARGUMENT', 'redirectUri must be an http URL on loopback, without a query');
 }
 
-/** `context` has neither admission nor audit: its caller is a stranger, and the change is the person's. */
+/** `context` has neither admission nor audit: its caller is an anonymous client, and the change is the person's. */
 async function finishSignIn(
   context: StackContext,
   params: ApiParams<'oidc.finish'>,

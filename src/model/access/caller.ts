@@ -36,9 +36,9 @@ export function clusterCaller(part: string): Caller {
   return { name: part, via: 'cluster', from: '', role: 'admin', stacks: null };
 }
 
-/** A client without credentials. It may call only what the table of permissions opens to strangers. */
-export function strangerCaller(from: string): Caller {
-  return { name: 'stranger', via: 'none', from, role: 'viewer', stacks: [] };
+/** A client without credentials. It may call only what the table of permissions opens to anonymous clients. */
+export function anonymousCaller(from: string): Caller {
+  return { name: 'anonymous', via: 'none', from, role: 'viewer', stacks: [] };
 }
 
 export const OWN_CALLER: Caller = clusterCaller('swarmd');

@@ -10,7 +10,7 @@ export type Effect = 'read' | 'change' | 'reveal';
  * The least role that may do it, what it does, and whether it is closed to callers with stack patterns, or open to
  * clients without credentials.
  */
-export type Permission = readonly [least: Role, effect: Effect, reach?: 'all stacks' | 'strangers too'];
+export type Permission = readonly [least: Role, effect: Effect, reach?: 'all stacks' | 'anonymous'];
 
 const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   info: ['viewer', 'read'],
@@ -33,8 +33,8 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'oidc.set': ['admin', 'change'],
   'oidc.inspect': ['admin', 'read'],
   'oidc.unset': ['admin', 'change'],
-  'oidc.begin': ['viewer', 'read', 'strangers too'],
-  'oidc.finish': ['viewer', 'change', 'strangers too'],
+  'oidc.begin': ['viewer', 'read', 'anonymous'],
+  'oidc.finish': ['viewer', 'change', 'anonymous'],
   'oidc.logout': ['viewer', 'change'],
 
   'join-token.issue': ['admin', 'change'],
@@ -152,8 +152,8 @@ export function isOperation(name: string): name is Operation {
   return Object.hasOwn(permissions, name);
 }
 
-export function isOpenToStrangers(operation: string): boolean {
-  return isOperation(operation) && permissions[operation][2] === 'strangers too';
+export function allowsAnonymous(operation: string): boolean {
+  return isOperation(operation) && permissions[operation][2] === 'anonymous';
 }
 
 /** Whether the role may do the operation. The objects that it names must be in scope too. */
@@ -161,7 +161,7 @@ export function isPermitted(
   { role, stacks, via }: Authority & Partial<Pick<Caller, 'via'>>,
   operation: string,
 ): boolean {
-  if (via === 'none') return isOpenToStrangers(operation);
+  if (via === 'none') return allowsAnonymous(operation);
   if (!isOperation(operation)) return false;
   const [least, , reach] = permissions[operation];
   return includesRole(role, least) && (reach !== 'all stacks' || stacks === null);

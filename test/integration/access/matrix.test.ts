@@ -4,7 +4,7 @@ import { Agent } from 'node:https';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { API_PREFIX } from '../../../src/http/wire.ts';
-import { isOpenToStrangers, isPermitted, permissions } from '../../../src/model/access/permissions.ts';
+import { allowsAnonymous, isPermitted, permissions } from '../../../src/model/access/permissions.ts';
 import { STACK_LABEL } from '../../../src/model/objects.ts';
 import type { Daemon } from '../../e2e/lib/daemon.ts';
 import {
@@ -117,7 +117,7 @@ test('a client without credentials gets nothing over TCP but to sign in', async 
   engine.received.length = 0;
   for (const sample of samples(own)) {
     const { status, text } = await sendSample(tcp, sample);
-    if (isOpenToStrangers(sample.operation)) assert.match(text, /has no identity provider/);
+    if (allowsAnonymous(sample.operation)) assert.match(text, /has no identity provider/);
     else assert.equal(status, 401, titleOf(sample));
   }
   assert.equal(engine.received.length, 0);

@@ -160,7 +160,7 @@ test('an expired or foreign ID token and a replayed code let nobody in', async (
   assert.equal((await leader.call('oidc.inspect', {})).signIns, 1);
 });
 
-test('a stranger can do nothing else, and only within limits that do not affect tokens', async () => {
+test('an anonymous client can do nothing else, and only within limits that do not affect tokens', async () => {
   for (const method of ['oidc.inspect', 'oidc.logout', 'info'])
     await assert.rejects(callWith(undefined, method), { code: 'UNAUTHENTICATED' });
   await assert.rejects(callWith(tokenOf('bob'), 'oidc.begin'), { code: 'UNAUTHENTICATED' });

@@ -14,7 +14,11 @@ import { AUDIT_PAGE_MAX } from '../../../src/model/audit/api.ts';
 import { AUDIT_AGE_MS, AUDIT_BYTES, AUDIT_TEXT_MAX } from '../../../src/model/audit/record.ts';
 import { RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';
 import { WAITING_CLIENTS_MAX } from '../../../src/dns/forwarder.ts';
-import { STRANGER_MS, STRANGERS_BYTES_MAX, STRANGERS_MAX } from '../../../src/http/access/strangers.ts';
+import {
+  ANONYMOUS_MS,
+  ANONYMOUS_BYTES_MAX,
+  ANONYMOUS_CONNECTIONS_MAX,
+} from '../../../src/http/access/anonymous-connections.ts';
 import { EXPIRED_KEPT_MS } from '../../../src/manager/access/identity-reaper.ts';
 import { IDENTITIES_MAX, PATTERNS_MAX as IDENTITY_PATTERNS_MAX } from '../../../src/model/access/identity.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
@@ -91,7 +95,7 @@ import {
   SPENT_JOIN_TOKEN_MS,
 } from '../../../src/model/access/join-token.ts';
 import * as oidc from '../../../src/model/access/oidc.ts';
-import * as strangers from '../../../src/http/access/sign-in-limits.ts';
+import * as signIn from '../../../src/http/access/sign-in-limits.ts';
 import {
   PROVIDER_RESPONSE_BYTES_MAX,
   PROVIDER_TIMEOUT_MS,
@@ -182,9 +186,9 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'lifetime of a sign-in': time(oidc.SIGN_IN_MS),
     'sign-ins of one person': count(oidc.SIGN_INS_PER_PERSON_MAX),
     'sign-ins of a cluster': count(oidc.SIGN_INS_MAX),
-    'a request without credentials': size(strangers.SIGN_IN_BYTES_MAX),
-    'such requests to a manager from one address': rate(strangers.SIGN_IN_CALLS_PER_ADDRESS),
-    'such requests to a manager from all addresses': rate(strangers.SIGN_IN_CALLS),
+    'a request without credentials': size(signIn.SIGN_IN_BYTES_MAX),
+    'such requests to a manager from one address': rate(signIn.SIGN_IN_CALLS_PER_ADDRESS),
+    'such requests to a manager from all addresses': rate(signIn.SIGN_IN_CALLS),
     'a response of the identity provider': `${time(PROVIDER_TIMEOUT_MS)}, ${size(PROVIDER_RESPONSE_BYTES_MAX)}`,
     'calls that wait for the identity provider': count(PROVIDER_CALLS_MAX),
     'smallest subnet': `/${SUBNET_PREFIX_MAX}`,
@@ -204,9 +208,9 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'tokens, client certificates and sign-ins': count(IDENTITIES_MAX),
     'stack patterns of an identity': count(IDENTITY_PATTERNS_MAX),
     'time that an expired identity stays listed': time(EXPIRED_KEPT_MS),
-    'TCP connections that have not authenticated': count(STRANGERS_MAX),
-    'time for a TCP connection to authenticate': time(STRANGER_MS),
-    'data from all such connections': size(STRANGERS_BYTES_MAX),
+    'TCP connections that have not authenticated': count(ANONYMOUS_CONNECTIONS_MAX),
+    'time for a TCP connection to authenticate': time(ANONYMOUS_MS),
+    'data from all such connections': size(ANONYMOUS_BYTES_MAX),
     'a message between nodes': size(defaultLimits.messageBytesMax),
     'idempotency keys': `${count(OUTCOMES_MAX)}, for ${time(OUTCOME_TTL_MS)}`,
     'heartbeats that the leader aims for': `${HEARTBEATS_PER_SECOND} per second`,

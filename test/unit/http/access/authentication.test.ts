@@ -14,11 +14,11 @@ import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { tokenProxy } from '../../../../src/cli/commands/image/token-proxy.ts';
 import {
-  STRANGER_MS,
-  STRANGERS_BYTES_MAX,
-  STRANGERS_MAX,
-  Strangers,
-} from '../../../../src/http/access/strangers.ts';
+  ANONYMOUS_MS,
+  ANONYMOUS_BYTES_MAX,
+  ANONYMOUS_CONNECTIONS_MAX,
+  AnonymousConnections,
+} from '../../../../src/http/access/anonymous-connections.ts';
 import { askEngine, connectApi, type Transport } from '../../../../src/http/client.ts';
 import { EventFeed } from '../../../../src/http/docker/event-feed.ts';
 import { HttpServer, type HttpServerOptions } from '../../../../src/http/server.ts';
@@ -290,7 +290,7 @@ it("the CLI's proxy adds the token to requests and upgrades", async () => {
 
 it('connections that do not authenticate are bounded in number and time', () => {
   const clock = new ManualClock();
-  const strangers = new Strangers(clock);
+  const connections = new AnonymousConnections(clock);
   const closed: number[] = [];
   const socketAt = (remotePort: number) =>
     ({
@@ -300,18 +300,18 @@ it('connections that do not authenticate are bounded in number and time', () => 
       bytesRead: 0,
       destroy: () => closed.push(remotePort),
     }) as never;
-  for (let port = 0; port <= STRANGERS_MAX; port++) strangers.add(socketAt(port));
+  for (let port = 0; port <= ANONYMOUS_CONNECTIONS_MAX; port++) connections.add(socketAt(port));
   assert.deepEqual(closed, [0]);
-  strangers.admit(socketAt(7));
-  clock.advance(STRANGER_MS);
-  assert.deepEqual([closed.length, closed.includes(7)], [STRANGERS_MAX, false]);
+  connections.admit(socketAt(7));
+  clock.advance(ANONYMOUS_MS);
+  assert.deepEqual([closed.length, closed.includes(7)], [ANONYMOUS_CONNECTIONS_MAX, false]);
 });
 
 it('connections that hold unfinished headers are closed long before their time is over', async () => {
   const host = await listenTls();
   const port = Number(host.split(':')[2]);
   const head = `GET / HTTP/1.1\r\nX: ${'x'.repeat(1_000_000)}`;
-  const holders = Array.from({ length: Math.ceil(STRANGERS_BYTES_MAX / head.length) + 1 }, () =>
+  const holders = Array.from({ length: Math.ceil(ANONYMOUS_BYTES_MAX / head.length) + 1 }, () =>
     connectTls({ host: '127.0.0.1', port, ca })
       .on('error', () => {})
       .resume(),

@@ -1,4 +1,4 @@
-/** The pure rules of sign-in: names, groups, roles, and what strangers may call and how often. */
+/** The pure rules of sign-in: names, groups, roles, and what anonymous clients may call and how often. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
@@ -10,12 +10,12 @@ import {
   SignInLimits,
 } from '../../../../src/http/access/sign-in-limits.ts';
 import { personOf } from '../../../../src/manager/oidc/claims.ts';
-import { strangerCaller } from '../../../../src/model/access/caller.ts';
+import { anonymousCaller } from '../../../../src/model/access/caller.ts';
 import { authorityOfGroups, coversAuthority } from '../../../../src/model/access/oidc.ts';
 import { isPermitted, permissions } from '../../../../src/model/access/permissions.ts';
 
-it('a stranger may only sign in', () => {
-  const open = Object.keys(permissions).filter((name) => isPermitted(strangerCaller(''), name));
+it('an anonymous client may only sign in', () => {
+  const open = Object.keys(permissions).filter((name) => isPermitted(anonymousCaller(''), name));
   assert.deepEqual(open, ['oidc.begin', 'oidc.finish']);
 });
 
@@ -50,7 +50,7 @@ it("a lower role's stacks do not widen a higher one's", () => {
     assert.throws(() => parseGroupMapping(text), /invalid/);
 });
 
-it("strangers' calls are limited in size, by address and overall", () => {
+it("anonymous clients' calls are limited in size, by address and overall", () => {
   const clock = new ManualClock();
   const limits = new SignInLimits(clock);
   const admitted = (count: number, from: (i: number) => string, bytes: number | string = 10): number => {

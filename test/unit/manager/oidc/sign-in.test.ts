@@ -5,7 +5,7 @@ import { identify } from '../../../../src/manager/access/identity-records.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { RelyingParty } from '../../../../src/manager/oidc/relying-party.ts';
 import { PROVIDER_CALLS_MAX } from '../../../../src/manager/oidc/sign-in.ts';
-import { LOCAL_ADMIN, strangerCaller } from '../../../../src/model/access/caller.ts';
+import { LOCAL_ADMIN, anonymousCaller } from '../../../../src/model/access/caller.ts';
 import {
   SIGN_IN_ATTEMPT_MS,
   SIGN_IN_MS,
@@ -46,7 +46,7 @@ const groups = [
   { group: 'shop', role: 'deployer', stacks: ['shop-*'] },
   { group: 'blog', role: 'deployer', stacks: ['blog'] },
 ];
-const STRANGER = strangerCaller('192.0.2.8');
+const ANONYMOUS = anonymousCaller('192.0.2.8');
 const REDIRECT = 'http://127.0.0.1:4711/callback';
 const refused = (message: RegExp) => ({ code: 'UNAUTHENTICATED', message });
 let log: MemoryLog;
@@ -62,8 +62,8 @@ const set = (over = {}) =>
     groups,
     ...over,
   });
-const begin = (redirectUri: string | null = REDIRECT) => call('oidc.begin', { redirectUri }, STRANGER);
-const finish = (params) => call('oidc.finish', params, STRANGER);
+const begin = (redirectUri: string | null = REDIRECT) => call('oidc.begin', { redirectUri }, ANONYMOUS);
+const finish = (params) => call('oidc.finish', params, ANONYMOUS);
 const callerOf = (token: string) => identify(log.store, { kind: 'token', token }, '');
 
 /** The parameters of `oidc.finish` after the person has been to the provider. */
@@ -157,7 +157,7 @@ describe('a sign-in', () => {
     await call('oidc.logout', {}, callerOf(ann.token));
     assert.deepEqual([callerOf(ann.token), callerOf(bob.token).name], [null, 'bob@example.com']);
     await assert.rejects(call('oidc.logout'), { code: 'FAILED_PRECONDITION' });
-    await assert.rejects(call('oidc.logout', {}, STRANGER), { code: 'PERMISSION_DENIED' });
+    await assert.rejects(call('oidc.logout', {}, ANONYMOUS), { code: 'PERMISSION_DENIED' });
   });
 });
 

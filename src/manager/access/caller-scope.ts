@@ -30,7 +30,7 @@ export function isRestricted({ role, stacks }: Caller): boolean {
   return stacks !== null || !includesRole(role, 'deployer');
 }
 
-export class Sight {
+export class CallerScope {
   readonly caller: Caller;
   readonly view: StateView;
   /** Whether the caller gets environment values and the payloads of configs. */

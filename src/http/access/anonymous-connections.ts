@@ -6,16 +6,16 @@ import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../base/clock.ts';
 
 /** High enough for a burst of real clients, whose handshakes overlap. */
-export const STRANGERS_MAX = 2_048;
+export const ANONYMOUS_CONNECTIONS_MAX = 2_048;
 /** The time for a handshake and a first request that is let in. */
-export const STRANGER_MS = 15_000;
+export const ANONYMOUS_MS = 15_000;
 /** What all of them together may have sent. Each could otherwise hold a megabyte of unfinished headers. */
-export const STRANGERS_BYTES_MAX = 32 * 1024 * 1024;
+export const ANONYMOUS_BYTES_MAX = 32 * 1024 * 1024;
 export const SWEEP_MS = 200;
 
 type Connection = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'bytesRead' | 'destroy'>;
 
-interface Stranger {
+interface Waiting {
   readonly socket: Connection;
   readonly sinceMs: number;
   readonly bytesBefore: number;
@@ -26,9 +26,9 @@ function keyOf({ remoteAddress, remotePort, localAddress }: Connection): string 
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }
 
-export class Strangers {
+export class AnonymousConnections {
   readonly #clock: Clock;
-  readonly #open = new Map<string, Stranger>();
+  readonly #open = new Map<string, Waiting>();
   #timer: Timer | null = null;
 
   constructor(clock: Clock) {
@@ -40,7 +40,7 @@ export class Strangers {
     const key = keyOf(socket);
     if (!this.#open.has(key)) {
       const [oldest] = this.#open.keys();
-      if (oldest !== undefined && this.#open.size >= STRANGERS_MAX) this.#close(oldest);
+      if (oldest !== undefined && this.#open.size >= ANONYMOUS_CONNECTIONS_MAX) this.#close(oldest);
       this.#open.set(key, { socket, sinceMs: this.#clock.monotonicMs(), bytesBefore: socket.bytesRead });
       this.#schedule();
     }
@@ -72,11 +72,11 @@ export class Strangers {
 
   /** Closes those whose time is over and, if too much was sent, those that sent more than their share. */
   #sweep(): void {
-    const sent = ({ socket, bytesBefore }: Stranger): number => socket.bytesRead - bytesBefore;
-    const total = this.#open.values().reduce((sum, stranger) => sum + sent(stranger), 0);
-    const share = total > STRANGERS_BYTES_MAX ? STRANGERS_BYTES_MAX / this.#open.size : total;
+    const sent = ({ socket, bytesBefore }: Waiting): number => socket.bytesRead - bytesBefore;
+    const total = this.#open.values().reduce((sum, connection) => sum + sent(connection), 0);
+    const share = total > ANONYMOUS_BYTES_MAX ? ANONYMOUS_BYTES_MAX / this.#open.size : total;
     const nowMs = this.#clock.monotonicMs();
-    for (const [key, stranger] of this.#open)
-      if (nowMs - stranger.sinceMs >= STRANGER_MS || sent(stranger) > share) this.#close(key);
+    for (const [key, connection] of this.#open)
+      if (nowMs - connection.sinceMs >= ANONYMOUS_MS || sent(connection) > share) this.#close(key);
   }
 }
