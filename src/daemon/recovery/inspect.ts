@@ -172,16 +172,12 @@ function nameOf<T extends TableName>(table: T, object: Tables[T]): string {
       const task = object as Tables['task'];
       return `${object.id} (${task.serviceAnnotations.name}.${task.slot})`;
     }
-    case 'cluster':
-    case 'credential':
-    case 'volume':
-    case 'image':
-    case 'stack':
-    case 'revision':
-    case 'chunk':
-    case 'source':
-      return object.id;
-    default:
+    case 'service':
+    case 'network':
+    case 'secret':
+    case 'config':
       return (object as Tables['service' | 'network' | 'secret' | 'config']).spec.name;
+    default:
+      return object.id;
   }
 }

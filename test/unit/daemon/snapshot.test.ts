@@ -235,7 +235,10 @@ describe('the log inspector', () => {
         kind: 'normal',
         data: encodeBatch({
           at: 0,
-          actions: [{ kind: 'delete', table: 'service', id: 'gone', expect: null }],
+          actions: [
+{ kind: 'delete', table: 'service', id: 'gone', expect: null },
+...['part', 'identity', 'audit'].map((table) => ({ kind: 'create', table, object: { id: 'x', hash: SECRET } }) as Action),
+],
         }),
       },
       { index: 6, term: 2, kind: 'normal', data: Uint8Array.of(0xc1) },
@@ -265,7 +268,7 @@ describe('the log inspector', () => {
       stdout,
       /3 +2 +normal +\d+ +ok +1970\S+ create cluster \w+; create node \w+ \(old-host\);.*create secret db-password/,
     );
-    assert.match(stdout, /delete service gone/);
+    assert.match(stdout, /delete service gone; create part x; create identity x; create audit x/);
     assert.match(stdout, /add-learner 6 \(host6:1\)/);
     assert.match(stdout, /6 +2 +normal +1 +ok +not readable/);
     assert.ok(!stdout.includes(SECRET));
