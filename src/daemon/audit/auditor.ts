@@ -1,7 +1,7 @@
 /**
  * A daemon's part of the audit log: calls that reveal something secret or change no cluster state, and denials.
- * Invariants: a client other than that of the unix socket gets nothing secret before its record is committed. The client
- * of the unix socket is never refused, and waits only briefly.
+ * Invariants: a client that the cluster authenticated gets nothing secret before its record is committed. A client that
+ * the node lets in by itself is never refused, and waits only briefly.
  */
 import type { Clock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
@@ -48,6 +48,11 @@ export interface AuditorDependencies {
 /** Before these succeed, there may be no log to write to. */
 const ENTERING: ReadonlySet<string> = new Set(['node.init', 'node.join', 'node.unlock']);
 
+/** The unix socket, and a certificate of the operator's own CA: the ways to repair a node without a quorum. */
+function isAdmittedByNode({ via, identityId, serial }: Caller): boolean {
+  return via === 'socket' || (via === 'certificate' && (identityId ?? serial) === undefined);
+}
+
 export class Auditor implements AccessObserver {
   readonly #dependencies: AuditorDependencies;
   readonly #outbox: AuditOutbox;
@@ -71,8 +76,8 @@ export class Auditor implements AccessObserver {
     if (caller.via === 'cluster' || !isOperation(method)) return await run();
     const entry = (kind: 'change' | 'reveal', outcome: AuditEntry['outcome']): AuditEntry =>
       this.#entry(caller, { kind, operation: method, outcome }, callSubject(method, params));
-    if (method === 'image.push') await this.#record(entry('change', 'allowed'));
-    if (method === 'node.leave') await this.#record(entry('change', 'allowed'), LAST_WAIT_MS);
+    if (method === 'image.push') await this.#record(caller, entry('change', 'allowed'));
+    if (method === 'node.leave') await this.#record(caller, entry('change', 'allowed'), LAST_WAIT_MS);
     const result = await run().catch((error: unknown) => {
       // The leader checks a credential again, and methods check unlock keys and sign-ins.
       if (error instanceof SwarmdError && error.code === 'UNAUTHENTICATED')
@@ -85,8 +90,8 @@ export class Auditor implements AccessObserver {
     else if (permissions[method][1] === 'reveal') {
       const read = entry('reveal', 'succeeded');
       await (method === 'cluster.tokens'
-        ? this.#tokenReads.add(read, () => this.#record(read))
-        : this.#record(read));
+        ? this.#tokenReads.add(read, () => this.#record(caller, read))
+        : this.#record(caller, read));
     }
     return result;
   }
@@ -94,14 +99,14 @@ export class Auditor implements AccessObserver {
   /** Call before a channel to a task is opened. */
   opening(caller: Caller, taskId: string, task: Task | undefined, purpose: ChannelPurpose): Promise<void> {
     const call = { kind: 'reveal', operation: 'task.channel', outcome: 'allowed' } as const;
-    return this.#record(this.#entry(caller, call, channelSubject(taskId, task, purpose)));
+    return this.#record(caller, this.#entry(caller, call, channelSubject(taskId, task, purpose)));
   }
 
   async passing({ caller, operation, request }: EngineRequest): Promise<void> {
     const [, kind] = permissions[operation];
     if (kind === 'read') return;
     const subject = { objects: [], detail: clip(request, AUDIT_TEXT_MAX) };
-    await this.#record(this.#entry(caller, { kind, operation, outcome: 'allowed' }, subject));
+    await this.#record(caller, this.#entry(caller, { kind, operation, outcome: 'allowed' }, subject));
   }
 
   denied({ caller, operation: named, params, request = '', error }: Denial): void {
@@ -169,10 +174,9 @@ export class Auditor implements AccessObserver {
     return this.#dependencies.sink()?.isPrompt === true ? LOCAL_WAIT_MS : 0;
   }
 
-  async #record(entry: AuditEntry, localWaitMs = this.#localWaitMs()): Promise<void> {
-    const isLocal = entry.caller.via === 'socket';
-    if (this.#dependencies.sink() !== null)
-      await (isLocal ? this.#outbox.offer(entry, localWaitMs) : this.#outbox.require(entry));
-    else if (!isLocal) this.#outbox.log(entry);
+  async #record(caller: Caller, entry: AuditEntry, localWaitMs = this.#localWaitMs()): Promise<void> {
+        if (this.#dependencies.sink() !== null)
+      await (isAdmittedByNode(caller) ? this.#outbox.offer(entry, localWaitMs) : this.#outbox.require(entry));
+    else if (caller.via !== 'socket') this.#outbox.log(entry);
   }
 }

@@ -92,6 +92,24 @@ it('without a leader, refuses a remote client and serves the socket, whose recor
   assert.deepEqual([entries().length, entries()[0].operation], [QUEUED_ENTRIES_MAX, 'cluster.unlock-key']);
 });
 
+it("without a leader, serves a certificate of the operator's CA, but none of the cluster", async () => {
+  const { auditor, call, state, pass, entries } = anAuditor();
+  state.isUp = false;
+  const caller = { ...REMOTE, via: 'certificate' };
+  const refused = [{ serial: 'a' }, { identityId: 'a' }].map((known) =>
+    assert.rejects(call({ ...caller, ...known }, 'node.leave'), /the audit log cannot record it/),
+  );
+  const served = auditor.passing({ caller, operation: 'engine.change', request: 'POST /containers/a/stop' });
+  await pass(DELIVERY_MS);
+  await Promise.all([served, ...refused]);
+  state.isUp = true;
+  await pass(2 * DELIVERY_MS);
+  assert.deepEqual(
+    entries().map(({ detail }) => detail),
+    ['POST /containers/a/stop'],
+  );
+});
+
 it('records the command of an exec, but no variable and no password', async () => {
   const { auditor, entries } = anAuditor();
   const task = aTask('t1', 's1', 'running');
