@@ -3,13 +3,15 @@
  * Invariants:
  * 1. A credential is never called unknown before the replica has caught up, so a new one works at once.
  * 2. An open request outlives neither its credential nor this manager's contact with the quorum.
+ * 3. Below the feature level at which it could be revoked, a legacy certificate needs no quorum.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
-import type { Caller } from '../../model/access/caller.ts';
+import { ACCESS_LEVEL, type Caller } from '../../model/access/caller.ts';
 import type { Credential } from '../../model/access/identity.ts';
 import { unauthenticated } from '../../model/access/token.ts';
 import type { StoreStateMachine } from '../state-machine.ts';
+import { clusterLevel } from '../state/feature-levels.ts';
 import { identify, lapseOf } from './identity-records.ts';
 
 /** How often open requests are checked for expiry, and the quorum for contact. */
@@ -57,7 +59,9 @@ export class IdentityVerifier {
     let caller = identify(store, credential, from);
     if (caller !== null) this.requireValid(caller);
     if (caller !== null && isRechecked) return caller;
-    await this.#catchUp();
+    await this.#catchUp().catch((error: unknown) => {
+      if (caller === null || this.#needsQuorum(caller)) throw error;
+    });
     caller = identify(store, credential, from);
     if (caller === null) {
       throw unauthenticated(
@@ -89,6 +93,12 @@ export class IdentityVerifier {
     this.#stopped = new SwarmdError('UNAVAILABLE', 'this manager is stopping; try another one');
     this.#timer?.cancel();
     for (const watch of this.#watches) this.#end(watch, this.#stopped);
+  }
+
+  #needsQuorum({ serial }: Caller): boolean {
+    const { store } = this.#dependencies.stateMachine;
+    // A replica that is still empty does not know the level.
+    return serial === undefined || store.count('cluster') === 0 || clusterLevel(store) >= ACCESS_LEVEL;
   }
 
   #lapseOf(caller: Caller): SwarmdError | null {
@@ -123,7 +133,7 @@ export class IdentityVerifier {
     try {
       await this.#catchUp();
     } catch (error) {
-      for (const watch of this.#watches) this.#end(watch, error as SwarmdError);
+      for (const watch of this.#watches) if (this.#needsQuorum(watch.caller)) this.#end(watch, error as SwarmdError);
     } finally {
       this.#isConfirming = false;
     }

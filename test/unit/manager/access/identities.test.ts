@@ -110,6 +110,25 @@ it('open requests end at revocation, at expiry, and without the quorum', async (
   assert.match(ended.join(), /^this manager cannot check tokens and certificates without the quorum/);
 });
 
+it('a legacy certificate needs the quorum only at a level at which it can be revoked', async () => {
+  const cutOff = () => Promise.reject(new Error('no leader'));
+  c.quorum.catchUp = cutOff;
+  await assert.rejects(legacy('a'), { code: 'NO_LEADER' });
+
+  c = await identityCluster({ featureLevel: 3 });
+  c.quorum.catchUp = cutOff;
+  const ended: string[] = [];
+  const caller = { ...(await legacy('a')), expiresAt: c.clock.nowMs() + 10 * RECHECK_MS };
+  c.verifier.watch(caller, ({ code }) => ended.push(code));
+  c.clock.advance(RECHECK_MS);
+  await setImmediate();
+  assert.deepEqual(ended, []);
+  c.log.apply([{ kind: 'raise-level', level: 4 }]);
+  c.clock.advance(RECHECK_MS);
+  await setImmediate();
+  assert.deepEqual(ended, ['NO_LEADER']);
+});
+
 it('the last admin is removed only by force or at the socket', async () => {
   const admin = await verify(await c.token('root'));
   await c.token('expired', { ttlMs: 1_000 });
