@@ -17,10 +17,12 @@ export interface Peer {
   readonly proof: Proof;
 }
 
+/** A header such as `Basic ...` belongs to a proxy in front of the daemon, unless it holds one of swarmd's tokens. */
+const OTHER_SCHEME = /^(?!bearer|.*\bSWM[a-z]{3}-)\S+ /i;
+
 /** The proof of a request. A token decides over the connection's own, even a bad one. */
 export function proofOf({ headers: { authorization } }: IncomingMessage, peer: Peer): Proof {
-  // Basic authentication belongs to a proxy in front of the daemon.
-  if (authorization === undefined || /^basic /i.test(authorization)) return peer.proof;
+  if (authorization === undefined || OTHER_SCHEME.test(authorization)) return peer.proof;
   const token = /^bearer +(.*)$/i.exec(authorization)?.[1];
   if (token === undefined)
     return unauthenticated('malformed', 'the Authorization header is malformed: write "Bearer TOKEN"');

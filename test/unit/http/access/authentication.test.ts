@@ -161,7 +161,7 @@ it('on the socket, no token is admin, and a bad one is a 401 in the format of ea
     await whoami(socketPath, undefined, await c.token('eve', { role: 'viewer' })),
     'eve viewer token',
   );
-  for (const header of ['', 'Bearer', 'Bearer nonsense', await c.token('bare')]) {
+  for (const header of ['', 'Bearer', 'Bearer nonsense', await c.token('bare'), `Token ${await c.token('other')}`]) {
     for (const [path, keys] of [
       ['/swarmd/v1/openapi.json', 'code,message,details'],
       ['/v1.43/containers/json', 'message'],
@@ -180,6 +180,11 @@ it('on the socket, no token is admin, and a bad one is a 401 in the format of ea
   ).openChannel({ ref: 'web', purpose: { kind: 'dial', port: 80 } }, soon());
   await assert.rejects(Array.fromAsync(channel), refusal('foreign'));
   assert.deepEqual(engineRequests, []);
+});
+
+it("the header of a proxy's own authentication is ignored", async () => {
+  for (const header of ['Basic YTpi', 'Negotiate YII=', 'Digest username="ann"'])
+    assert.equal((await send('/v1.43/containers/a/top', header)).resume().statusCode, 200, header);
 });
 
 it('a node without the state says that it cannot verify a token', async () => {
