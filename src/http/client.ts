@@ -41,7 +41,10 @@ export type Transport = ClientCertificates | Dialer;
  * Loads Node's HTTP or HTTPS client. An import would also load TLS, WebSocket and `fetch`, which most commands do not
  * need.
  */
-function clientOf({ cert, ca = cert }: Route): { readonly request: typeof request; readonly Agent: typeof Agent } {
+function clientOf({ cert, ca = cert }: Route): {
+  readonly request: typeof request;
+  readonly Agent: typeof Agent;
+} {
   return ca === undefined ? process.getBuiltinModule('node:http') : process.getBuiltinModule('node:https');
 }
 

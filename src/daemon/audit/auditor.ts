@@ -175,7 +175,7 @@ export class Auditor implements AccessObserver {
   }
 
   async #record(caller: Caller, entry: AuditEntry, localWaitMs = this.#localWaitMs()): Promise<void> {
-        if (this.#dependencies.sink() !== null)
+    if (this.#dependencies.sink() !== null)
       await (isAdmittedByNode(caller) ? this.#outbox.offer(entry, localWaitMs) : this.#outbox.require(entry));
     else if (caller.via !== 'socket') this.#outbox.log(entry);
   }

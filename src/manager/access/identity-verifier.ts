@@ -133,7 +133,8 @@ export class IdentityVerifier {
     try {
       await this.#catchUp();
     } catch (error) {
-      for (const watch of this.#watches) if (this.#needsQuorum(watch.caller)) this.#end(watch, error as SwarmdError);
+      for (const watch of this.#watches)
+        if (this.#needsQuorum(watch.caller)) this.#end(watch, error as SwarmdError);
     } finally {
       this.#isConfirming = false;
     }

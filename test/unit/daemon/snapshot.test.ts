@@ -236,9 +236,11 @@ describe('the log inspector', () => {
         data: encodeBatch({
           at: 0,
           actions: [
-{ kind: 'delete', table: 'service', id: 'gone', expect: null },
-...['part', 'identity', 'audit'].map((table) => ({ kind: 'create', table, object: { id: 'x', hash: SECRET } }) as Action),
-],
+            { kind: 'delete', table: 'service', id: 'gone', expect: null },
+            ...['part', 'identity', 'audit'].map(
+              (table) => ({ kind: 'create', table, object: { id: 'x', hash: SECRET } }) as Action,
+            ),
+          ],
         }),
       },
       { index: 6, term: 2, kind: 'normal', data: Uint8Array.of(0xc1) },

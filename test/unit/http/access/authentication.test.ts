@@ -161,7 +161,13 @@ it('on the socket, no token is admin, and a bad one is a 401 in the format of ea
     await whoami(socketPath, undefined, await c.token('eve', { role: 'viewer' })),
     'eve viewer token',
   );
-  for (const header of ['', 'Bearer', 'Bearer nonsense', await c.token('bare'), `Token ${await c.token('other')}`]) {
+  for (const header of [
+    '',
+    'Bearer',
+    'Bearer nonsense',
+    await c.token('bare'),
+    `Token ${await c.token('other')}`,
+  ]) {
     for (const [path, keys] of [
       ['/swarmd/v1/openapi.json', 'code,message,details'],
       ['/v1.43/containers/json', 'message'],
