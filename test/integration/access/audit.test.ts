@@ -53,7 +53,7 @@ test('changes, execs and joins are recorded, alike on every manager and without 
     { path: ['auditMaxAgeMs'], new: 30 * 86_400_000 },
     { path: ['auditMaxBytes'], new: 2 * 2 ** 20 },
   ]);
-  assert.equal(all.filter(({ caller }) => caller.name === 'join').length, 2);
+  assert.equal(all.filter(({ caller }) => caller.name.startsWith('join token ')).length, 2);
   assert.doesNotMatch(JSON.stringify(all), /PLANTED|SWMTKN/);
 });
 
