@@ -41,8 +41,7 @@ export function registerInit(program: SwarmdCommand, run: Run): void {
 /** Rejects cluster settings together with `--force-new-cluster`, which would silently ignore them. */
 function rejectClusterSettings(command: SwarmdCommand): void {
   const pool = ['default-addr-pool', 'default-addr-pool-mask-length'];
-  const history = ['history-max-age', 'history-max-size'];
-  for (const name of [...pool, ...history, 'task-history-limit', 'dispatcher-heartbeat', 'cert-expiry']) {
+  for (const name of [...pool, 'task-history-limit', 'dispatcher-heartbeat', 'cert-expiry']) {
     const option = command.options.find((one) => one.name() === name);
     if (option === undefined || command.getOptionValueSource(option.attributeName()) !== 'cli') continue;
     throw new UsageError(

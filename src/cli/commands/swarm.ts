@@ -8,14 +8,13 @@ import { compact } from '../../compose/yaml/reader.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { settingsOf, withSettingsFlags } from '../flags/daemon.ts';
-import { FlagReader, unwrap } from '../flags/values.ts';
+import { FlagReader } from '../flags/values.ts';
 import { hostOf, withApi, withConnectionFlags } from '../connection/host.ts';
 import { retryOnConflict } from '../connection/conflict-retry.ts';
 import { printError, printLine } from '../output/format.ts';
 import { readGiven } from './stack/compose-files.ts';
 import { printUnlockKey, readUnlockKey } from '../daemon/unlock-key.ts';
 import { registerInit, registerJoin, registerJoinToken, registerLeave } from './cluster.ts';
-import { parseDurationMs } from '../../model/quantities.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
 
 export function registerSwarm(program: SwarmdCommand, run: Run): void {
@@ -41,11 +40,13 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
       '--default-process-user <user>',
       'user (and group) of process tasks whose service sets none; "" removes it',
     )
-    .value('--audit-max-age <duration>', 'how long the audit log keeps a record (default 90d)')
-    .value('--audit-max-size <bytes>', 'size of the audit log, 1MiB to 64MiB (default 16MiB)');
+    .value('--history-max-age <duration>', 'how long managers keep the history of the cluster (default: 7d)')
+    .value('--history-max-size <bytes>', 'disk space for that history on each manager (default: 1GiB)')
+    .value('--audit-max-age <duration>', 'how long the audit log keeps a record (default: 90d)')
+    .value('--audit-max-size <bytes>', 'size of the audit log, 1MiB to 64MiB (default: 16MiB)');
   withSettingsFlags(withConnectionFlags(command)).run(run, (_args, self) => {
     const flags = new FlagReader(self.opts());
-    const settings = { ...settingsOf(flags), ...auditLimitsOf(flags) };
+    const settings = { ...settingsOf(flags), ...retentionOf(flags) };
     const user = flags.text('default-process-user');
     if (Object.keys(settings).length === 0 && user === undefined) {
       throw new UsageError(
@@ -75,10 +76,11 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
   });
 }
 
-function auditLimitsOf(flags: FlagReader): Partial<ClusterSpec> {
-  const age = flags.text('audit-max-age');
+function retentionOf(flags: FlagReader): Partial<ClusterSpec> {
   return compact({
-    auditMaxAgeMs: age === undefined ? undefined : unwrap('audit-max-age', parseDurationMs(age, 'with days')),
+    historyMaxAgeMs: flags.durationMs('history-max-age', 'with days'),
+    historyMaxBytes: flags.bytes('history-max-size'),
+    auditMaxAgeMs: flags.durationMs('audit-max-age', 'with days'),
     auditMaxBytes: flags.bytes('audit-max-size'),
   });
 }

@@ -86,8 +86,6 @@ export function withSettingsFlags(command: SwarmdCommand): SwarmdCommand {
       '--placement-strategy <name>',
       'default placement strategy: spread, binpack or least-used (default: spread)',
     )
-    .value('--history-max-age <duration>', 'how long managers keep the history of the cluster (default: 7d)')
-    .value('--history-max-size <bytes>', 'disk space for that history on each manager (default: 1GiB)')
     .flag('--autolock', "encrypt managers' keys and state on disk; each restart needs the unlock key")
     .refuses(refusedForClusters, HARMLESS);
 }
@@ -313,8 +311,6 @@ export function settingsOf(flags: FlagReader): Partial<ClusterSpec> {
     certificateLifeMs: flags.durationMs('cert-expiry'),
     placementStrategy: flags.oneOf('placement-strategy', ['spread', 'binpack', 'least-used']),
     autolock: flags.bool('autolock'),
-    historyMaxAgeMs: flags.durationMs('history-max-age', 'with days'),
-    historyMaxBytes: flags.bytes('history-max-size'),
   });
 }
 
