@@ -3,8 +3,10 @@
  * 0`. Tools like Ansible compare what they read with what they sent, so these are stored with the spec and returned.
  *
  * Invariant: an echo only fills in fields that a response lacks. It never overrides the spec and never reaches a task.
+ * Whoever writes a spec can forge its echo, and an admin's client sends back what it reads, so an echo is decoded like a request.
  */
 import type { DockerEcho } from '../../../model/spec.ts';
+import { decode, type Decoder } from '../go-json.ts';
 import type { SwarmCalls } from '../request.ts';
 
 /** Managers below this feature level reject a spec with an echo. */
@@ -54,6 +56,18 @@ export function echoOf({ dockerEcho = '{}' }: DockerEcho): Members {
   try {
     const echo: unknown = JSON.parse(dockerEcho);
     return isMembers(echo) ? echo : {};
+  } catch {
+    return {};
+  }
+}
+
+/** The fields of the echo that `decoder` knows; none if one has a wrong type. */
+export function decodedEcho<T extends object>(decoder: Decoder<T>, { dockerEcho }: DockerEcho): Partial<T> {
+  if (dockerEcho === undefined) return {};
+  try {
+    // In a list, null keeps the place of a struct without an echo. The decoder would drop it.
+    const echo: unknown = JSON.parse(dockerEcho, (_key, value: unknown) => value ?? {});
+    return decode(decoder, echo);
   } catch {
     return {};
   }

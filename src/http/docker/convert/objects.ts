@@ -2,10 +2,17 @@
 import type { NodeView, ServiceView } from '../../../model/api.ts';
 import type { Config, Meta, Network, Secret, Service, UpdateStatus } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { echoOf, filledIn } from './echo.ts';
+import { map, struct, text } from '../go-json.ts';
+import { decodedEcho, filledIn } from './echo.ts';
 import { endpointToDocker, isJobMode, portToDocker, serviceSpecToDocker } from './service-spec.ts';
 import { genericToDocker } from './task-spec.ts';
 import { omitEmptyObject, timestamp } from './values.ts';
+
+const networkEcho = struct('echo', {
+  IPAMOptions: map(text),
+  IPv6Config: struct('echo', { IPRange: text, Gateway: text }),
+});
+const nodeEcho = struct('echo', { Name: text });
 
 /** The fields common to all objects. */
 function commonFields(id: string, meta: Meta): object {
@@ -140,7 +147,11 @@ export function networkToDocker(network: Network): object {
     Driver: spec.driver,
     EnableIPv4: true,
     EnableIPv6: spec.ipv6 === true,
-    IPAM: { Driver: 'default', Options: echoOf(spec)['IPAMOptions'] ?? null, Config: ipamConfigs(network) },
+    IPAM: {
+      Driver: 'default',
+      Options: decodedEcho(networkEcho, spec).IPAMOptions ?? null,
+      Config: ipamConfigs(network),
+    },
     Internal: spec.internal,
     Attachable: spec.attachable,
     Ingress: spec.ingress,
@@ -166,7 +177,7 @@ function ipamConfigs({ spec, subnet: allocated }: Network): readonly object[] {
   const four =
     subnet === '' ? [] : [{ Subnet: subnet, ...range, Gateway: spec.gateway ?? firstAddress(subnet) }];
   if (spec.subnet6 === undefined) return four;
-  return [...four, filledIn({ Subnet: spec.subnet6 }, echoOf(spec)['IPv6Config'])];
+  return [...four, filledIn({ Subnet: spec.subnet6 }, decodedEcho(networkEcho, spec).IPv6Config)];
 }
 
 /** The first host address of an IPv4 subnet, which is the default gateway. */
@@ -187,7 +198,12 @@ export function nodeToDocker(node: NodeView, trust: TrustInfo): object {
   const generic = genericToDocker(description.resources.generic);
   return {
     ...commonFields(node.id, node.meta),
-    Spec: { ...echoOf(spec), Labels: spec.labels, Role: spec.role, Availability: spec.availability },
+    Spec: {
+      ...decodedEcho(nodeEcho, spec),
+      Labels: spec.labels,
+      Role: spec.role,
+      Availability: spec.availability,
+    },
     Description: {
       Hostname: description.hostname,
       Platform: { Architecture: description.platform.architecture, OS: description.platform.os },

@@ -7,9 +7,14 @@ import type {
   ServiceSpec,
   UpdateConfig,
 } from '../../../model/spec.ts';
-import { echoOf, filledIn, omittedZeros } from './echo.ts';
+import { decodedEcho, filledIn, omittedZeros } from './echo.ts';
 import { DockerError } from '../errors.ts';
-import type { DockerEndpointSpec, DockerServiceSpec, DockerUpdateConfig } from '../schema.ts';
+import {
+  type DockerEndpointSpec,
+  type DockerServiceSpec,
+  type DockerUpdateConfig,
+  serviceSpec,
+} from '../schema.ts';
 import { taskSpecFromDocker, taskSpecToDocker } from './task-spec.ts';
 import { compact, omitZero, milliseconds, nanoseconds, keepIfEquivalent, omitEmptyList } from './values.ts';
 
@@ -23,7 +28,7 @@ type DockerPort = NonNullable<DockerEndpointSpec['Ports']>[number];
  * Without it a job has none, which is required when a client sends the spec back.
  */
 export function serviceSpecToDocker(spec: ServiceSpec, insertDefaults = false): DockerServiceSpec {
-  const echo = echoOf(spec);
+  const echo = decodedEcho(serviceSpec, spec);
   const response = compact<DockerServiceSpec>({
     Name: spec.name,
     Labels: spec.labels,
@@ -34,7 +39,7 @@ export function serviceSpecToDocker(spec: ServiceSpec, insertDefaults = false): 
     Networks: undefined,
     EndpointSpec: endpointToDocker(spec.endpoint),
   });
-  return filledIn(response, echo);
+  return filledIn(response, omittedZeros(echo, response));
 }
 
 /** The settings in `sent` that would be lost in its conversion to `spec`. */

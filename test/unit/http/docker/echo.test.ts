@@ -102,6 +102,32 @@ test("an echo never hides what was changed through swarmd's own API, and a damag
     assert.deepEqual(serviceSpecToDocker({ ...spec, dockerEcho: damaged }), serviceSpecToDocker(spec));
 });
 
+test('a forged echo adds no setting that a client would send back, and nothing that it cannot decode', async () => {
+  const spec = aServiceSpec('web');
+  const containers = [
+    { Mounts: [{ Type: 'bind', Source: '/marker', Target: '/mnt' }] },
+    { CapabilityAdd: ['ALL'] },
+    // Go matches names in any case, and takes the last.
+    { image: '' },
+    { TTY: '' },
+  ];
+  const echoes = [
+    ...containers.map((ContainerSpec) => JSON.stringify({ TaskTemplate: { ContainerSpec } })),
+    `${'{"a":'.repeat(50_000)}0${'}'.repeat(50_000)}`,
+  ];
+  for (const dockerEcho of echoes)
+    assert.deepEqual(serviceSpecToDocker({ ...spec, dockerEcho }), serviceSpecToDocker(spec));
+
+  const network = { name: 'forged', dockerEcho: '{"IPAMOptions":7}' };
+  await post('/swarmd/v1/network.create', { spec: network });
+  assert.partialDeepStrictEqual(await get('/networks/forged'), { IPAM: { Options: null } });
+
+  const { Version, Spec } = await get('/nodes/vm');
+  const node = { role: 'manager', availability: 'active', dockerEcho: '{"Role":"","role":"worker"}' };
+  await post('/swarmd/v1/node.update', { ref: 'vm', version: Version.Index, spec: node });
+  assert.deepEqual((await get('/nodes/vm')).Spec, Spec);
+});
+
 test('no echo is written while a manager of 0.1.0 may lead', async () => {
   const info = { role: 'manager', featureLevel: { supported: 2, cluster: 1 } } as InfoView;
   const swarm: SwarmCalls = { info: async () => info, call: () => assert.fail('not called') };
