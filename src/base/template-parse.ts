@@ -45,7 +45,7 @@ export function parseTemplate(template: string): Result<readonly TemplateNode[]>
   if (!pieces.ok) return pieces;
   try {
     const parser = new TemplateParser(pieces.value);
-    const nodes = parser.nodes([]);
+    const nodes = parser.nodes([], 0);
     return ok(nodes);
   } catch (error) {
     if (error instanceof TemplateSyntaxError) return refuse(error.message);
@@ -54,6 +54,14 @@ export function parseTemplate(template: string): Result<readonly TemplateNode[]>
 }
 
 class TemplateSyntaxError extends Error {}
+
+/** Parsing and running recurse, and must not overflow the stack. Each `else if` is a level too. */
+export const TEMPLATE_DEPTH_MAX = 200;
+
+function deeper(depth: number): number {
+  if (depth >= TEMPLATE_DEPTH_MAX) throw new TemplateSyntaxError('it is nested too deeply');
+  return depth + 1;
+}
 
 function splitPieces(template: string): Result<Piece[]> {
   const pieces: Piece[] = [];
@@ -89,7 +97,7 @@ class TemplateParser {
   }
 
   /** Parses up to one of the actions `ends`, without consuming it; at the top level, to the end of the input. */
-  nodes(ends: readonly string[]): TemplateNode[] {
+  nodes(ends: readonly string[], depth: number): TemplateNode[] {
     const result: TemplateNode[] = [];
     for (;;) {
       const piece = this.#pieces[this.#at];
@@ -104,23 +112,24 @@ class TemplateParser {
       }
       this.#at++;
       result.push(
-        piece.kind === 'text' ? { kind: 'text', text: piece.text } : this.#action(piece.text, word),
+        piece.kind === 'text' ? { kind: 'text', text: piece.text } : this.#action(piece.text, word, depth),
       );
     }
   }
 
-  #action(text: string, word: string): TemplateNode {
+  #action(text: string, word: string, depth: number): TemplateNode {
     if (text.startsWith('/*')) return { kind: 'text', text: '' };
     if (word !== 'if' && word !== 'range' && word !== 'with')
       return { kind: 'output', expression: parseExpression(text) };
     const declared = word === 'range' ? RANGE_VARIABLES.exec(text) : null;
     const value = parseExpression(text.slice(declared?.[0].length ?? word.length).trim());
-    const first = this.nodes(['end', 'else']);
+    const first = this.nodes(['end', 'else'], deeper(depth));
     const ending = this.#pieces[this.#at++]?.text ?? '';
     let otherwise: TemplateNode[] = [];
-    if (/^else\s+if\b/.test(ending)) otherwise = [this.#action(ending.replace(/^else\s+/, ''), 'if')];
+    if (/^else\s+if\b/.test(ending))
+      otherwise = [this.#action(ending.replace(/^else\s+/, ''), 'if', depth + 1)];
     else if (ending === 'else') {
-      otherwise = this.nodes(['end']);
+      otherwise = this.nodes(['end'], depth + 1);
       this.#at++;
     }
     if (word === 'if') return { kind: 'if', condition: value, body: first, otherwise };
@@ -148,7 +157,7 @@ function tokenize(text: string): string[] {
 function parseExpression(text: string): Expression {
   const tokens = tokenize(text);
   let at = 0;
-  const pipeline = (): Expression => {
+  const pipeline = (depth: number): Expression => {
     const calls: Expression[] = [];
     for (;;) {
       const terms: { token: string; expression: Expression }[] = [];
@@ -156,7 +165,7 @@ function parseExpression(text: string): Expression {
         const token = tokens[at++] as string;
         if (token !== '(') terms.push({ token, expression: parseTerm(token) });
         else {
-          terms.push({ token, expression: pipeline() });
+          terms.push({ token, expression: pipeline(deeper(depth)) });
           if (tokens[at++] !== ')') throw new TemplateSyntaxError('a ( is not closed');
         }
       }
@@ -167,7 +176,7 @@ function parseExpression(text: string): Expression {
     const only = calls.length === 1 ? calls[0] : undefined;
     return only ?? { kind: 'pipe', calls };
   };
-  const expression = pipeline();
+  const expression = pipeline(0);
   if (at < tokens.length) throw new TemplateSyntaxError(`"${text}" cannot be read`);
   return expression;
 }

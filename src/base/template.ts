@@ -6,8 +6,18 @@
  */
 import type { Expression, TemplateNode } from './template-parse.ts';
 
-/** A function that templates can call; `fail` aborts execution with a reason. */
-export type TemplateFunction = (values: readonly unknown[], fail: (why: string) => never) => unknown;
+/** A function that templates can call; `fail` aborts execution with a reason. One that multiplies text calls `spend` first. */
+export type TemplateFunction = (
+  values: readonly unknown[],
+  fail: (why: string) => never,
+  spend: Spend,
+) => unknown;
+
+/** Is told of work as it is done, in characters. It may throw to end the template. */
+type Spend = (characters: number) => void;
+
+/** The work of one step, in characters. */
+export const STEP_COST = 16;
 
 export interface TemplateOptions {
   readonly data: unknown;
@@ -16,6 +26,7 @@ export interface TemplateOptions {
   /** The member `name` of an object; undefined prints as `<no value>`. */
   member(value: object, name: string): unknown;
   fail(why: string): never;
+  readonly spend?: Spend;
 }
 
 /** Renders a parsed template. */
@@ -30,12 +41,14 @@ interface Scope {
 }
 
 function renderNodes(nodes: readonly TemplateNode[], scope: Scope): string {
+  scope.options.spend?.(STEP_COST + scope.variables.size);
   return nodes.map((node) => renderNode(node, scope)).join('');
 }
 
 function renderNode(node: TemplateNode, scope: Scope): string {
   switch (node.kind) {
     case 'text':
+      scope.options.spend?.(STEP_COST + node.text.length);
       return node.text;
     case 'output':
       return printed(evaluate(node.expression, scope));
@@ -89,12 +102,24 @@ function printed(value: unknown): string {
   return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
+function costOf(value: unknown): number {
+  if (typeof value === 'string') return STEP_COST + value.length;
+  if (typeof value !== 'object' || value === null) return STEP_COST;
+  return Object.entries(value).reduce((sum, [key, member]) => sum + key.length + costOf(member), STEP_COST);
+}
+
+/** Every value is paid for by its size, which bounds what a function or a `range` then does with it. */
+function paid(value: unknown, { options }: Scope): unknown {
+  options.spend?.(costOf(value));
+  return value;
+}
+
 function evaluate(expression: Expression, scope: Scope): unknown {
   switch (expression.kind) {
     case 'literal':
-      return expression.value;
+      return paid(expression.value, scope);
     case 'field':
-      return fieldOf(startOf(expression.from, scope), expression.path, scope);
+      return paid(fieldOf(startOf(expression.from, scope), expression.path, scope), scope);
     case 'pipe': {
       let piped: { value: unknown } | null = null;
       for (const call of expression.calls) {
@@ -115,7 +140,7 @@ function evaluateCall(call: Expression, piped: readonly unknown[], scope: Scope)
   const table = Object.hasOwn(own, call.name) ? own : functions;
   const apply = Object.hasOwn(table, call.name) ? table[call.name] : undefined;
   if (apply === undefined) return scope.options.fail(`it has no function "${call.name}"`);
-  return apply(values, scope.options.fail);
+  return paid(apply(values, scope.options.fail, scope.options.spend ?? (() => {})), scope);
 }
 
 function startOf(from: string, scope: Scope): unknown {
@@ -153,7 +178,7 @@ const functions: Readonly<Record<string, TemplateFunction>> = {
   truncate: ([value, length]) => text(value).slice(0, Number(length)),
   print: (values) => values.map(printed).join(''),
   println: (values) => `${values.map(printed).join(' ')}\n`,
-  printf: ([format, ...values]) => formatted(text(format), values),
+  printf: ([format, ...values], _fail, spend) => formatted(text(format), values, spend),
   not: ([value]) => !truthy(value),
   eq: ([value, ...others]) => others.some((other) => other === value),
   ne: ([value, other]) => value !== other,
@@ -166,7 +191,7 @@ const functions: Readonly<Record<string, TemplateFunction>> = {
     }, value),
 };
 
-function formatted(format: string, values: readonly unknown[]): string {
+function formatted(format: string, values: readonly unknown[], spend: Spend): string {
   let next = 0;
   return format.replace(/%(%|-?\d*[sdvq])/g, (_whole, verb: string) => {
     if (verb === '%') return '%';
@@ -174,6 +199,7 @@ function formatted(format: string, values: readonly unknown[]): string {
     const shown = verb.endsWith('q') ? JSON.stringify(value) : value;
     const width = Number.parseInt(verb, 10);
     if (Number.isNaN(width)) return shown;
+    spend(Math.abs(width));
     return width < 0 ? shown.padEnd(-width) : shown.padStart(width);
   });
 }

@@ -2,12 +2,12 @@
  * Expands templates such as `{{.Task.Slot}}` in environment variables, host names, mounts, secrets and configs.
  *
  * Invariant: a template that passes validation expands for every task. The exception is a payload that refers to a
- * missing secret or config, which is detected only when the task is created.
+ * missing secret or config, or a template that repeats large data, which is detected only when the task is created.
  */
 import { nearestName } from '../base/nearest-name.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
 import { parseTemplate } from '../base/template-parse.ts';
-import { runTemplate, type TemplateFunction } from '../base/template.ts';
+import { runTemplate, STEP_COST, type TemplateFunction } from '../base/template.ts';
 import type { Task } from './objects.ts';
 import type { Labels } from './spec.ts';
 
@@ -40,7 +40,10 @@ const ROOTS = ['Service', 'Node', 'Task'];
 
 const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   // Docker's order: the separator, then what to join.
-  join: ([separator = '', ...parts]) => parts.map(String).join(String(separator)),
+  join: ([separator = '', ...parts], _fail, spend) => {
+    spend(String(separator).length * parts.length);
+    return parts.map(String).join(String(separator));
+  },
 };
 
 /** A dummy task for validating templates. */
@@ -83,17 +86,38 @@ export function taskTemplateData(
 
 class TemplateProblem extends Error {}
 
+/**
+ * The work, in characters, that templates may still do together. Each also gets a step for every character of its own,
+ * so that the cost of a spec grows no faster than its size.
+ */
+export interface TemplateBudget {
+  left: number;
+}
+
+/** Validation has no labels and no payloads, so only the template itself can be large. */
+const VALIDATION_BUDGET = 8 * 1024;
+/** For all settings of a container. */
+export const SETTINGS_BUDGET = 1024 * 1024;
+/** For all its secrets and configs. */
+export const FILES_BUDGET = 32 * 1024 * 1024;
+
 /** Expands `text`. An error names the invalid placeholder. */
 export function expandTemplate(
   text: string,
   data: TaskTemplateData,
   functions: Readonly<Record<string, TemplateFunction>> = {},
+  budget: TemplateBudget = { left: data === ANY_TASK ? VALIDATION_BUDGET : SETTINGS_BUDGET },
 ): Result<string> {
   if (!isTemplate(text)) return ok(text);
   const parsed = parseTemplate(text);
   if (!parsed.ok) return parsed;
   const fail = (why: string): never => {
     throw new TemplateProblem(why);
+  };
+  budget.left += STEP_COST * text.length;
+  const spend = (characters: number): void => {
+    budget.left -= characters;
+    if (budget.left < 0) fail('it takes too much work or text; repeat less in it');
   };
   const member = (value: object, name: string): unknown => {
     if (Object.hasOwn(value, name)) return (value as Record<string, unknown>)[name];
@@ -103,7 +127,9 @@ export function expandTemplate(
     return fail(`unknown placeholder field '${name}'; valid placeholders are ${PLACEHOLDERS.join(', ')}`);
   };
   try {
-    return ok(runTemplate(parsed.value, { data, functions: { ...FUNCTIONS, ...functions }, member, fail }));
+    return ok(
+      runTemplate(parsed.value, { data, functions: { ...FUNCTIONS, ...functions }, member, fail, spend }),
+    );
   } catch (error) {
     if (error instanceof TemplateProblem) return refuse(error.message);
     throw error;

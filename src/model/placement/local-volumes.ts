@@ -9,7 +9,7 @@ import type { VolumeId } from '../ids.ts';
 import type { Task, VolumeLocation } from '../objects.ts';
 import { containersOf, isPod } from '../pod.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../spec.ts';
-import { expandTemplate, taskTemplateData } from '../task-template.ts';
+import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../task-template.ts';
 
 /** How long a task waits for the node that has its data, unless its affinity is `required`. */
 export const VOLUME_WAIT_MS = 5 * 60_000;
@@ -58,9 +58,10 @@ export function localVolumes(task: Task): readonly LocalVolume[] {
   if (sources.length === 0) return NONE;
   const data = taskTemplateData(task, NO_NODE);
   const volumes = new Map<string, LocalVolume>();
+  const budget = { left: SETTINGS_BUDGET };
   for (const source of sources) {
     const isPerSlot = containsSlot(source);
-    const expanded = expandTemplate(source, data);
+    const expanded = expandTemplate(source, data, {}, budget);
     // In slot 0 the template expands to the node's id.
     if (!expanded.ok || (isPerSlot && task.slot === 0)) continue;
     const name = expanded.value;

@@ -9,7 +9,13 @@ import type { TemplateFunction } from '../../base/template.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ContainerSpec, FileReference } from '../../model/spec.ts';
 import type { ConfigId, SecretId } from '../../model/ids.ts';
-import { expandTemplate, hasPlainBraces, type TaskTemplateData } from '../../model/task-template.ts';
+import {
+  expandTemplate,
+  FILES_BUDGET,
+  hasPlainBraces,
+  SETTINGS_BUDGET,
+  type TaskTemplateData,
+} from '../../model/task-template.ts';
 import type { AssignedFile } from '../../model/session/messages.ts';
 
 function filled(result: Result<string>, what: string): string {
@@ -20,7 +26,8 @@ function filled(result: Result<string>, what: string): string {
 /** Expands the templates in environment values, host name and mounts. */
 export function expandTask(task: Task, data: TaskTemplateData): Task {
   const { container } = task.spec;
-  const expand = (text: string, what: string): string => filled(expandTemplate(text, data), what);
+  const budget = { left: SETTINGS_BUDGET };
+  const expand = (text: string, what: string): string => filled(expandTemplate(text, data, {}, budget), what);
   const expanded: ContainerSpec = {
     ...container,
     env: container.env.map((entry) => {
@@ -67,10 +74,13 @@ export function taskFiles(task: Task, data: TaskTemplateData, files: AssignedFil
     env: ([name]: readonly unknown[]) =>
       env.findLast((entry) => entry.startsWith(`${String(name)}=`))?.slice(String(name).length + 1) ?? '',
   };
+  const budget = { left: FILES_BUDGET };
   const content = (kind: 'secret' | 'config', id: string, name: string): Uint8Array => {
     const raw = payload(kind, id, name);
     if (assigned(files[kind], kind, id, name).templating === undefined) return raw;
-    return Buffer.from(filled(expandTemplate(raw.toString('utf8'), data, functions), `${kind} ${name}`));
+    return Buffer.from(
+      filled(expandTemplate(raw.toString('utf8'), data, functions, budget), `${kind} ${name}`),
+    );
   };
   const found = (kind: 'secret' | 'config', uses: readonly { id: string; name: string }[]) =>
     new Map(uses.map(({ id, name }) => [id, content(kind, id, name)]));

@@ -81,6 +81,8 @@ import {
 } from '../../../src/model/defaults.ts';
 import { DOCTOR_NODES_MAX } from '../../../src/model/doctor.ts';
 import { REPORTED_VOLUMES_MAX, VOLUME_WAIT_MS } from '../../../src/model/placement/local-volumes.ts';
+import { TEMPLATE_DEPTH_MAX } from '../../../src/base/template-parse.ts';
+import { FILES_BUDGET, SETTINGS_BUDGET } from '../../../src/model/task-template.ts';
 import { POD_CONTAINERS_MAX } from '../../../src/model/pod.ts';
 import { reconnectBoundMs } from '../../../src/model/session/reconnect.ts';
 import {
@@ -175,6 +177,8 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'all secrets and configs': size(PAYLOADS_BYTES_MAX),
     'secrets and configs in `snapshot save`': size(CHECKPOINT_BYTES_MAX),
     'init containers and sidecars of a task': count(POD_CONTAINERS_MAX),
+    'nesting in a template': `${TEMPLATE_DEPTH_MAX} levels`,
+    'text that the templates of a container handle, beyond 16 times their length': `${size(SETTINGS_BUDGET)} in its settings, ${size(FILES_BUDGET)} in its secrets and configs`,
     'namespaces and `volumes_from` entries that a service shares': count(SHARES_MAX),
     'dependencies of a service': count(DEPENDENCIES_MAX),
     'restarts counted in a restart window': count(WINDOW_RESTARTS_MAX),
