@@ -61,7 +61,7 @@ export function dnsClients(
       addresses: task.networks.map(({ address }) => bareAddress(address)).filter((one) => one !== ''),
       networkIds: joined.map(({ id }) => id),
       stack: task.serviceAnnotations.labels[STACK_LABEL]?.toLowerCase() ?? '',
-      upstreams: upstreamsOf(own, joined, isContainer ? engineServers : null),
+      upstreams: upstreamsOf(own, joined, networks, isContainer ? engineServers : null),
     };
   });
   return [...ofTasks, ...attachedClients(networks, engineServers)];
@@ -83,7 +83,7 @@ function attachedClients(networks: Networks, engineServers: readonly string[]): 
       addresses: own.map(([{ address }]) => bareAddress(address)),
       networkIds: joined.map(({ id }) => id),
       stack: '',
-      upstreams: upstreamsOf(servers, joined, engineServers),
+      upstreams: upstreamsOf(servers, joined, networks, engineServers),
       namespaceLink: namespaceLink(container),
     };
   });
@@ -93,6 +93,7 @@ function attachedClients(networks: Networks, engineServers: readonly string[]): 
 function upstreamsOf(
   own: readonly string[],
   joined: readonly AssignedNetwork[],
+  networks: Networks,
   engineServers: readonly string[] | null,
 ): DnsClient['upstreams'] {
   const isInternal = joined.every(({ internal }) => internal);
@@ -103,7 +104,12 @@ function upstreamsOf(
   // Best left to the engine: it queries from the container's namespace, with the container's routes and firewall rules.
   if (engineServers !== null && own.length <= ENGINE_FALLBACKS_MAX) return [];
   // A loopback address is the task's own, and must not be mistaken for the host's.
-  return own.filter((server) => !isLoopback(server) && (!isInternal || isOnNetworks(server, joined)));
+  const servers = own.filter((server) => !isLoopback(server));
+  // The DNS server queries from the host, which also reaches the overlay networks that the client is not on.
+  const overlays = [...networks.values()].filter(({ driver }) => driver === undefined);
+  return servers.filter(
+    (server) => isOnNetworks(server, joined) || !(isInternal || isOnNetworks(server, overlays)),
+  );
 }
 
 function isLoopback(server: string): boolean {

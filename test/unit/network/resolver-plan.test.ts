@@ -121,7 +121,8 @@ test('who resolves outside names for a task', () => {
     'the engine does',
   );
   const nameservers = ['127.0.0.1', '192.0.2.1', '10.16.2.53'];
-  assert.deepEqual(upstreams(taskOn([open], { nameservers })), ['192.0.2.1', '10.16.2.53']);
+  assert.deepEqual(upstreams(taskOn([open, closed], { nameservers })), ['192.0.2.1', '10.16.2.53']);
+  assert.deepEqual(upstreams(taskOn([open], { nameservers })), ['192.0.2.1'], 'not on that network');
   assert.deepEqual(upstreams(taskOn([closed], { nameservers }, 'process')), ['10.16.2.53']);
 });
 
