@@ -11,9 +11,15 @@ import type { StateView } from '../state/view.ts';
 import { checkConfinement } from './confinement.ts';
 import { refuseMaskedValues } from './masked-values.ts';
 import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
+import { refuseWaitingSharers } from './waiting-sharers.ts';
 
 /** In order; the first refusal ends the call. */
-const checks: readonly AdmissionCheck[] = [checkConfinement, refuseMaskedValues, quotaRefusal];
+const checks: readonly AdmissionCheck[] = [
+  checkConfinement,
+  refuseWaitingSharers,
+  refuseMaskedValues,
+  quotaRefusal,
+];
 
 interface AdmissionContext {
   readonly caller: Caller;

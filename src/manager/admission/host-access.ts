@@ -20,7 +20,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from '../../model/spec.ts';
-import { mountNeeds } from './mounts.ts';
+import { filePaths, lentMountNeeds, mountNeeds, podBorrowers } from './mounts.ts';
 import { classify, each, need, type Need, type Rules } from './needs.ts';
 import { literalPath } from './patterns.ts';
 
@@ -34,7 +34,7 @@ const DEFAULT_CAPABILITIES = new Set(
 const NAMESPACED_SYSCTL =
   /^(?:kernel\.(?:msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced|domainname)|(?:net|fs\.mqueue)(?:\.[\w-]+)+)$/;
 /** The limits that let a task take the CPU from the node's daemons. */
-const SCHEDULING_ULIMITS = new Set(['rtprio', 'nice']);
+const SCHEDULING_ULIMITS = new Set(['RTPRIO', 'NICE']);
 /** Other drivers write to the node's journal, or connect from the node's network namespace. '' is the engine's default. */
 const LOCAL_LOG_DRIVERS = new Set(['', 'json-file', 'local', 'none']);
 const LOCAL_LOG_OPTION =
@@ -82,7 +82,10 @@ const containerRules: Rules<ContainerSpec, Annotations> = {
   healthCheck: 'safe',
   hosts: 'safe',
   dns: 'safe',
-  mounts: (mounts, container, service) => each(mounts, (mount) => mountNeeds(mount, { service, container })),
+  mounts: (mounts, container, service) => {
+    const context = { service, files: filePaths(container) };
+    return each(mounts, (mount) => mountNeeds(mount, context));
+  },
   secrets: 'reference',
   configs: 'reference',
   capabilityAdd: (names) =>
@@ -94,7 +97,7 @@ const containerRules: Rules<ContainerSpec, Annotations> = {
     Object.keys(sysctls).flatMap((name) => when(!NAMESPACED_SYSCTL.test(name), need('sysctl', name))),
   ulimits: (limits) =>
     each(limits, ({ name, hard }) =>
-      when(SCHEDULING_ULIMITS.has(name.toLowerCase()) && hard !== 0, need('priority')),
+      when(SCHEDULING_ULIMITS.has(name.toUpperCase()) && hard !== 0, need('priority')),
     ),
   privileged: (isPrivileged) => when(isPrivileged, need('privileged')),
   privileges: (privileges) => classify(privilegeRules, privileges, null),
@@ -202,6 +205,7 @@ const endpointRules: Rules<EndpointSpec, IsReserved> = {
 const serviceRules: Rules<ServiceSpec, IsReserved> = {
   name: 'reference',
   labels: 'reference',
+  // Docker's clients get only its zero values.
   dockerEcho: 'safe',
   task: (task, service) => classify(taskRules, task, service),
   mode: 'safe',
@@ -260,7 +264,7 @@ const fileRules: Rules<SecretSpec & ConfigSpec, null> = {
 };
 
 export function serviceAccess(spec: ServiceSpec, isReserved: IsReserved): Need[] {
-  return classify(serviceRules, spec, isReserved);
+  return [...classify(serviceRules, spec, isReserved), ...lentMountNeeds(spec, podBorrowers(spec.task))];
 }
 
 export function networkAccess(spec: NetworkSpec): Need[] {

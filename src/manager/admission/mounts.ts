@@ -1,13 +1,14 @@
 /** The host access of mounts. */
 import { cleanPath, covers, type Grant } from '../../model/access/grant.ts';
-import type { Annotations, ContainerSpec, Mount } from '../../model/spec.ts';
+import { barePath, podContainers } from '../../model/pod.ts';
+import type { Annotations, ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { isTemplate } from '../../model/task-template.ts';
-import { classify, need, type Need, type Rules } from './needs.ts';
+import { below, classify, each, need, type Need, type Rules } from './needs.ts';
 import { literalPath, pathPattern } from './patterns.ts';
 
 interface MountContext {
   readonly service: Annotations;
-  readonly container: ContainerSpec;
+  readonly files: readonly string[];
 }
 
 const ENGINE_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
@@ -35,16 +36,44 @@ function bindNeeds(path: string, readOnly: boolean): Need[] {
   ];
 }
 
-/** The worker creates the mount point of a secret or config inside a read-only mount, which writes to the host. */
-function isReadOnly({ readOnly, bind, target }: Mount, { secrets, configs, dns }: ContainerSpec): boolean {
-  if (!readOnly || bind?.readOnlyNonRecursive === true) return false;
-  const files = [
+/** Where the container gets files from the worker. */
+export function filePaths({ secrets, configs, dns }: ContainerSpec): string[] {
+  return [
     ...secrets.map(({ file: { name } }) => (name.startsWith('/') ? name : `/run/secrets/${name}`)),
     ...configs.map(({ file: { name } }) => `/${name}`),
     ...(dns === undefined ? [] : ['/etc/resolv.conf']),
-  ];
+  ].map(cleanPath);
+}
+
+/**
+ * The worker creates the mount point of a file inside a read-only mount, which writes to the host. With shared
+ * propagation, the container's other mounts inside this one cover the host's directories.
+ */
+function isReadOnly({ readOnly, bind, bindPropagation, target }: Mount, files: readonly string[]): boolean {
+  if (!readOnly || bind?.readOnlyNonRecursive === true || bindPropagation?.endsWith('shared')) return false;
+  if (isTemplate(target)) return files.length === 0;
   const directory = cleanPath(`/${target}`).replace(/\/?$/, '/');
-  return !files.some((path) => isTemplate(target) || cleanPath(path).startsWith(directory));
+  return !files.some((path) => path.startsWith(directory));
+}
+
+/** The containers of a pod that may get a mount of the main one. */
+export function podBorrowers(task: TaskSpec): ContainerSpec[] {
+  return podContainers(task)
+    .map(({ container }) => container)
+    .filter(({ mounts }) => mounts.some((mount) => barePath(mount) !== null));
+}
+
+/** What the read-only bind mounts of the main container need because the `borrowers` have files inside them. */
+export function lentMountNeeds(service: ServiceSpec, borrowers: readonly ContainerSpec[]): Need[] {
+  if (!service.task.container.mounts.some(({ type }) => type === 'bind')) return [];
+  const files = borrowers.flatMap(filePaths);
+  const needs = each(service.task.container.mounts, (mount) =>
+    mount.type === 'bind' && isReadOnly(mount, []) && !isReadOnly(mount, files)
+      ? bindNeeds(pathPattern(mount.source ?? '', service), false)
+      : [],
+  );
+  const why = `another container has a secret or config inside this mount of ${service.name}`;
+  return below('task.container.mounts', needs).map((one) => ({ why, ...one }));
 }
 
 type VolumeOptions = NonNullable<Mount['volume']>;
@@ -79,8 +108,8 @@ export function volumeNeeds(volume: VolumeOptions): Need[] {
 }
 
 const sourceNeeds: Readonly<Record<Mount['type'], (mount: Mount, context: MountContext) => Need[]>> = {
-  bind: (mount, { service, container }) =>
-    bindNeeds(pathPattern(mount.source ?? '', service), isReadOnly(mount, container)),
+  bind: (mount, { service, files }) =>
+    bindNeeds(pathPattern(mount.source ?? '', service), isReadOnly(mount, files)),
   // Its name is a reference.
   volume: () => [],
   tmpfs: () => [],
@@ -102,7 +131,7 @@ const mountRules: Rules<Mount, MountContext> = {
   source: (_source, mount, context) => sourceNeeds[mount.type](mount, context),
   target: 'safe',
   readOnly: 'safe',
-  // Only a task with CAP_SYS_ADMIN can make a mount that would propagate.
+  // It counts towards the source's need.
   bindPropagation: 'safe',
   bind: (bind) => classify(bindRules, bind, null),
   consistency: 'safe',

@@ -33,6 +33,8 @@ export function nameNeeds(state: ProposedState, stack: string, name: string): Ne
   return why === null ? [] : [{ ...need('name', name), setting: 'name', why }];
 }
 
+const HOSTNAME = 'task.container.hostname';
+
 function shortName(spec: ServiceSpec): string {
   const prefix = `${stackOf(spec)}_`;
   return (spec.name.startsWith(prefix) ? spec.name.slice(prefix.length) : spec.name).toLowerCase();
@@ -45,12 +47,44 @@ function dnsNames(spec: ServiceSpec, networkId: string): Map<string, string> {
   const aliases = spec.task.networks[index]?.aliases;
   if (aliases === undefined) return new Map();
   return new Map([
-    ...(hostname === ''
-      ? []
-      : [[namePattern(hostname, spec).toLowerCase(), 'task.container.hostname'] as const]),
+    ...(hostname === '' ? [] : [[namePattern(hostname, spec).toLowerCase(), HOSTNAME] as const]),
     ...aliases.map((alias) => [alias.toLowerCase(), `task.networks[${index}].aliases`] as const),
     [shortName(spec), 'name'],
   ]);
+}
+
+/** `name` is in lower case. */
+function isOwnDnsName(state: ProposedState, stack: string, name: string): boolean {
+  return (
+    name.startsWith(`${stack.toLowerCase()}_`) &&
+    foreignName(state, stack, stack + name.slice(stack.length)) === null
+  );
+}
+
+/** The name of a network on which other stacks may resolve names; null for any other. */
+function sharedNetwork(state: ProposedState, stack: string, id: string): string | null {
+  const spec = state.get('network', id)?.spec;
+  if (spec === undefined || ['host', 'null'].includes(spec.driver)) return null;
+  return stackOf(spec) !== stack || state.neighboursOn(id, stack).length > 0 ? spec.name : null;
+}
+
+/**
+ * What a host name needs that is new on a network with other stacks, such as the ingress network. The engine answers for
+ * it before swarmd's DNS server is asked, so it would take any name from the tasks on its node, even a private one.
+ */
+export function hostnameNeeds(state: ProposedState, before: Service | null, spec: ServiceSpec): Need[] {
+  const stack = stackOf(spec);
+  const networksOf = ({ task, endpoint }: ServiceSpec): string[] => [
+    ...(endpoint.ports.some(({ publishMode }) => publishMode === 'ingress') ? ['the ingress network'] : []),
+    ...task.networks.flatMap(({ target }) => sharedNetwork(state, stack, target) ?? []),
+  ];
+  const { hostname = '' } = spec.task.container;
+  const name = namePattern(hostname, spec).toLowerCase();
+  if (hostname === '' || isOwnDnsName(state, stack, name)) return [];
+  const kept = before?.spec.task.container.hostname === hostname ? networksOf(before.spec) : [];
+  const network = networksOf(spec).find((one) => !kept.includes(one));
+  const why = `other stacks on ${network} would resolve it; omit it, or start it with ${stack}_`;
+  return network === undefined ? [] : [{ ...need('name', name), setting: HOSTNAME, why }];
 }
 
 /**
@@ -60,16 +94,13 @@ function dnsNames(spec: ServiceSpec, networkId: string): Map<string, string> {
 export function shadowingNeeds(state: ProposedState, before: Service | null, spec: ServiceSpec): Need[] {
   const stack = stackOf(spec);
   return spec.task.networks.flatMap(({ target }) => {
-    const network = state.get('network', target);
-    if (network?.spec.driver !== 'overlay') return [];
+    const network = sharedNetwork(state, stack, target);
+    if (network === null) return [];
     const others = state.neighboursOn(target, stack);
-    if (others.length === 0 && stackOf(network.spec) === stack) return [];
     const kept = before === null ? new Map<string, string>() : dnsNames(before.spec, target);
     const isShadowing = (name: string): boolean => {
       const isShort = name === shortName(spec);
-      const isOwn =
-        foreignName(state, stack, stack + name.slice(stack.length)) === null &&
-        name.startsWith(`${stack.toLowerCase()}_`);
+      const isOwn = isOwnDnsName(state, stack, name);
       // A dot can make it a task's name (`db.1`) or a public one, and an underscore a future stack's.
       if (/[.*]/.test(name) ? !isOwn : !isOwn && !isShort && name.includes('_')) return true;
       if (
@@ -83,9 +114,9 @@ export function shadowingNeeds(state: ProposedState, before: Service | null, spe
           (dnsNames(other.spec, target).has(name) && !(isShort && name === shortName(other.spec))),
       );
     };
-    const why = `it could answer for another name on network ${network.spec.name}`;
+    const why = `it could answer for another name on network ${network}`;
     return [...dnsNames(spec, target)]
-      .filter(([name]) => !kept.has(name) && isShadowing(name))
+      .filter(([name, setting]) => setting !== HOSTNAME && !kept.has(name) && isShadowing(name))
       .map(([name, setting]) => ({ ...need('name', setting === 'name' ? spec.name : name), setting, why }));
   });
 }

@@ -10,7 +10,8 @@ import { defaultServiceSpec } from '../../model/defaults.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { serviceAccess } from './host-access.ts';
-import { shadowingNeeds } from './names.ts';
+import { lentMountNeeds, podBorrowers } from './mounts.ts';
+import { hostnameNeeds, shadowingNeeds } from './names.ts';
 import { below, each, need, type Need } from './needs.ts';
 import { stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
@@ -96,14 +97,22 @@ export class ServiceNeeds {
         ways.map(({ service }) => service),
       );
     });
-    const names = this.#isScoped ? shadowingNeeds(state, before, spec) : [];
+    const names = this.#isScoped
+      ? [...shadowingNeeds(state, before, spec), ...hostnameNeeds(state, before, spec)]
+      : [];
     return state.ungranted(stack, [...below('task.networks', networks), ...volumes, ...names]);
   }
 
   #ofSpec(spec: ServiceSpec): Need[] {
     const stack = stackOf(spec);
-    const shared = this.#sharingWith(spec).flatMap((other) => this.#through(stack, other));
-    return this.#state.ungranted(stack, [...this.#accessOf(stack, spec), ...shared]);
+    const others = this.#sharingWith(spec);
+    const shared = others.flatMap((other) => this.#through(stack, other));
+    const group = [spec, ...others];
+    const borrowers = group
+      .filter(({ task }) => task.shares?.some(({ kind }) => kind === 'volumes'))
+      .flatMap(({ task }) => [task.container, ...podBorrowers(task)]);
+    const lent = borrowers.length === 0 ? [] : group.flatMap((one) => lentMountNeeds(one, borrowers));
+    return this.#state.ungranted(stack, [...this.#accessOf(stack, spec), ...shared, ...lent]);
   }
 
   /** The access that `stack` has if it controls a task of `spec`. */

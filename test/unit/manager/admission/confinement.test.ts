@@ -13,7 +13,7 @@ const ORDINARY = `
 services:
   web:
     image: web:1
-    hostname: web
+    hostname: shop_web
     ports: ["80:8080", "127.0.0.1:9000:9000"]
     networks: {front: {aliases: [www.example.com]}, back: {}}
     configs: [site]
@@ -21,6 +21,7 @@ services:
     healthcheck: {test: [CMD, "true"]}
   db:
     image: db:1
+    hostname: db
     networks: [back]
     secrets: [password]
     volumes: ["db_data:/data"]
@@ -158,6 +159,18 @@ describe('a stack of a deployer', () => {
       () => cluster.as(DEPLOYER, 'service.rollback', { ref: 'shop_web', version }),
       /needs privileged/,
     );
+  });
+
+  test('a read-only grant does not cover a mount point that another service creates in the mount', async () => {
+    const cluster = new TeamCluster();
+    const file = (path: string, readOnly = '/srv:/data:ro'): string => `services:
+  one: {image: a, volumes: ["${readOnly}"]}
+  two: {image: a, volumes_from: [one], configs: [{source: c, target: ${path}}]}
+configs: {c: {content: x}}`;
+    await cluster.grant('bind=/srv:ro');
+    await cluster.deployAs(DEPLOYER, file('/other/marker'));
+    for (const text of [file('/data/marker'), file('/other/marker', '/srv:/other:ro')])
+      await cluster.denies(() => cluster.deployAs(DEPLOYER, text), /grant add shop bind=\/srv$/);
   });
 
   test('no grant allows an ingress network, and an operator gets none outside stacks', async () => {
@@ -346,6 +359,37 @@ describe('names', () => {
       );
     await cluster.grant('volume=shop_data');
     await cluster.deployAs(DEPLOYER, mounting('data'));
+  });
+
+  test("a host name that the engine would tell to neighbours must be the stack's own", async () => {
+    const cluster = new TeamCluster();
+    for (const driver of ['overlay', 'bridge'])
+      await cluster.as(LOCAL_ADMIN, 'network.create', { spec: { name: `all-${driver}`, driver } });
+    await cluster.grant('network=all-*');
+    const file = (hostname: string, more: string): string =>
+      `services: {db: {image: a, hostname: "${hostname}", ${more}}}
+networks: {all-overlay: {external: true}, all-bridge: {external: true}}`;
+    const hostMode = 'ports: [{target: 80, published: 80, mode: host}]';
+    await cluster.deployAs(DEPLOYER, file('db', hostMode));
+    for (const more of ['ports: ["80:80"]', 'networks: [all-overlay]', 'networks: [all-bridge]'])
+      for (const name of ['db', 'blog_db', 'api.example.com'])
+        await cluster.denies(() => cluster.deployAs(DEPLOYER, file(name, more)), RegExp(`name=${name}$`));
+    await cluster.deployAs(DEPLOYER, file('{{.Service.Name}}-{{.Task.Slot}}', 'ports: ["80:80"]'));
+    await cluster.deployAs(LOCAL_ADMIN, file('db', 'ports: ["80:80"]'));
+    await cluster.updateAs(DEPLOYER, 'shop_db', withImage);
+  });
+
+  test('a service is not created under a name that a stack with a shorter name waits to share with', async () => {
+    const cluster = new TeamCluster();
+    const spec = aSpec({ name: 'shop_spy' }, { shares: [{ kind: 'volumes', service: 'shop_eu_web' }] });
+    await cluster.as(DEPLOYER, 'service.create', { spec });
+    for (const caller of [LOCAL_ADMIN, OPERATOR, deployerOf('shop_eu')])
+      await cluster.denies(
+        () => cluster.deployAs(caller, PLAIN, 'shop_eu'),
+        /would get the namespaces or volumes of shop_eu_web/,
+      );
+    await cluster.grant('service=shop_eu_web');
+    await cluster.deployAs(deployerOf('shop_eu'), PLAIN, 'shop_eu');
   });
 
   test("on a shared network stacks keep the same short name, but cannot take a neighbour's other names", async () => {
