@@ -38,7 +38,7 @@ export interface NodeInfo {
   /** Named generic resources in use, as `gpu/UUID1`. */
   readonly namesTaken: Set<string>;
   /** Failed tasks still in the state, by {@link versionKey}. */
-  readonly failures: Map<string, Task[]>;
+  readonly failures: Map<string, Map<Task['id'], Task>>;
 }
 
 /** The key of one spec version of one service. */
@@ -163,7 +163,7 @@ export function tasksOf(info: NodeInfo, serviceId: ServiceId): number {
 export function recentFailures(info: NodeInfo, version: string, nowMs: number): number {
   if (info.failures.size === 0) return 0;
   let recent = 0;
-  for (const task of info.failures.get(version) ?? []) {
+  for (const task of info.failures.get(version)?.values() ?? []) {
     if (task.status.at > nowMs - FAILURE_WINDOW_MS) recent++;
   }
   return recent;

@@ -218,18 +218,15 @@ export class ClusterUsage implements Follower {
 
   #addFailure(task: Task): void {
     const failures = this.#byId.get(task.nodeId)?.failures;
-    const key = versionKey(task);
-    const known = failures?.get(key);
-    if (known === undefined) failures?.set(key, [task]);
-    else known.push(task);
+    failures?.getOrInsertComputed(versionKey(task), () => new Map()).set(task.id, task);
   }
 
   #dropFailure(task: Task): void {
     const failures = this.#byId.get(task.nodeId)?.failures;
     const key = versionKey(task);
-    const left = failures?.get(key)?.filter(({ id }) => id !== task.id) ?? [];
-    if (left.length === 0) failures?.delete(key);
-    else failures?.set(key, left);
+    const known = failures?.get(key);
+    known?.delete(task.id);
+    if (known?.size === 0) failures?.delete(key);
   }
 
   #nodeChanged(before: ClusterNode | null, after: ClusterNode | null): void {

@@ -23,7 +23,7 @@ function contentOf({ nodes }: ClusterUsage): unknown {
       isDirty: null,
       available: { ...available, generic: [...available.generic].filter(([, left]) => left !== 0) },
       failures: [...failures]
-        .map(([key, tasks]) => [key, tasks.map((task) => task.id).toSorted()])
+        .map(([key, tasks]) => [key, [...tasks.keys()].toSorted()])
         .toSorted(([a = ''], [b = '']) => (a < b ? -1 : 1)),
     })),
   };
