@@ -2,10 +2,9 @@
  * A manager's history: it records the applied entries, answers for past times, and copies what it lacks (ADR 59).
  * Invariants: an answer is right, or an error says what is available. No failure here stops the manager.
  */
-import { type Clock, sleep } from '../../base/clock.ts';
+import { type Clock, sleep, type Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { Semaphore } from '../../base/semaphore.ts';
 import { isNewerDataError } from '../../base/stored-format.ts';
 import type { Change } from '../state/actions.ts';
 import type { Store } from '../state/store.ts';
@@ -26,7 +25,7 @@ import type { Cipher } from './frames.ts';
 import { PastViews, rebuild } from './past-views.ts';
 import { Recorder, type RecorderDependencies, type RecorderLimits, recorderLimits } from './recorder.ts';
 import { SegmentFiles } from './segment-files.ts';
-import { searchEvents } from './stored-events.ts';
+import { StoredEvents } from './stored-events.ts';
 
 export interface HistoryOptions {
   readonly directory: string;
@@ -52,15 +51,15 @@ const COPY_RETRIES_MS = [2_000, 10_000, 60_000, 600_000];
 const COPY_MS_MAX = 120_000;
 /** How long a call waits for a missing time to be copied, and how often calls may cause an attempt. */
 const COPY_WAIT_MS = 5_000;
-/** Searches for events that run at once. Each holds one segment in memory. */
-const SEARCHES_MAX = 4;
+/** How often the age limit is applied, also in an idle cluster. */
+const EXPIRY_MS = 3_600_000;
 
 export class History implements EventLog, HistoryPeer {
   readonly #deps: HistoryDependencies;
   readonly #files: SegmentFiles;
   readonly #views: PastViews;
   readonly #waiters: EventWaiters;
-  readonly #searches = new Semaphore(SEARCHES_MAX);
+  readonly #events: StoredEvents;
   readonly #stop = new AbortController();
   /** Null if the directory cannot be used; `#failure` says why. */
   #recorder: Recorder | null = null;
@@ -70,6 +69,7 @@ export class History implements EventLog, HistoryPeer {
   #copiedAtMs = -Infinity;
   #retrying: Promise<void> | null = null;
   #resealing: Promise<void> = Promise.resolve();
+  #expiry: Timer | null = null;
 
   private constructor(
     { directory, cipher, limits = recorderLimits }: HistoryOptions,
@@ -77,6 +77,7 @@ export class History implements EventLog, HistoryPeer {
   ) {
     this.#deps = dependencies;
     this.#files = new SegmentFiles(directory, cipher, limits.freeBytes, dependencies.log);
+    this.#events = new StoredEvents(this.#files);
     this.#views = new PastViews(dependencies.clock);
     this.#waiters = new EventWaiters(dependencies.clock);
   }
@@ -125,8 +126,9 @@ export class History implements EventLog, HistoryPeer {
    * attempt to copy has ended.
    */
   async startWhen(isCurrent: Promise<boolean>): Promise<void> {
-    if (!(await isCurrent)) return;
+    if (!(await isCurrent) || this.#stop.signal.aborted) return;
     this.#isCurrent = true;
+    this.#expireLater();
     this.#recorder?.resume();
     await this.#files.idle();
     this.#fillGaps();
@@ -145,6 +147,7 @@ export class History implements EventLog, HistoryPeer {
 
   async stop(): Promise<void> {
     this.#stop.abort(new SwarmdError('CANCELLED', 'the manager is stopping'));
+    this.#expiry?.cancel();
     await Promise.all([this.#retrying, this.#copying, this.#resealing]);
     await this.#recorder?.stop();
     this.#views.clear();
@@ -194,9 +197,7 @@ export class History implements EventLog, HistoryPeer {
     const lastQueued = (recorder.pending[0]?.index ?? this.#deps.view.index + 1) - 1;
     const pending = recorder.pending.flatMap(({ events }) => events.filter(matches));
     await this.#files.idle();
-    const stored = await this.#searches.run(signal, () =>
-      searchEvents(this.#files, query, lastQueued, signal),
-    );
+    const stored = await this.#events.search(query, lastQueued, signal);
     const page = pageOf([...stored, ...pending], query, head);
     const [cursorIndex] = parseCursor(query.after ?? '0.0');
     const { sinceMs = -Infinity, untilMs = Infinity, newest } = query;
@@ -235,6 +236,13 @@ export class History implements EventLog, HistoryPeer {
   #requireRecorder(): Recorder {
     if (this.#recorder === null) throw new SwarmdError('FAILED_PRECONDITION', this.#failure);
     return this.#recorder;
+  }
+
+  #expireLater(): void {
+    this.#expiry = this.#deps.clock.setTimer(EXPIRY_MS, () => {
+      this.#recorder?.expire();
+      this.#expireLater();
+    });
   }
 
   /** Brings the files up to the present. */

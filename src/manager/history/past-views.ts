@@ -2,12 +2,12 @@
  * Rebuilds past states from a keyframe and the changes after it.
  * Invariant: any viewer may ask, so one state is rebuilt at a time, few calls wait, and few states are kept, briefly.
  */
-import { setImmediate } from 'node:timers/promises';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 import { Store } from '../state/store.ts';
 import { openFrame } from './frames.ts';
+import { paced } from './pacing.ts';
 import { Replay } from './payloads.ts';
 import type { Segment, SegmentFiles } from './segment-files.ts';
 
@@ -17,8 +17,6 @@ export const PAST_CALLS_MAX = 16;
 const KEPT_MAX = 2;
 /** Long enough for the calls of one command. */
 const KEPT_MS = 5_000;
-/** Stored bytes that are decoded in one turn of the event loop; a frame counts for at least a hundredth of it. */
-const TURN_BYTES = 64 * 1024;
 
 export class PastViews {
   readonly #clock: Clock;
@@ -76,21 +74,14 @@ export async function rebuild(
   const frames = await files.read(segment);
   if (frames === null) return null;
   const replay = new Replay();
-  let turnBytes = 0;
-  for (const frame of frames) {
-    if (frame.fromMs > atMs) break;
-    if (frame.kind === 'events') continue;
+  const needed = frames.filter(({ kind, fromMs }) => kind !== 'events' && fromMs <= atMs);
+  for await (const frame of paced(needed, signal)) {
     try {
       replay.apply(openFrame(files.cipher, frame).payload, atMs);
     } catch (error) {
       await files.discard(segment, error);
       return null;
     }
-    turnBytes += Math.max(frame.payload.length, TURN_BYTES / 100);
-    if (turnBytes < TURN_BYTES) continue;
-    turnBytes = 0;
-    await setImmediate();
-    signal.throwIfAborted();
   }
   const store = new Store();
   store.load(replay.contents());

@@ -2,7 +2,7 @@
  * The payloads of frames: compressed MessagePack. A change is stored as the members that differ from the object before.
  * Invariant: a payload needs nothing but the state before it, so any manager's segment can be read by any other.
  */
-import { crc32, deflateRawSync, inflateRawSync } from 'node:zlib';
+import { constants, crc32, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { Packr } from 'msgpackr';
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { HistoryEvent } from '../../model/history/event.ts';
@@ -44,13 +44,16 @@ type StoredEntry = readonly [index: number, atMs: number, differences: readonly 
 
 const packr = new Packr({ useRecords: true, mapsAsObjects: true, int64AsType: 'number' });
 
+/** On these payloads, Zstandard at this level takes half the time of the fastest deflate, and is smaller. */
+const COMPRESSION = { params: { [constants.ZSTD_c_compressionLevel]: 1 } };
+
 function pack(value: unknown): Payload {
   const plain = packr.pack(value);
-  return { bytes: deflateRawSync(plain, { level: 1 }), weight: plain.length };
+  return { bytes: zstdCompressSync(plain, COMPRESSION), weight: plain.length };
 }
 
 function unpack(bytes: Uint8Array): unknown {
-  return packr.unpack(inflateRawSync(bytes));
+  return packr.unpack(zstdDecompressSync(bytes));
 }
 
 function creation(table: RecordedTable, object: RecordedObject, tasks: TaskRowWriter): Difference {
@@ -64,8 +67,10 @@ function differenceOf({ table, id, before, after }: RecordedChange, tasks: TaskR
   const next = recordedPart(table, after) as unknown as Members;
   const changed: Members = {};
   const removed: string[] = [];
-  for (const name in next)
-    if (next[name] !== undefined && !deepEqual(old[name], next[name])) changed[name] = next[name];
+  for (const name in next) {
+    const value = next[name];
+    if (value !== undefined && !deepEqual(old[name], value)) changed[name] = value;
+  }
   for (const name in old) if (next[name] === undefined && old[name] !== undefined) removed.push(name);
   return [table, id, changed, ...removed];
 }
@@ -131,7 +136,9 @@ export class Replay {
 
 /** The number of subjects, a hash of each, and the compressed events. */
 export function encodeEvents(events: readonly HistoryEvent[]): Uint8Array {
-  const subjects = [...new Set(events.flatMap(subjectsOf))];
+  const distinct = new Set<string>();
+  for (const event of events) for (const subject of subjectsOf(event)) distinct.add(subject);
+  const subjects = [...distinct];
   const hashes = Buffer.alloc(4 + 4 * subjects.length);
   hashes.writeUInt32BE(subjects.length);
   for (const [at, subject] of subjects.entries()) hashes.writeUInt32BE(crc32(subject), 4 + 4 * at);

@@ -197,6 +197,18 @@ export class Recorder {
     if (this.#recording !== null) this.#watch(this.#deps.files.prune(sinceMs, bytes));
   }
 
+  /** Applies the retention, also to the open segment: once its last change is too old, a keyframe replaces it. */
+  expire(): void {
+    const atMs = this.#lastMs;
+    const segment = this.#recording?.segment;
+    if (segment?.isOpen === true && segment.firstMs < atMs && atMs <= this.retention().sinceMs) {
+      const { index } = this.#deps.view;
+      this.#end();
+      this.#begin({ index, atMs, changes: [], events: [] });
+      this.#index = index;
+    } else this.prune();
+  }
+
   async stop(): Promise<void> {
     this.checkpoint();
     this.#end();

@@ -22,7 +22,7 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorMessage } from '../../base/errors.ts';
+import { errorMessage, systemErrorCode } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { FIRST_FORMAT, rejectNewerFormat } from '../../base/stored-format.ts';
 import { includes, inLogOrder, type Span } from './coverage.ts';
@@ -357,5 +357,5 @@ function sizeOf(frames: readonly Frame[]): number {
 }
 
 function isMissing(error: unknown): boolean {
-  return (error as NodeJS.ErrnoException).code === 'ENOENT';
+  return systemErrorCode(error) === 'ENOENT';
 }

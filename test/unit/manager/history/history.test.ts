@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { inflateRawSync } from 'node:zlib';
+import { zstdDecompressSync } from 'node:zlib';
 import type { EventQuery } from '../../../../src/manager/history/event-log.ts';
 import { decodeFrames } from '../../../../src/manager/history/frames.ts';
 import { PAST_CALLS_MAX } from '../../../../src/manager/history/past-views.ts';
@@ -21,7 +21,7 @@ function readable(host: Host): string {
   const texts = frames.map(({ kind, payload }) => {
     const bytes = Buffer.from(payload);
     try {
-      return inflateRawSync(
+      return zstdDecompressSync(
         kind === 'events' ? bytes.subarray(4 + 4 * bytes.readUInt32BE()) : bytes,
       ).toString();
     } catch {
@@ -227,6 +227,41 @@ describe('limits', () => {
     }
     assert.deepEqual(await host.stateAt(world.nowMs - HOUR_MS), world.stateAt(world.nowMs));
     assert.ok(host.files().length <= 2);
+  });
+
+  test('an idle cluster forgets the changes that are older than the limit, and keeps its state', async () => {
+    await using world = new World({ historyMaxAgeMs: 24 * HOUR_MS });
+    const host = await world.join();
+    const { id } = aService('planted');
+    world.addService('planted');
+    world.advance(1_000);
+    world.commit([{ kind: 'delete', table: 'service', id, expect: null }]);
+    world.addService('kept');
+    world.advance(23 * HOUR_MS);
+    await host.written();
+    assert.match(readable(host), /planted/);
+    for (let round = 0; round < 2; round++) {
+      world.advance(2 * HOUR_MS);
+      await host.written();
+      assert.doesNotMatch(readable(host), /planted/);
+      assert.equal(host.files().length, 1);
+    }
+    const atMs = world.addService('later');
+    for (const one of [atMs - 24 * HOUR_MS, atMs]) assert.deepEqual(await host.stateAt(one), world.stateAt(one));
+    assert.deepEqual(host.warnings, []);
+  });
+
+  test('searches of the whole history do not hold up a reader that follows', async () => {
+    await using world = new World({}, { segmentChanges: 1 });
+    const host = await world.join();
+    addServices(world, 40);
+    await host.written();
+    const ended: string[] = [];
+    const read = (name: string, query: EventQuery) =>
+      host.history.read(query, signal).then(() => ended.push(name));
+    const wide = Array.from({ length: 8 }, () => read('wide', { limit: 1, matches: () => false }));
+    await Promise.all([...wide, read('follower', { limit: 1, after: `${world.store.index - 1}.0` })]);
+    assert.equal(ended[0], 'follower');
   });
 
   test('calls for one moment share a view for a short time, and too many others are refused', async () => {
