@@ -66,6 +66,8 @@ export class History implements EventLog, HistoryPeer {
   #failure = '';
   #isCurrent = false;
   #copying: Promise<boolean> | null = null;
+  /** Set if a gap has opened since the attempt began, which may not know of it. */
+  #hasNewGap = false;
   #copiedAtMs = -Infinity;
   #retrying: Promise<void> | null = null;
   #resealing: Promise<void> = Promise.resolve();
@@ -239,6 +241,7 @@ export class History implements EventLog, HistoryPeer {
   }
 
   #expireLater(): void {
+    this.#expiry?.cancel();
     this.#expiry = this.#deps.clock.setTimer(EXPIRY_MS, () => {
       this.#recorder?.expire();
       this.#expireLater();
@@ -260,6 +263,7 @@ export class History implements EventLog, HistoryPeer {
   /** Copies in the background, and tries again a few times if a manager does not respond. */
   #fillGaps(): void {
     if (!this.#isCurrent || this.#stop.signal.aborted) return;
+    this.#hasNewGap = true;
     const first = this.#copy();
     const retry = async (): Promise<void> => {
       if (await first) return;
@@ -288,10 +292,19 @@ export class History implements EventLog, HistoryPeer {
 
   /** One attempt, shared by all who ask meanwhile. True if nothing more can be had. */
   #copy(): Promise<boolean> {
-    this.#copying ??= this.#copyFromPeers().finally(() => {
-      this.#copying = null;
-      this.#copiedAtMs = this.#deps.clock.monotonicMs();
-    });
+    const attempt = async (): Promise<boolean> => {
+      try {
+        for (;;) {
+          this.#hasNewGap = false;
+          const isDone = await this.#copyFromPeers();
+          if (!this.#hasNewGap) return isDone;
+        }
+      } finally {
+        this.#copying = null;
+        this.#copiedAtMs = this.#deps.clock.monotonicMs();
+      }
+    };
+    this.#copying ??= attempt();
     return this.#copying;
   }
 

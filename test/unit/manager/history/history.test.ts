@@ -82,6 +82,33 @@ describe('times without an answer', () => {
     world.advance(10_000);
     assert.deepEqual(await joined.stateAt(atMs), world.stateAt(atMs));
   });
+
+  test('a gap that opens while another is being copied is copied too', async () => {
+    await using world = new World();
+    const [old, host] = [await world.join(), await world.join()];
+    const fallBehind = async (): Promise<number> => {
+      host.isFollowing = false;
+      const [atMs = 0] = addServices(world, 3);
+      host.install(world.store.index - 1);
+      host.applyAll();
+      await host.written();
+      return atMs;
+    };
+    const [asked, answer] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const segment = old.history.segment.bind(old.history);
+    old.history.segment = async function* (span) {
+      asked.resolve();
+      await answer.promise;
+      yield* segment(span);
+    };
+    const first = await fallBehind();
+    await asked.promise;
+    const second = await fallBehind();
+    answer.resolve();
+    await host.history.startWhen(Promise.resolve(true));
+    await old.stop();
+    for (const atMs of [first, second]) assert.deepEqual(await host.stateAt(atMs), world.stateAt(atMs));
+  });
 });
 
 describe('damage', () => {
@@ -247,7 +274,8 @@ describe('limits', () => {
       assert.equal(host.files().length, 1);
     }
     const atMs = world.addService('later');
-    for (const one of [atMs - 24 * HOUR_MS, atMs]) assert.deepEqual(await host.stateAt(one), world.stateAt(one));
+    for (const one of [atMs - 24 * HOUR_MS, atMs])
+      assert.deepEqual(await host.stateAt(one), world.stateAt(one));
     assert.deepEqual(host.warnings, []);
   });
 
