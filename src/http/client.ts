@@ -160,7 +160,7 @@ export async function askEngine(
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const options = { ...route, path, headers: { ...headers, ...route.headers }, signal };
     const call = clientOf(options).request(options, resolve);
-    onFailure(call, host, signal, reject);
+    onFailure(call, route, host, signal, reject);
     call.end();
   });
   return { status: response.statusCode ?? 0, body: await readJson(response, host, signal) };
@@ -202,7 +202,7 @@ async function openChannel(
       const fail = (body: unknown): void => reject(errorOf(body, response.statusCode ?? 0));
       readJson(response, host, signal).then(fail, () => fail(null));
     });
-    onFailure(call, host, signal, reject);
+    onFailure(call, target, host, signal, reject);
     call.end();
   });
   const onAbort = (): void => channel.destroy();
@@ -268,18 +268,22 @@ function post(
       signal,
     };
     const call: ClientRequest = clientOf(target).request(options, resolve);
-    onFailure(call, host, signal, reject);
+    onFailure(call, target, host, signal, reject);
     call.end(body);
   });
 }
 
 function onFailure(
   call: ClientRequest,
+  route: Route,
   host: string,
   signal: AbortSignal,
   reject: (error: SwarmdError) => void,
 ): void {
-  call.on('error', (error) => reject(signal.aborted ? aborted(signal) : connectionError(host, error)));
+  const isPlainTcp = 'port' in route && call.protocol === 'http:';
+  call.on('error', (error) =>
+    reject(signal.aborted ? aborted(signal) : connectionError(host, error, isPlainTcp)),
+  );
   // Node reports an abort only once the request has a connection, and a dialer may take long to supply one.
   const onAbort = (): void => reject(aborted(signal));
   signal.addEventListener('abort', onAbort, { once: true });
@@ -321,13 +325,17 @@ function errorOf(body: unknown, status: number): SwarmdError {
   return new SwarmdError('INTERNAL', `the daemon responded with status ${status} and no message`);
 }
 
-function connectionError(host: string, error: unknown): SwarmdError {
+function connectionError(host: string, error: unknown, isPlainTcp = false): SwarmdError {
   if (error instanceof SwarmdError) return error;
   const code = systemErrorCode(error);
+  const isTcp = host.startsWith('tcp://');
   if (code === 'ENOENT' || code === 'ECONNREFUSED') {
+    const advice = isTcp
+      ? 'Only a manager that has "api-addr" and is not locked serves the API over TCP'
+      : 'Start it with "swarmd init", "swarmd join" or "swarmd daemon", or name its socket with --host';
     return new SwarmdError(
       'UNAVAILABLE',
-      `cannot connect to the swarmd daemon at ${host}. Is it running? Start it with "swarmd init", "swarmd join" or "swarmd daemon", or name its socket with --host`,
+      `cannot connect to the swarmd daemon at ${host}. Is it running? ${advice}`,
       { cause: error },
     );
   }
@@ -340,8 +348,16 @@ function connectionError(host: string, error: unknown): SwarmdError {
       },
     );
   }
+  // A daemon closes a connection without TLS, which a client without credentials does not use.
+  if (isPlainTcp && (code === 'ECONNRESET' || code === 'EPIPE')) {
+    return new SwarmdError(
+      'UNAVAILABLE',
+      `the server at ${host} closed the connection. The API over TCP needs a token or a client certificate, and none was given: set SWARMD_TOKEN or SWARMD_CERT_PATH, or run "swarmd login"`,
+      { cause: error },
+    );
+  }
   // Over TLS 1.3, a refused client certificate looks like any other closed connection.
-  const certificate = host.startsWith('tcp://')
+  const certificate = isTcp
     ? '. If the cluster\'s root was rotated or this client\'s certificate has expired, create a new one with "swarmd api-cert"'
     : '';
   return new SwarmdError(

@@ -1,11 +1,13 @@
 /** The HTTP server and its client over a real unix socket. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { chmod, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { Agent, request } from 'node:http';
-import { createServer, type Server, type Socket } from 'node:net';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
+import { createServer as createTlsServer } from 'node:tls';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { connectApi } from '../../../src/http/client.ts';
@@ -227,6 +229,22 @@ describe('HTTP API: the client and its host', () => {
       message: /cannot connect .* Is it running\? Start it with "swarmd init"/,
     });
     assert.throws(() => connectApi('http://x'), { code: 'INVALID_ARGUMENT' });
+  });
+
+  it('gives advice for TCP: without credentials, and when nothing listens', async () => {
+    const tls = createTlsServer().listen(0, '127.0.0.1');
+    await once(tls, 'listening');
+    const api = connectApi(`tcp://127.0.0.1:${(tls.address() as AddressInfo).port}`);
+    try {
+      await assert.rejects(api.call('node.list', {}, soon()), {
+        message: /none was given: set SWARMD_TOKEN/,
+      });
+    } finally {
+      await once(tls.close(), 'close');
+    }
+    await assert.rejects(api.call('node.list', {}, soon()), {
+      message: /Only a manager that has "api-addr"/,
+    });
   });
 
   it('uses a connection again, but not after this process was blocked', async (t) => {
