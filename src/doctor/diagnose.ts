@@ -44,8 +44,8 @@ type Request = <M extends ApiMethod>(
 const DAEMON = 'host.daemon';
 
 /**
- * `local` is null where the daemon is on another machine. Rejects if such a daemon cannot be reached, if `nodes` cannot be
- * examined as named, or with CANCELLED.
+ * `local` is null where the daemon is on another machine. Rejects if such a daemon cannot be reached, if the caller's role
+ * is too low, if `nodes` cannot be examined as named, or with CANCELLED.
  */
 export async function diagnose(
   api: Pick<ApiClient, 'call'>,
@@ -67,6 +67,7 @@ export async function diagnose(
       ? queryLeader(request, nodes)
       : { nodes: null, cluster: null, notes: workerNotes(info) },
   ]);
+  if (own.error?.code === 'PERMISSION_DENIED') throw own.error;
   const examination = own.value ?? (await local?.examine()) ?? null;
   const daemon = checkDaemon(info, own.error, examination !== null);
   if (info.role === 'none') return hostReport(daemon, examination);

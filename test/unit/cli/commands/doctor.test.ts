@@ -137,3 +137,12 @@ test('text from a node cannot control the terminal or forge a line', async () =>
 test('an unknown format is refused', async () => {
   assert.equal((await cliWith().run('doctor', '--format', 'yaml')).exitCode, 125);
 });
+
+test('a role that may not examine nodes gets the denial, not faults', async () => {
+  const denial = new SwarmdError('PERMISSION_DENIED', 'it needs the role operator');
+  const denied = { 'node.doctor': denial, 'cluster.doctor': denial };
+  await assert.rejects(
+    summary({ info: info('manager'), 'node.list': [aNode('a')], ...denied }, null),
+    denial,
+  );
+});
