@@ -11,11 +11,15 @@ import { systemClock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import type { Random } from '../../base/random.ts';
+import { storedRecord } from '../../manager/audit/records.ts';
 import { unknownDescription } from '../../manager/membership/join.ts';
 import { RESTORED } from '../../manager/membership/node-claims.ts';
 import { newRaftId } from '../../manager/membership/raft-id.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../manager/state/codec.ts';
+import { levelOf } from '../../manager/state/feature-levels.ts';
 import type { StoreContents } from '../../manager/state/store.ts';
+import { ACCESS_LEVEL, LOCAL_ADMIN } from '../../model/access/caller.ts';
+import { auditCaller, type StoredAuditRecord } from '../../model/audit/record.ts';
 import { newId, type NodeId } from '../../model/ids.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import { issueNodeCertificate } from '../../pki/certificate-authority.ts';
@@ -122,7 +126,8 @@ async function restore(
     attachments: [],
   };
   const nodes = contents.tables.node.map((node) => formerNode(node, index, nowMs));
-  const tables = { ...contents.tables, node: [...nodes, own] };
+  const records = levelOf(cluster) >= ACCESS_LEVEL ? [restoreRecord(header.index, own)] : [];
+  const tables = { ...contents.tables, node: [...nodes, own], audit: [...contents.tables.audit, ...records] };
   const state = encodeCheckpoint({ ...contents, index, tables });
   const term = header.term + FORCED_TERM_LEAP;
   await writeLog(join(options.dataDir, 'raft'), { raftId, nodeId, address, index, term }, state);
@@ -132,6 +137,21 @@ async function restore(
     keyPem,
   });
   return { nodeId, clusterId: cluster.id, advertised: address, index };
+}
+
+/** A restore undoes changes and revocations, and drops their records, so the audit log must show it. */
+function restoreRecord(snapshotIndex: number, { id, meta, description }: ClusterNode): StoredAuditRecord {
+  const record = storedRecord(id, {
+    kind: 'change',
+    at: meta.createdAt,
+    caller: auditCaller(LOCAL_ADMIN),
+    node: description.hostname,
+    operation: 'snapshot.restore',
+    outcome: 'succeeded',
+    objects: [],
+    detail: `the cluster is back at entry ${snapshotIndex}; later changes, revocations and records are lost`,
+  });
+  return { ...record, meta };
 }
 
 async function identityOf(

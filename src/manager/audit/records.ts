@@ -10,12 +10,12 @@ const UNSTORED = { version: 0, createdAt: 0, updatedAt: 0 };
 
 /** The action that adds an entry to the log. `worker` is the id of the worker that reported it. */
 export function recordAction(id: string, entry: AuditEntry, worker?: string): Action {
+  return { kind: 'create', table: 'audit', object: storedRecord(id, entry, worker) };
+}
+
+export function storedRecord(id: string, entry: AuditEntry, worker?: string): StoredAuditRecord {
   const place = worker === undefined ? placeOf(entry) : { budget: 'worker' as const, owner: worker };
-  return {
-    kind: 'create',
-    table: 'audit',
-    object: { id, meta: UNSTORED, ...place, packed: JSON.stringify(entry) },
-  };
+  return { id, meta: UNSTORED, ...place, packed: JSON.stringify(entry) };
 }
 
 function placeOf({

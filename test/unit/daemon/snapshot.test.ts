@@ -7,6 +7,7 @@ import { after, before, describe, it } from 'node:test';
 import { Level } from 'level';
 import { systemRandom } from '../../../src/base/random.ts';
 import { silentLogger } from '../../../src/base/log.ts';
+import { unpack } from '../../../src/manager/audit/records.ts';
 import { initialActions } from '../../../src/manager/initial-state.ts';
 import { decodeCheckpoint, encodeBatch, encodeCheckpoint } from '../../../src/manager/state/codec.ts';
 import { Store } from '../../../src/manager/state/store.ts';
@@ -185,6 +186,10 @@ describe('snapshot commands', () => {
     assert.ok(before.ok);
     assert.deepEqual([...machine.store.all('secret')], before.value.tables.secret);
     assert.deepEqual([...machine.store.all('cluster')], before.value.tables.cluster);
+    assert.deepEqual(
+      Array.from(machine.store.all('audit'), (record) => unpack(record).operation),
+      ['snapshot.restore'],
+    );
     const again = await cli.run('snapshot', 'restore', 'a.snap', ...flags);
     assert.match(again.stderr, /belongs to node .* already/);
     assert.equal((await readIdentity(dataDir))?.identity.nodeId, identity.nodeId, 'it is left as it was');
