@@ -76,6 +76,8 @@ export function callSubject(operation: string, params: unknown): Subject {
   };
   const stack =
     named ?? (spec?.labels as Readonly<Record<string, unknown>> | null | undefined)?.[STACK_LABEL];
-  const kind = operation === 'cluster.certificate' ? 'certificate' : short(operation.split('.')[0] ?? '');
+  const own = operation === 'cluster.certificate' ? 'certificate' : short(operation.split('.')[0] ?? '');
+  // A list of a stack's objects names only the stack.
+  const kind = targetOf({ ...(params as object), stack: null }) === '' ? 'stack' : own;
   return { objects: [{ kind, id: '', name }], ...(typeof stack === 'string' ? { stack: short(stack) } : {}) };
 }

@@ -32,6 +32,8 @@ const annotated = {
 
 const namedByStack = { stack: ({ id }: { readonly id: string }) => id, reader: 'deployer' } as const;
 
+const identityTerms = ['kind', 'role', 'stacks', 'expiresAt'] as const;
+
 /** Null: swarmd's bookkeeping, which only repeats other objects or follows from them. */
 export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | null } = {
   cluster: {
@@ -59,7 +61,7 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   part: null,
   chunk: null,
   source: { ...namedByStack, compared: ['spec', 'registryAuth'], shown: ['spec'] },
-  identity: { name: ({ name }) => name, shown: ['kind', 'role', 'stacks', 'expiresAt'], reader: 'admin' },
+  identity: { name: ({ name }) => name, compared: identityTerms, shown: identityTerms, reader: 'admin' },
   provider: { shown: ['issuer', 'clientId', 'groupsClaim', 'groups'], reader: 'admin' },
   grant: { stack: ({ id }) => id, shown: ['allows'], reader: 'admin' },
   quota: { shown: ['limits'], reader: 'admin' },

@@ -44,6 +44,8 @@ test('changes, execs and joins are recorded, alike on every manager and without 
     following.output(),
     /local \(admin\) +unix socket of \S+ +service\.create +service\/web +succeeded/,
   );
+  assert.match(following.output(), /succeeded +.*runtime: process/);
+  assert.doesNotMatch(following.output(), /name: web|task\.container\./);
   assert.ok(!following.output().includes('\u001b'));
 
   await leader.run('swarm', 'update', '--audit-max-age', '30d', '--audit-max-size', '2MiB');

@@ -1,7 +1,6 @@
 /** `audit`: who did what, and who was denied. */
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
-import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
 import { AUDIT_PAGE_MAX, type AuditFilter } from '../../../model/audit/api.ts';
 import {
   type AuditField,
@@ -12,6 +11,7 @@ import {
 } from '../../../model/audit/record.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { interruptionOf } from '../../connection/interruption.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { localTimeText, parseTime } from '../../flags/time.ts';
 import { FlagReader } from '../../flags/values.ts';
@@ -19,10 +19,11 @@ import { printError, printLine } from '../../output/format.ts';
 
 const HEADERS = ['TIME', 'USER', 'FROM', 'OPERATION', 'OBJECT', 'OUTCOME', 'DETAILS'];
 const DETAILS_LENGTH_MAX = 100;
+/** The table omits this prefix of a path, except for labels, which a service has too. */
+const MAIN_CONTAINER = /^task\.container\.(?!labels)/;
 /** The time of one long poll. */
 const WAIT_MS = 10_000;
 const RETRY_MS = 1_000;
-const TRANSIENT: ReadonlySet<ErrorCode> = new Set(['NO_LEADER', 'UNAVAILABLE', 'TIMEOUT']);
 
 export function registerAudit(program: SwarmdCommand, run: Run): void {
   const command = program
@@ -114,8 +115,9 @@ async function follow(
       isFailing = false;
     } catch (error) {
       if (cli.interrupt.aborted) return;
-      if (!(error instanceof SwarmdError) || !TRANSIENT.has(error.code)) throw error;
-      if (!isFailing) printError(cli, `warning: ${error.message}; trying again`);
+      const reason = interruptionOf(error);
+      if (reason === null) throw error;
+      if (!isFailing) printError(cli, `warning: ${reason}; trying again`);
       isFailing = true;
       await sleep(cli.clock, RETRY_MS, signal).catch(() => {});
     }
@@ -182,11 +184,22 @@ function changeText(object: AuditObject): string {
 }
 
 function fieldsText({ action, fields = [] }: AuditObject): string {
-  const text = (value: unknown): string =>
-    value === undefined ? '(not set)' : typeof value === 'string' ? value : JSON.stringify(value);
-  const values = ({ masked, old, new: next }: AuditField): string => {
+  const values = ({ path, masked, old, new: next }: AuditField): string => {
     if (masked === true) return '(hidden)';
+    const text = (value: unknown): string => valueText(path, value);
     return action === 'create' ? text(next) : `${text(old)} -> ${text(next)}`;
   };
-  return fields.map((field) => `${field.path.join('.')}: ${values(field)}`).join(', ');
+  // A new object's name is shown already, and what it leaves empty says nothing.
+  const isNoise = ({ path, new: next }: AuditField): boolean =>
+    action === 'create' && (path[0] === 'name' || next === null || JSON.stringify(next) === '[]');
+  return fields
+    .filter((field) => !isNoise(field))
+    .map((field) => `${field.path.join('.').replace(MAIN_CONTAINER, '')}: ${values(field)}`)
+    .join(', ');
+}
+
+function valueText(path: readonly string[], value: unknown): string {
+  if (value === undefined) return '(not set)';
+  if (path[0] === 'expiresAt' && typeof value === 'number') return localTimeText(value);
+  return typeof value === 'string' ? value : JSON.stringify(value);
 }

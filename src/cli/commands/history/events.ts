@@ -1,6 +1,5 @@
 /** `swarmd events`: follows the events of the whole cluster. */
 import { sleep } from '../../../base/clock.ts';
-import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
 import {
   type EventFilter,
   type EventListParams,
@@ -10,6 +9,7 @@ import {
 import { eventKinds } from '../../../model/history/event.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { interruptionOf } from '../../connection/interruption.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { parseFilters } from '../../flags/filters.ts';
 import { coverageWarnings, eventText } from '../../output/events.ts';
@@ -19,15 +19,6 @@ import { type RangeFlags, rangeOf, withRangeFlags } from './range.ts';
 /** How long one poll waits; below the idle timeouts of common proxies. */
 const POLL_MS = 20_000;
 const RETRY_MS = 500;
-
-/** The errors of a daemon that is restarting, or of a cluster that is electing a leader. */
-const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
-  'UNAVAILABLE',
-  'NO_LEADER',
-  'TIMEOUT',
-  'CANCELLED',
-  'OUTCOME_UNKNOWN',
-]);
 
 interface Flags extends RangeFlags {
   readonly filter: readonly string[];
@@ -131,8 +122,9 @@ async function* pages(
     try {
       page = await api.call('event.list', { ...query, after: page.cursor, waitMs: POLL_MS }, { signal });
     } catch (error) {
-      if (signal.aborted || !(error instanceof SwarmdError) || !TRANSIENT.has(error.code)) throw error;
-      if (!isInterrupted) printError(cli, `warning: ${error.message}; trying again, and no event is skipped`);
+      const reason = interruptionOf(error);
+      if (signal.aborted || reason === null) throw error;
+      if (!isInterrupted) printError(cli, `warning: ${reason}; trying again, and no event is skipped`);
       isInterrupted = true;
       await sleep(cli.clock, RETRY_MS, signal);
       continue;

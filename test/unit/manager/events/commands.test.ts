@@ -53,7 +53,13 @@ async function withService(): Promise<EventCli> {
 
 test('events continues after a lost connection with one warning, and prints every event once', async () => {
   const cli = await withService();
-  cli.failures.push(null, new SwarmdError('UNAVAILABLE', 'gone'), new SwarmdError('NO_LEADER', 'electing'));
+  const locked = new SwarmdError('NOT_A_MANAGER', 'locked', { details: { isLocked: true } });
+  cli.failures.push(
+    null,
+    new SwarmdError('UNAVAILABLE', 'gone'),
+    locked,
+    new SwarmdError('NO_LEADER', 'electing'),
+  );
   const { exitCode, stdout, stderr } = await cli.run('events', ...PAST, '--format', 'json');
   assert.deepEqual([exitCode, stderr], [0, 'warning: gone; trying again, and no event is skipped\n']);
   assert.deepEqual(

@@ -1,0 +1,9 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { callSubject } from '../../../../src/daemon/audit/entries.ts';
+
+test('a call that names only a stack is about that stack', () => {
+  const objectsOf = (params: object) => callSubject('service.list', params).objects;
+  assert.deepEqual(objectsOf({ stack: 'bank' }), [{ kind: 'stack', id: '', name: 'bank' }]);
+  assert.deepEqual(objectsOf({ stack: 'bank', ref: 'web' }), [{ kind: 'service', id: '', name: 'web' }]);
+});
