@@ -170,13 +170,12 @@ export class Story {
   }
 
   #ends(event: HistoryEvent, followed: Followed | undefined): void {
-    const { action, objectId, name, serviceId, message, attributes } = event;
-    if (followed?.role === 'starting' && followed.line.ends === undefined)
-      record(
-        followed.line,
-        event,
-        action === 'failed' && followed.cause !== 'run' ? 'failed to start' : action,
-      );
+    const { action, objectId, name, nodeName, serviceId, message, attributes } = event;
+    if (followed?.role === 'starting' && followed.line.ends === undefined) {
+      if (action !== 'failed' || followed.cause === 'run') record(followed.line, event, action);
+      else if (nodeName === undefined) record(followed.line, event, 'failed to start');
+      else record(followed.line, event, 'failed to start on', nodeName);
+    }
     const [verb, detail] =
       action === 'failed' ? ['failed', attributes['error'] ?? ''] : ['exited', 'exit code 0'];
     const line = this.#recent(

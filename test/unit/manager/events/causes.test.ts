@@ -1,6 +1,7 @@
 /** The cause of each kind of change, as derived from what the real planners propose. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Story } from '../../../../src/manager/events/core/story.ts';
 import { withDecision } from '../../../../src/manager/orchestrator/autoscale.ts';
 import { EXIT_UNCONFIRMED } from '../../../../src/model/status/texts.ts';
 import { aTaskSpec } from '../../../support/fixtures/builders.ts';
@@ -74,6 +75,17 @@ test('a crash at the moment of a drain elsewhere is not blamed on the drain', as
     exitCode: '137',
     oom: 'true',
   });
+});
+
+test('a replacement that fails before it runs is told with its node', async () => {
+  const cluster = await twoNodes();
+  cluster.setNode('n2', {}, { availability: 'drain' });
+  await cluster.run(2);
+  const last = cluster.events.findLast(({ action }) => action === 'running');
+  const story = new Story();
+  for (const event of cluster.events.filter(({ action }) => action !== 'replaced'))
+    story.add(event === last ? { ...event, action: 'failed' } : event);
+  assert.match(story.result().lines.at(-2)?.message ?? '', /n2 drained → web.2 failed to start on n1/);
 });
 
 test('a start-first drain and a removed node are causes', async () => {
