@@ -4,6 +4,7 @@
  * does no I/O.
  */
 import type { Option } from 'commander';
+import { alertKinds } from '../model/history/webhook.ts';
 import type { SwarmdCommand } from './command.ts';
 
 /** Kinds of names that can be completed: cluster objects and the user's contexts. */
@@ -26,6 +27,7 @@ const NOTHING: CompletionTarget = { kind: 'words', candidates: [] };
 
 /** Suggestions for flags that validate their values themselves and declare no choices. */
 const flagWords: Readonly<Record<string, readonly string[]>> = {
+  alert: alertKinds,
   'endpoint-mode': ['vip', 'dnsrr'],
   isolation: ['default', 'process', 'hyperv'],
   mode: ['replicated', 'global', 'replicated-job', 'global-job'],
@@ -116,16 +118,13 @@ function valuesOf(option: Option, prefix: string): CompletionTarget {
   if (words !== undefined) return plain(words.map((word) => prefix + word));
   const kind = name.replace(/-(add|rm)$/, '');
   const placeholder = /<(.*)>/.exec(option.flags)?.[1] ?? '';
-  return byPlaceholder(
-    kind === 'network' || kind === 'secret' || kind === 'config' ? kind : placeholder,
-    prefix,
-  );
+  return byPlaceholder(['network', 'secret', 'config', 'stack'].includes(kind) ? kind : placeholder, prefix);
 }
 
 /** The completion target for a placeholder such as `<service...>` or `<worker|manager>`. */
 function byPlaceholder(placeholder: string, prefix: string): CompletionTarget {
   const name = placeholder.replace(/\.\.\.$/, '');
-  if (['file', 'dir', 'path'].includes(name)) return { kind: 'files' };
+  if (['file', 'dir', 'path', 'certificate'].includes(name)) return { kind: 'files' };
   const of = nameKinds.find(
     (kind) => name === kind || name.startsWith(`${kind}=`) || name.startsWith(`${kind}|`),
   );

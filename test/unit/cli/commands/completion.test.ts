@@ -44,6 +44,8 @@ describe('completion', () => {
       '--update-order=stop-first',
       '--update-order=start-first',
     ]);
+    assert.deepEqual(await candidates(cli, 'swarmd webhook create --alert n'), ['node-lost']);
+    assert.deepEqual(await candidates(cli, 'swarmd token revoke-cert '), [':files']);
     assert.deepEqual(await candidates(cli, 'swarmd stack deploy -c '), [':files']);
     assert.deepEqual(await candidates(cli, 'swarmd service create --name '), []);
   });
@@ -60,6 +62,17 @@ describe('completion', () => {
     assert.deepEqual(await candidates(cli, 'swarmd service update --network-add '), ['front']);
     assert.deepEqual(await candidates(cli, 'swarmd node ps '), ['alpha', 'beta']);
     assert.deepEqual(await candidates(cli, 'swarmd service create --network=f'), ['--network=front']);
+    await cli.run(
+      'service',
+      'create',
+      '-d',
+      '--name',
+      'shop_a',
+      '-l',
+      'com.docker.stack.namespace=shop',
+      'x',
+    );
+    assert.deepEqual(await candidates(cli, 'swarmd audit --stack '), ['shop']);
     cli.hosts.length = 0;
     await candidates(cli, 'swarmd -H unix:///there.sock service inspect w');
     assert.deepEqual(cli.hosts, ['unix:///there.sock']);
