@@ -20,7 +20,8 @@ const DURATION_MAX_MS = 9_223_372_036_854.775;
 
 /** Parses `1m30s`, `1.5h`, `200ms`, `-1s` or `0` into milliseconds (fractions possible). Compose files also have `1d` and `1w`. */
 export function parseDurationMs(text: string, units?: 'with days'): Result<number> {
-  const bad = refuse(`"${text}" is not a duration; write it like 30s, 1m30s or 500ms`);
+  const examples = units === undefined ? '30s, 1m30s or 500ms' : '30s, 1h30m or 7d';
+  const bad = refuse(`"${text}" is not a duration; write it like ${examples}`);
   const sign = text.startsWith('-') ? -1 : 1;
   let rest = /^[-+]/.test(text) ? text.slice(1) : text;
   if (rest === '0') return ok(0);

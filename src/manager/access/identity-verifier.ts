@@ -66,7 +66,7 @@ export class IdentityVerifier {
     if (caller === null) {
       throw unauthenticated(
         'unknown',
-        `the cluster does not know this ${credential.kind}: it was revoked, has expired or was mistyped; ask an admin for a new one`,
+        `the cluster does not know this ${credential.kind}: it was revoked${credential.kind === 'token' ? ', has expired or was mistyped' : ' or has expired'}; ask an admin for a new one`,
       );
     }
     this.requireValid(caller);

@@ -31,9 +31,14 @@ export function providerFetch(
       );
     } catch (cause) {
       const provider = `the identity provider at ${origin}`;
+      // Node's advice for an unknown CA names a flag of its own.
+      const reason = errorMessage(cause).replace(
+        /; if the root CA .*/,
+        '; give its CA to "swarmd oidc set --ca-file"',
+      );
       throw signal.aborted
         ? new SwarmdError('TIMEOUT', `${provider} did not respond within ${timeoutMs / 1_000} s`)
-        : new SwarmdError('FAILED_PRECONDITION', `cannot use ${provider}: ${errorMessage(cause)}`, { cause });
+        : new SwarmdError('FAILED_PRECONDITION', `cannot use ${provider}: ${reason}`, { cause });
     }
   };
 }

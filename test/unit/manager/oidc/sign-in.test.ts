@@ -292,7 +292,10 @@ describe('the settings', () => {
     const { certificatePem: cert, privateKeyPem: key } = await issueApiCertificate(authority, request);
     const secure = await TestProvider.start({ tls: { cert, key } });
     t.after(() => secure.close());
-    await assert.rejects(set({ issuer: secure.issuer }), /certificate/);
+    await assert.rejects(
+      set({ issuer: secure.issuer }),
+      /certificate; give its CA to "swarmd oidc set --ca-file"/,
+    );
     await set({ issuer: secure.issuer, caPem: authority.certificatePem });
     assert.ok((await begin(null)).url.startsWith(secure.issuer));
   });
