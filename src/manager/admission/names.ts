@@ -11,10 +11,18 @@ import type { ProposedState } from './proposed-state.ts';
 /** Why `name`, which may be a pattern, is not the stack's own; null if it is. */
 export function foreignName(state: ProposedState, stack: string, name: string): string | null {
   if (!name.startsWith(`${stack}_`)) return `${name} does not start with ${stack}_`;
-  const candidates = name.includes('*')
-    ? [...state.stacks()].filter((other) => mayOverlap(`${other}_*`, name))
-    : Array.from(name.matchAll(/_/g), ({ index }) => name.slice(0, index));
-  const isTaken = candidates.some((other) => other.length > stack.length && state.stacks().has(other));
+  const lower = name.toLowerCase();
+  const candidates = lower.includes('*')
+    ? [...state.stacks().keys()].filter((other) => mayOverlap(`${other}_*`, lower))
+    : Array.from(lower.matchAll(/_/g), ({ index }) => lower.slice(0, index));
+  const isTaken = candidates.some(
+    (prefix) =>
+      prefix.length >= stack.length &&
+      state
+        .stacks()
+        .get(prefix)
+        ?.some((other) => other !== stack),
+  );
   return isTaken ? `${name} has the prefix of another stack` : null;
 }
 
@@ -105,7 +113,9 @@ export function shadowingNeeds(state: ProposedState, before: Service | null, spe
       if (/[.*]/.test(name) ? !isOwn : !isOwn && !isShort && name.includes('_')) return true;
       if (
         !isOwn &&
-        [...state.stacks()].some((other) => other !== stack && name.startsWith(`${other.toLowerCase()}_`))
+        [...state.stacks()].some(
+          ([prefix, same]) => name.startsWith(`${prefix}_`) && same.some((other) => other !== stack),
+        )
       )
         return true;
       return others.some(

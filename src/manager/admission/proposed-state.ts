@@ -105,13 +105,13 @@ export class ProposedState {
     return new Set([...NODE_PORTS, ...used]);
   });
 
-  /** The names of all stacks before the change. */
+  /** The names of all stacks before the change, by their lower case, which is how DNS compares them. */
   readonly stacks = lazy(() => {
     const names = new Set(Array.from(this.view.all('stack'), ({ id }) => id));
     for (const table of ['service', 'network', 'secret', 'config'] as const)
       for (const { spec } of this.view.all(table)) names.add(stackOf(spec));
     names.delete('');
-    return names;
+    return Map.groupBy(names, (name) => name.toLowerCase());
   });
 
   /** By name, after the change. Removed services count while their tasks may run. */

@@ -77,8 +77,8 @@ export function matchesPattern(pattern: string, stack: string): boolean {
   return stack.length - last.length >= position && stack.endsWith(last);
 }
 
-/** Whether an object of `stack` is within reach. `stack` is undefined for an object outside stacks. */
+/** Whether an object of `stack` is within reach. `stack` is undefined or empty for an object outside stacks. */
 export function isInScope({ stacks }: Pick<Authority, 'stacks'>, stack: string | undefined): boolean {
   if (stacks === null) return true;
-  return stack !== undefined && stacks.some((pattern) => matchesPattern(pattern, stack));
+  return stack !== undefined && stack !== '' && stacks.some((pattern) => matchesPattern(pattern, stack));
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { admitEntry } from '../../../../src/manager/admission/confinement.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
-import type { Task } from '../../../../src/model/objects.ts';
+import { STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { target } from '../../../support/fixtures/stack-cluster.ts';
 import { TeamCluster } from '../../../support/fixtures/team-cluster.ts';
@@ -390,6 +390,26 @@ networks: {all-overlay: {external: true}, all-bridge: {external: true}}`;
       );
     await cluster.grant('service=shop_eu_web');
     await cluster.deployAs(deployerOf('shop_eu'), PLAIN, 'shop_eu');
+  });
+
+  test("another letter case does not make a neighbour's name free, because DNS ignores it", async () => {
+    const cluster = new TeamCluster();
+    await cluster.deployAs(LOCAL_ADMIN, PLAIN, 'shop_EU');
+    const hostname = 'services: {a: {image: a, hostname: shop_eu_web, ports: ["80:80"]}}';
+    await cluster.denies(() => cluster.deployAs(DEPLOYER, hostname), /name=shop_eu_web$/);
+    await cluster.denies(
+      () => cluster.deployAs(deployerOf('*eu'), PLAIN.replace('web:', 'db:'), 'shop_eu'),
+      /has the prefix of another stack/,
+    );
+  });
+
+  test('the pattern * does not reach an object whose stack label is empty', async () => {
+    const cluster = new TeamCluster();
+    await cluster.as(LOCAL_ADMIN, 'service.create', { spec: aSpec({ labels: { [STACK_LABEL]: '' } }) });
+    await cluster.denies(
+      () => cluster.as(deployerOf('*'), 'service.inspect', { ref: 'shop_web' }),
+      /may not reach/,
+    );
   });
 
   test("on a shared network stacks keep the same short name, but cannot take a neighbour's other names", async () => {
