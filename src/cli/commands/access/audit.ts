@@ -1,5 +1,4 @@
 /** `audit`: who did what, and who was denied. */
-import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { AUDIT_PAGE_MAX, type AuditFilter } from '../../../model/audit/api.ts';
 import {
@@ -11,19 +10,17 @@ import {
 } from '../../../model/audit/record.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { interruptionOf } from '../../connection/interruption.ts';
+import { nextPage } from '../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { localTimeText, parseTime } from '../../flags/time.ts';
+import { localTimeText } from '../../flags/time.ts';
 import { FlagReader } from '../../flags/values.ts';
-import { printError, printLine } from '../../output/format.ts';
+import { printLine } from '../../output/format.ts';
+import { rangeOf } from '../history/range.ts';
 
 const HEADERS = ['TIME', 'USER', 'FROM', 'OPERATION', 'OBJECT', 'OUTCOME', 'DETAILS'];
 const DETAILS_LENGTH_MAX = 100;
 /** The table omits this prefix of a path, except for labels, which a service has too. */
 const MAIN_CONTAINER = /^task\.container\.(?!labels)/;
-/** The time of one long poll. */
-const WAIT_MS = 10_000;
-const RETRY_MS = 1_000;
 
 export function registerAudit(program: SwarmdCommand, run: Run): void {
   const command = program
@@ -44,10 +41,6 @@ export function registerAudit(program: SwarmdCommand, run: Run): void {
 }
 
 function filterOf(cli: CliEnv, command: SwarmdCommand, flags: FlagReader): AuditFilter {
-  const time = (flag: string): number | undefined => {
-    const text = flags.text(flag);
-    return text === undefined ? undefined : parseTime(command, `--${flag}`, text, cli.clock.nowMs());
-  };
   const isDenied = flags.bool('denied') === true;
   const kind = flags.text('kind') ?? (isDenied ? 'denial' : undefined);
   if (isDenied && kind !== 'denial')
@@ -55,7 +48,7 @@ function filterOf(cli: CliEnv, command: SwarmdCommand, flags: FlagReader): Audit
   if (flags.has('until') && flags.bool('follow') === true)
     throw new UsageError('--until conflicts with --follow', fullName(command));
   const [user, stack, object] = ['user', 'stack', 'object'].map((flag) => flags.text(flag));
-  const given = Object.entries({ sinceMs: time('since'), untilMs: time('until'), user, stack, object, kind });
+  const given = Object.entries({ ...rangeOf(command, cli), user, stack, object, kind });
   return Object.fromEntries(given.filter(([, value]) => value !== undefined));
 }
 
@@ -105,22 +98,17 @@ async function follow(
   print: Print,
 ): Promise<void> {
   const { interrupt: signal } = cli;
-  let { after } = query;
-  let isFailing = false;
-  while (!signal.aborted) {
-    try {
-      const page = await api.call('audit.list', { ...query, after, waitMs: WAIT_MS }, { signal });
+  let next = query;
+  const poll = (waitMs: number) => api.call('audit.list', { ...next, waitMs }, { signal });
+  try {
+    for (;;) {
+      const page = await nextPage(cli, signal, poll);
       print(page.records);
-      after = page.cursor;
-      isFailing = false;
-    } catch (error) {
-      if (cli.interrupt.aborted) return;
-      const reason = interruptionOf(error);
-      if (reason === null) throw error;
-      if (!isFailing) printError(cli, `warning: ${reason}; trying again`);
-      isFailing = true;
-      await sleep(cli.clock, RETRY_MS, signal).catch(() => {});
+      next = { ...query, after: page.cursor };
     }
+  } catch (error) {
+    // Ctrl-C is the normal way to stop following.
+    if (!signal.aborted) throw error;
   }
 }
 

@@ -1,5 +1,4 @@
 /** `swarmd events`: follows the events of the whole cluster. */
-import { sleep } from '../../../base/clock.ts';
 import {
   type EventFilter,
   type EventListParams,
@@ -9,16 +8,12 @@ import {
 import { eventKinds } from '../../../model/history/event.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { interruptionOf } from '../../connection/interruption.ts';
+import { nextPage } from '../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { parseFilters } from '../../flags/filters.ts';
 import { coverageWarnings, eventText } from '../../output/events.ts';
 import { printError, printRaw } from '../../output/format.ts';
 import { type RangeFlags, rangeOf, withRangeFlags } from './range.ts';
-
-/** How long one poll waits; below the idle timeouts of common proxies. */
-const POLL_MS = 20_000;
-const RETRY_MS = 500;
 
 interface Flags extends RangeFlags {
   readonly filter: readonly string[];
@@ -116,20 +111,9 @@ async function* pages(
   // This call does not wait: it turns `latest` into a cursor that a retry can use.
   let page = await api.call('event.list', query, { signal });
   yield page;
-  let isInterrupted = false;
   while (!page.done) {
-    signal.throwIfAborted();
-    try {
-      page = await api.call('event.list', { ...query, after: page.cursor, waitMs: POLL_MS }, { signal });
-    } catch (error) {
-      const reason = interruptionOf(error);
-      if (signal.aborted || reason === null) throw error;
-      if (!isInterrupted) printError(cli, `warning: ${reason}; trying again, and no event is skipped`);
-      isInterrupted = true;
-      await sleep(cli.clock, RETRY_MS, signal);
-      continue;
-    }
-    isInterrupted = false;
+    const after = page.cursor;
+    page = await nextPage(cli, signal, (waitMs) => api.call('event.list', { ...query, after, waitMs }, { signal }));
     yield page;
   }
 }

@@ -1,4 +1,4 @@
-/** The flags `--since` and `--until` of `events` and `timeline`. */
+/** The flags `--since` and `--until` of `events`, `timeline` and `audit`. */
 import type { TimeRange } from '../../../model/history/event-api.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';

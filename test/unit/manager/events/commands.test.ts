@@ -61,7 +61,7 @@ test('events continues after a lost connection with one warning, and prints ever
     new SwarmdError('NO_LEADER', 'electing'),
   );
   const { exitCode, stdout, stderr } = await cli.run('events', ...PAST, '--format', 'json');
-  assert.deepEqual([exitCode, stderr], [0, 'warning: gone; trying again, and no event is skipped\n']);
+  assert.deepEqual([exitCode, stderr], [0, 'warning: gone; trying again, and nothing is skipped\n']);
   assert.deepEqual(
     stdout
       .trim()
