@@ -16,6 +16,7 @@ import type { Claims } from '../keyed-lock.ts';
 import { joinTokenMethods } from '../membership/join-tokens.ts';
 import { oidcMethods } from '../oidc/sign-in.ts';
 import type { Outcome } from '../state/actions.ts';
+import type { StateView } from '../state/view.ts';
 import { atMostOnce, type IdempotencyKey, idempotencyKey } from './idempotency.ts';
 import { connectContainer, disconnectContainer } from './containers.ts';
 import { deployServices } from './deploy.ts';
@@ -148,6 +149,37 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'config.remove': configMethods.remove,
 };
 
+/** How a method differs from what its name implies. */
+interface Traits {
+  /** @see isRead */
+  readonly isRead?: true;
+  /** @see claimsOf */
+  readonly claims?: Claims;
+  /** It runs without admission, and records its change itself. */
+  readonly isUnguarded?: true;
+  /** The result of a call that is repeated with its idempotency key. */
+  readonly repeated?: (view: StateView, outcome: Outcome) => unknown;
+}
+
+const traits: { readonly [M in LeaderMethod]?: Traits } = {
+  'event.timeline': { isRead: true },
+  'history.diff': { isRead: true },
+  'stack.plan': { isRead: true },
+  'stack.history': { isRead: true },
+  'stack.revision': { isRead: true },
+  // A change that is in flight when the first quota is set has reserved no room.
+  'quota.set': { claims: 'all' },
+  'service.remove': { claims: [] },
+  // Its caller is anonymous. The change is recorded under the name that the provider vouches for.
+  'oidc.finish': { isUnguarded: true },
+  'identity.create': {
+    repeated(_view, { objectId }) {
+      throw lostTokenError(objectId);
+    },
+  },
+  'webhook.create': { repeated: createdWebhook },
+};
+
 /** Names of every method the leader serves. */
 export const leaderMethodNames = Object.keys(methods) as readonly LeaderMethod[];
 
@@ -161,7 +193,7 @@ export function isLeaderMethod(name: string): name is LeaderMethod {
  * limit of a forwarded response.
  */
 export function isRead(name: LeaderMethod): boolean {
-  return /\.(?:list|inspect|timeline|diff)$|^stack\.(?:plan|history|revision)$/.test(name);
+  return traits[name]?.isRead ?? /\.(?:list|inspect)$/.test(name);
 }
 
 /** Whether the parameters or the result of a forwarded call can exceed the size of an RPC message. */
@@ -186,8 +218,7 @@ export async function runMethod(
   authorize(context.caller, name);
   const { once, at, ...parsed } = parseParams(name, params) as Readonly<Record<string, unknown>>;
   const timed = typeof at === 'number' ? await contextAt(context, at, signal) : context;
-  // A sign-in's caller is an anonymous client. It records its one change itself, under the name that the provider vouches for.
-  const guarded = name === 'oidc.finish' ? context : withAdmission(withAudit(timed, name));
+  const guarded = traits[name]?.isUnguarded === true ? context : withAdmission(withAudit(timed, name));
   const run = keyedRun(guarded, name, parsed, idempotencyKey(once), signal);
   const claims = claimsOf(name, parsed);
   if (claims === null) return await run();
@@ -223,9 +254,8 @@ function keyedRun(
   // If the object has been removed since, the repeated call fails with NOT_FOUND.
   const returnsNull = verb === 'remove' || verb === 'deploy';
   const resultFor = (outcome: Outcome): unknown => {
-    if (name === 'identity.create') throw lostTokenError(outcome.objectId);
-    if (name === 'webhook.create') return createdWebhook(context.view, outcome);
-    if (kind === 'stack') return repeatedResult(context.view, outcome);
+    const repeated = traits[name]?.repeated ?? (kind === 'stack' ? repeatedResult : undefined);
+    if (repeated !== undefined) return repeated(context.view, outcome);
     return returnsNull ? null : inspect(context, { ref: outcome.objectId }, signal);
   };
   return () => atMostOnce(context.view, call, kind, run, resultFor);
@@ -237,15 +267,15 @@ function keyedRun(
  * applied.
  */
 function claimsOf(name: LeaderMethod, { spec, node }: Readonly<Record<string, unknown>>): Claims | null {
+  const claims = traits[name]?.claims;
+  if (claims !== undefined) return claims;
   // These all write the same node object, and would exhaust each other's retries.
   if (name === 'network.connect' || name === 'network.disconnect') return [`containers of ${String(node)}`];
   const [kind, verb] = name.split('.') as [string, string];
-  // A change that is in flight when the first quota is set has reserved no room.
-  if (name === 'quota.set') return 'all';
   if (kind === 'node' || !['create', 'update', 'rollback', 'remove', 'deploy', 'apply'].includes(verb))
     return null;
   if (name === 'service.create' || name === 'service.update') return publishedPorts(spec);
-  return name === 'service.remove' ? [] : 'all';
+  return 'all';
 }
 
 /** The published port numbers of a spec that has not been validated yet. */
