@@ -3,6 +3,7 @@ import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Random } from '../base/random.ts';
 import { defaultClusterSpec } from '../model/defaults.ts';
 import { type ClusterId, type NetworkId, newId, type NodeId } from '../model/ids.ts';
+import { NEW_META } from '../model/meta.ts';
 import type { Cluster, ClusterNode, Network } from '../model/objects.ts';
 import type { ClusterSpec } from '../model/spec.ts';
 import { createJoinSecret } from '../pki/join-token.ts';
@@ -27,8 +28,6 @@ export interface InitialNode {
   /** Overrides of the default cluster spec. */
   readonly spec: Partial<ClusterSpec>;
 }
-
-const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
 
 /** Creates the cluster, its first node and the ingress network. */
 export function initialActions(first: InitialNode, random: Random): Action[] {

@@ -192,15 +192,8 @@ export class Leadership {
   /** Completes a root CA rotation once every node has renewed. The next node change retries a failure. */
   #finishRotation(): void {
     if (this.#rotating !== null || this.#abort.signal.aborted) return;
-    const { stateMachine, proposer, random, clock, log } = this.#dependencies;
-    const context = {
-      caller: OWN_CALLER,
-      view: stateMachine.store,
-      proposer,
-      random,
-      nowMs: () => clock.nowMs(),
-    };
-    this.#rotating = finishRotation(withAudit(context, 'cluster.rotate-root'), this.#abort.signal)
+    const { log } = this.#dependencies;
+    this.#rotating = finishRotation(withAudit(this.stacks, 'cluster.rotate-root'), this.#abort.signal)
       .then((isDone) => {
         if (isDone) log.info('the root certificate was rotated');
       })
@@ -263,16 +256,13 @@ export class Leadership {
   }
 
   async #retireForceRemoved(): Promise<void> {
-    const { raft, stateMachine, proposer, random, clock, log } = this.#dependencies;
-    const context = {
-      caller: OWN_CALLER,
-      view: stateMachine.store,
-      proposer,
-      random,
-      nowMs: () => clock.nowMs(),
-    };
+    const { raft, log } = this.#dependencies;
     try {
-      await retireForceRemoved(withAudit(context, 'node.update'), raft.status().expelled, this.#abort.signal);
+      await retireForceRemoved(
+        withAudit(this.stacks, 'node.update'),
+        raft.status().expelled,
+        this.#abort.signal,
+      );
     } catch (error) {
       // Raft refuses to add a force-removed member, and that failure schedules a retry of this too.
       if (!this.#abort.signal.aborted)

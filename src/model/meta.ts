@@ -7,4 +7,7 @@ export interface Meta {
   readonly updatedAt: number;
 }
 
+/** The meta of an object that is about to be created. The store replaces it. */
+export const NEW_META: Meta = { version: 0, createdAt: 0, updatedAt: 0 };
+
 export type Labels = Readonly<Record<string, string>>;

@@ -10,7 +10,7 @@ import { type AuditOutbox, DELIVERY_MS } from './outbox.ts';
 import { type DenialKey, DenialTally } from './tally.ts';
 
 export const FLUSH_INTERVAL_MS = 2_000;
-export const LOG_INTERVAL_MS = 60_000;
+const LOG_INTERVAL_MS = 60_000;
 
 export interface DenialLogDependencies {
   readonly clock: Clock;

@@ -1,7 +1,8 @@
 /** Determines which of swarmd's traffic a host's firewall drops, and the commands that allow it. */
+import { shellWord } from '../../base/shell-word.ts';
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
 import { type Check, type Firewall, WIREGUARD_DEVICE, WIREGUARD_PORT } from '../../model/doctor.ts';
-import { check, shellWord } from './checks.ts';
+import { check } from './checks.ts';
 import type { HostFacts } from './host-facts.ts';
 import { drops, type Packet, type RuleSet } from './rule-set.ts';
 

@@ -8,7 +8,7 @@ export const REFUSALS_PER_SECOND = 1_000;
 /** Refusals that are sent at once after a quiet time. */
 export const REFUSAL_BURST = 200;
 /** It bounds the memory of the requests that wait. */
-export const REFUSAL_DELAY_MS_MAX = 2_000;
+const REFUSAL_DELAY_MS_MAX = 2_000;
 const STEP_MS = 1_000 / REFUSALS_PER_SECOND;
 /** Refusals that are due within this time are sent together, which saves wake-ups. */
 const ROUND_MS = 10;

@@ -11,6 +11,7 @@ import {
 } from '../../model/access/grant.ts';
 import { patternsOverlap } from '../../model/access/quota.ts';
 import type { ApiParams } from '../../model/api.ts';
+import { NEW_META } from '../../model/meta.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { stackOf } from '../admission/patterns.ts';
@@ -19,7 +20,6 @@ import { ProposedState } from '../admission/proposed-state.ts';
 import { ServiceNeeds } from '../admission/service-needs.ts';
 import { commitLatest } from '../api/commit.ts';
 import type { ApiContext, StackContext } from '../api/context.ts';
-import { NEW_META } from '../api/objects.ts';
 import { required } from '../api/services.ts';
 import { commitPrepared } from '../stacks/methods.ts';
 import type { Action } from '../state/actions.ts';

@@ -10,13 +10,13 @@ import {
   SERVER_UNIT,
 } from '../../model/access/identity.ts';
 import type { ApiParams, ApiResult } from '../../model/api.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { rootDigest } from '../../pki/join-token.ts';
 import { commit } from '../api/commit.ts';
 import type { ApiContext } from '../api/context.ts';
 import { theCluster } from '../api/nodes.ts';
-import { clusterLevel, levelRefusal } from '../state/feature-levels.ts';
-import type { StateView } from '../state/view.ts';
+import { clusterLevel, requireLevel } from '../state/feature-levels.ts';
 import {
   ALL_SERIALS,
   checkedAuthority,
@@ -49,7 +49,7 @@ async function createToken(
   const { view } = context;
   const { name, ttlMs } = params;
   const nowMs = context.nowMs();
-  requireLevel(view, 'a token');
+  requireLevel(view, ACCESS_LEVEL, 'a token');
   checkName(name);
   checkTtl(ttlMs);
   const authority = checkedAuthority(params);
@@ -117,7 +117,7 @@ function checkCertificateRequest(
   checkTtl(ttlMs);
   if ((role ?? stacks ?? ttlMs) !== undefined) {
     if (hosts !== null) throw invalid("a daemon's certificate takes no role, stacks or lifetime");
-    requireLevel(context.view, 'a certificate with a role or a lifetime');
+    requireLevel(context.view, ACCESS_LEVEL, 'a certificate with a role or a lifetime');
     checkName(name);
   }
   if (hosts !== null || role !== undefined) return;
@@ -173,7 +173,7 @@ async function revokeLegacy(
   signal: AbortSignal,
 ): Promise<null> {
   const { view, caller } = context;
-  requireLevel(view, 'revoking a certificate');
+  requireLevel(view, ACCESS_LEVEL, 'revoking a certificate');
   const serial = params.serial.replaceAll(':', '').toLowerCase();
   const isAll = serial === ALL_SERIALS;
   if (!isAll && !/^[0-9a-f]{32}$/.test(serial))
@@ -183,7 +183,7 @@ async function revokeLegacy(
     requireAnotherAdmin(context, listIdentities(context));
   const object: Identity = {
     id: revocationId(serial),
-    meta: { version: 0, createdAt: 0, updatedAt: 0 },
+    meta: NEW_META,
     name: isAll ? 'all legacy certificates' : `legacy certificate ${serial}`,
     kind: 'revocation',
     role: 'admin',
@@ -208,11 +208,6 @@ function requireAnotherAdmin({ caller }: ApiContext, remaining: readonly Identit
     'FAILED_PRECONDITION',
     "this would revoke the last admin identity, and leave only a manager's unix socket to administer the cluster; create another admin first, or use --force",
   );
-}
-
-function requireLevel(view: StateView, name: string): void {
-  const refusal = levelRefusal(view, { name, level: ACCESS_LEVEL });
-  if (refusal !== null) throw new SwarmdError('FAILED_PRECONDITION', refusal);
 }
 
 function checkName(name: string): void {

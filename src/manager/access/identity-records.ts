@@ -21,6 +21,7 @@ import {
   unauthenticated,
 } from '../../model/access/token.ts';
 import { ID_LENGTH } from '../../model/ids.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { rootDigest } from '../../pki/join-token.ts';
 import { theCluster } from '../api/nodes.ts';
 import type { Action } from '../state/actions.ts';
@@ -33,7 +34,7 @@ export type IdentityFields = Omit<Identity, 'id' | 'meta' | 'hash'>;
 
 /** The record of the token or certificate whose SHA-256 is `hash`. */
 export function recordOf(hash: string, fields: IdentityFields): Identity {
-  return { ...fields, id: hash.slice(0, ID_LENGTH), meta: { version: 0, createdAt: 0, updatedAt: 0 }, hash };
+  return { ...fields, id: hash.slice(0, ID_LENGTH), meta: NEW_META, hash };
 }
 
 /** Makes a token and its record, which the caller commits after the actions of {@link roomForIdentity}. */

@@ -1,6 +1,7 @@
 /** Words a refusal: every offending setting, and the commands with which an admin would allow them. */
 import { escapeValue } from '../../base/control-characters.ts';
 import { SwarmdError } from '../../base/errors.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import { grantText, parseGrant } from '../../model/access/grant.ts';
 import type { Need } from './needs.ts';
@@ -17,10 +18,6 @@ export interface Finding {
 export const OBJECTS_SHOWN_MAX = 20;
 export const ITEMS_SHOWN_MAX = 100;
 const TEXT_LENGTH_MAX = 1_100;
-
-function shellWord(text: string): string {
-  return /^[\w=/:.,@+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
-}
 
 function listed(items: Iterable<string>, max: number): string[] {
   const all = [...new Set(items)];

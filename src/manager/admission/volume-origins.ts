@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { ACCESS_LEVEL } from '../../model/access/caller.ts';
 import { grantText, type VolumeOrigin } from '../../model/access/grant.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { Mount, ServiceSpec } from '../../model/spec.ts';
 import type { Action } from '../state/actions.ts';
@@ -42,7 +43,7 @@ export function planVolumeOrigins(view: StateView, context: PlanContext): Plan {
     for (const origin of originsOf(spec)) {
       const id = createHash('sha256').update(JSON.stringify(origin)).digest('base64url').slice(0, 22);
       if (view.get('volumeOrigin', id) !== undefined) continue;
-      const object = { id, meta: { version: 0, createdAt: 0, updatedAt: 0 }, ...origin };
+      const object = { id, meta: NEW_META, ...origin };
       actions.set(id, { kind: 'create', table: 'volumeOrigin', object });
     }
   }

@@ -2,6 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { SwarmdError } from '../../base/errors.ts';
 import { registryOf } from '../../model/image-reference.ts';
+import { NEW_META } from '../../model/meta.ts';
 import type { Service } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
@@ -18,7 +19,7 @@ export function credentialActions(view: StateView, service: Service, registryAut
   const current = view.get('credential', service.id);
   const auths = { ...current?.auths, [registryOf(service.spec.task.container.image)]: registryAuth };
   if (current === undefined) {
-    const meta = { version: 0, createdAt: 0, updatedAt: 0 };
+    const meta = NEW_META;
     return [{ kind: 'create', table: 'credential', object: { id: service.id, meta, auths } }];
   }
   if (JSON.stringify(auths) === JSON.stringify(current.auths)) return [];

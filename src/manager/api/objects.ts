@@ -2,6 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { type NetworkId, newId } from '../../model/ids.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { STACK_LABEL, type Network, type Service } from '../../model/objects.ts';
 import { parseNetworkSpec } from '../../model/validation/objects.ts';
 import { creationRefusals } from '../allocator/network-allocation.ts';
@@ -11,9 +12,6 @@ import type { ApiContext } from './context.ts';
 import { findNetwork, requireFreeName } from './lookup.ts';
 import { required } from './services.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
-
-/** The metadata of an object that is not stored yet. */
-export const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
 
 type Labelled = { readonly spec: { readonly labels: Readonly<Record<string, string>> } };
 

@@ -9,6 +9,7 @@ import type { ApiParams } from '../../model/api.ts';
 import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
 import { PAYLOADS_BYTES_MAX } from '../../model/defaults.ts';
 import { newId } from '../../model/ids.ts';
+import { NEW_META } from '../../model/meta.ts';
 import type { Config, Secret, Service } from '../../model/objects.ts';
 import { noRoomText } from '../../model/status/texts.ts';
 import { parseConfigSpec, parseSecretSpec } from '../../model/validation/objects.ts';
@@ -19,7 +20,7 @@ import type { StateView } from '../state/view.ts';
 import { commit, outOfSequence } from './commit.ts';
 import type { ApiContext } from './context.ts';
 import { findConfig, findSecret, requireFreeName } from './lookup.ts';
-import { NEW_META, rejectIfInUse } from './objects.ts';
+import { rejectIfInUse } from './objects.ts';
 import { required } from './services.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 

@@ -3,6 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams, AutoscaleView, ServiceView } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { type ClusterNode, STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
 import { withExactImages } from '../../model/images/resolve.ts';
 import { mapContainers } from '../../model/pod.ts';
@@ -72,7 +73,7 @@ export function newService(
 export function serviceOf(id: ServiceId, spec: ServiceSpec, nowMs: number): Service {
   return holdStart({
     id,
-    meta: { version: 0, createdAt: 0, updatedAt: 0 },
+    meta: NEW_META,
     spec,
     specVersion: 1,
     endpoint: { ports: [], virtualIps: [] },

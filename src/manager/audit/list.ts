@@ -11,7 +11,7 @@ import {
 import { type AuditObject, type AuditRecord, auditKinds } from '../../model/audit/record.ts';
 import type { TableName } from '../../model/objects.ts';
 import type { ApiContext } from '../api/context.ts';
-import { levelRefusal } from '../state/feature-levels.ts';
+import { requireLevel } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
 import { auditIndexOf, compare, cursorOf, parseCursor, type Position, unpack } from './records.ts';
 import { retentionOf } from './retention.ts';
@@ -27,9 +27,7 @@ export async function listAudit(
   signal: AbortSignal,
 ): Promise<AuditPage> {
   const { view } = context;
-  const refusal = levelRefusal(view, { name: 'the audit log', level: ACCESS_LEVEL });
-  if (refusal !== null)
-    throw new SwarmdError('FAILED_PRECONDITION', refusal, { details: { featureLevel: ACCESS_LEVEL } });
+  requireLevel(view, ACCESS_LEVEL, 'the audit log');
   const after = validated(query);
   const { waitMs = 0, newestFirst = false } = query;
   const isAtEnd = compare(auditIndexOf(view).records.at(-1) ?? START, after ?? START) <= 0;

@@ -1,12 +1,12 @@
 /** The stored form of audit records, their order, and an index of the table. */
 import { Buffer } from 'node:buffer';
 import type { AuditBudget, AuditEntry, AuditRecord, StoredAuditRecord } from '../../model/audit/record.ts';
+import { NEW_META } from '../../model/meta.ts';
 import type { Action, Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
 
 /** The memory of a record besides its entry: its row, id, version and digest. */
 const RECORD_OVERHEAD_BYTES = 400;
-const UNSTORED = { version: 0, createdAt: 0, updatedAt: 0 };
 
 /** The action that adds an entry to the log. `worker` is the id of the worker that reported it. */
 export function recordAction(id: string, entry: AuditEntry, worker?: string): Action {
@@ -15,7 +15,7 @@ export function recordAction(id: string, entry: AuditEntry, worker?: string): Ac
 
 export function storedRecord(id: string, entry: AuditEntry, worker?: string): StoredAuditRecord {
   const place = worker === undefined ? placeOf(entry) : { budget: 'worker' as const, owner: worker };
-  return { id, meta: UNSTORED, ...place, packed: JSON.stringify(entry) };
+  return { id, meta: NEW_META, ...place, packed: JSON.stringify(entry) };
 }
 
 function placeOf({

@@ -22,6 +22,7 @@ import {
 } from '../../model/follow/source.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import { registryOf } from '../../model/image-reference.ts';
+import { NEW_META } from '../../model/meta.ts';
 import type { StackChanges } from '../../model/stack/api.ts';
 import { parseSourceSpec } from '../../model/validation/source.ts';
 import { pinServices } from '../../registry/pin-images.ts';
@@ -31,8 +32,8 @@ import type { FollowContext } from '../api/context.ts';
 import { isEmptyAuth } from '../api/credentials.ts';
 import { required } from '../api/services.ts';
 import type { DeploymentRequest } from '../stacks/deployment.ts';
-import { deploy, parseTarget, planStack, requireLevel } from '../stacks/methods.ts';
-import { revisionsOf, UNSTORED } from '../stacks/revisions.ts';
+import { deploy, parseTarget, planStack, requireStacksLevel } from '../stacks/methods.ts';
+import { revisionsOf } from '../stacks/revisions.ts';
 import { objectsOf } from '../stacks/snapshot.ts';
 import type { StateView } from '../state/view.ts';
 import { storedAuth } from './core/auto-update.ts';
@@ -65,7 +66,7 @@ export async function followSource(
   signal: AbortSignal,
 ): Promise<ApiResult<'source.follow'>> {
   const { view } = context;
-  requireLevel(view);
+  requireStacksLevel(view);
   const spec = required(parseSourceSpec(given));
   if (!Object.values(registryAuth).every((auth) => typeof auth === 'string'))
     throw new SwarmdError(
@@ -223,7 +224,7 @@ function appliedSource(
 ): FollowedSource {
   return {
     id,
-    meta: UNSTORED,
+    meta: NEW_META,
     spec,
     ...(by === undefined ? {} : { by }),
     registryAuth,

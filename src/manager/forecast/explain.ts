@@ -4,6 +4,7 @@
  * changes nothing.
  */
 import { assertNever } from '../../base/assert.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { spreadValue } from '../../model/placement/constraint.ts';
 import type {
   NodeExplanation,
@@ -80,7 +81,7 @@ function hypotheticalTask(service: Service): Task {
   const { spec } = service;
   return {
     id: '' as TaskId,
-    meta: { version: 0, createdAt: 0, updatedAt: 0 },
+    meta: NEW_META,
     serviceId: service.id,
     serviceAnnotations: { name: spec.name, labels: spec.labels },
     slot: 0,

@@ -76,7 +76,7 @@ export function parseCursor(text: string): Cursor {
   return [Number(match[1]), Number(match[2])];
 }
 
-export function isAfter([index, position]: Cursor, [otherIndex, otherPosition]: Cursor): boolean {
+function isAfter([index, position]: Cursor, [otherIndex, otherPosition]: Cursor): boolean {
   return index > otherIndex || (index === otherIndex && position > otherPosition);
 }
 
@@ -143,38 +143,5 @@ export class EventWaiters {
     this.#waiting.set(woken, after);
     await sleep(this.#clock, waitMs, AbortSignal.any([signal, woken.signal])).catch(() => {});
     this.#waiting.delete(woken);
-  }
-}
-
-/** An {@link EventLog} in memory, without gaps or bounds, for tests. */
-export class MemoryEventLog implements EventLog {
-  readonly #events: HistoryEvent[] = [];
-  readonly #waiters: EventWaiters;
-
-  constructor(clock: Clock) {
-    this.#waiters = new EventWaiters(clock);
-  }
-
-  /** Adds the events of one entry. */
-  append(events: readonly HistoryEvent[]): void {
-    for (const event of events) this.#events.push(event);
-    const last = events.at(-1);
-    if (last !== undefined) this.#waiters.recorded(last.id);
-  }
-
-  head(): string {
-    return cursorAfterEntry(parseCursor(this.#events.at(-1)?.id ?? '0.0')[0]);
-  }
-
-  read(query: EventQuery): Promise<EventPage> {
-    return Promise.try(() => ({
-      ...pageOf(this.#events.filter(eventFilter(query)), query, this.head()),
-      beginsAtMs: this.#events[0]?.atMs ?? null,
-      gaps: [],
-    }));
-  }
-
-  wait(cursor: string, waitMs: number, signal: AbortSignal): Promise<void> {
-    return this.#waiters.wait(cursor, waitMs, signal);
   }
 }

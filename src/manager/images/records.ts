@@ -5,6 +5,7 @@ import type { ImageLocation, ImageRegistration, ImageReport } from '../../model/
 import type { ClusterImage, ImageView } from '../../model/images/objects.ts';
 import { clusterDigest, clusterReference, hexOf, imageName } from '../../model/images/reference.ts';
 import { imageNamed } from '../../model/images/resolve.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { isNodeUp } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
@@ -70,7 +71,7 @@ export function registration(
       const message = `the cluster has ${IMAGES_MAX} images, which is the limit; remove some with "swarmd image rm"`;
       throw new SwarmdError('RESOURCE_EXHAUSTED', message);
     }
-    const meta = { version: 0, createdAt: 0, updatedAt: 0 };
+    const meta = NEW_META;
     const object = {
       id: digest,
       meta,

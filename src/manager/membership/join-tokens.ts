@@ -15,6 +15,7 @@ import {
   spentAt,
 } from '../../model/access/join-token.ts';
 import type { ApiParams, ApiResult } from '../../model/api.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { parseJoinTokenSpec } from '../../model/validation/join-token.ts';
 import { createJoinSecret, formatJoinToken, type JoinToken, rootDigest } from '../../pki/join-token.ts';
 import { commit } from '../api/commit.ts';
@@ -22,7 +23,7 @@ import type { ApiContext, StackContext } from '../api/context.ts';
 import { theCluster } from '../api/nodes.ts';
 import { required } from '../api/services.ts';
 import type { Action } from '../state/actions.ts';
-import { levelRefusal } from '../state/feature-levels.ts';
+import { requireLevel } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
 
 /** The lock of every change to the tokens, so that many joins at once queue instead of conflicting. */
@@ -66,8 +67,7 @@ async function issueJoinToken(
 ): Promise<ApiResult<'join-token.issue'>> {
   const { view, random } = context;
   const { name, lifetimeMs, ...spec } = required(parseJoinTokenSpec(params));
-  const refusal = levelRefusal(view, { name: 'creating a join token', level: ACCESS_LEVEL });
-  if (refusal !== null) throw new SwarmdError('FAILED_PRECONDITION', refusal);
+  requireLevel(view, ACCESS_LEVEL, 'creating a join token');
   return await context.withLocks(JOIN_TOKENS_LOCK, async () => {
     const nowMs = context.nowMs();
     const token = {
@@ -77,7 +77,7 @@ async function issueJoinToken(
     const object: NamedJoinToken = {
       ...spec,
       id: name ?? `${spec.role}-${randomBase36(random, 8)}`,
-      meta: { version: 0, createdAt: 0, updatedAt: 0 },
+      meta: NEW_META,
       hash: hashOfJoinToken(token),
       expiresAt: lifetimeMs === null ? null : nowMs + lifetimeMs,
       uses: 0,

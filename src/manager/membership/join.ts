@@ -4,6 +4,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import { BASE_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { clusterCaller } from '../../model/access/caller.ts';
 import { newId, type NodeId } from '../../model/ids.ts';
+import { NEW_META } from '../../model/meta.ts';
 import type { ClusterNode, NodeDescription } from '../../model/objects.ts';
 import type { JoinResponse, JoinRequest } from '../../model/session/messages.ts';
 import { joinRequestSchema } from '../../model/validation/rpc-schema.ts';
@@ -94,7 +95,7 @@ export async function admitNode(
   const host = address.includes(':') ? `[${address}]` : address;
   const fresh: ClusterNode = {
     id: nodeId,
-    meta: { version: 0, createdAt: 0, updatedAt: 0 },
+    meta: NEW_META,
     spec: { labels, role, availability: request.availability ?? 'active' },
     description: unknownDescription(request.hostname, request.featureLevel),
     status: { state: 'unknown', message: 'joined, not connected yet', address },

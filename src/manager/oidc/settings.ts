@@ -15,6 +15,7 @@ import {
   type OidcView,
 } from '../../model/access/oidc.ts';
 import type { ApiParams, ApiResult } from '../../model/api.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { parseOidcSettings } from '../../model/validation/methods/oidc.ts';
 import { rootDigest } from '../../pki/join-token.ts';
 import { checkedAuthority, deletionOf, isExpired } from '../access/identity-records.ts';
@@ -23,7 +24,7 @@ import type { ApiContext, StackContext } from '../api/context.ts';
 import { theCluster } from '../api/nodes.ts';
 import { required } from '../api/services.ts';
 import type { Action } from '../state/actions.ts';
-import { levelRefusal } from '../state/feature-levels.ts';
+import { requireLevel } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
 
 const PROVIDER_ID = 'oidc';
@@ -73,8 +74,7 @@ export async function setProvider(
   signal: AbortSignal,
 ): Promise<ApiResult<'oidc.set'>> {
   const { view } = context;
-  const refusal = levelRefusal(view, { name: 'sign-in by OpenID Connect', level: ACCESS_LEVEL });
-  if (refusal !== null) throw new SwarmdError('FAILED_PRECONDITION', refusal);
+  requireLevel(view, ACCESS_LEVEL, 'sign-in by OpenID Connect');
   const known = view.get('provider', PROVIDER_ID);
   const isSameClient = known?.issuer === params.issuer && known.clientId === params.clientId;
   const kept = isSameClient ? { clientSecret: known.clientSecret, caPem: known.caPem } : {};
@@ -90,7 +90,7 @@ export async function setProvider(
     const object: OidcProvider = {
       ...settings,
       id: PROVIDER_ID,
-      meta: before?.meta ?? { version: 0, createdAt: 0, updatedAt: 0 },
+      meta: before?.meta ?? NEW_META,
       ticketKey:
         keepsPeople && before !== undefined ? before.ticketKey : randomBase36(context.random, KEY_DIGITS),
     };

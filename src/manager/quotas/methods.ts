@@ -9,11 +9,11 @@ import {
   type QuotaView,
 } from '../../model/access/quota.ts';
 import type { ApiParams } from '../../model/api.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { commit, commitLatest } from '../api/commit.ts';
 import type { ApiContext } from '../api/context.ts';
-import { UNSTORED } from '../stacks/revisions.ts';
 import type { Action } from '../state/actions.ts';
-import { levelRefusal } from '../state/feature-levels.ts';
+import { requireLevel } from '../state/feature-levels.ts';
 import { quotaUsage } from './usage.ts';
 
 async function setQuota(
@@ -22,8 +22,7 @@ async function setQuota(
   signal: AbortSignal,
 ): Promise<QuotaView> {
   const { view } = context;
-  const refusal = levelRefusal(view, { name: 'a quota', level: ACCESS_LEVEL });
-  if (refusal !== null) throw new SwarmdError('FAILED_PRECONDITION', refusal);
+  requireLevel(view, ACCESS_LEVEL, 'a quota');
   const object = parseQuota(params);
   const build = (): Action[] => {
     const current = view.get('quota', object.id);
@@ -50,7 +49,7 @@ function parseQuota({ pattern, ...limits }: ApiParams<'quota.set'>): Quota {
     (resource) => !Number.isSafeInteger(limits[resource]) || Number(limits[resource]) < 0,
   );
   if (bad !== undefined) throw invalid(`parameter ${bad} of quota.set must be a whole number of 0 or more`);
-  return { id: pattern, meta: UNSTORED, limits };
+  return { id: pattern, meta: NEW_META, limits };
 }
 
 function listQuotas({ view, caller: { stacks } }: ApiContext): QuotaView[] {

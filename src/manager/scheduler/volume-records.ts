@@ -6,6 +6,7 @@
  * - A task that is placed away from its data is recorded together with that placement.
  */
 import type { NodeId } from '../../model/ids.ts';
+import { NEW_META } from '../../model/meta.ts';
 import {
   type LocalVolume,
   localVolumes,
@@ -20,7 +21,6 @@ import type { StateView } from '../state/view.ts';
 import { holderOf, isInForce, placedAt, removedId } from './volume-affinity.ts';
 import { currentHolder, reportsVolume, volumeIndex } from './volume-index.ts';
 
-const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
 /** After this long, a node has certainly reported a volume that a task created. */
 const REPORTED_MS = 30_000;
 

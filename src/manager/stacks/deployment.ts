@@ -11,6 +11,7 @@ import type { Random } from '../../base/random.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import { withRejectedDigest } from '../../model/follow/auto-update.ts';
 import { newId, type NetworkId, type ServiceId } from '../../model/ids.ts';
+import { NEW_META } from '../../model/meta.ts';
 import type { Network, Service } from '../../model/objects.ts';
 import type { StackChanges, StackTarget } from '../../model/stack/api.ts';
 import type { StackDefinition } from '../../model/stack/definition.ts';
@@ -38,7 +39,6 @@ import {
   revisionOf,
   revisionsOf,
   servicesOf,
-  UNSTORED,
 } from './revisions.ts';
 import {
   differingServices,
@@ -97,7 +97,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   const plan = planned.value;
   const networks = plan.networks.map(({ id, spec }) => ({
     id: id as NetworkId,
-    meta: UNSTORED,
+    meta: NEW_META,
     spec,
     subnet: '',
     vni: 0,
@@ -218,7 +218,7 @@ function objectActions(
       credentials.push({
         kind: 'create',
         table: 'credential',
-        object: { id: object.id, meta: UNSTORED, auths },
+        object: { id: object.id, meta: NEW_META, auths },
       });
     return [{ kind: 'create', table: 'service', object }, ...credentials];
   });
@@ -230,7 +230,7 @@ function objectActions(
     ),
     ...(['secret', 'config'] as const).flatMap((table) =>
       plan[`${table}s`].map(
-        (one) => ({ kind: 'create', table, object: { ...one, meta: UNSTORED } }) as Action,
+        (one) => ({ kind: 'create', table, object: { ...one, meta: NEW_META } }) as Action,
       ),
     ),
     ...plan.removed.flatMap(({ id }) => removal(view, id)),
@@ -279,7 +279,7 @@ function withRevisions(
     added.push({ number: last + 1, ...causeOf(request), ...credentialsOf(view, plan), snapshot: after });
   const revision = added.at(-1)?.number;
   if (revision === undefined) return [];
-  const { atomic: earlier, ...rest } = stack ?? { id: name, meta: UNSTORED, revision };
+  const { atomic: earlier, ...rest } = stack ?? { id: name, meta: NEW_META, revision };
   const previous = before.services.length > 0 ? last : 0;
   const atomic =
     actions.length === 0 && request.failure === undefined

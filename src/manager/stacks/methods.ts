@@ -9,7 +9,7 @@ import { admitDelegated, admitPlanning, delegationOf } from '../admission/confin
 import type { StackContext } from '../api/context.ts';
 import { required } from '../api/services.ts';
 import type { Action } from '../state/actions.ts';
-import { levelRefusal } from '../state/feature-levels.ts';
+import { requireLevel } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
 import { type DeploymentRequest, prepareDeployment } from './deployment.ts';
 import { planRemoval } from './removal.ts';
@@ -21,10 +21,8 @@ const ATTEMPTS_MAX = 10;
 /** The errors of a commit whose objects were changed or deleted after it was prepared. */
 const RACES: ReadonlySet<ErrorCode> = new Set(['CONFLICT', 'NOT_FOUND']);
 
-export function requireLevel(view: StateView): void {
-  const refusal = levelRefusal(view, { name: 'a stack with revisions', level: STACKS_LEVEL });
-  if (refusal !== null)
-    throw new SwarmdError('FAILED_PRECONDITION', refusal, { details: { featureLevel: STACKS_LEVEL } });
+export function requireStacksLevel(view: StateView): void {
+  requireLevel(view, STACKS_LEVEL, 'a stack with revisions');
 }
 
 function invalid(message: string): SwarmdError {
@@ -32,7 +30,7 @@ function invalid(message: string): SwarmdError {
 }
 
 export function parseTarget<T extends StackTarget>(view: StateView, target: T): T {
-  requireLevel(view);
+  requireStacksLevel(view);
   if ((target.definition === null) === (target.revision === null))
     throw invalid('give either the parameter definition or the parameter revision');
   if (target.definition === null) return target;
@@ -95,7 +93,7 @@ export async function removeStack(
   { stack }: ApiParams<'stack.remove'>,
   signal: AbortSignal,
 ): Promise<StackChanges> {
-  requireLevel(context.view);
+  requireStacksLevel(context.view);
   findStack(context.view, stack);
   const prepare = (): Prepared => {
     const { actions, changes } = planRemoval(context.view, stack);

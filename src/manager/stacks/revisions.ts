@@ -7,6 +7,7 @@
  */
 import { assertDefined } from '../../base/assert.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
+import { NEW_META } from '../../model/meta.ts';
 import type { Config, Secret } from '../../model/objects.ts';
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type { StackDefinition, StackPackage } from '../../model/stack/definition.ts';
@@ -15,8 +16,6 @@ import type { RevisionPart, StoredRevision } from '../../model/stack/objects.ts'
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { isSameService, type StackSnapshot } from './snapshot.ts';
-
-export const UNSTORED = { version: 0, createdAt: 0, updatedAt: 0 };
 
 export function revisionOf(view: StateView, stack: string, number: number): StoredRevision | undefined {
   return view.get('revision', `${stack}/${number}`);
@@ -67,7 +66,7 @@ function idsIn({ services, networks, secrets, configs, package: from }: StoredRe
 }
 
 function retention({ id, spec }: Secret | Config): Action {
-  return { kind: 'create', table: 'part', object: { id, meta: UNSTORED, spec } };
+  return { kind: 'create', table: 'part', object: { id, meta: NEW_META, spec } };
 }
 
 /** The action that keeps the payload of a secret or config that is being removed; none if no revision needs it. */
@@ -122,7 +121,7 @@ export function addRevisions(
     const parts = known.getOrInsert(`${kind}/${spec.name}`, []);
     const same = parts.findLast((part) => isSame(part.spec as T, spec));
     if (same !== undefined) return same.id;
-    const object = { id: newId(), meta: UNSTORED, spec };
+    const object = { id: newId(), meta: NEW_META, spec };
     parts.push(object);
     actions.push({ kind: 'create', table: 'part', object });
     return object.id;
@@ -130,7 +129,7 @@ export function addRevisions(
   const revisions = added.map(
     ({ snapshot: { package: from, ...snapshot }, ...fields }): StoredRevision => ({
       id: `${stack}/${fields.number}`,
-      meta: UNSTORED,
+      meta: NEW_META,
       stack,
       ...fields,
       note: fields.note.slice(0, NOTE_LENGTH_MAX).toWellFormed(),

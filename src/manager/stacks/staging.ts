@@ -5,13 +5,13 @@
  */
 import { SwarmdError } from '../../base/errors.ts';
 import { newId } from '../../model/ids.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { admit } from '../admission/admission.ts';
 import { commit } from '../api/commit.ts';
 import type { ApiContext } from '../api/context.ts';
 import type { Action } from '../state/actions.ts';
 import { encodeBatch } from '../state/codec.ts';
 import { payloadLength } from '../state/payload-length.ts';
-import { UNSTORED } from './revisions.ts';
 
 /** The size at which a chunk is full. A single action may exceed it, up to the size of an entry. */
 const CHUNK_BYTES = 1_000_000;
@@ -68,7 +68,7 @@ export async function commitWhole(
   for (const chunk of chunks) {
     if (signal.aborted)
       throw new SwarmdError('CANCELLED', 'the call was cancelled before the change was made');
-    const object = { id: newId(context.random), meta: UNSTORED, ...chunk };
+    const object = { id: newId(context.random), meta: NEW_META, ...chunk };
     await commit(unkeyed, [{ kind: 'create', table: 'chunk', object }], signal);
     ids.push(object.id);
   }

@@ -2,6 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import { didYouMean } from '../../base/nearest-name.ts';
 import { withoutAutoUpdates } from '../../model/follow/auto-update.ts';
+import { NEW_META } from '../../model/meta.ts';
 import type { ObjectChange, RevisionSummary, StackChanges, StackView } from '../../model/stack/api.ts';
 import type { Stack, StackRevision, StoredRevision } from '../../model/stack/objects.ts';
 import { serviceFields } from '../../stack/fields.ts';
@@ -9,7 +10,7 @@ import { sourceOf } from '../follow/source-view.ts';
 import type { Outcome } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { findRevision } from './deployment.ts';
-import { definitionOf, packageOf, revisionOf, revisionsOf, servicesOf, UNSTORED } from './revisions.ts';
+import { definitionOf, packageOf, revisionOf, revisionsOf, servicesOf } from './revisions.ts';
 import {
   differingServices,
   isSameService,
@@ -56,7 +57,7 @@ export function inspectStack(view: StateView, stack: string): StackView {
 }
 
 function viewOf(view: StateView, name: string, objects: StackObjects): StackView {
-  const stack = view.get('stack', name) ?? { id: name, meta: UNSTORED, revision: 0 };
+  const stack = view.get('stack', name) ?? { id: name, meta: NEW_META, revision: 0 };
   const current = revisionOf(view, name, stack.revision);
   const own = {
     ...objects,

@@ -8,6 +8,7 @@
  * The store checks 1 and 2 when it applies an entry, so the log orders a join against a raise. Neither rejects anything
  * at the base level, where managers of 0.1.0 must reach the same state without these rules.
  */
+import { SwarmdError } from '../../base/errors.ts';
 import { BASE_FEATURE_LEVEL, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { newerDataError } from '../../base/stored-format.ts';
 import type { Cluster, ClusterNode, TableName } from '../../model/objects.ts';
@@ -139,10 +140,13 @@ export function proposalRefusal(view: View, actions: readonly Action[], table: F
   return null;
 }
 
-/** Why the cluster cannot do what needs a level; null if it can. */
-export function levelRefusal(view: View, need: Need): string | null {
+/** Throws FAILED_PRECONDITION, naming the managers to upgrade, unless the cluster has `level`. */
+export function requireLevel(view: View, level: number, name: string): void {
   const current = clusterLevel(view);
-  return need.level > current ? needText(view, need, current) : null;
+  if (level > current)
+    throw new SwarmdError('FAILED_PRECONDITION', needText(view, { name, level }, current), {
+      details: { featureLevel: level },
+    });
 }
 
 type Need = Pick<Feature, 'name' | 'level'>;

@@ -2,6 +2,7 @@
 import { systemClock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { ACCESS_LEVEL, stackPatternProblem } from '../../model/access/caller.ts';
+import { PATTERNS_MAX } from '../../model/access/identity.ts';
 import type { ApiParams, ApiResult } from '../../model/api.ts';
 import {
   alertKinds,
@@ -10,19 +11,18 @@ import {
   WEBHOOKS_MAX,
   type WebhookView,
 } from '../../model/history/webhook.ts';
+import { NEW_META } from '../../model/meta.ts';
 import { checkFileObjectName } from '../../model/validation/names.ts';
 import { commit } from '../api/commit.ts';
 import type { ApiContext } from '../api/context.ts';
-import { UNSTORED } from '../stacks/revisions.ts';
 import type { Outcome } from '../state/actions.ts';
-import { levelRefusal } from '../state/feature-levels.ts';
+import { requireLevel } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
 import { newMessageId, newSecret, testMessage } from './message.ts';
 import { post } from './post.ts';
 import { clusterIdOf, updateWebhook } from './records.ts';
 
 const URL_LENGTH_MAX = 2_048;
-const PATTERNS_MAX = 64;
 
 async function createWebhook(
   context: ApiContext,
@@ -30,12 +30,11 @@ async function createWebhook(
   signal: AbortSignal,
 ): Promise<ApiResult<'webhook.create'>> {
   const { view, random } = context;
-  const refusal = levelRefusal(view, { name: 'a webhook', level: ACCESS_LEVEL });
-  if (refusal !== null) throw new SwarmdError('FAILED_PRECONDITION', refusal);
+  requireLevel(view, ACCESS_LEVEL, 'a webhook');
   const secret = newSecret(random);
   const object: Webhook = {
     ...parseSettings(params),
-    meta: UNSTORED,
+    meta: NEW_META,
     secret,
     queue: [],
     cursor: view.index,

@@ -113,7 +113,9 @@ async function* pages(
   yield page;
   while (!page.done) {
     const after = page.cursor;
-    page = await nextPage(cli, signal, (waitMs) => api.call('event.list', { ...query, after, waitMs }, { signal }));
+    page = await nextPage(cli, signal, (waitMs) =>
+      api.call('event.list', { ...query, after, waitMs }, { signal }),
+    );
     yield page;
   }
 }

@@ -4,7 +4,6 @@ import { ManualClock } from '../../../../src/base/clock.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { deriveEvents } from '../../../../src/manager/events/core/derive.ts';
 import { planners } from '../../../../src/manager/forecast/planner-chain.ts';
-import { MemoryEventLog } from '../../../../src/manager/history/event-log.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../../../src/manager/state/codec.ts';
 import { Store, type StoreContents } from '../../../../src/manager/state/store.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
@@ -14,6 +13,7 @@ import type { ClusterNode, Task, TaskStatus } from '../../../../src/model/object
 import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
 import { aNode, aServiceSpec, aTaskSpec } from '../../../support/fixtures/builders.ts';
 import { StackCluster } from '../../../support/fixtures/stack-cluster.ts';
+import { MemoryEventLog } from './memory-log.ts';
 
 export class EventCluster extends StackCluster {
   readonly clock = new ManualClock(0);
