@@ -58,8 +58,10 @@ function flatten({ tables, outcomes = [] }: StoreContents): Objects {
     ...rest,
     createdAt: meta.createdAt,
   }));
+  // Reading the state is itself recorded, and so is unlocking it. The release has no such table.
+  const audit = (tables.audit ?? []).filter(({ packed }) => !/"(cluster.snapshot|node.unlock)"/.test(packed));
   return Object.fromEntries(
-    Object.entries({ ...tables, cluster, volume, node, outcome: outcomes }).flatMap(([table, objects]) =>
+    Object.entries({ ...tables, audit, cluster, volume, node, outcome: outcomes }).flatMap(([table, objects]) =>
       objects.map((object) => [`${table} ${object.id}`, object]),
     ),
   );

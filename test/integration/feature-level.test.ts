@@ -20,7 +20,7 @@ after(() => cluster.remove());
 
 const CURRENT = SUPPORTED_FEATURE_LEVEL;
 const NEXT = CURRENT + 1;
-const NEW_FEATURE = `{ name: 'the label "next"', level: ${NEXT}, isUsedBy: (action) => action.object?.spec.labels?.next !== undefined }`;
+const NEW_FEATURE = `{ name: 'the label "next"', level: ${NEXT}, isUsedBy: (action) => action.object?.spec?.labels?.next !== undefined }`;
 const released = commandOf(releaseTree());
 const next = commandOf(
   editedCopy(projectRoot, join(cluster.place.directory, 'next'), [
