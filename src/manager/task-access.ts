@@ -75,9 +75,11 @@ export class TaskAccess {
     authorize(caller, 'service.logs');
     this.#denyEarly(caller, params.ref);
     const after: Record<string, string> = { ...params.after };
+    // An older leader passes what it does not know to the workers, which reject it. Its cluster has only admins.
+    const confined = caller.role === 'admin' ? {} : { caller };
     for (let tries = 1; ; tries++) {
       try {
-        for await (const batch of await this.#logs({ ...params, after, caller }, signal)) {
+        for await (const batch of await this.#logs({ ...params, after, ...confined }, signal)) {
           tries = 0;
           yield batch;
           if (batch.kind === 'lines') after[batch.taskId] = batch.position;

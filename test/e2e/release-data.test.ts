@@ -61,8 +61,8 @@ function flatten({ tables, outcomes = [] }: StoreContents): Objects {
   // Reading the state is itself recorded, and so is unlocking it. The release has no such table.
   const audit = (tables.audit ?? []).filter(({ packed }) => !/"(cluster.snapshot|node.unlock)"/.test(packed));
   return Object.fromEntries(
-    Object.entries({ ...tables, audit, cluster, volume, node, outcome: outcomes }).flatMap(([table, objects]) =>
-      objects.map((object) => [`${table} ${object.id}`, object]),
+    Object.entries({ ...tables, audit, cluster, volume, node, outcome: outcomes }).flatMap(
+      ([table, objects]) => objects.map((object) => [`${table} ${object.id}`, object]),
     ),
   );
 }

@@ -78,6 +78,15 @@ before(async () => {
   });
 });
 
+test('a newer follower reads logs through a leader of the release', async () => {
+  const command = ['sh', '-c', 'echo hello; exec sleep 600'];
+  await m1.run('service', 'create', '-d', '--name', 'talk', '--runtime', 'process', ...command);
+  await m1.waitForRunning('talk', 1);
+  assert.equal((await m1.call('info', {})).raft?.role, 'leader');
+  await waitFor('the line', async () => (await m2.run('service', 'logs', 'talk')).includes('hello'));
+  await m1.run('service', 'rm', 'talk');
+});
+
 test("the level stays at the oldest manager's, what needs the next one is refused, and the replicas agree", async () => {
   for (const [level, command] of [
     [1, released],
