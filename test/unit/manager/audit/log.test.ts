@@ -163,6 +163,14 @@ it("in a full log, a flood takes no more than its share from an admin's records"
   assert.ok(log.batches.length - entries < 2_100, 'deletions are batched');
 });
 
+it("the autoscaler's records do not push out those of people", async () => {
+  const { add, countOf } = aLog();
+  await add(anEntry('root'), 300);
+  await add(anEntry('alice'), 300);
+  await add(anEntry('', { caller: { name: 'autoscaler', via: 'cluster', from: '' } }), 5_000);
+  assert.deepEqual([countOf('root'), countOf('alice')], [300, 300]);
+});
+
 it('hides expired records, and deletes them with the next write but not before', async () => {
   const { log, clock, add, list, countOf } = aLog();
   await add(anEntry('old'), 3);
