@@ -142,6 +142,7 @@ class Daemon implements RunningNode {
   async #startWith(mode: StartMode): Promise<void> {
     const isAlone = mode.kind === 'resume' && !(await this.#isMember());
     if (!isAlone) await this.#startMember({ options: this.#options, mode });
+    if (mode.kind === 'force-new-cluster') await this.#audit.forcedNewCluster();
     try {
       this.#http = await HttpServer.listen(this.#httpOptions());
       await this.#serveOnTcp();

@@ -8,7 +8,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
 import type { AccessObserver, Denial, EngineRequest, FailedAuthentication } from '../../http/access/gate.ts';
-import type { Caller } from '../../model/access/caller.ts';
+import { type Caller, LOCAL_ADMIN } from '../../model/access/caller.ts';
 import { isOperation, permissions } from '../../model/access/permissions.ts';
 import {
   AUDIT_TEXT_MAX,
@@ -85,6 +85,8 @@ export class Auditor implements AccessObserver {
       throw error;
     });
     if (method === 'node.leave') this.#forget();
+    else if (method === 'node.init' && (params as { readonly force?: unknown }).force === true)
+      await this.forcedNewCluster(caller);
     else if (ENTERING.has(method))
       await this.#outbox.offer(entry('change', 'succeeded'), this.#localWaitMs());
     else if (permissions[method][1] === 'reveal') {
@@ -94,6 +96,13 @@ export class Auditor implements AccessObserver {
         : this.#record(caller, read));
     }
     return result;
+  }
+
+  /** Call after `init --force-new-cluster`. Whoever starts a daemon with it is the node's administrator. */
+  async forcedNewCluster(caller = LOCAL_ADMIN): Promise<void> {
+    const call = { kind: 'change', operation: 'node.init', outcome: 'succeeded' } as const;
+    const detail = 'forced a new cluster; changes, revocations and records that this manager lacked are lost';
+    await this.#outbox.offer(this.#entry(caller, call, { objects: [], detail }), this.#localWaitMs());
   }
 
   /** Call before a channel to a task is opened. */

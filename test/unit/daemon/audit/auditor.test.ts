@@ -70,6 +70,23 @@ it('records reveals before their result, and neither reads nor its own calls', a
   assert.equal(entries().length, methods.length);
 });
 
+it('records a forced new cluster once it has a leader, from a call or from the start of a daemon', async () => {
+  const { auditor, state, pass, entries } = anAuditor();
+  for (const force of [false, true]) await auditor.call(REMOTE, 'node.init', { force }, async () => null);
+  state.isUp = false;
+  await Promise.all([auditor.forcedNewCluster(), pass(LOCAL_WAIT_MS)]);
+  state.isUp = true;
+  await pass(DELIVERY_MS);
+  assert.deepEqual(
+    entries().map(({ caller, operation, detail = '' }) => [caller.name, operation, detail.split(';')[0]]),
+    [
+      ['ann', 'node.init', ''],
+      ['ann', 'node.init', 'forced a new cluster'],
+      ['local', 'node.init', 'forced a new cluster'],
+    ],
+  );
+});
+
 it('without a leader, refuses a remote client and serves the socket, whose record comes later', async () => {
   const { auditor, call, state, pass, entries, lines } = anAuditor();
   state.isUp = false;
