@@ -40,7 +40,7 @@ interface Write {
   readonly after: Fields | undefined;
 }
 
-export type Difference = Pick<AuditEntry, 'objects' | 'stack' | 'truncated'>;
+export type Difference = Pick<AuditEntry, 'objects' | 'stack' | 'truncated' | 'detail'> & { readonly outcome?: 'failed' };
 
 /** What the actions will change in `view`. A `switch` stands for the actions of its chunks. */
 export function differenceOf(view: StateView, actions: readonly Action[]): Difference {
@@ -63,8 +63,10 @@ export function differenceOf(view: StateView, actions: readonly Action[]): Diffe
     objects.push(fields.length === 0 ? head : { ...head, fields });
   }
   const [stack, ...others] = new Set(writes.flatMap((write) => stacksOf(view, writes, write)));
+  const failure = writes.map(({ rule, after }) => after && rule.failure?.(after)).find(Boolean);
   return {
     objects,
+    ...(failure === undefined ? {} : { outcome: 'failed', detail: clip(failure, AUDIT_TEXT_MAX) }),
     ...(stack === undefined || others.length > 0 ? {} : { stack: clip(stack, AUDIT_NAME_MAX) }),
     ...(room.objects < 0 || room.fields < 0 ? { truncated: true } : {}),
   };

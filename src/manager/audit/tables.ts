@@ -16,6 +16,8 @@ export interface TableRule<T> {
   readonly shown: readonly ((keyof T & string) | `spec.${string}`)[];
   /** The record of a creation omits the settings that equal these. */
   readonly defaults?: object;
+  /** Why the call that writes this object failed, if it stores that; otherwise ''. */
+  failure?(object: T): string;
   /** The least role that may read its records. */
   readonly reader: 'deployer' | 'operator' | 'admin';
 }
@@ -67,5 +69,5 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   quota: { shown: ['limits'], reader: 'admin' },
   joinToken: { shown: ['role', 'usesMax', 'labels', 'expiresAt', 'uses'], reader: 'admin' },
   audit: null,
-  webhook: { compared: ['url', 'secret', 'alerts', 'stacks'], shown: ['alerts', 'stacks'], reader: 'admin' },
+  webhook: { compared: ['url', 'secret', 'alerts', 'stacks'], shown: ['alerts', 'stacks'], failure: ({ lastAttempt }) => lastAttempt?.error ?? '', reader: 'admin' },
 };

@@ -51,14 +51,14 @@ export interface AuditEntry {
   readonly node?: string;
   /** An API method, a route of Docker's API, or what swarmd did by itself. */
   readonly operation: string;
-  /** `allowed`: the call was let through, and is not known to have succeeded. */
-  readonly outcome: 'succeeded' | 'allowed' | 'denied' | 'unauthenticated';
+  /** `allowed`: the call was let through, and is not known to have succeeded. `failed`: a test of a webhook. */
+  readonly outcome: 'succeeded' | 'failed' | 'allowed' | 'denied' | 'unauthenticated';
   /** Set if all its objects are in this stack. */
   readonly stack?: string;
   readonly objects: readonly AuditObject[];
   /** Objects or fields were omitted to bound the record's size. */
   readonly truncated?: true;
-  /** A command, a path, or the reason for a denial. */
+  /** A command, a path, or the reason for a denial or a failure. */
   readonly detail?: string;
   /** Set on a record that stands for several calls, with the time of the first. */
   readonly count?: number;

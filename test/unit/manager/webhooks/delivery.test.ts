@@ -302,6 +302,14 @@ describe('webhook methods', () => {
       (await cluster.call('webhook.list', {})).map(({ lastAttempt }) => lastAttempt?.error),
       ['connection closed without a response', ''],
     );
+    const { records } = await cluster.call('audit.list', {});
+    assert.deepEqual(
+      records.slice(-2).map(({ operation, outcome, detail }) => [operation, outcome, detail]),
+      [
+        ['webhook.test', 'succeeded', undefined],
+        ['webhook.test', 'failed', 'connection closed without a response'],
+      ],
+    );
   });
 
   it('gives a retried creation its secret, but not that of a later webhook of the name', async (t) => {
