@@ -1,10 +1,9 @@
 /** The handlers of `join-token create`, `ls` and `rm`. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { parseDurationMs } from '../../../model/quantities.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
-import { FlagReader, keyValues, unwrap } from '../../flags/values.ts';
+import { FlagReader, keyValues } from '../../flags/values.ts';
 import { printFailure } from '../../output/errors.ts';
 import {
   type Column,
@@ -15,19 +14,17 @@ import {
   printLine,
   printList,
 } from '../../output/format.ts';
+import { lifetimeOf } from './token-terms.ts';
 
 export function createJoinToken(cli: CliEnv, command: SwarmdCommand, role: string): Promise<number> {
   if (role !== 'worker' && role !== 'manager')
     throw new UsageError(`invalid role "${role}": must be worker or manager`, fullName(command), 1);
   const flags = new FlagReader(command.opts());
   const expires = flags.text('expires');
-  const lifetimeMs =
-    expires === undefined ? null : Math.ceil(unwrap('expires', parseDurationMs(expires, 'with days')));
-  if (lifetimeMs !== null && lifetimeMs <= 0) throw new UsageError('--expires must be positive');
   const params = {
     role,
     name: flags.text('name') ?? null,
-    lifetimeMs,
+    lifetimeMs: expires === undefined ? null : lifetimeOf(command, expires, cli.clock.nowMs()),
     usesMax: flags.integer('uses', 1, 999_999) ?? null,
     labels: keyValues('label', flags.list('label')),
   } as const;

@@ -8,7 +8,7 @@ export function registerNamedJoinTokens(joinToken: SwarmdCommand, run: Run): voi
     .sub('create', 'create a join token that can expire, count its uses and label its nodes')
     .argument('<worker|manager>', 'role of the new nodes')
     .value('--name <name>', 'name in `join-token ls` and the audit log (default: generated)')
-    .value('--expires <duration>', 'time until it expires, such as 30m or 7d (default: never)')
+    .value('--expires <when>', 'when it expires, such as 30m, 7d or 2027-01-31 (default: never)')
     .value('--uses <count>', 'number of nodes that may join with it (default: any)')
     .list('--label <key=value>', 'label of the nodes that join with it')
     .flag('-q, --quiet', 'print only the token');

@@ -19,7 +19,8 @@ export function termsOf(command: SwarmdCommand, nowMs: number): Partial<Identity
   };
 }
 
-function lifetimeOf(command: SwarmdCommand, text: string, nowMs: number): number {
+/** The value of `--expires`, a duration or a time, in milliseconds from now. */
+export function lifetimeOf(command: SwarmdCommand, text: string, nowMs: number): number {
   const ttlMs = /^\d{4}-/.test(text)
     ? parseTime(command, '--expires', text, nowMs) - nowMs
     : unwrap('expires', parseDurationMs(text, 'with days'));

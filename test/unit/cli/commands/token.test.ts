@@ -103,3 +103,18 @@ test("a context's token is private, stays with its host, and yields to SWARMD_TO
   writeFileSync(file, `{"token": ${token}}`);
   assert.doesNotMatch((await cli.run('context', 'ls')).stderr, /SWMAPI/);
 });
+
+test('a join token expires after a duration or at a time, as a token does', async () => {
+  const cli = await newCli();
+  const nowMs = cli.cluster.clock.nowMs();
+  const lifetimes: unknown[] = [];
+  cli.cluster.call = async (method, params) => {
+    if (method === 'join-token.issue') lifetimes.push(params.lifetimeMs);
+    return { token: 'token' };
+  };
+  const issue = (when: string) => cli.run('join-token', 'create', 'worker', '-q', '--expires', when);
+  await issue('1d');
+  await issue(new Date(nowMs + 3_600_000).toISOString());
+  assert.match((await issue('0s')).stderr, /at least a second from now/);
+  assert.deepEqual(lifetimes, [86_400_000, 3_600_000]);
+});
