@@ -1,8 +1,10 @@
 /** `stack export`. */
+import { SwarmdError } from '../../../base/errors.ts';
 import { type ExportedStack, runningStack } from '../../../compose/export/running-stack.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
+import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { printError, printRaw } from '../../output/format.ts';
@@ -18,6 +20,12 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
     const revision = new FlagReader(self.opts()).count('revision');
     return withApi(self, cli, async (api) => {
       const signal = cli.interrupt;
+      // Whoever may not read revisions gets masks and empty configs, which would look like the stack's values.
+      if (!(await mayCall(api, 'stack.revision', signal)))
+        throw new SwarmdError(
+          'PERMISSION_DENIED',
+          `a viewer cannot export stack ${stack}, because the values of its variables and configs are hidden; it needs the role deployer`,
+        );
       const { exportStack } = await import('../../../compose/export/export-stack.ts');
       const { text, warnings } = exportStack(
         revision === undefined

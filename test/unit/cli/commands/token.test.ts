@@ -7,8 +7,10 @@ import { after, test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { retryChanges } from '../../../../src/cli/connection/idempotent-retry.ts';
 import type { CliEnv } from '../../../../src/cli/context.ts';
+import type { Role } from '../../../../src/model/access/caller.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { identityCluster } from '../../../support/fixtures/identities.ts';
+import { ManagedCli } from '../../../support/fixtures/managed-cli.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'swarmd-tokens-'));
 after(() => rmSync(root, { recursive: true }));
@@ -117,4 +119,16 @@ test('a join token expires after a duration or at a time, as a token does', asyn
   await issue(new Date(nowMs + 3_600_000).toISOString());
   assert.match((await issue('0s')).stderr, /at least a second from now/);
   assert.deepEqual(lifetimes, [86_400_000, 3_600_000]);
+});
+
+test('stack export tells a viewer that values are hidden, and prints no file', async (t) => {
+  const cli = await ManagedCli.start(t);
+  const labels = ['--label', 'com.docker.stack.namespace=shop'];
+  await cli.run('service', 'create', '-d', '--name', 'shop_web', ...labels, '--env', 'A=one', 'web:1');
+  const exportAs = (role: Role) =>
+    cli.runAs({ name: 'ann', role, stacks: ['shop'], via: 'token', from: '' }, 'stack', 'export', 'shop');
+  const { exitCode, stdout, stderr } = await exportAs('viewer');
+  assert.deepEqual([exitCode === 0, stdout], [false, '']);
+  assert.match(stderr, /a viewer cannot export stack shop, because the values/);
+  assert.match((await exportAs('deployer')).stdout, /A[=:] ?one/);
 });
