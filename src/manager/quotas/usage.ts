@@ -59,8 +59,8 @@ export class QuotaUsage implements Follower {
 
   /** The charge of a service that need not be stored. */
   chargeOf(service: Service | null): Charge {
-    const stack = service?.spec.labels[STACK_LABEL];
-    if (service === null || stack === undefined || service.pendingDelete) return NO_CHARGE;
+    const stack = service?.spec.labels[STACK_LABEL] ?? '';
+    if (service === null || stack === '' || service.pendingDelete) return NO_CHARGE;
     const quotas = [...this.#view.all('quota')].filter(({ id }) => matchesPattern(id, stack));
     return quotas.length === 0 ? NO_CHARGE : { service, quotas, demand: demandOf(this.#view, service) };
   }

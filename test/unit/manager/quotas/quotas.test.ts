@@ -65,6 +65,26 @@ describe('what counts against a quota', () => {
     );
   });
 
+  it('not a service with an empty stack label, which is outside stacks', async () => {
+    const { set, create } = await setUp({ tasks: 1 });
+    await set({ tasks: 0 }, '*');
+    await create('outside', inStack(''));
+    await assert.rejects(create('inside', inStack('blog')), /quota \* exceeded/);
+  });
+
+  it('nothing of a service that left the stacks, however large it was', async () => {
+    const { set, create, update, used } = await setUp({ tasks: 1_000 });
+    await create('small', sized(0.001));
+    await create('huge', { ...sized(9_000_000), ...replicated(999) });
+    await set({ nanoCpus: 1e9 });
+    await assert.rejects(update('huge', replicated(1_000)), /exceeded for CPUs/);
+    await assert.rejects(update('huge', replicated(-1)), { code: 'INVALID_ARGUMENT' });
+    await assert.rejects(update('small', sized(-1)), { code: 'INVALID_ARGUMENT' });
+    await assert.rejects(update('small', sized(0)), /requires a CPU limit/);
+    await update('huge', inStack('blog'));
+    assert.deepEqual(await used(), { tasks: 1, nanoCpus: 1e6, memoryBytes: 0 });
+  });
+
   it('jobs by their concurrency', async () => {
     const { create, used } = await setUp({ tasks: 9 });
     const job = (maxConcurrent: number, totalCompletions: number) => ({
