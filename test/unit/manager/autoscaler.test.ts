@@ -6,6 +6,7 @@ import { describe, it } from 'node:test';
 import { type Clock, ManualClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
+import { unpack } from '../../../src/manager/audit/records.ts';
 import { Autoscaler } from '../../../src/manager/autoscaler.ts';
 import { SAMPLE_INTERVAL_MS } from '../../../src/manager/orchestrator/autoscale.ts';
 import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';
@@ -13,7 +14,7 @@ import type { ServiceId } from '../../../src/model/ids.ts';
 import { type Service, STACK_LABEL } from '../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { startUpdate } from '../../../src/manager/update/start.ts';
-import { aService, aServiceSpec, aTask } from '../../support/fixtures/builders.ts';
+import { aCluster, aService, aServiceSpec, aTask } from '../../support/fixtures/builders.ts';
 import { aConnection, MemoryLog, peerOf } from '../../support/fixtures/manager.ts';
 
 const autoscale = { ...defaultAutoscaleConfig, max: 10, cpu: { amount: 5e8 } };
@@ -106,6 +107,17 @@ describe('autoscaler', () => {
     assert.deepEqual(autoscaleStatus, { at: 1_000_000 + SAMPLE_INTERVAL_MS, from: 2, to: 4, reason });
     assert.equal(log.batches.length, 2);
     assert.equal(scaler.views().get('web' as ServiceId)?.needed, 4);
+    await scaler.stop();
+  });
+
+  it('records each change of the replica count in the audit log, and no look', async () => {
+    const { log, look, scaler } = setUp();
+    log.apply([{ kind: 'create', table: 'cluster', object: { ...aCluster(), featureLevel: 4 } }]);
+    await look(2);
+    assert.deepEqual(
+      Array.from(log.store.all('audit'), unpack).map(({ caller, operation, objects }) => [caller.name, operation, objects[0]?.fields]),
+      [['autoscaler', 'service.update', [{ path: ['mode', 'replicas'], old: 2, new: 4 }]]],
+    );
     await scaler.stop();
   });
 

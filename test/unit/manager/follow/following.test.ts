@@ -5,6 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { ok, refuse } from '../../../../src/base/result.ts';
 import { type LeaderMethod, runMethod } from '../../../../src/manager/api/methods.ts';
+import { unpack } from '../../../../src/manager/audit/records.ts';
 import { decideAutoUpdate, lookupNodes } from '../../../../src/manager/follow/core/auto-update.ts';
 import { Following } from '../../../../src/manager/follow/following.ts';
 import type { ImageQuery } from '../../../../src/manager/follow/image-lookup.ts';
@@ -48,10 +49,10 @@ function withEngine(node: ClusterNode, featureLevel = 3): ClusterNode {
   return { ...node, description: { ...node.description, engineVersion: '28', featureLevel } };
 }
 
-function aLeader(t: TestContext, first: StackDefinition) {
+function aLeader(t: TestContext, first: StackDefinition, featureLevel = 3) {
   const log = new MemoryLog();
   log.apply([
-    { kind: 'create', table: 'cluster', object: { ...aCluster(), featureLevel: 3 } },
+    { kind: 'create', table: 'cluster', object: { ...aCluster(), featureLevel } },
     { kind: 'create', table: 'node', object: withEngine(aNode('n1')) },
   ]);
   const remote = {
@@ -184,6 +185,38 @@ describe('a followed repository', () => {
     await api('stack.apply', { stack: 'shop', revision: 1 });
     assert.equal(state(), 'synced');
   });
+});
+
+test('the audit log has each commit and image update, no poll, and no credential', async (t) => {
+  const auto = { autoUpdate: { intervalMs: 1000 } };
+  const { log, remote, registry, api, pass } = aLeader(t, stackOf(web('a', auto)), 4);
+  const auth = btoa(JSON.stringify({ username: 'u', password: 'PLANTED' }));
+  const follow = (url: string) =>
+    api('source.follow', { stack: 'shop', spec: { url, intervalMs: 1000 }, registryAuth: { 'docker.io': auth } });
+  for (const url of ['https://u:PLANTED@git.invalid/shop', 'https://PLANTED@git.invalid/shop'])
+    await assert.rejects(follow(url), ({ message }: Error) => /password/.test(message) && !/PLANTED/.test(message));
+  await follow('/shop');
+  await pass(3);
+  Object.assign(remote, { head: 2, definition: stackOf(web('a', auto), web('b', {}, ['A=PLANTED'])) });
+  await pass(3);
+  registry.digest = digest(2);
+  await pass(3);
+  await api('source.sync', { stack: 'shop', force: true });
+  await api('source.remove', { stack: 'shop' });
+  const records = Array.from(log.store.all('audit'), unpack);
+  assert.deepEqual(
+    records.map(({ caller, operation, stack }) => `${caller.name} ${operation} ${stack}`),
+    [
+      'local source.follow shop',
+      'git source.sync shop',
+      'auto-update service.update shop',
+      'local source.sync shop',
+      'local source.remove shop',
+    ],
+  );
+  const fields = records[2]?.objects.find(({ name }) => name === 'shop_a')?.fields;
+  assert.deepEqual(fields, [{ path: ['task', 'container', 'image'], old: `web:1@${digest(1)}`, new: `web:1@${digest(2)}` }]);
+  assert.doesNotMatch(JSON.stringify(records), new RegExp(`PLANTED|${auth}`));
 });
 
 describe('automatic updates', () => {
