@@ -45,13 +45,16 @@ export type Difference = Pick<AuditEntry, 'objects' | 'stack' | 'truncated' | 'd
 /** What the actions will change in `view`. A `switch` stands for the actions of its chunks. */
 export function differenceOf(view: StateView, actions: readonly Action[]): Difference {
   const writes = writesOf(view, actions);
+  const serviceNames = new Map(
+    writes.filter(({ table }) => table === 'service').map((write) => [write.id, nameOf(view, write)]),
+  );
   const objects: AuditObject[] = [];
   const room = { objects: DIFFERENCE_LENGTH_MAX, fields: DIFFERENCE_LENGTH_MAX };
   for (const write of writes) {
     const head = {
       kind: write.table,
       id: clip(write.id, AUDIT_NAME_MAX),
-      name: clip(nameOf(view, write), AUDIT_NAME_MAX),
+      name: clip((write.table === 'credential' && serviceNames.get(write.id)) || nameOf(view, write), AUDIT_NAME_MAX),
       action: actionOf(write),
     };
     room.objects -= JSON.stringify(head).length;

@@ -190,6 +190,10 @@ describe('a followed repository', () => {
 test('the audit log has each commit and image update, no poll, and no credential', async (t) => {
   const auto = { autoUpdate: { intervalMs: 1000 } };
   const { log, remote, registry, api, pass } = aLeader(t, stackOf(web('a', auto)), 4);
+  // Only a manager, or a node that runs the service, is trusted with its credentials.
+  const manager = { raftId: 1, address: '127.0.0.1:2377' };
+  const node = withEngine(aNode('m1'));
+  log.apply([{ kind: 'create', table: 'node', object: { ...node, spec: { ...node.spec, role: 'manager' }, manager } }]);
   const auth = btoa(JSON.stringify({ username: 'u', password: 'PLANTED' }));
   const follow = (url: string) =>
     api('source.follow', { stack: 'shop', spec: { url, intervalMs: 1000 }, registryAuth: { 'docker.io': auth } });
@@ -207,6 +211,8 @@ test('the audit log has each commit and image update, no poll, and no credential
   assert.deepEqual(
     records.map(({ caller, operation, stack }) => `${caller.name} ${operation} ${stack}`),
     [
+      // The deployment, then the source.
+      'local source.follow shop',
       'local source.follow shop',
       'git source.sync shop',
       'auto-update service.update shop',
@@ -214,7 +220,8 @@ test('the audit log has each commit and image update, no poll, and no credential
       'local source.remove shop',
     ],
   );
-  const fields = records[2]?.objects.find(({ name }) => name === 'shop_a')?.fields;
+  assert.equal(records[0]?.objects.find(({ kind }) => kind === 'credential')?.name, 'shop_a');
+  const fields = records[3]?.objects.find(({ name }) => name === 'shop_a')?.fields;
   assert.deepEqual(fields, [{ path: ['task', 'container', 'image'], old: `web:1@${digest(1)}`, new: `web:1@${digest(2)}` }]);
   assert.doesNotMatch(JSON.stringify(records), new RegExp(`PLANTED|${auth}`));
 });
