@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { SwarmdError } from '../../base/errors.ts';
-import type { Caller } from '../../model/access/caller.ts';
+import { type Caller, holderName } from '../../model/access/caller.ts';
 import { CLIENT_UNIT, type Credential, LEGACY_CLIENT_UNIT } from '../../model/access/identity.ts';
 import { parseToken, unauthenticated } from '../../model/access/token.ts';
 
@@ -63,7 +63,7 @@ function certificateProof(socket: TLSSocket, from: string, hasOwnCa: boolean): P
         );
   }
   const { CN, OU } = certificate.toLegacyObject().subject as { CN?: unknown; OU?: unknown };
-  const name = typeof CN === 'string' ? CN : 'client';
+  const name = typeof CN === 'string' ? holderName(CN) : 'client';
   // Also with the operator's CA, which may be the cluster's root: a certificate with a role is never admin by default.
   if (OU === CLIENT_UNIT) return { kind: 'certificate', hash: hash('sha256', certificate.raw) };
   if (hasOwnCa) return { name, via: 'certificate', from, role: 'admin', stacks: null };

@@ -1,7 +1,7 @@
 /** The API methods that issue, list and revoke tokens and client certificates. */
 import { hash as digestOf, X509Certificate } from 'node:crypto';
 import { SwarmdError } from '../../base/errors.ts';
-import { ACCESS_LEVEL } from '../../model/access/caller.ts';
+import { ACCESS_LEVEL, holderName, isOwnName } from '../../model/access/caller.ts';
 import {
   CLIENT_UNIT,
   type Identity,
@@ -30,8 +30,6 @@ import {
 
 /** 100 years. */
 const TTL_MAX_MS = 36_500 * 86_400_000;
-/** The names of callers that have no credential. */
-const RESERVED_NAMES = ['local', 'swarmd'];
 
 export const identityMethods = {
   'identity.create': createToken,
@@ -95,7 +93,7 @@ async function issueCertificate(
   if (!isRecorded) return { ...issued, rootCertificatePem };
   const { raw, validToDate } = new X509Certificate(issued.certificatePem);
   const object = recordOf(digestOf('sha256', raw), {
-    name,
+    name: holderName(name),
     kind: 'certificate',
     ...authority,
     expiresAt: validToDate.getTime(),
@@ -211,7 +209,7 @@ function requireAnotherAdmin({ caller }: ApiContext, remaining: readonly Identit
 }
 
 function checkName(name: string): void {
-  if (RESERVED_NAMES.includes(name)) throw invalid(`the name ${name} is reserved; choose another`);
+  if (isOwnName(name)) throw invalid(`the name ${name} is reserved; choose another`);
   if (/^[a-zA-Z0-9][\w.@+-]{0,63}$/.test(name)) return;
   throw invalid(
     `invalid name ${JSON.stringify(name.slice(0, 80))}: use up to 64 letters, digits and "_.@+-", beginning with a letter or digit`,

@@ -4,7 +4,7 @@
  * the same idempotency key adds none.
  */
 import { type Random, randomBase36 } from '../../base/random.ts';
-import { ACCESS_LEVEL, type Caller, clusterCaller } from '../../model/access/caller.ts';
+import { ACCESS_LEVEL, type Caller, clusterCaller, type OwnName } from '../../model/access/caller.ts';
 import { AUDIT_NAME_MAX, type AuditEntry, auditCaller, clip } from '../../model/audit/record.ts';
 import type { Action, Proposer } from '../state/actions.ts';
 import { clusterLevel } from '../state/feature-levels.ts';
@@ -59,7 +59,7 @@ export function withAudit<T extends AuditedContext>(
 }
 
 /** {@link withAudit} for what a part of swarmd changes by itself. */
-export function withOwnAudit<T extends AuditedContext>(context: T, part: string, operation: string): T {
+export function withOwnAudit<T extends AuditedContext>(context: T, part: OwnName, operation: string): T {
   return withAudit(context, operation, clusterCaller(part));
 }
 

@@ -31,8 +31,23 @@ export interface Caller extends Authority {
   readonly through?: string;
 }
 
+/** The names of swarmd's own callers. A space and the name of a node or join token may follow. */
+const OWN_NAMES = ['local', 'anonymous', 'swarmd', 'autoscaler', 'git', 'auto-update', 'atomic-rollback', 'updater', 'join', 'node', 'an older manager'] as const;
+export type OwnName = (typeof OWN_NAMES)[number] | `${'join token' | 'node'} ${string}`;
+
+/** Whether a client with this name would pass for swarmd itself in the audit log and in events. */
+export function isOwnName(name: string): boolean {
+  const lower = name.trim().toLowerCase();
+  return OWN_NAMES.some((own) => own === lower) || /^(?:join token|node) /.test(lower);
+}
+
+/** The name of a certificate's holder. Another CA, or `api-cert` without a role, may have issued any name. */
+export function holderName(name: string): string {
+  return isOwnName(name) ? `certificate ${name}` : name;
+}
+
 /** The caller of what a part of swarmd does by itself, such as `autoscaler`. */
-export function clusterCaller(part: string): Caller {
+export function clusterCaller(part: OwnName): Caller {
   return { name: part, via: 'cluster', from: '', role: 'admin', stacks: null };
 }
 

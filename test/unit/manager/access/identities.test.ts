@@ -54,6 +54,18 @@ it('says why a token is refused', async () => {
   await assert.rejects(verify(token), refusal('expired'));
 });
 
+it("no token or certificate has a name of swarmd's own", async () => {
+  const names = 'local anonymous swarmd autoscaler git Git auto-update atomic-rollback updater join node';
+  for (const name of [...names.split(' '), 'join token rack7']) {
+    await assert.rejects(c.token(name), /is reserved/);
+    await assert.rejects(c.call('cluster.certificate', { name, hosts: null, role: 'viewer' }), /is reserved/);
+  }
+  await c.token('git-ci');
+  // Version 0.1.0 issued these under any name.
+  const { identity } = await c.call('cluster.certificate', { name: 'git', hosts: null });
+  assert.equal(identity?.name, 'certificate git');
+});
+
 it('refuses bad names, roles, scopes and lifetimes', async () => {
   await c.token('taken');
   await assert.rejects(c.token('taken'), { code: 'ALREADY_EXISTS' });
