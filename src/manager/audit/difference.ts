@@ -40,7 +40,9 @@ interface Write {
   readonly after: Fields | undefined;
 }
 
-export type Difference = Pick<AuditEntry, 'objects' | 'stack' | 'truncated' | 'detail'> & { readonly outcome?: 'failed' };
+export type Difference = Pick<AuditEntry, 'objects' | 'stack' | 'truncated' | 'detail'> & {
+  readonly outcome?: 'failed';
+};
 
 /** What the actions will change in `view`. A `switch` stands for the actions of its chunks. */
 export function differenceOf(view: StateView, actions: readonly Action[]): Difference {
@@ -54,7 +56,10 @@ export function differenceOf(view: StateView, actions: readonly Action[]): Diffe
     const head = {
       kind: write.table,
       id: clip(write.id, AUDIT_NAME_MAX),
-      name: clip((write.table === 'credential' && serviceNames.get(write.id)) || nameOf(view, write), AUDIT_NAME_MAX),
+      name: clip(
+        (write.table === 'credential' && serviceNames.get(write.id)) || nameOf(view, write),
+        AUDIT_NAME_MAX,
+      ),
       action: actionOf(write),
     };
     room.objects -= JSON.stringify(head).length;

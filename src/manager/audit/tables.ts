@@ -69,5 +69,10 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   quota: { shown: ['limits'], reader: 'admin' },
   joinToken: { shown: ['role', 'usesMax', 'labels', 'expiresAt', 'uses'], reader: 'admin' },
   audit: null,
-  webhook: { compared: ['url', 'secret', 'alerts', 'stacks'], shown: ['alerts', 'stacks'], failure: ({ lastAttempt }) => lastAttempt?.error ?? '', reader: 'admin' },
+  webhook: {
+    compared: ['url', 'secret', 'alerts', 'stacks'],
+    shown: ['alerts', 'stacks'],
+    failure: ({ lastAttempt }) => lastAttempt?.error ?? '',
+    reader: 'admin',
+  },
 };

@@ -32,7 +32,19 @@ export interface Caller extends Authority {
 }
 
 /** The names of swarmd's own callers. A space and the name of a node or join token may follow. */
-const OWN_NAMES = ['local', 'anonymous', 'swarmd', 'autoscaler', 'git', 'auto-update', 'atomic-rollback', 'updater', 'join', 'node', 'an older manager'] as const;
+const OWN_NAMES = [
+  'local',
+  'anonymous',
+  'swarmd',
+  'autoscaler',
+  'git',
+  'auto-update',
+  'atomic-rollback',
+  'updater',
+  'join',
+  'node',
+  'an older manager',
+] as const;
 export type OwnName = (typeof OWN_NAMES)[number] | `${'join token' | 'node'} ${string}`;
 
 /** Whether a client with this name would pass for swarmd itself in the audit log and in events. */

@@ -115,7 +115,11 @@ describe('autoscaler', () => {
     log.apply([{ kind: 'create', table: 'cluster', object: { ...aCluster(), featureLevel: 4 } }]);
     await look(2);
     assert.deepEqual(
-      Array.from(log.store.all('audit'), unpack).map(({ caller, operation, objects }) => [caller.name, operation, objects[0]?.fields]),
+      Array.from(log.store.all('audit'), unpack).map(({ caller, operation, objects }) => [
+        caller.name,
+        operation,
+        objects[0]?.fields,
+      ]),
       [['autoscaler', 'service.update', [{ path: ['mode', 'replicas'], old: 2, new: 4 }]]],
     );
     await scaler.stop();

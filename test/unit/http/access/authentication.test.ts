@@ -234,6 +234,13 @@ it("with the operator's CA any of its clients is admin, except one with a role",
   assert.equal(await whoami(host, pairOf(await nodeCertificate())), 'n1 admin certificate');
   const recorded = pairOf(await c.call('cluster.certificate', { name: 'eve', role: 'viewer' }));
   assert.equal(await whoami(host, recorded), 'eve viewer certificate');
+  const named = await issueApiCertificate(c.authority, {
+    name: 'local',
+    hosts: null,
+    unit: LEGACY_CLIENT_UNIT,
+    nowMs: Date.now(),
+  });
+  assert.equal(await whoami(host, pairOf(named)), 'certificate local admin certificate');
   assert.equal(await whoami(host, { ca }, await c.token('ci')), 'ci admin token');
   await assert.rejects(whoami(host, { ca }), refusal('missing'));
 });

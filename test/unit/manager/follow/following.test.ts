@@ -192,13 +192,22 @@ test('the audit log has each commit and image update, no poll, and no credential
   const { log, remote, registry, api, pass } = aLeader(t, stackOf(web('a', auto)), 4);
   // Only a manager, or a node that runs the service, is trusted with its credentials.
   const manager = { raftId: 1, address: '127.0.0.1:2377' };
-  const node = withEngine(aNode('m1'));
-  log.apply([{ kind: 'create', table: 'node', object: { ...node, spec: { ...node.spec, role: 'manager' }, manager } }]);
+  const node = withEngine(aNode('m1'), 4);
+  log.apply([
+    { kind: 'create', table: 'node', object: { ...node, spec: { ...node.spec, role: 'manager' }, manager } },
+  ]);
   const auth = btoa(JSON.stringify({ username: 'u', password: 'PLANTED' }));
   const follow = (url: string) =>
-    api('source.follow', { stack: 'shop', spec: { url, intervalMs: 1000 }, registryAuth: { 'docker.io': auth } });
+    api('source.follow', {
+      stack: 'shop',
+      spec: { url, intervalMs: 1000 },
+      registryAuth: { 'docker.io': auth },
+    });
   for (const url of ['https://u:PLANTED@git.invalid/shop', 'https://PLANTED@git.invalid/shop'])
-    await assert.rejects(follow(url), ({ message }: Error) => /password/.test(message) && !/PLANTED/.test(message));
+    await assert.rejects(
+      follow(url),
+      ({ message }: Error) => /password/.test(message) && !/PLANTED/.test(message),
+    );
   await follow('/shop');
   await pass(3);
   Object.assign(remote, { head: 2, definition: stackOf(web('a', auto), web('b', {}, ['A=PLANTED'])) });
@@ -222,7 +231,9 @@ test('the audit log has each commit and image update, no poll, and no credential
   );
   assert.equal(records[0]?.objects.find(({ kind }) => kind === 'credential')?.name, 'shop_a');
   const fields = records[3]?.objects.find(({ name }) => name === 'shop_a')?.fields;
-  assert.deepEqual(fields, [{ path: ['task', 'container', 'image'], old: `web:1@${digest(1)}`, new: `web:1@${digest(2)}` }]);
+  assert.deepEqual(fields, [
+    { path: ['task', 'container', 'image'], old: `web:1@${digest(1)}`, new: `web:1@${digest(2)}` },
+  ]);
   assert.doesNotMatch(JSON.stringify(records), new RegExp(`PLANTED|${auth}`));
 });
 

@@ -95,9 +95,13 @@ it('the audit log has each change of the provider, and never its client secret',
   await set({ clientSecret: 'another-planted-secret' });
   await call('oidc.unset');
   const { records } = await call('audit.list');
-  assert.deepEqual(records.map(({ operation }) => operation), ['oidc.set', 'oidc.set', 'oidc.unset']);
+  assert.deepEqual(
+    records.map(({ operation }) => operation),
+    ['oidc.set', 'oidc.set', 'oidc.unset'],
+  );
   assert.partialDeepStrictEqual(records[1].objects[0].fields, [{ path: ['clientSecret'], masked: true }]);
-  for (const secret of [CLIENT_SECRET, 'another-planted-secret']) assert.ok(!JSON.stringify(records).includes(secret));
+  for (const secret of [CLIENT_SECRET, 'another-planted-secret'])
+    assert.ok(!JSON.stringify(records).includes(secret));
 });
 
 describe('a sign-in', () => {
