@@ -63,7 +63,9 @@ export function targetOf(params: unknown): string {
   if (!isObject(params)) return '';
   const { ref, name, image, stack, spec } = params as Readonly<Record<string, unknown>>;
   const inSpec = isObject(spec) ? (spec as { readonly name?: unknown }).name : undefined;
-  return short([ref, name, image, inSpec, stack].find((value) => typeof value === 'string') ?? '');
+  const target = [ref, name, image, inSpec, stack].find((value) => typeof value === 'string') ?? '';
+  // People give `join-token rm` and `token rm` the token instead of its name.
+  return /SWM(?:TKN|API)-/.test(target) ? '(hidden)' : short(target);
 }
 
 /** The object and stack that the parameters of a call name. */

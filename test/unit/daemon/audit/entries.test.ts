@@ -7,3 +7,8 @@ test('a call that names only a stack is about that stack', () => {
   assert.deepEqual(objectsOf({ stack: 'bank' }), [{ kind: 'stack', id: '', name: 'bank' }]);
   assert.deepEqual(objectsOf({ stack: 'bank', ref: 'web' }), [{ kind: 'service', id: '', name: 'web' }]);
 });
+
+test('hides a token that was given in place of its name', () => {
+  assert.equal(callSubject('join-token.revoke', { name: 'SWMTKN-1-a-b' }).objects[0]?.name, '(hidden)');
+  assert.equal(callSubject('identity.remove', { ref: 'SWMAPI-1-a-b-c' }).objects[0]?.name, '(hidden)');
+});
