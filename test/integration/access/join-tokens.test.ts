@@ -60,10 +60,8 @@ test('a token that is used up, removed or expired says so', async () => {
   assert.match(await refusalOf(token), /join token rack7 is used up \(2 of 2 uses\)/);
   await manager.run('join-token', 'rm', 'rack7');
   assert.match(await refusalOf(token), /rotated or removed/);
-  assert.match(
-    await refusalOf(await create('--name', 'brief', '--expires', '1ms')),
-    /join token brief expired at/,
-  );
+  const brief = await manager.call('join-token.issue', { role: 'worker', name: 'brief', lifetimeMs: 1 });
+  assert.match(await refusalOf(brief.token), /join token brief expired at/);
   assert.equal((await manager.call('node.list', {})).length, 3);
 });
 
