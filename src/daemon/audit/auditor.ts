@@ -48,9 +48,9 @@ export interface AuditorDependencies {
 /** Before these succeed, there may be no log to write to. */
 const ENTERING: ReadonlySet<string> = new Set(['node.init', 'node.join', 'node.unlock']);
 
-/** The unix socket, and a certificate of the operator's own CA: the ways to repair a node without a quorum. */
-function isAdmittedByNode({ via, identityId, serial }: Caller): boolean {
-  return via === 'socket' || (via === 'certificate' && (identityId ?? serial) === undefined);
+/** The ways to repair a node without a quorum: the unix socket, a legacy certificate, and the operator's own CA. */
+function isAdmittedByNode({ via, identityId }: Caller): boolean {
+  return via === 'socket' || (via === 'certificate' && identityId === undefined);
 }
 
 export class Auditor implements AccessObserver {

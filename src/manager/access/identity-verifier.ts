@@ -3,15 +3,14 @@
  * Invariants:
  * 1. A credential is never called unknown before the replica has caught up, so a new one works at once.
  * 2. An open request outlives neither its credential nor this manager's contact with the quorum.
- * 3. Below the feature level at which it could be revoked, a legacy certificate needs no quorum.
+ * 3. A legacy certificate is exempt from 2, as in 0.1.0: without the quorum it is checked against this replica alone.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
-import { ACCESS_LEVEL, type Caller } from '../../model/access/caller.ts';
+import type { Caller } from '../../model/access/caller.ts';
 import type { Credential } from '../../model/access/identity.ts';
 import { unauthenticated } from '../../model/access/token.ts';
 import type { StoreStateMachine } from '../state-machine.ts';
-import { clusterLevel } from '../state/feature-levels.ts';
 import { identify, lapseOf } from './identity-records.ts';
 
 /** How often open requests are checked for expiry, and the quorum for contact. */
@@ -97,8 +96,8 @@ export class IdentityVerifier {
 
   #needsQuorum({ serial }: Caller): boolean {
     const { store } = this.#dependencies.stateMachine;
-    // A replica that is still empty does not know the level.
-    return serial === undefined || store.count('cluster') === 0 || clusterLevel(store) >= ACCESS_LEVEL;
+    // A replica that is still empty knows of no revocation.
+    return serial === undefined || store.count('cluster') === 0;
   }
 
   #lapseOf(caller: Caller): SwarmdError | null {

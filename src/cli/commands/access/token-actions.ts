@@ -145,6 +145,15 @@ export function revokeCertificates(
     throw new UsageError('name certificates, or use --all-legacy', fullName(command), 1);
   const options = { signal: cli.interrupt };
   return withApi(command, cli, async (api) => {
+    // Asked first, because the caller may be revoking its own certificate.
+    const unreachable = (await api.call('node.list', {}, options))
+      .filter(({ managerStatus }) => managerStatus?.reachable === false)
+      .map(({ description }) => description.hostname);
+    if (unreachable.length > 0)
+      printError(
+        cli,
+        `warning: these managers cannot be reached, and accept legacy certificates until they are back: ${unreachable.join(', ')}`,
+      );
     if (allLegacy) {
       await api.call('identity.revoke-legacy', { serial: 'all', force }, options);
       printLine(cli, 'All legacy certificates are revoked.');

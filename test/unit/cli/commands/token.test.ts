@@ -132,3 +132,15 @@ test('stack export tells a viewer that values are hidden, and prints no file', a
   assert.match(stderr, /a viewer cannot export stack shop, because the values/);
   assert.match((await exportAs('deployer')).stdout, /A[=:] ?one/);
 });
+
+test('revoke-cert names the managers that will not learn of it yet', async (t) => {
+  const cli = await ManagedCli.start(t);
+  const revoke = (digit: string) => cli.run('token', 'revoke-cert', digit.repeat(32));
+  assert.equal((await revoke('a')).stderr, '');
+  cli.interceptors.set('node.list', () =>
+    Promise.resolve([{ description: { hostname: 'm2' }, managerStatus: { reachable: false } }]),
+  );
+  const { exitCode, stderr } = await revoke('b');
+  assert.equal(exitCode, 0);
+  assert.match(stderr, /accept legacy certificates until they are back: m2$/m);
+});

@@ -109,21 +109,24 @@ it('without a leader, refuses a remote client and serves the socket, whose recor
   assert.deepEqual([entries().length, entries()[0].operation], [QUEUED_ENTRIES_MAX, 'cluster.unlock-key']);
 });
 
-it("without a leader, serves a certificate of the operator's CA, but none of the cluster", async () => {
+it("without a leader, serves legacy certificates and those of the operator's CA, but no recorded one", async () => {
   const { auditor, call, state, pass, entries } = anAuditor();
   state.isUp = false;
   const caller = { ...REMOTE, via: 'certificate' };
-  const refused = [{ serial: 'a' }, { identityId: 'a' }].map((known) =>
-    assert.rejects(call({ ...caller, ...known }, 'node.leave'), /the audit log cannot record it/),
+  const refused = assert.rejects(
+    call({ ...caller, identityId: 'a' }, 'node.leave'),
+    /the audit log cannot record it/,
   );
-  const served = auditor.passing({ caller, operation: 'engine.change', request: 'POST /containers/a/stop' });
+  const served = [caller, { ...caller, serial: 'a' }].map((one, index) =>
+    auditor.passing({ caller: one, operation: 'engine.change', request: `POST /containers/${index}/stop` }),
+  );
   await pass(DELIVERY_MS);
-  await Promise.all([served, ...refused]);
+  await Promise.all([...served, refused]);
   state.isUp = true;
   await pass(2 * DELIVERY_MS);
   assert.deepEqual(
     entries().map(({ detail }) => detail),
-    ['POST /containers/a/stop'],
+    ['POST /containers/0/stop', 'POST /containers/1/stop'],
   );
 });
 

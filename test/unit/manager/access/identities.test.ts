@@ -122,23 +122,21 @@ it('open requests end at revocation, at expiry, and without the quorum', async (
   assert.match(ended.join(), /^this manager cannot check tokens and certificates without the quorum/);
 });
 
-it('a legacy certificate needs the quorum only at a level at which it can be revoked', async () => {
-  const cutOff = () => Promise.reject(new Error('no leader'));
-  c.quorum.catchUp = cutOff;
-  await assert.rejects(legacy('a'), { code: 'NO_LEADER' });
+it('without the quorum, a legacy certificate is checked against the replica', async () => {
+  await c.call('identity.revoke-legacy', { serial: 'b'.repeat(32), force: true });
+  c.quorum.catchUp = () => Promise.reject(new Error('no leader'));
+  await assert.rejects(legacy('b'), { code: 'UNAUTHENTICATED', message: /revoked/ });
 
-  c = await identityCluster({ featureLevel: 3 });
-  c.quorum.catchUp = cutOff;
   const ended: string[] = [];
   const caller = { ...(await legacy('a')), expiresAt: c.clock.nowMs() + 10 * RECHECK_MS };
+  assert.equal(caller.role, 'admin');
   c.verifier.watch(caller, ({ code }) => ended.push(code));
   c.clock.advance(RECHECK_MS);
   await setImmediate();
   assert.deepEqual(ended, []);
-  c.log.apply([{ kind: 'raise-level', level: 4 }]);
-  c.clock.advance(RECHECK_MS);
+  c.clock.advance(10 * RECHECK_MS);
   await setImmediate();
-  assert.deepEqual(ended, ['NO_LEADER']);
+  assert.deepEqual(ended, ['UNAUTHENTICATED']);
 });
 
 it('the last admin is removed only by force or at the socket', async () => {
