@@ -1,16 +1,16 @@
-/** The indexes with which one proposal is judged. Each is built on first use, in one pass over its table. */
+/** The indexes with which one proposal is judged. Most are built on first use, in one pass over a table. */
 import { matchesPattern } from '../../model/access/caller.ts';
 import { covers, type Grant, parseGrant } from '../../model/access/grant.ts';
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
 import { CONSENSUS_PORT, WIREGUARD_PORT } from '../../model/doctor.ts';
 import type { Service, TableName, Tables } from '../../model/objects.ts';
-import { providerNames } from '../../model/placement/sharing.ts';
 import { containersOf } from '../../model/pod.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import type { Need } from './needs.ts';
 import { mayOverlap, namePattern, stackOf } from './patterns.ts';
+import { providersOf, stackIndex } from './stack-index.ts';
 import { isNamedVolume, type Origin, originsOf } from './volume-origins.ts';
 
 /** ssh, DNS, the engine's API, swarmd's API and cluster port, VXLAN of Docker and of swarmd, Raft, metrics, WireGuard. */
@@ -105,14 +105,10 @@ export class ProposedState {
     return new Set([...NODE_PORTS, ...used]);
   });
 
-  /** The names of all stacks before the change, by their lower case, which is how DNS compares them. */
-  readonly stacks = lazy(() => {
-    const names = new Set(Array.from(this.view.all('stack'), ({ id }) => id));
-    for (const table of ['service', 'network', 'secret', 'config'] as const)
-      for (const { spec } of this.view.all(table)) names.add(stackOf(spec));
-    names.delete('');
-    return Map.groupBy(names, (name) => name.toLowerCase());
-  });
+  /** The names of all stacks before the change, by their lower case. */
+  stacks(): ReadonlyMap<string, readonly string[]> {
+    return this.view.derived(stackIndex).stacks;
+  }
 
   /** By name, after the change. Removed services count while their tasks may run. */
   readonly services = lazy(() => Map.groupBy(this.#all('service'), ({ spec }) => spec.name));
@@ -120,8 +116,12 @@ export class ProposedState {
   /** The names of the services that share with each, in either direction, after the change. */
   readonly sharing = lazy(() => {
     const links = new Map<string, Set<string>>();
-    for (const [name, services] of this.services()) {
-      for (const provider of services.flatMap(taskSpecsInUse).flatMap(providerNames)) {
+    const changed = this.#changes.flatMap(({ table, id }) => (table === 'service' ? [id] : []));
+    for (const id of new Set([...this.view.derived(stackIndex).sharers, ...changed])) {
+      const service = this.get('service', id);
+      if (service === undefined) continue;
+      const { name } = service.spec;
+      for (const provider of providersOf(service)) {
         links.getOrInsert(name, new Set()).add(provider);
         links.getOrInsert(provider, new Set()).add(name);
       }

@@ -1,0 +1,59 @@
+/** What the check of every new service needs of the whole state, maintained incrementally. */
+import { providerNames } from '../../model/placement/sharing.ts';
+import type { Service } from '../../model/objects.ts';
+import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
+import type { Change } from '../state/actions.ts';
+import type { Follower, StateView } from '../state/view.ts';
+import { stackOf } from './patterns.ts';
+
+const LABELLED = ['service', 'network', 'secret', 'config'] as const;
+
+/** The services whose namespaces or volumes the service's tasks use. */
+export function providersOf(service: Service): string[] {
+  return taskSpecsInUse(service).flatMap(providerNames);
+}
+
+/** Obtain with `view.derived(stackIndex)`. */
+export class StackIndex implements Follower {
+  /** The names of all stacks, by their lower case, which is how DNS compares them. */
+  readonly stacks = new Map<string, string[]>();
+  /** The ids of the services that have providers. */
+  readonly sharers = new Set<string>();
+  readonly #objectsByStack = new Map<string, number>();
+
+  constructor(view: StateView) {
+    for (const table of ['stack', ...LABELLED] as const)
+      for (const after of view.all(table))
+        this.changed({ table, id: after.id, before: null, after } as Change);
+  }
+
+  changed(change: Change): void {
+    const { table, id, before, after } = change;
+    if (table === 'stack') this.#count(id, Number(after !== null) - Number(before !== null));
+    if (table !== 'service' && table !== 'network' && table !== 'secret' && table !== 'config') return;
+    if (after !== null) this.#count(stackOf(after.spec), 1);
+    if (before !== null) this.#count(stackOf(before.spec), -1);
+    if (table !== 'service') return;
+    if (after !== null && providersOf(after).length > 0) this.sharers.add(id);
+    else this.sharers.delete(id);
+  }
+
+  #count(stack: string, step: number): void {
+    if (stack === '') return;
+    const before = this.#objectsByStack.get(stack) ?? 0;
+    const after = before + step;
+    if (after === 0) this.#objectsByStack.delete(stack);
+    else this.#objectsByStack.set(stack, after);
+    if (before > 0 === after > 0) return;
+    const lower = stack.toLowerCase();
+    const others = (this.stacks.get(lower) ?? []).filter((name) => name !== stack);
+    if (after > 0) this.stacks.set(lower, [...others, stack]);
+    else if (others.length > 0) this.stacks.set(lower, others);
+    else this.stacks.delete(lower);
+  }
+}
+
+/** Factory for `view.derived`. */
+export function stackIndex(view: StateView): StackIndex {
+  return new StackIndex(view);
+}
