@@ -160,11 +160,16 @@ const systems = [
     : []),
 ].map((system) => ({ ...system, first: [] as number[], second: [] as number[] }));
 for (let run = 0; run < Number(values.runs); run++) {
-  for (const { start, first, second } of systems) {
+  for (const { name, start, first, second } of systems) {
+    const startedMs = performance.now();
     const managers = await start();
+    const setUp = ((performance.now() - startedMs) / 1_000).toFixed(0);
     first.push(await create(managers, 1));
     second.push(await create(managers, 2));
     managers.remove();
+    print(
+      `run ${run + 1}, ${name}: ${first.at(-1)} s, then ${second.at(-1)} s, after ${setUp} s of setting up`,
+    );
   }
 }
 for (const { name, first, second } of systems)
