@@ -39,7 +39,6 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
     whoami: {},
     'audit.list': {},
     'event.list': { sinceMs },
-    'history.diff': { sinceMs, stack: null },
     'event.timeline': { ref: nodeId },
     'history.diff': { sinceMs: Date.now() - 1_000, stack },
 
