@@ -207,6 +207,8 @@ export class Authenticator {
   #endRequest(request: IncomingMessage, response: ServerResponse, route: Route, reason: SwarmdError): void {
     // The change may already be committed, as when a caller removes its own token, so its outcome must be reported.
     if (route.isChange && request.complete) return;
+    // Nothing more is produced, and the connection may already carry the next request.
+    if (response.writableEnded) return;
     this.#options.abort(response, reason);
     if (!response.headersSent) sendError(request, response, reason);
     else if (!EXPLAINING_ROUTES.test(route.url)) response.destroy();

@@ -283,6 +283,18 @@ it('revocation ends long polls, events and engine streams, and the engine never 
   assert.ok(!JSON.stringify(engineRequests.map(({ rawHeaders }) => rawHeaders)).includes(token));
 });
 
+it('revocation leaves alone a response that is complete and still being sent', async () => {
+  const metrics = Buffer.alloc(16 * 1024 * 1024, 'x');
+  options.endpoint.metrics = () => Promise.resolve(metrics);
+  const path = join(directory, 'large.sock');
+  const server = await HttpServer.listen({ ...options, socketPath: path });
+  cleanups.push(() => server.close());
+  const headers = { authorization: `Bearer ${await c.token('ci')}` };
+  const [response] = await once(request({ socketPath: path, path: '/metrics', headers }).end(), 'response');
+  await c.call('identity.remove', { ref: 'ci' });
+  assert.equal((await text(response)).length, metrics.length);
+});
+
 it('a client over TLS gets the output that follows the end of its input, as `docker exec` does', async () => {
   const port = Number((await listenTls()).split(':')[2]);
   const options = { host: '127.0.0.1', port, allowHalfOpen: true, ...pairOf(await legacyCertificate()) };
