@@ -53,7 +53,6 @@ const READS = [
   'stack ps shop',
   'stack services shop',
   'stack history shop',
-  'stack export shop',
   'node ls',
   'node ps vm',
   'node inspect vm',
@@ -69,6 +68,7 @@ it('a deployer deploys, changes and removes its stack, with pinned images', asyn
   await run('deployer', 'stack deploy -d -c compose.yml shop');
   assert.match(await run('deployer', 'service inspect shop_web'), new RegExp(`web:1@${DIGEST}[^]*hunter2`));
   for (const words of READS) assert.doesNotMatch(await run('deployer', words), /theirs/, words);
+  assert.doesNotMatch(await run('deployer', 'stack export shop'), /theirs/);
   await run('deployer', 'service update -d --env-add A=1 --image web:2 shop_web');
   await run('deployer', 'service scale -d shop_web=2');
   await run('deployer', 'service rollback -d shop_web');
@@ -86,6 +86,9 @@ it('a viewer reads without values, and is told which role a change needs', async
   await run('admin', 'stack deploy -d --resolve-image never -c compose.yml shop');
   for (const name of ['viewer', 'scoped-viewer'] as const)
     for (const words of READS) assert.doesNotMatch(await run(name, words), /hunter2/, words);
+  const exported = await cli.runAs(aCaller('viewer'), 'stack', 'export', 'shop');
+  assert.deepEqual([exported.exitCode, exported.stdout], [1, '']);
+  assert.match(exported.stderr, /a viewer cannot export stack shop/);
   const { exitCode, stderr } = await cli.runAs(aCaller('viewer'), 'service', 'rm', 'shop_web');
   assert.notEqual(exitCode, 0);
   assert.match(stderr, /viewer \(viewer\) may not call service\.remove: it needs the role deployer/);

@@ -6,8 +6,8 @@ import { planScheduling } from '../../../../src/manager/scheduler/scheduler.ts';
 import { planVolumeRecords } from '../../../../src/manager/scheduler/volume-records.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NodeId, TaskId, VolumeId } from '../../../../src/model/ids.ts';
+import { NEW_META } from '../../../../src/model/meta.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
-import { NEW_META } from '../../../../src/manager/api/objects.ts';
 import {
   applyAll,
   makeNode,
