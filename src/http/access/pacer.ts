@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 
-export const REFUSALS_PER_SECOND = 1_000;
+export const REFUSALS_PER_SECOND = 400;
 /** Refusals that are sent at once after a quiet time. */
 export const REFUSAL_BURST = 200;
 /** It bounds the memory of the requests that wait. */
