@@ -13,7 +13,7 @@ export type TemplateFunction = (
   spend: Spend,
 ) => unknown;
 
-/** Is told of work as it is done, in characters. It may throw to end the template. */
+/** Receives the cost of each step, in characters. It may throw to end the template. */
 type Spend = (characters: number) => void;
 
 /** The work of one step, in characters. */

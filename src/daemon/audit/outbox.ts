@@ -2,7 +2,7 @@
  * Delivers a daemon's audit entries to the leader.
  * Invariants:
  * - `require` resolves only once its entry is committed.
- * - `offer` never rejects, and waits only as long as it is told. What it cannot deliver by then goes to the daemon's log
+ * - `offer` never rejects, and waits no longer than its timeout. What it cannot deliver by then goes to the daemon's log
  *   and into a bounded queue.
  */
 import { type Clock, sleep } from '../../base/clock.ts';

@@ -13,7 +13,7 @@ import { checkRange, type EventContext, logOf } from './list.ts';
 
 /** Events in memory at a time. */
 const PAGE_EVENTS = 5_000;
-/** The most removed objects of one name whose stories are told. */
+/** Limit on the removed objects of one name that a timeline includes. */
 const NAMESAKES_MAX = 100;
 
 interface Candidate {

@@ -90,7 +90,7 @@ export class History implements EventLog, HistoryPeer {
     try {
       await history.#files.load(options.memberId);
     } catch (error) {
-      const advice = isNewerDataError(error) ? '' : '; mend that and restart its daemon';
+      const advice = isNewerDataError(error) ? '' : '; fix that and restart its daemon';
       history.#failure = `this manager keeps no history: ${errorMessage(error)}${advice}`;
       dependencies.log.warn('the history cannot be opened, and is not recorded', {
         error: errorMessage(error),
