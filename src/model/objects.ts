@@ -15,6 +15,7 @@ import type { FollowedSource } from './follow/source.ts';
 import type { ClusterId, ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId, VolumeId } from './ids.ts';
 import type { ClusterImage } from './images/objects.ts';
 import type { Meta } from './meta.ts';
+import type { AcmeAccount, HostCertificate } from './routes/certificate.ts';
 import type {
   Annotations,
   ClusterSpec,
@@ -32,9 +33,16 @@ import type {
 import type { RevisionPart, Stack, StagedChunk, StoredRevision } from './stack/objects.ts';
 import type { DependencyStatus } from './status/dependency-status.ts';
 import type { NodeState, NodeStatus } from './status/node-status.ts';
+import type {
+  AutoscaleStatus,
+  AutoUpdateStatus,
+  ScheduleStatus,
+  UpdateStatus,
+} from './status/service-status.ts';
 import type { TaskOrigin } from './status/task-origin.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
 
+export type * from './status/service-status.ts';
 export type { Meta, NodeState, NodeStatus };
 
 /** The cluster itself: one object, written at init. */
@@ -175,68 +183,11 @@ export interface ClusterNode {
   readonly containers?: readonly AttachedContainer[];
 }
 
-export type UpdateState =
-  | 'updating'
-  | 'paused'
-  | 'completed'
-  | 'rollback_started'
-  | 'rollback_paused'
-  | 'rollback_completed';
-
-export interface UpdateStatus {
-  readonly state: UpdateState;
-  readonly startedAt: number;
-  readonly completedAt?: number;
-  readonly message: string;
-  /** The number of slots to update when the update began: the denominator of the failure ratio. */
-  readonly slots?: number;
-}
-
 export interface ServiceEndpoint {
   /** Published ports with their allocated numbers, in the order of the spec. */
   readonly ports: readonly PortConfig[];
   /** In VIP mode one address for each network of the service, the ingress network included. */
   readonly virtualIps: readonly NetworkAttachment[];
-}
-
-/** One run of a scheduled job. Times are the leader's, in wall-clock milliseconds. */
-export interface JobRun {
-  /** When it was due; absent for a manual run. */
-  readonly dueAt?: number;
-  readonly startedAt: number;
-  /** Absent, like `outcome`, while the run is in progress. The outcome is `complete` if every task completed. */
-  readonly endedAt?: number;
-  readonly outcome?: 'complete' | 'failed';
-}
-
-/** The state of a scheduled job. Times are the leader's, in wall-clock milliseconds. */
-export interface ScheduleStatus {
-  /** When the next run is due. Absent: never. */
-  readonly nextAt?: number;
-  /** The time from which `nextAt` was computed. */
-  readonly plannedAt: number;
-  readonly lastRun?: JobRun;
-  /** The last skipped run: the previous one was still `running`, or it was `late` for its start deadline. */
-  readonly leftOut?: { readonly dueAt: number; readonly reason: 'running' | 'late' };
-}
-
-/** The last change of a service's replicas by autoscaling. */
-export interface AutoscaleStatus {
-  /** By the leader's wall clock, milliseconds. */
-  readonly at: number;
-  readonly from: number;
-  readonly to: number;
-  readonly reason: string;
-}
-
-/** What automatic image updates have done to a service. */
-export interface AutoUpdateStatus {
-  /** The last update, at the leader's wall-clock milliseconds. */
-  readonly last?: { readonly at: number; readonly digest: string };
-  /** Digests that were rolled back, oldest first. They are not tried again. */
-  readonly rejected: readonly string[];
-  /** Why the service may not run its tag's latest digest; empty if it does. */
-  readonly problem: string;
 }
 
 export interface Service {
@@ -444,6 +395,8 @@ export interface Tables {
   readonly joinToken: NamedJoinToken;
   readonly audit: StoredAuditRecord;
   readonly webhook: Webhook;
+  readonly certificate: HostCertificate;
+  readonly acmeAccount: AcmeAccount;
 }
 
 export type TableName = keyof Tables;
@@ -471,6 +424,8 @@ export const tableNames = [
   'joinToken',
   'audit',
   'webhook',
+  'certificate',
+  'acmeAccount',
 ] as const satisfies TableName[];
 
 /** Label that groups the objects of a stack. */

@@ -8,6 +8,8 @@ import type { NetworkId } from './ids.ts';
 import type { ContainerSpec } from './container-spec.ts';
 import type { Labels } from './meta.ts';
 import type { ServiceDependency } from './stack/dependencies.ts';
+import type { RouteConfig } from './routes/route.ts';
+import type { AcmeConfig, RouterConfig } from './routes/settings.ts';
 import type { Share } from './placement/sharing.ts';
 
 export type * from './container-spec.ts';
@@ -255,6 +257,8 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   readonly autoscale?: AutoscaleConfig;
   /** The services that this one waits for. Changing them restarts no task. */
   readonly dependsOn?: readonly ServiceDependency[];
+  /** Absent if there are none. */
+  readonly routes?: readonly RouteConfig[];
 }
 
 export type NodeRole = 'manager' | 'worker';
@@ -324,4 +328,7 @@ export interface ClusterSpec extends DockerEcho {
   /** How long each manager keeps its history, and how much disk space that may take. Defaults: 7 days and 1 GiB. */
   readonly historyMaxAgeMs?: number;
   readonly historyMaxBytes?: number;
+  readonly router?: RouterConfig;
+  /** Absent: no certificates are ordered. */
+  readonly acme?: AcmeConfig;
 }

@@ -227,6 +227,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   ws: ['rpc/**'],
   '@peculiar/x509': ['pki/**'],
   'openid-client': ['manager/oidc/relying-party.ts'],
+  undici: ['ingress/http/**'],
   fastify: ['http/**'],
   commander: ['cli/**'],
   preact: ['dashboard/browser/**'],

@@ -218,6 +218,7 @@ const serviceRules: Rules<ServiceSpec, IsReserved> = {
   schedule: 'safe',
   autoscale: 'safe',
   dependsOn: 'reference',
+  routes: () => [{ setting: '', grant: null }],
 };
 
 const driverNeeds: Readonly<Record<NetworkDriver, Need[]>> = {

@@ -53,6 +53,8 @@ export const featureTable: FeatureTable = {
     joinToken: 4,
     audit: 4,
     webhook: 4,
+    certificate: 5,
+    acmeAccount: 5,
   },
   actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1, switch: 3 },
   features,

@@ -5,6 +5,7 @@ import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { DEPENDENCIES_LEVEL } from '../../model/stack/dependencies.ts';
 import { CONTAINER_SETTINGS_LEVEL, newerTaskSettings } from '../../model/placement/worker-requirements.ts';
 import { TASK_ORIGIN_LEVEL } from '../../model/status/task-origin.ts';
+import { ROUTES_LEVEL } from '../../model/routes/route.ts';
 import type { Action } from './actions.ts';
 import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 
@@ -32,6 +33,7 @@ export const features: readonly Feature[] = [
     DEPENDENCIES_LEVEL,
     ({ dependsOn }) => dependsOn !== undefined,
   ),
+  serviceFeature('a route', ROUTES_LEVEL, ({ routes }) => routes !== undefined),
   serviceFeature('automatic image updates', 3, ({ autoUpdate }) => autoUpdate !== undefined),
   serviceFeature('sharing with another service', SHARING_LEVEL, ({ task }) => task.shares !== undefined),
   serviceFeature('a cluster image', CLUSTER_IMAGES_LEVEL, ({ task }) => clusterDigestsOf(task).length > 0),
@@ -73,6 +75,14 @@ export const features: readonly Feature[] = [
       'object' in action &&
       action.table === 'cluster' &&
       (action.object.spec.historyMaxAgeMs ?? action.object.spec.historyMaxBytes) !== undefined,
+  },
+  {
+    name: 'a setting of the HTTP router',
+    level: ROUTES_LEVEL,
+    isUsedBy: (action) =>
+      'object' in action &&
+      action.table === 'cluster' &&
+      (action.object.spec.router ?? action.object.spec.acme) !== undefined,
   },
   {
     name: 'a default user for process tasks',

@@ -119,6 +119,8 @@ export interface EndpointRecord {
   readonly ports: readonly PortMapping[];
   /** DNS names of this task alone: its host name and short container id. */
   readonly names?: readonly string[];
+  /** The task runs the new version of an update that is not promoted yet. */
+  readonly canary?: true;
 }
 
 /** A secret or config with its payload in base64. */

@@ -25,6 +25,7 @@ import {
   resultOf,
   text,
 } from './schema.ts';
+import { acmeSchema, routerSchema } from './routes/schema.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains, prefixStart } from '../network/ip-address.ts';
 import { checkDnsName, checkFileObjectName, checkLabels } from './names.ts';
 import { predefinedNetwork } from '../network/predefined-networks.ts';
@@ -202,6 +203,8 @@ export const clusterSpecSchema = object<ClusterSpec>({
   auditMaxBytes: integer(AUDIT_BYTES.min, AUDIT_BYTES.max).optional(),
   historyMaxAgeMs: integer(HISTORY_AGE_MS_MIN).optional(),
   historyMaxBytes: integer(HISTORY_BYTES_MIN).optional(),
+  router: routerSchema.optional(),
+  acme: acmeSchema.optional(),
 });
 
 function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {

@@ -16,6 +16,7 @@ import {
   defaultUpdateConfig,
 } from '../defaults.ts';
 import { dependencySchema } from './dependencies.ts';
+import { routeSchema } from './routes/schema.ts';
 import { integer, list, nonEmptyText, number, object, record, text, variants } from './schema.ts';
 import type { ConfigId, NetworkId, SecretId } from '../ids.ts';
 import type {
@@ -412,5 +413,6 @@ export const serviceSpecSchema = object<ServiceSpec>({
   schedule: schedule.optional(),
   autoscale: autoscale.optional(),
   dependsOn: list(dependencySchema).optional(),
+  routes: list(routeSchema).optional(),
   dockerEcho: text.optional(),
 });

@@ -244,6 +244,8 @@ describe('state digest', () => {
           joinToken: [],
           audit: [],
           webhook: [],
+          certificate: [],
+          acmeAccount: [],
         },
       });
     };

@@ -68,6 +68,8 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'joinToken':
       case 'audit':
       case 'webhook':
+      case 'certificate':
+      case 'acmeAccount':
         break;
     }
   }

@@ -1,0 +1,44 @@
+/** What the managers send to the nodes that serve routes, and to no others. Nodes keep these records in memory only. */
+import type { ServiceId } from '../ids.ts';
+import type { RouteConfig } from './route.ts';
+
+/** The id of a node's only {@link RouterRecord}. */
+export const ROUTER_ID = 'router';
+
+/** A node has this record while it is selected to serve routes and a route exists. */
+export interface RouterRecord {
+  readonly httpPort: number;
+  readonly httpsPort: number;
+  readonly trustedProxies: readonly string[];
+  /** The thumbprint of the ACME account's key, with which any node can answer an HTTP-01 challenge. */
+  readonly acmeThumbprint?: string;
+}
+
+/** A route with the contents of the files that it refers to. */
+export interface RouteRecord extends Omit<RouteConfig, 'certificate' | 'basicAuth' | 'maintenance'> {
+  /** The {@link CertificateRecord} of an `https` route; it may not exist yet. */
+  readonly certificateId?: string;
+  /** Whether the host's certificate is ordered through ACME, so that the router answers its challenges. */
+  readonly usesAcme?: true;
+  /** The text of the `htpasswd` file. */
+  readonly basicAuth?: string;
+  /** `page` is HTML in base64. */
+  readonly maintenance?: { readonly page?: string };
+}
+
+/** A service that has routes. */
+export interface RoutedService {
+  readonly id: ServiceId;
+  readonly name: string;
+  readonly stack: string;
+  readonly routes: readonly RouteRecord[];
+  /** The percentage of requests for endpoints that are canaries. Absent: they count like the others. */
+  readonly canaryWeight?: number;
+  /** The service may be scaled to zero, and a request that finds no task starts it. */
+  readonly wakes?: true;
+}
+
+export interface CertificateRecord {
+  readonly chainPem: string;
+  readonly keyPem: string;
+}

@@ -1,0 +1,72 @@
+/** Routes: the host names and paths at which the HTTP router serves a service. */
+import type { ConfigId, SecretId } from '../ids.ts';
+
+/** The feature level of routes, certificates, canaries and scaling by traffic. */
+export const ROUTES_LEVEL = 5;
+
+/** A secret or config that a route uses. */
+export interface RouteFile<Id extends SecretId | ConfigId> {
+  readonly id: Id;
+  readonly name: string;
+}
+
+/** Where the certificate of a host comes from. */
+export type CertificateSource =
+  | { readonly kind: 'acme' | 'cluster' }
+  /** PEM. Without `key`, the secret `chain` holds the key as well. */
+  | { readonly kind: 'secret'; readonly chain: RouteFile<SecretId>; readonly key?: RouteFile<SecretId> };
+
+/** A token bucket for each client address, on each node. */
+export interface RateLimit {
+  readonly requests: number;
+  readonly perMs: number;
+  /** Absent: `requests`. */
+  readonly burst?: number;
+}
+
+export interface RouteConfig {
+  /** An `https` route redirects plain requests. */
+  readonly scheme: 'http' | 'https';
+  /** In lower-case ASCII, without a final dot. `*.example.com` matches one label. */
+  readonly host: string;
+  /** A prefix of whole segments: `/`, or `/api` without a final slash. */
+  readonly path: string;
+  readonly targetPort: number;
+  readonly stripPrefix?: boolean;
+  /** The protocol spoken to tasks. Absent: HTTP/1.1, and HTTP/2 without TLS for gRPC. */
+  readonly backendProtocol?: 'h2c';
+  /** Absent: ACME if it is on and can issue for the host, otherwise the cluster's CA. */
+  readonly certificate?: CertificateSource;
+  /** A cookie keeps each client with one task. */
+  readonly sticky?: boolean;
+  /** Time for a task to begin its response, once it has the whole request. */
+  readonly timeoutMs?: number;
+  /** The longest pause within a body or an upgraded connection; 0 for no limit. */
+  readonly idleTimeoutMs?: number;
+  /** How long a request waits while the service has no ready task. */
+  readonly holdMs?: number;
+  /** How long a stopping task may take to finish its requests before it gets its stop signal. */
+  readonly drainMs?: number;
+  /** Absent: no limit. */
+  readonly bodyBytesMax?: number;
+  /** The addresses and CIDR ranges of permitted clients. Absent: all. */
+  readonly allow?: readonly string[];
+  /** A file in the format of `htpasswd`. */
+  readonly basicAuth?: RouteFile<SecretId>;
+  readonly rateLimit?: RateLimit;
+  /** Requests get status 503, with this HTML page or a built-in one. */
+  readonly maintenance?: { readonly page?: RouteFile<ConfigId> };
+  readonly accessLog?: boolean;
+}
+
+export const routeDefaults = {
+  timeoutMs: 60_000,
+  idleTimeoutMs: 300_000,
+  holdMs: 30_000,
+  drainMs: 30_000,
+} as const;
+
+/** `shop.example.com/api`. A cluster has one route with each key, whatever its scheme. */
+export function routeKey({ host, path }: Pick<RouteConfig, 'host' | 'path'>): string {
+  return host + path;
+}

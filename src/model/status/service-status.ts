@@ -1,0 +1,58 @@
+/** What the managers record about a service's updates, schedule and scaling. */
+
+export type UpdateState =
+  | 'updating'
+  | 'paused'
+  | 'completed'
+  | 'rollback_started'
+  | 'rollback_paused'
+  | 'rollback_completed';
+
+export interface UpdateStatus {
+  readonly state: UpdateState;
+  readonly startedAt: number;
+  readonly completedAt?: number;
+  readonly message: string;
+  /** The number of slots to update when the update began: the denominator of the failure ratio. */
+  readonly slots?: number;
+}
+
+/** One run of a scheduled job. Times are the leader's, in wall-clock milliseconds. */
+export interface JobRun {
+  /** When it was due; absent for a manual run. */
+  readonly dueAt?: number;
+  readonly startedAt: number;
+  /** Absent, like `outcome`, while the run is in progress. The outcome is `complete` if every task completed. */
+  readonly endedAt?: number;
+  readonly outcome?: 'complete' | 'failed';
+}
+
+/** The state of a scheduled job. Times are the leader's, in wall-clock milliseconds. */
+export interface ScheduleStatus {
+  /** When the next run is due. Absent: never. */
+  readonly nextAt?: number;
+  /** The time from which `nextAt` was computed. */
+  readonly plannedAt: number;
+  readonly lastRun?: JobRun;
+  /** The last skipped run: the previous one was still `running`, or it was `late` for its start deadline. */
+  readonly leftOut?: { readonly dueAt: number; readonly reason: 'running' | 'late' };
+}
+
+/** The last change of a service's replicas by autoscaling. */
+export interface AutoscaleStatus {
+  /** By the leader's wall clock, milliseconds. */
+  readonly at: number;
+  readonly from: number;
+  readonly to: number;
+  readonly reason: string;
+}
+
+/** What automatic image updates have done to a service. */
+export interface AutoUpdateStatus {
+  /** The last update, at the leader's wall-clock milliseconds. */
+  readonly last?: { readonly at: number; readonly digest: string };
+  /** Digests that were rolled back, oldest first. They are not tried again. */
+  readonly rejected: readonly string[];
+  /** Why the service may not run its tag's latest digest; empty if it does. */
+  readonly problem: string;
+}
