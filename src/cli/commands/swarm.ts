@@ -8,6 +8,7 @@ import { compact } from '../../compose/yaml/reader.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { settingsOf, withSettingsFlags } from '../flags/daemon.ts';
+import { acmeOf, addRouterFlags, hasRouterFlags, routerOf } from '../flags/router.ts';
 import { FlagReader } from '../flags/values.ts';
 import { hostOf, withApi, withConnectionFlags } from '../connection/host.ts';
 import { retryOnConflict } from '../connection/conflict-retry.ts';
@@ -44,23 +45,29 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     .value('--history-max-size <bytes>', 'disk space for that history on each manager (default: 1GiB)')
     .value('--audit-max-age <duration>', 'how long the audit log keeps a record (default: 90d)')
     .value('--audit-max-size <bytes>', 'size of the audit log, 1MiB to 64MiB (default: 16MiB)');
-  withSettingsFlags(withConnectionFlags(command)).run(run, (_args, self) => {
+  addRouterFlags(withSettingsFlags(withConnectionFlags(command)));
+  command.run(run, (_args, self) => {
     const flags = new FlagReader(self.opts());
     const settings = { ...settingsOf(flags), ...retentionOf(flags) };
     const user = flags.text('default-process-user');
-    if (Object.keys(settings).length === 0 && user === undefined) {
+    if (Object.keys(settings).length === 0 && user === undefined && !hasRouterFlags(flags)) {
       throw new UsageError(
-        'nothing to change; specify --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user, --audit-max-age, --audit-max-size, --history-max-age, --history-max-size or --autolock',
+        'nothing to change; specify --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user, --audit-max-age, --audit-max-size, --history-max-age, --history-max-size, --autolock or a flag of the HTTP router',
         fullName(self),
         1,
       );
     }
+    // A retry cannot read standard input again.
+    let roots: string | undefined;
+    const readOnce = (file: string): string => (roots ??= readGiven(cli, file));
     return withApi(self, cli, async (api) => {
       const options = { signal: cli.interrupt };
       const before = await retryOnConflict(async () => {
         const { meta, spec } = await api.call('cluster.inspect', {}, options);
         const defaultProcessUser = (user ?? spec.defaultProcessUser) || undefined;
-        const changed = compact({ ...spec, ...settings, defaultProcessUser });
+        const router = routerOf(flags, spec.router);
+        const acme = acmeOf(flags, spec.acme, readOnce);
+        const changed = compact({ ...spec, ...settings, defaultProcessUser, router, acme });
         await api.call('cluster.update', { version: meta.version, spec: changed }, options);
         return spec;
       });

@@ -32,6 +32,7 @@ import { changePreferences, whenCutOffOf } from './placement.ts';
 import { withApiAccess } from './process.ts';
 import { probesOf } from './probe.ts';
 import { rebalanceOf } from './rebalance.ts';
+import { routesOf } from './routes.ts';
 import { scheduleOf } from './schedule.ts';
 import {
   containerScalars,
@@ -54,13 +55,14 @@ export interface ChangeInput {
 
 export function changeSpec(input: ChangeInput): ServiceSpec {
   const { flags, spec } = input;
-  const { autoUpdate, rebalance, schedule, autoscale: before, ...kept } = spec;
+  const { autoUpdate, rebalance, routes, schedule, autoscale: before, ...kept } = spec;
   const autoscale = autoscaleOf(flags, before);
   return {
     ...kept,
     ...compact({
       autoUpdate: autoUpdateOf(flags, autoUpdate),
       rebalance: rebalanceOf(flags, rebalance),
+      routes: routesOf(flags, routes, input.ids),
       schedule: scheduleOf(flags, schedule),
       autoscale,
     }),

@@ -36,6 +36,7 @@ import { changePreferences, whenCutOffOf } from './placement.ts';
 import { withApiAccess } from './process.ts';
 import { probesOf } from './probe.ts';
 import { rebalanceOf } from './rebalance.ts';
+import { routesOf } from './routes.ts';
 import { scheduleOf } from './schedule.ts';
 import {
   commaPairs,
@@ -75,6 +76,7 @@ export function createSpec(input: CreateInput): ServiceSpec {
     ...compact({
       autoUpdate: autoUpdateOf(flags, undefined),
       rebalance: rebalanceOf(flags, undefined),
+      routes: routesOf(flags, undefined, input.ids),
       schedule: scheduleOf(flags, undefined),
       autoscale,
     }),

@@ -1,4 +1,5 @@
 /** The flags of `service create` and `service update`. */
+import { routeOptionNames } from '../../model/routes/parse-options.ts';
 import type { SwarmdCommand } from '../command.ts';
 import { addPlacementFlags, placementLists } from './placement.ts';
 import { addScheduleFlags } from './schedule.ts';
@@ -9,6 +10,7 @@ type Mode = 'create' | 'update';
 export function addServiceFlags(command: SwarmdCommand, mode: Mode): void {
   const update = mode === 'update';
   command.value('--replicas <count>', 'number of tasks');
+  addRouteFlags(command, update);
   addListFlags(command, update, commonLists);
   if (!update) command.list('--env-file <file>', 'file of environment variables');
   command.optionsGroup('This command:');
@@ -48,6 +50,20 @@ export function addServiceFlags(command: SwarmdCommand, mode: Mode): void {
     .list('--cap-add <capability>', 'add a capability')
     .list('--cap-drop <capability>', 'drop a capability');
   command.optionsGroup('Connection:');
+}
+
+function addRouteFlags(command: SwarmdCommand, update: boolean): void {
+  const text = `serve over HTTP(S): https://shop.example.com/api=8080[,OPTION[=VALUE]...]; options: ${routeOptionNames.join(', ')}`;
+  if (!update) command.list('--route <url=port>', text);
+  else {
+    command
+      .list('--route-add <url=port>', `add or replace a route; ${text}`)
+      .list(
+        '--route-update <url,options>',
+        'change some options of a route: shop.example.com,maintenance=off',
+      )
+      .list('--route-rm <url>', 'remove a route');
+  }
 }
 
 function addResourceFlags(command: SwarmdCommand): void {

@@ -1,0 +1,99 @@
+/** The flags of `swarm update` for the HTTP router and for ACME. */
+import { compact } from '../../compose/yaml/reader.ts';
+import type { AcmeConfig, RouterConfig } from '../../model/routes/settings.ts';
+import { UsageError, type SwarmdCommand } from '../command.ts';
+import type { FlagReader } from './values.ts';
+
+const LETS_ENCRYPT_DIRECTORY = 'https://acme-v02.api.letsencrypt.org/directory';
+
+const ROUTER_FLAGS = [
+  'http-port',
+  'https-port',
+  'router-constraint-add',
+  'router-constraint-rm',
+  'trusted-proxy-add',
+  'trusted-proxy-rm',
+];
+const ACME_VALUES = ['acme-email', 'acme-directory', 'acme-roots'];
+const ACME_FLAGS = [...ACME_VALUES, 'acme-accept-terms', 'acme-off'];
+
+export function addRouterFlags(command: SwarmdCommand): void {
+  command.optionsGroup('HTTP router:');
+  command
+    .value('--http-port <port>', 'port at which nodes serve routes over HTTP (default: 80)')
+    .value('--https-port <port>', 'port at which nodes serve routes over HTTPS (default: 443)')
+    .list(
+      '--router-constraint-add <expression>',
+      'serve routes only on nodes that match, such as node.labels.edge==true',
+    )
+    .list('--router-constraint-rm <expression>', 'remove such a constraint')
+    .list('--trusted-proxy-add <cidr>', 'believe the forwarding headers from this address or range')
+    .list('--trusted-proxy-rm <cidr>', 'remove a trusted proxy')
+    .value('--acme-email <address>', 'order certificates through ACME, with this contact address')
+    .flag('--acme-accept-terms', "accept the CA's terms of service; required to turn ACME on")
+    .value('--acme-directory <url>', "the CA's directory (default: that of Let's Encrypt)")
+    .value('--acme-roots <file>', 'PEM roots to trust for the directory; "" returns to the system\'s')
+    .flag('--acme-off', 'stop ordering certificates through ACME');
+}
+
+export function hasRouterFlags(flags: FlagReader): boolean {
+  return [...ROUTER_FLAGS, ...ACME_FLAGS].some((flag) => flags.has(flag));
+}
+
+/** Applies the router's flags to `before`. Undefined means the defaults. */
+export function routerOf(flags: FlagReader, before: RouterConfig | undefined): RouterConfig | undefined {
+  const router = compact({
+    ...before,
+    httpPort: flags.integer('http-port', 1, 65_535) ?? before?.httpPort,
+    httpsPort: flags.integer('https-port', 1, 65_535) ?? before?.httpsPort,
+    constraints: changedList(flags, 'router-constraint', before?.constraints),
+    trustedProxies: changedList(flags, 'trusted-proxy', before?.trustedProxies),
+  });
+  return Object.keys(router).length === 0 ? undefined : router;
+}
+
+/** A removal that matches nothing is an error: the user would believe that a proxy is no longer trusted. */
+function changedList(flags: FlagReader, name: string, before: readonly string[] = []): string[] | undefined {
+  const removed = flags.list(`${name}-rm`);
+  const absent = removed.find((entry) => !before.includes(entry));
+  if (absent !== undefined) {
+    const known = before.length === 0 ? 'is empty' : `has ${before.join(', ')}`;
+    throw new UsageError(`--${name}-rm: "${absent}" is not in the list, which ${known}`, '', 1);
+  }
+  const entries = new Set([
+    ...before.filter((entry) => !removed.includes(entry)),
+    ...flags.list(`${name}-add`),
+  ]);
+  return entries.size === 0 ? undefined : [...entries];
+}
+
+/** Applies the ACME flags to `before`. The accepted terms and the roots belong to one CA, and do not pass to another. */
+export function acmeOf(
+  flags: FlagReader,
+  before: AcmeConfig | undefined,
+  readFile: (path: string) => string,
+): AcmeConfig | undefined {
+  const isAccepted = flags.bool('acme-accept-terms') === true;
+  const given = ACME_VALUES.find((flag) => flags.has(flag)) ?? (isAccepted ? 'acme-accept-terms' : undefined);
+  if (flags.bool('acme-off') === true) {
+    if (given !== undefined) throw new UsageError(`--acme-off and --${given} cannot be combined`);
+    return undefined;
+  }
+  if (given === undefined) return before;
+  const email = flags.text('acme-email') ?? before?.email;
+  if (email === undefined)
+    throw new UsageError(`--${given} requires --acme-email, a contact address for the CA`);
+  const directory = flags.text('acme-directory') ?? before?.directory ?? LETS_ENCRYPT_DIRECTORY;
+  const kept = directory === before?.directory ? before : undefined;
+  if (kept === undefined && !isAccepted) {
+    const ca =
+      directory === LETS_ENCRYPT_DIRECTORY
+        ? "Let's Encrypt (https://letsencrypt.org/repository/)"
+        : `the CA at ${directory}`;
+    throw new UsageError(`read the terms of service of ${ca}, and accept them with --acme-accept-terms`);
+  }
+  const roots = flags.text('acme-roots');
+  const directoryRootsPem =
+    roots === undefined ? kept?.directoryRootsPem : roots === '' ? undefined : readFile(roots);
+  return compact({ ...kept, email, directory, directoryRootsPem });
+}

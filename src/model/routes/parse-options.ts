@@ -1,0 +1,182 @@
+/** The options of a route as users write them, in flags (`max-body=10M`) and in compose files (`max_body: 10M`). */
+import { didYouMean } from '../../base/nearest-name.ts';
+import { ok, refuse, type Result } from '../../base/result.ts';
+import type { ConfigId, SecretId } from '../ids.ts';
+import { parseBytes, parseDurationMs } from '../quantities.ts';
+import type { CertificateSource, RateLimit, RouteConfig, RouteFile } from './route.ts';
+
+/** Finds the secrets and configs that options name. */
+export interface RouteFileLookup {
+  secret(name: string): RouteFile<SecretId>;
+  config(name: string): RouteFile<ConfigId>;
+}
+
+/** An option's name, and its value unless it stands alone. */
+export type WrittenOption = readonly [name: string, value: string | undefined];
+
+export interface OptionProblem {
+  /** The index of the option among those given. */
+  readonly index: number;
+  readonly problem: string;
+}
+
+/** The fields to change; `undefined` removes one. */
+type Change = { readonly [K in keyof RouteConfig]?: RouteConfig[K] | undefined };
+type Reader = (value: string | undefined, route: RouteConfig, files: RouteFileLookup) => Result<Change>;
+
+const isOn = (value: string): boolean => /^(?:on|true|yes)$/i.test(value);
+const isOff = (value: string): boolean => /^(?:off|false|no)$/i.test(value);
+
+function changeBy<T>(result: Result<T>, change: (value: T) => Change): Result<Change> {
+  return result.ok ? ok(change(result.value)) : result;
+}
+
+function toggle(field: 'stripPrefix' | 'sticky' | 'accessLog'): Reader {
+  return (value = 'on') => {
+    if (isOn(value) || value === '1') return ok({ [field]: true });
+    if (isOff(value) || value === '0') return ok({ [field]: undefined });
+    return refuse(`must be on or off, not "${value}"`);
+  };
+}
+
+/** An option that needs a value, such as `example`. */
+function valued(
+  example: string,
+  read: (value: string, route: RouteConfig, files: RouteFileLookup) => Result<Change>,
+): Reader {
+  return (value = '', route, files) =>
+    value === '' ? refuse(`needs a value, such as ${example}`) : read(value, route, files);
+}
+
+function duration(field: 'timeoutMs' | 'idleTimeoutMs' | 'holdMs' | 'drainMs'): Reader {
+  return valued('30s', (value) => {
+    if (value === 'default') return ok({ [field]: undefined });
+    if (value.startsWith('-')) return refuse('must not be negative');
+    return changeBy(parseDurationMs(value, 'with days'), (ms) => ({ [field]: ms }));
+  });
+}
+
+function parseCount(text: string): Result<number> {
+  return /^[1-9][0-9]{0,8}$/.test(text)
+    ? ok(Number(text))
+    : refuse(`"${text}" is not a whole number of 1 or more`);
+}
+
+/** `100/s`, `600/m` or `5/10s`. */
+function parseRate(text: string): Result<RateLimit> {
+  const [, count = '', period = ''] = /^([^/]*)\/(.*)$/.exec(text) ?? [];
+  const requests = parseCount(count);
+  const per = parseDurationMs(/^[a-z]+$/.test(period) ? `1${period}` : period, 'with days');
+  return requests.ok && per.ok && per.value > 0
+    ? ok({ requests: requests.value, perMs: per.value })
+    : refuse(`"${text}" is not a rate; write it like 100/s, 600/m or 5/10s`);
+}
+
+function isOwn(source: CertificateSource | undefined): source is CertificateSource & { kind: 'secret' } {
+  return source?.kind === 'secret';
+}
+
+/** Options are applied in this order, so `key` finds its `cert` and `burst` its `rate-limit` wherever they are written. */
+const READERS: Readonly<Record<string, Reader>> = {
+  'strip-prefix': toggle('stripPrefix'),
+  protocol: valued('h2c', (value) =>
+    value === 'h2c' || value === 'auto'
+      ? ok({ backendProtocol: value === 'h2c' ? value : undefined })
+      : refuse(`must be auto or h2c, not "${value}"`),
+  ),
+  issuer: valued('cluster', (value) => {
+    if (value === 'acme' || value === 'cluster') return ok({ certificate: { kind: value } });
+    if (value === 'auto') return ok({ certificate: undefined });
+    return refuse(`must be auto, acme or cluster, not "${value}"`);
+  }),
+  cert: valued('the name of a secret', (value, { certificate }, files) => {
+    if (isOff(value)) return ok(isOwn(certificate) ? { certificate: undefined } : {});
+    const kept = isOwn(certificate) ? certificate : {};
+    return ok({ certificate: { ...kept, kind: 'secret', chain: files.secret(value) } });
+  }),
+  key: valued('the name of a secret', (value, { certificate }, files) => {
+    if (!isOwn(certificate)) return isOff(value) ? ok({}) : refuse('needs the option cert');
+    const { kind, chain } = certificate;
+    return ok({ certificate: isOff(value) ? { kind, chain } : { kind, chain, key: files.secret(value) } });
+  }),
+  sticky: toggle('sticky'),
+  timeout: duration('timeoutMs'),
+  'idle-timeout': duration('idleTimeoutMs'),
+  hold: duration('holdMs'),
+  drain: duration('drainMs'),
+  'max-body': valued('10M', (value) =>
+    isOff(value)
+      ? ok({ bodyBytesMax: undefined })
+      : changeBy(parseBytes(value), (bodyBytesMax) => ({ bodyBytesMax })),
+  ),
+  allow: valued('10.0.0.0/8', (value, { allow = [] }) =>
+    ok({ allow: value === 'all' ? undefined : [...new Set([...allow, value])] }),
+  ),
+  'basic-auth': valued('the name of a secret', (value, _route, files) =>
+    ok({ basicAuth: isOff(value) ? undefined : files.secret(value) }),
+  ),
+  'rate-limit': valued('100/s', (value, { rateLimit }) =>
+    isOff(value)
+      ? ok({ rateLimit: undefined })
+      : changeBy(parseRate(value), (rate) => ({ rateLimit: { ...rateLimit, ...rate } })),
+  ),
+  burst: valued('200', (value, { rateLimit }) => {
+    if (rateLimit === undefined) return refuse('needs the option rate-limit');
+    const { requests, perMs } = rateLimit;
+    if (value === 'default') return ok({ rateLimit: { requests, perMs } });
+    return changeBy(parseCount(value), (burst) => ({ rateLimit: { requests, perMs, burst } }));
+  }),
+  maintenance: (value = 'on', _route, files) => {
+    if (value === '') return refuse('must be on, off or the name of a config');
+    if (isOff(value)) return ok({ maintenance: undefined });
+    return ok({ maintenance: isOn(value) ? {} : { page: files.config(value) } });
+  },
+  'access-log': toggle('accessLog'),
+};
+
+/** The names of the options, as in flags. */
+export const routeOptionNames: readonly string[] = Object.keys(READERS);
+
+/** The route with the options applied; the others keep their values. The given `allow` options replace the list. */
+export function withRouteOptions(
+  route: RouteConfig,
+  options: readonly WrittenOption[],
+  files: RouteFileLookup,
+): Result<RouteConfig, OptionProblem> {
+  const conflict = firstConflict(options);
+  if (conflict !== undefined) return refuse(conflict);
+  let result = options.some(([name]) => name === 'allow') ? changed(route, { allow: undefined }) : route;
+  for (const [name, read] of Object.entries(READERS)) {
+    for (const [index, [given, value]] of options.entries()) {
+      if (given !== name) continue;
+      const change = read(value, result, files);
+      if (!change.ok) return refuse({ index, problem: change.reason });
+      result = changed(result, change.value);
+    }
+  }
+  return ok(result);
+}
+
+/** The first option that is unknown, repeated, or contradicts another. */
+function firstConflict(options: readonly WrittenOption[]): OptionProblem | undefined {
+  const seen = new Set<string>();
+  const hasCert = options.some(([name, value = '']) => name === 'cert' && !isOff(value));
+  const allowed = options.filter(([name]) => name === 'allow').length;
+  for (const [index, [name, value]] of options.entries()) {
+    if (!Object.hasOwn(READERS, name)) {
+      const hint = didYouMean(name, routeOptionNames) || ` Known options: ${routeOptionNames.join(', ')}.`;
+      return { index, problem: `unknown option.${hint}` };
+    }
+    if (name !== 'allow' && seen.has(name)) return { index, problem: 'given twice' };
+    if (name === 'allow' && value === 'all' && allowed > 1)
+      return { index, problem: '"all" cannot be combined with addresses' };
+    if (name === 'issuer' && hasCert) return { index, problem: 'cannot be combined with cert' };
+    seen.add(name);
+  }
+  return undefined;
+}
+
+function changed(route: RouteConfig, change: Change): RouteConfig {
+  const entries = Object.entries({ ...route, ...change }).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(entries) as unknown as RouteConfig;
+}
