@@ -1,0 +1,116 @@
+/**
+ * The traffic of one data-plane process: the meters of its routes and services, and the access log.
+ *
+ * Invariant: a meter lives as long as its route belongs to its service, whatever else changes in their records.
+ */
+import { randomUUID } from 'node:crypto';
+import type { Clock } from '../../base/clock.ts';
+import type { ServiceId } from '../../model/ids.ts';
+import type { RoutedService, RouteRecord } from '../../model/routes/records.ts';
+import { routeKey } from '../../model/routes/route.ts';
+import type { RouteTraffic, ServiceTraffic } from '../../model/routes/traffic.ts';
+import type { RoutingState } from '../../worker/types.ts';
+import { RouteMeter, ServiceMeter } from './meters.ts';
+
+/** A finished request, for the access log. */
+export interface AccessEntry {
+  readonly requestId: string;
+  /** The client's address, as the route's guards saw it. */
+  readonly client: string;
+  readonly host: string;
+  readonly method: string;
+  /** As the client sent it. The query is not logged. */
+  readonly target: string;
+  readonly status: number;
+  /** Of the response's body. */
+  readonly bytes: number;
+  readonly durationMs: number;
+  /** The service's name. */
+  readonly service: string;
+  /** The task's id; '' if none was chosen. */
+  readonly task: string;
+}
+
+export interface TrafficDependencies {
+  readonly clock: Clock;
+  readonly accessLog?: { write(entry: AccessEntry): void };
+  /** Called when a service may have joined {@link Traffic.wanted}. */
+  onWanted?(): void;
+}
+
+interface Metered {
+  readonly record: RoutedService;
+  readonly meter: ServiceMeter;
+  readonly routes: ReadonlyMap<string, RouteMeter>;
+}
+
+export class Traffic {
+  /** For requests that match no route. */
+  readonly unrouted = new RouteMeter('', null);
+  readonly #dependencies: TrafficDependencies;
+  readonly #services = new Map<string, Metered>();
+  readonly #byRecord = new WeakMap<RouteRecord, RouteMeter>();
+  #records: RoutingState['routedServices'];
+
+  constructor(dependencies: TrafficDependencies) {
+    this.#dependencies = dependencies;
+  }
+
+  /** Call with each routing state, before requests follow it. A repeated call costs nothing. */
+  update({ routedServices: records }: Pick<RoutingState, 'routedServices'>): void {
+    if (records === this.#records) return;
+    this.#records = records;
+    for (const id of this.#services.keys()) if (records?.has(id) !== true) this.#services.delete(id);
+    for (const record of records?.values() ?? [])
+      if (this.#services.get(record.id)?.record !== record) this.#track(record);
+  }
+
+  /** The meter of a route of the routing state. A request keeps it until its end. */
+  meterOf(route: RouteRecord): RouteMeter {
+    return this.#byRecord.get(route) ?? this.unrouted;
+  }
+
+  /** Call at the end of each request of a route that has `accessLog`. */
+  log(entry: AccessEntry): void {
+    this.#dependencies.accessLog?.write(entry);
+  }
+
+  /** The services that may be scaled to zero, and for which a request waits. */
+  wanted(): ServiceId[] {
+    const ids: ServiceId[] = [];
+    for (const { record, meter } of this.#services.values())
+      if (record.wakes === true && meter.waiting > 0) ids.push(record.id);
+    return ids;
+  }
+
+  /** The counters of those of the services that have routes here. */
+  services(ids: readonly string[]): ServiceTraffic[] {
+    return ids.flatMap((id) => this.#services.get(id)?.meter.read() ?? []);
+  }
+
+  /** The counters of the routes that have had a request. */
+  routes(): RouteTraffic[] {
+    const meters = [...this.#services.values()].flatMap(({ routes }) => [...routes.values()]);
+    return [this.unrouted, ...meters].flatMap((meter) => meter.read() ?? []);
+  }
+
+  #track(record: RoutedService): void {
+    const known = this.#services.get(record.id);
+    const onWaiting = (): void => {
+      if (this.#services.get(record.id)?.record.wakes === true) this.#dependencies.onWanted?.();
+    };
+    const meter =
+      known?.meter ?? new ServiceMeter(record.id, randomUUID(), this.#dependencies.clock, onWaiting);
+    meter.name = record.name;
+    meter.stack = record.stack;
+    const routes = new Map<string, RouteMeter>();
+    for (const route of record.routes) {
+      const key = routeKey(route);
+      const routeMeter = known?.routes.get(key) ?? new RouteMeter(key, meter);
+      routes.set(key, routeMeter);
+      this.#byRecord.set(route, routeMeter);
+    }
+    this.#services.set(record.id, { record, meter, routes });
+    if (meter.waiting > 0) onWaiting();
+  }
+}

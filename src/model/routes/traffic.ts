@@ -1,0 +1,78 @@
+/** What routers count. Counters only grow, and begin at zero in each data-plane process. */
+import type { ServiceId } from '../ids.ts';
+
+/** Upper bounds of the buckets of a route's request durations. A last bucket takes the rest. */
+export const DURATION_BOUNDS_MS: readonly number[] = [5, 25, 100, 250, 1_000, 2_500, 10_000];
+
+/** Upper bounds of the buckets of {@link Responses}: 0.25 ms to 65 s, each 19% above the last. One more takes the rest. */
+export const LATENCY_BOUNDS_MS: readonly number[] = Array.from({ length: 73 }, (_, i) => 2 ** (i / 4 - 2));
+
+/** The outcomes of requests that were sent to one group of a service's tasks. */
+export interface Responses {
+  readonly requests: number;
+  /** Those with a status of 500 or more, from the task or from the router in its place. */
+  readonly errors: number;
+  /** Requests by the time to the response's head, in the buckets of {@link LATENCY_BOUNDS_MS}; not cumulative. */
+  readonly latency: readonly number[];
+}
+
+/** One router's counters of a service. Requests that the router answers by itself, such as with 401, are not in them. */
+export interface ServiceTraffic {
+  readonly serviceId: ServiceId;
+  /** Changes when the counters begin at zero again. */
+  readonly epoch: string;
+  /** The time for which they have been counting. */
+  readonly ageMs: number;
+  /** Requests that have begun. */
+  readonly requests: number;
+  /** The integral over time of the open requests, including those that wait and upgraded connections. */
+  readonly busyMs: number;
+  /** The time since a request was last open; at most `ageMs`. */
+  readonly idleMs: number;
+  readonly stable: Responses;
+  readonly canary: Responses;
+}
+
+/** One router's counters of a route, with every request in them. */
+export interface RouteTraffic {
+  /** The route's key. It is '', like `service` and `stack`, for requests that match no route. */
+  readonly route: string;
+  readonly service: string;
+  readonly stack: string;
+  /** Finished requests with a status of 1xx to 5xx. */
+  readonly statuses: readonly number[];
+  /** Finished requests in the buckets of {@link DURATION_BOUNDS_MS}; not cumulative. */
+  readonly durations: readonly number[];
+  readonly durationSumMs: number;
+  readonly inFlight: number;
+  /** The part of `inFlight` that waits for a task. */
+  readonly waiting: number;
+}
+
+export const NO_RESPONSES: Responses = {
+  requests: 0,
+  errors: 0,
+  latency: Array.from({ length: LATENCY_BOUNDS_MS.length + 1 }, () => 0),
+};
+
+/** `a` plus `b`, or minus `b` if `sign` is -1. */
+export function addResponses(a: Responses, b: Responses, sign: 1 | -1 = 1): Responses {
+  return {
+    requests: a.requests + sign * b.requests,
+    errors: a.errors + sign * b.errors,
+    latency: a.latency.map((count, bucket) => count + sign * (b.latency[bucket] ?? 0)),
+  };
+}
+
+/** The latency that the fraction `quantile` of the requests stayed within, interpolated; null without requests. */
+export function latencyQuantileMs({ latency }: Responses, quantile: number): number | null {
+  let rank = quantile * latency.reduce((sum, count) => sum + count, 0);
+  for (const [bucket, count] of latency.entries()) {
+    if (count > 0 && rank <= count) {
+      const from = LATENCY_BOUNDS_MS[bucket - 1] ?? 0;
+      return from + ((LATENCY_BOUNDS_MS[bucket] ?? from) - from) * (rank / count);
+    }
+    rank -= count;
+  }
+  return null;
+}
