@@ -56,6 +56,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/admission/**',
       'manager/quotas/**',
       'manager/webhooks/**',
+      'manager/certificates/**',
       'manager/stacks/**',
       'manager/history/**',
       'manager/follow/**',
@@ -147,6 +148,7 @@ export const importRules: readonly ImportRule[] = [
     pure: true,
   },
   { files: ['manager/webhooks/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
+  { files: ['manager/certificates/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/follow/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/images/{plan,records}.ts'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   {
@@ -248,7 +250,14 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
 /** What a pure file may use of Node: modules and names that compute and do nothing else; null is every name. */
 export const pureBuiltins: Readonly<Record<string, readonly string[] | null>> = {
   'node:buffer': ['Buffer'],
-  'node:crypto': ['createHash', 'createHmac', 'hash', 'timingSafeEqual'],
+  'node:crypto': [
+    'createHash',
+    'createHmac',
+    'createPrivateKey',
+    'hash',
+    'timingSafeEqual',
+    'X509Certificate',
+  ],
   // Only to load a pure package on first use, as model/placement/pattern.ts does.
   'node:module': ['createRequire'],
   'node:net': ['isIP', 'isIPv4', 'isIPv6', 'BlockList'],
