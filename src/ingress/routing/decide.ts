@@ -1,0 +1,184 @@
+/** Decides from the head of a request whether the router answers it or a task does. */
+import type { Clock } from '../../base/clock.ts';
+import type { RouterRecord } from '../../model/routes/records.ts';
+import { routerDefaults } from '../../model/routes/settings.ts';
+import type { AddressSet } from './addresses.ts';
+import { hostOf, portOf, splitAbsoluteTarget } from './authority.ts';
+import { clientOf, headersToForward, type RequestIds, type Visit } from './forwarding.ts';
+import type { GuardedRoute } from './guarded-route.ts';
+import { pages, textPage, withHeader } from './pages.ts';
+import { RequestHeaders } from './request-headers.ts';
+import type { Match, Site } from './site.ts';
+import type { Answer, Decision, Forward, Page, RequestHead, Route } from './types.ts';
+
+export interface DecisionContext {
+  readonly clock: Clock;
+  readonly ids: RequestIds;
+  readonly router: RouterRecord | undefined;
+  readonly proxies: AddressSet;
+  siteOf(host: string): Site<GuardedRoute> | undefined;
+}
+
+/** Control characters, spaces and the start of a fragment. */
+const NOT_IN_TARGET = /[^!"$-~\x80-\xff]/;
+const LENGTH = /^\d{1,15}$/;
+const CHALLENGES = '/.well-known/acme-challenge/';
+/** Base64url of at least 128 bits. @see RFC 8555 §8.3 */
+const TOKEN = /^[\w-]{22,256}$/;
+
+export function decide(head: RequestHead, context: DecisionContext): Decision | Promise<Decision> {
+  const { peer, method } = head;
+  const headers = new RequestHeaders(head.headers, peer.isAmong(context.proxies));
+  // The host of an absolute target overrides the Host header. @see RFC 9112 §3.2.2
+  const absolute = head.target.startsWith('/') ? undefined : splitAbsoluteTarget(head.target);
+  const target = absolute?.target ?? head.target;
+  const visit: Visit = {
+    peer,
+    client: clientOf(peer, headers.fromProxy, context.proxies),
+    headers,
+    authority: head.authority ?? absolute?.authority ?? headers.host ?? '',
+    requestId: context.ids.idFor(headers.fromProxy),
+  };
+  if (method === 'CONNECT') return answer(visit, pages.noTunnels);
+  const host = hostOf(visit.authority);
+  if (host === undefined || hasSecondHost(head, visit, host)) return answer(visit, pages.badHost);
+  const badFraming = framingRefusal(headers);
+  if (badFraming !== undefined) return answer(visit, badFraming);
+  if (target === '*' && method === 'OPTIONS') return answer(visit, pages.options);
+  const mark = target.indexOf('?');
+  const path = mark < 0 ? target : target.slice(0, mark);
+  if (!path.startsWith('/') || NOT_IN_TARGET.test(target) || path.includes('%00')) {
+    return answer(visit, pages.badTarget);
+  }
+
+  const site = context.siteOf(host);
+  if (site === undefined) return answer(visit, pages.noRoute);
+  if (isMisdirected(peer.serverName, host, site, context)) return answer(visit, pages.misdirected);
+  const proof = site.usesAcme ? challengeProof(method, path, context.router) : undefined;
+  if (proof !== undefined) return answer(visit, proof);
+  const match = site.match(path);
+  if (match === undefined) return answer(visit, pages.noRoute);
+  const { route } = match;
+  if (route.record.scheme === 'http') {
+    if (peer.isTls) return answer(visit, pages.noRoute);
+  } else if (!visit.client.isHttps) {
+    return answer(visit, redirect(visit, host, target, context.router), route);
+  }
+  if (site.isAmbiguous(match)) return answer(visit, pages.ambiguousPath, route);
+  const forwarded = pathToForward(match) + target.slice(path.length);
+  return route.isGuarded
+    ? guard(visit, route, forwarded, context)
+    : forward(visit, route, forwarded, undefined);
+}
+
+/** Cheap guards come first, so that only permitted clients within their rate can have a password hashed. */
+function guard(
+  visit: Visit,
+  route: GuardedRoute,
+  target: string,
+  context: DecisionContext,
+): Decision | Promise<Decision> {
+  const { address } = visit.client;
+  if (route.allowed?.has(address) === false) return answer(visit, pages.forbidden, route);
+  if (route.maintenance !== undefined) return answer(visit, route.maintenance, route);
+  const waitMs = route.limiter?.take(address, context.clock.monotonicMs()) ?? 0;
+  if (waitMs > 0) {
+    const seconds = String(Math.ceil(waitMs / 1_000));
+    return answer(visit, withHeader(pages.tooManyRequests, 'retry-after', seconds), route);
+  }
+  if (Number(visit.headers.contentLength ?? 0) > (route.record.bodyBytesMax ?? Number.POSITIVE_INFINITY)) {
+    return answer(visit, pages.tooLarge, route);
+  }
+  if (route.record.basicAuth !== undefined) return answer(visit, pages.noPasswords, route);
+  return forward(visit, route, target, undefined);
+}
+
+/** Whether `Host` is repeated beside an absolute target, or differs from `:authority`. @see RFC 9113 §8.3.1 */
+function hasSecondHost(head: RequestHead, { headers, authority, peer }: Visit, host: string): boolean {
+  if (headers.host === undefined || headers.host === authority) return false;
+  const other = hostOf(headers.host);
+  if (other === undefined) return true;
+  if (head.authority === undefined) return false;
+  return other !== host || portOf(headers.host, peer.isTls) !== portOf(authority, peer.isTls);
+}
+
+function framingRefusal({ contentLength, transferEncoding }: RequestHeaders): Page | undefined {
+  if (contentLength !== undefined) {
+    return transferEncoding === undefined && LENGTH.test(contentLength) ? undefined : pages.badLength;
+  }
+  if (transferEncoding === undefined || transferEncoding === 'chunked') return undefined;
+  // The task would get the body still encoded, without the header that says so.
+  return transferEncoding.endsWith('chunked') ? pages.unknownCoding : pages.badLength;
+}
+
+/** Browsers use one HTTP/2 connection for all hosts of its certificate, and open another after status 421. */
+function isMisdirected(
+  serverName: string | undefined,
+  host: string,
+  site: Site<GuardedRoute>,
+  context: DecisionContext,
+): boolean {
+  if (serverName === undefined || serverName === host) return false;
+  return context.siteOf(serverName)?.certificateId !== site.certificateId;
+}
+
+function challengeProof(method: string, path: string, router: RouterRecord | undefined): Page | undefined {
+  if (router?.acmeThumbprint === undefined || !path.startsWith(CHALLENGES)) return undefined;
+  const token = path.slice(CHALLENGES.length);
+  if ((method !== 'GET' && method !== 'HEAD') || !TOKEN.test(token)) return pages.noRoute;
+  return textPage(200, `${token}.${router.acmeThumbprint}`);
+}
+
+function redirect(visit: Visit, host: string, target: string, router: RouterRecord | undefined): Page {
+  // The client of a proxy connects to the proxy's port, not to this router's.
+  const isRelayed = visit.client.address !== visit.peer.address;
+  const port = isRelayed || router === undefined ? routerDefaults.httpsPort : router.httpsPort;
+  const authority = port === routerDefaults.httpsPort ? host : `${host}:${port}`;
+  const escaped = target.replaceAll(
+    /[\x80-\xff]/g,
+    (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
+  return withHeader(pages.redirect, 'location', `https://${authority}${escaped}`);
+}
+
+/** The prefix is spelled as in the route, so that a task which decodes nothing sees the route that matched. */
+function pathToForward({ route: { record }, rest }: Match<Route>): string {
+  if (record.path === '/') return rest;
+  if (record.stripPrefix !== true) return record.path + rest;
+  // In a task's redirect, `//example.com` would name another host.
+  return rest.replace(/^[/\\]*/, '/');
+}
+
+function answer(visit: Visit, { status, headers, body }: Page, route?: Route): Answer {
+  const { requestId } = visit;
+  const clientAddress = visit.client.address.text;
+  return {
+    kind: 'answer',
+    status,
+    headers: [...headers, 'x-request-id', requestId],
+    body,
+    route,
+    requestId,
+    clientAddress,
+  };
+}
+
+function forward(visit: Visit, route: Route, target: string, user: string | undefined): Forward {
+  const { headers, client } = visit;
+  const { stripPrefix, path } = route.record;
+  return {
+    kind: 'forward',
+    route,
+    target,
+    authority: visit.authority,
+    headers: headersToForward(visit, stripPrefix === true && path !== '/' ? path : undefined, user),
+    requestId: visit.requestId,
+    clientAddress: client.address.text,
+    isHttps: client.isHttps,
+    upgrade: headers.upgrade,
+    cookie: headers.cookie,
+    contentType: headers.contentType,
+    contentLength: headers.contentLength === undefined ? undefined : Number(headers.contentLength),
+    isChunked: headers.transferEncoding !== undefined,
+  };
+}

@@ -1,0 +1,151 @@
+/**
+ * The routes of one host, by path.
+ *
+ * Invariant: if a path is not ambiguous, no server reads it as lying outside the route that matched, or inside a
+ * guarded route below that one.
+ */
+import { decodeOnce, fold, hasParentSegment, wordsOf } from './path-readings.ts';
+
+/** A tree of path segments. Nodes that lead to no value are removed. */
+class Tree<T> {
+  readonly children = new Map<string, Tree<T>>();
+  /** More than one only while a route passes between services, or if paths differ in spelling alone. */
+  readonly values: T[] = [];
+
+  add([first, ...rest]: readonly string[], value: T): void {
+    if (first === undefined) {
+      this.values.push(value);
+      return;
+    }
+    const child = this.children.get(first) ?? new Tree<T>();
+    this.children.set(first, child);
+    child.add(rest, value);
+  }
+
+  remove([first, ...rest]: readonly string[], value: T): void {
+    if (first === undefined) {
+      if (this.values.includes(value)) this.values.splice(this.values.indexOf(value), 1);
+      return;
+    }
+    const child = this.children.get(first);
+    child?.remove(rest, value);
+    if (child?.isEmpty === true) this.children.delete(first);
+  }
+
+  get isEmpty(): boolean {
+    return this.values.length === 0 && this.children.size === 0;
+  }
+}
+
+export interface SiteRoute {
+  readonly record: { readonly path: string; readonly certificateId?: string; readonly usesAcme?: true };
+  readonly isGuarded: boolean;
+}
+
+/** A route, and the part of the path after its prefix: empty, or starting with a slash. */
+export interface Match<R> {
+  readonly route: R;
+  readonly rest: string;
+}
+
+function segmentsOfRoute(path: string): string[] {
+  return path === '/' ? [] : path.slice(1).split('/').map(decodeOnce);
+}
+
+function wordsOfRoute(path: string): string[] {
+  return wordsOf(fold(path) ?? path).filter((word) => word !== '');
+}
+
+/** Whether some of `words`, in any order, lead from `node` to a route. */
+function leadsToRoute<R>(node: Tree<R>, words: ReadonlySet<string>): boolean {
+  for (const word of node.children.size < words.size ? node.children.keys() : words) {
+    const child = words.has(word) ? node.children.get(word) : undefined;
+    if (child !== undefined && (child.values.length > 0 || leadsToRoute(child, words))) return true;
+  }
+  return false;
+}
+
+export class Site<R extends SiteRoute> {
+  /** By decoded segments. */
+  readonly #routes = new Tree<R>();
+  /** By words. */
+  readonly #guarded = new Tree<R>();
+  readonly #certified = new Set<R>();
+  #acmeRoutes = 0;
+
+  add(route: R): void {
+    const { path, certificateId, usesAcme } = route.record;
+    this.#routes.add(segmentsOfRoute(path), route);
+    if (route.isGuarded) this.#guarded.add(wordsOfRoute(path), route);
+    if (certificateId !== undefined) this.#certified.add(route);
+    if (usesAcme) this.#acmeRoutes++;
+  }
+
+  remove(route: R): void {
+    const { path, usesAcme } = route.record;
+    this.#routes.remove(segmentsOfRoute(path), route);
+    if (route.isGuarded) this.#guarded.remove(wordsOfRoute(path), route);
+    this.#certified.delete(route);
+    if (usesAcme) this.#acmeRoutes--;
+  }
+
+  get isEmpty(): boolean {
+    return this.#routes.isEmpty;
+  }
+
+  get usesAcme(): boolean {
+    return this.#acmeRoutes > 0;
+  }
+
+  /** The managers give all `https` routes of a host the same certificate. */
+  get certificateId(): string | undefined {
+    return this.#certified.values().next().value?.record.certificateId;
+  }
+
+  /** The route with the longest prefix of whole segments. `path` starts with a slash. */
+  match(path: string): Match<R> | undefined {
+    let node: Tree<R> | undefined = this.#routes;
+    let route = node.values[0];
+    let matched = 0;
+    for (let start = 0; start < path.length && node.children.size > 0; ) {
+      const slash = path.indexOf('/', start + 1);
+      const end = slash < 0 ? path.length : slash;
+      node = node.children.get(decodeOnce(path.slice(start + 1, end)));
+      if (node === undefined) break;
+      if (node.values.length > 0) {
+        route = node.values[0];
+        matched = end;
+      }
+      start = end;
+    }
+    return route === undefined ? undefined : { route, rest: path.slice(matched) };
+  }
+
+  /** Whether a server could read the path as one that the matched route must not serve. */
+  isAmbiguous({ route, rest }: Match<R>): boolean {
+    // The only route is `/`, so every reading belongs to it.
+    if (this.#routes.children.size === 0) return false;
+    const folded = fold(rest);
+    if (folded === undefined || hasParentSegment(folded)) return true;
+    if (this.#guarded.children.size === 0) return false;
+    let node: Tree<R> | undefined = this.#guarded;
+    for (const word of wordsOfRoute(route.record.path)) node = node?.children.get(word);
+    return node !== undefined && node.children.size > 0 && mayEnter(node, rest, folded);
+  }
+}
+
+/** Whether some reading of `rest` leads from `start` to a route below it. */
+function mayEnter<R>(start: Tree<R>, rest: string, folded: string): boolean {
+  let node = start;
+  for (const segment of rest.split('/').slice(1)) {
+    const words = wordsOf(fold(segment) ?? '');
+    // From a segment that may vanish or split, servers differ in which of the later words they keep.
+    if (words[0] === '') return leadsToRoute(node, new Set(wordsOf(folded)));
+    const child = node.children.get(words[0] as string);
+    if (child === undefined) return false;
+    if (child.values.length > 0) return true;
+    if (words.length > 1) return leadsToRoute(child, new Set(wordsOf(folded)));
+    node = child;
+  }
+  return false;
+}

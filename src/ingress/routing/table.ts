@@ -1,0 +1,114 @@
+/**
+ * The routes that a node serves, and the decision on each request.
+ *
+ * A host with routes of its own never falls through to a wildcard: the wildcard's service would get that host's
+ * cookies, and the requests of a route that was removed.
+ */
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/log.ts';
+import { type Random, systemRandom } from '../../base/random.ts';
+import { ROUTER_ID, type RoutedService, type RouterRecord } from '../../model/routes/records.ts';
+import { routeKey } from '../../model/routes/route.ts';
+import type { RoutingState } from '../../worker/types.ts';
+import { AddressSet } from './addresses.ts';
+import { hostOf } from './authority.ts';
+import { type DecisionContext, decide } from './decide.ts';
+import { RequestIds } from './forwarding.ts';
+import { compileRoute, type GuardedRoute } from './guarded-route.ts';
+import { Site } from './site.ts';
+import type { Decision, RequestHead, Route } from './types.ts';
+
+export interface RouteTableDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly random?: Random;
+}
+
+interface ServiceRoutes {
+  readonly service: RoutedService;
+  readonly routes: readonly GuardedRoute[];
+}
+
+const NO_SERVICES: ReadonlyMap<string, RoutedService> = new Map();
+
+export class RouteTable {
+  /** By host, or by `*.example.com`. */
+  readonly #sites = new Map<string, Site<GuardedRoute>>();
+  readonly #services = new Map<string, ServiceRoutes>();
+  #records = NO_SERVICES;
+  #context: DecisionContext;
+
+  constructor({ clock, random = systemRandom() }: RouteTableDependencies) {
+    this.#context = {
+      clock,
+      ids: new RequestIds(random),
+      router: undefined,
+      proxies: new AddressSet([]),
+      siteOf: (host) => this.#siteOf(host),
+    };
+  }
+
+  /** Compiles the routes of the services whose records are not the same objects as before. */
+  update(routing: Pick<RoutingState, 'router' | 'routedServices'>): void {
+    this.#setRouter(routing.router?.get(ROUTER_ID));
+    const records = routing.routedServices ?? NO_SERVICES;
+    if (records === this.#records) return;
+    this.#records = records;
+    const removed = new Map<string, GuardedRoute>();
+    for (const [id, { service, routes }] of this.#services) {
+      if (records.get(id) === service) continue;
+      this.#services.delete(id);
+      for (const route of routes) {
+        this.#remove(route);
+        removed.set(route.key, route);
+      }
+    }
+    for (const [id, service] of records) {
+      if (this.#services.has(id)) continue;
+      const routes = service.routes.map((record) =>
+        compileRoute(service, record, removed.get(routeKey(record))),
+      );
+      this.#services.set(id, { service, routes });
+      for (const route of routes) this.#add(route);
+    }
+  }
+
+  /** Returns a promise only if a password must be hashed. It never rejects. */
+  decide(head: RequestHead): Decision | Promise<Decision> {
+    return decide(head, this.#context);
+  }
+
+  /** The certificate for a TLS server name; undefined if no `https` route has that host. */
+  certificateIdFor(serverName: string): string | undefined {
+    const host = hostOf(serverName);
+    return host === undefined ? undefined : this.#siteOf(host)?.certificateId;
+  }
+
+  routesOf(serviceId: string): readonly Route[] {
+    return this.#services.get(serviceId)?.routes ?? [];
+  }
+
+  #setRouter(router: RouterRecord | undefined): void {
+    if (router === this.#context.router) return;
+    this.#context = { ...this.#context, router, proxies: new AddressSet(router?.trustedProxies ?? []) };
+  }
+
+  #siteOf(host: string): Site<GuardedRoute> | undefined {
+    const exact = this.#sites.get(host);
+    if (exact !== undefined) return exact;
+    const dot = host.indexOf('.');
+    return dot > 0 ? this.#sites.get(`*${host.slice(dot)}`) : undefined;
+  }
+
+  #add(route: GuardedRoute): void {
+    const site = this.#sites.get(route.record.host) ?? new Site<GuardedRoute>();
+    this.#sites.set(route.record.host, site);
+    site.add(route);
+  }
+
+  #remove(route: GuardedRoute): void {
+    const site = this.#sites.get(route.record.host);
+    site?.remove(route);
+    if (site?.isEmpty === true) this.#sites.delete(route.record.host);
+  }
+}
