@@ -9,6 +9,7 @@ import { STACK_IMAGE_LABEL } from '../model/objects.ts';
 import type { ConfigSpec, ServiceSpec } from '../model/spec.ts';
 import type { FieldChange } from '../model/stack/api.ts';
 import type { FileKind } from './file-versions.ts';
+import { type RouteConfig, routeKey } from '../model/routes/route.ts';
 
 /** The longest text of a config that a change carries. */
 const CONFIG_TEXT_MAX = 4_096;
@@ -57,8 +58,13 @@ function membersOf(value: unknown, field: string | undefined): ReadonlyMap<strin
   if (typeof value !== 'object' || value === null) return null;
   if (!Array.isArray(value)) return new Map(Object.entries(value));
   if (field === 'env') return new Map((value as string[]).map(splitVariable));
+  if (field === 'routes') return new Map((value as RouteConfig[]).map(splitRoute));
   if (field !== 'initContainers' && field !== 'sidecars') return null;
   return new Map((value as Members[]).map(({ name, ...rest }) => [String(name), rest]));
+}
+
+function splitRoute({ host, path, ...options }: RouteConfig): [string, object] {
+  return [routeKey({ host, path }), options];
 }
 
 /** The name and value of `NAME=value`. The value of `NAME` alone is null. */

@@ -8,12 +8,12 @@
  */
 import { configIdsOf, secretIdsOf } from '../model/file-references.ts';
 import { type Config, type Secret, type Service, STACK_LABEL, type Task } from '../model/objects.ts';
-import { mapContainers } from '../model/pod.ts';
-import type { ContainerSpec, SecretSpec, ServiceSpec, TaskSpec } from '../model/spec.ts';
+import { routeFileIds } from '../model/routes/files.ts';
+import type { SecretSpec, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import type { StackDefinition } from '../model/stack/definition.ts';
 import { taskSpecsInUse } from '../model/status/dependency-status.ts';
 import { isTerminalState } from '../model/task-state.ts';
-import { located, mapFiles } from './resolve.ts';
+import { located, mapServiceFiles } from './resolve.ts';
 
 export const fileKinds = ['secret', 'config'] as const;
 export type FileKind = (typeof fileKinds)[number];
@@ -163,9 +163,9 @@ export function withFileReferences(
   services: readonly ServiceSpec[],
   nameOf: (kind: FileKind, name: string) => string,
 ): ServiceSpec[] {
-  const renamed = (container: ContainerSpec): ContainerSpec =>
-    mapFiles(container, (kind, { name }) => ({ id: '', name: nameOf(kind, name) }));
-  return services.map((spec) => ({ ...spec, task: mapContainers(spec.task, renamed) }));
+  return services.map((spec) =>
+    mapServiceFiles(spec, (kind, { name }) => ({ id: '', name: nameOf(kind, name) })),
+  );
 }
 
 /** Ids of the secrets and configs of tasks. */
@@ -184,6 +184,9 @@ export function unusedFiles(
     ...services.flatMap((one) => [...taskSpecsInUse(one), (one.previousSpec ?? one.spec).task]),
     ...tasks.filter(({ status }) => !isTerminalState(status.state)).map(({ spec }) => spec),
   ]);
-  const needed = fileIdsOf([...specs]);
+  const ofRoutes = services.flatMap(({ spec, previousSpec = spec }) =>
+    [spec, previousSpec].flatMap(routeFileIds),
+  );
+  const needed = fileIdsOf([...specs]).union(new Set(ofRoutes));
   return files.filter(({ object }) => !needed.has(object.id));
 }

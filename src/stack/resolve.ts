@@ -6,6 +6,7 @@ import type { ConfigId, NetworkId, SecretId } from '../model/ids.ts';
 import { mapContainers } from '../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../model/spec.ts';
 import type { StackDefinition, StackObjectKind } from '../model/stack/definition.ts';
+import { mapRouteFiles } from '../model/routes/files.ts';
 
 /** Ids of existing objects by name. */
 export interface IdsByName {
@@ -26,10 +27,10 @@ export function resolveSpec(spec: ServiceSpec, ids: IdsByName): Result<ServiceSp
     ...network,
     target: find('network', ids.networks, network.target),
   }));
-  const task = mapContainers(spec.task, (container) =>
-    mapFiles(container, (kind, { name }) => ({ name, id: find<string>(kind, ids[`${kind}s`], name) })),
-  );
-  const resolved: ServiceSpec = { ...spec, task: { ...task, networks } };
+  const resolved = mapServiceFiles({ ...spec, task: { ...spec.task, networks } }, (kind, { name }) => ({
+    id: find<string>(kind, ids[`${kind}s`], name),
+    name,
+  }));
   return missing.length === 0 ? ok(resolved) : refuse(`service ${spec.name}: ${missing.join(' ')}`);
 }
 
@@ -42,10 +43,10 @@ export function unresolveSpec(
     ...network,
     target: (nameOf('network', network.target) ?? network.target) as NetworkId,
   }));
-  const task = mapContainers(spec.task, (container) =>
-    mapFiles(container, (kind, { id, name }) => ({ id: '', name: nameOf(kind, id) ?? name })),
-  );
-  return { ...spec, task: { ...task, networks } };
+  return mapServiceFiles({ ...spec, task: { ...spec.task, networks } }, (kind, { id, name }) => ({
+    id: '',
+    name: nameOf(kind, id) ?? name,
+  }));
 }
 
 interface Reference {
@@ -54,11 +55,15 @@ interface Reference {
   readonly id: string;
 }
 
-/** Applies `change` to every secret and config reference of the container. */
-export function mapFiles(
-  container: ContainerSpec,
-  change: (kind: 'secret' | 'config', reference: Reference) => Reference,
-): ContainerSpec {
+type FileChange = (kind: 'secret' | 'config', reference: Reference) => Reference;
+
+/** Applies `change` to every secret and config reference of the service's containers and routes. */
+export function mapServiceFiles(spec: ServiceSpec, change: FileChange): ServiceSpec {
+  const task = mapContainers(spec.task, (container) => mapFiles(container, change));
+  return mapRouteFiles({ ...spec, task }, change);
+}
+
+function mapFiles(container: ContainerSpec, change: FileChange): ContainerSpec {
   const { privileges } = container;
   // A credential spec has one field for both.
   const named = privileges?.credentialSpec?.config;

@@ -16,6 +16,7 @@ import { loadStack, type StackPlan } from '../load-stack.ts';
 import type { FormerOptions } from './options-file.ts';
 import { checkValues, missing, type OptionValues, type Package, rejectValues } from './package.ts';
 import { substitute } from '../substitute.ts';
+import { routeFileIds } from '../../model/routes/files.ts';
 
 /** Length of a generated secret: 165 bits in base 36. */
 const GENERATED_LENGTH = 32;
@@ -119,7 +120,7 @@ function secretOf(
 
 /** The version of a secret that the stack's services use, or else its newest. */
 function versionInUse(plan: StackPlan, name: string, { services, secrets }: Existing): string | undefined {
-  const used = fileIdsOf(services.map(({ spec }) => spec.task));
+  const used = new Set(services.flatMap(({ spec }) => [...fileIdsOf([spec.task]), ...routeFileIds(spec)]));
   const versions = new FileVersions(toDefinition(plan), 'secret', secrets).of(name);
   return (versions.find(({ id }) => used.has(id)) ?? versions[0])?.spec.name;
 }

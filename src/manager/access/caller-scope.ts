@@ -16,6 +16,7 @@ import {
 } from '../../model/objects.ts';
 import type { Annotations } from '../../model/spec.ts';
 import type { NamedTable, StateView } from '../state/view.ts';
+import { routeFileIds } from '../../model/routes/files.ts';
 
 type SharedTable = 'network' | 'secret' | 'config';
 
@@ -191,7 +192,7 @@ export class CallerScope {
         ...secretIdsOf(task),
         ...configIdsOf(task),
       ]);
-    return new Set(ids);
+    return new Set([...ids, ...services.flatMap(({ spec }) => routeFileIds(spec))]);
   }
 
   /** The grants that may hold for one of the caller's stacks. */

@@ -23,6 +23,7 @@ import { findConfig, findSecret, requireFreeName } from './lookup.ts';
 import { rejectIfInUse } from './objects.ts';
 import { required } from './services.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
+import { routeFileIds } from '../../model/routes/files.ts';
 
 /** What differs between secrets and configs. */
 interface Kind<T extends Secret | Config> {
@@ -77,7 +78,12 @@ function methodsOf<T extends Secret | Config>({ table, find, parse, isUsed, show
     },
     remove: async (context, { ref }, signal) => {
       const object = find(context.view, ref);
-      rejectIfInUse(table, object.spec.name, context.view, (service) => isUsed(object, service));
+      rejectIfInUse(
+        table,
+        object.spec.name,
+        context.view,
+        (service) => isUsed(object, service) || routeFileIds(service.spec).includes(object.id),
+      );
       const action = { kind: 'delete', table, id: object.id, expect: object.meta.version } as Action;
       await commit(context, [action, ...retainPayload(context.view, object)], signal);
       return null;

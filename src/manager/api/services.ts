@@ -4,7 +4,7 @@ import type { ApiParams, AutoscaleView, ServiceView } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
-import { type ClusterNode, STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
+import { type ClusterNode, STACK_LABEL, type Service, type Tables, type Task } from '../../model/objects.ts';
 import { withExactImages } from '../../model/images/resolve.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts';
@@ -30,6 +30,7 @@ import { credentialActions } from './credentials.ts';
 import { requireNoCycle } from './dependency-cycles.ts';
 import { findNode, findService, findTask, requireFreeName } from './lookup.ts';
 import { withVolumeWarnings } from './volume-views.ts';
+import { mapRouteFiles } from '../../model/routes/files.ts';
 
 /** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
 export function required<T>(result: Parsed<T>): T {
@@ -343,18 +344,25 @@ function resolveReferences(view: StateView, spec: ServiceSpec): ServiceSpec {
     return { ...attachment, target: network.id };
   });
   const task = mapContainers(spec.task, (container) => resolveFiles(view, container));
-  return { ...spec, task: { ...task, networks } };
+  return mapRouteFiles({ ...spec, task: { ...task, networks } }, (kind, reference) => {
+    const object = findFile(view, kind, reference);
+    return { id: object.id, name: object.spec.name };
+  });
+}
+
+function findFile<K extends 'secret' | 'config'>(
+  view: StateView,
+  kind: K,
+  { id, name }: { id: string; name: string },
+): Tables[K] {
+  const object = view.get(kind, id) ?? view.byName(kind, name);
+  if (object === undefined) throw new SwarmdError('NOT_FOUND', `${kind} not found: ${name}; create it first`);
+  return object;
 }
 
 function resolveFiles(view: StateView, container: ContainerSpec): ContainerSpec {
-  const file = <K extends 'secret' | 'config'>(kind: K, reference: { id: string; name: string }) => {
-    const object = view.get(kind, reference.id) ?? view.byName(kind, reference.name);
-    if (object === undefined)
-      throw new SwarmdError('NOT_FOUND', `${kind} not found: ${reference.name}; create it first`);
-    return object;
-  };
-  const secrets = container.secrets.map((one) => ({ ...one, id: file('secret', one).id }));
-  const configs = container.configs.map((one) => ({ ...one, id: file('config', one).id }));
+  const secrets = container.secrets.map((one) => ({ ...one, id: findFile(view, 'secret', one).id }));
+  const configs = container.configs.map((one) => ({ ...one, id: findFile(view, 'config', one).id }));
   const credentials = container.privileges?.credentialSpec?.config;
   const privileges =
     credentials === undefined
@@ -362,7 +370,7 @@ function resolveFiles(view: StateView, container: ContainerSpec): ContainerSpec 
       : {
           privileges: {
             ...container.privileges,
-            credentialSpec: { config: file('config', { id: credentials, name: credentials }).id },
+            credentialSpec: { config: findFile(view, 'config', { id: credentials, name: credentials }).id },
           },
         };
   return { ...container, secrets, configs, ...privileges };

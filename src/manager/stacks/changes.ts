@@ -13,6 +13,7 @@ import { restartedAfter } from '../dependencies/restarts.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 import { deployedSettings, namedSpec } from './snapshot.ts';
+import { routeFileIds } from '../../model/routes/files.ts';
 
 /**
  * The changes of a plan, compared with the state before it.
@@ -61,14 +62,20 @@ export function describeChanges(
 
 /** The resolved spec with the references of its definition, since the new objects do not exist yet. */
 function withNamesOf(named: ServiceSpec | undefined, resolved: ServiceSpec): ServiceSpec {
-  const { task } = unresolveSpec(assertDefined(named, 'a planned service is defined'), () => undefined);
-  return { ...resolved, task: { ...task, forceUpdate: resolved.task.forceUpdate } };
+  const { task, routes } = unresolveSpec(
+    assertDefined(named, 'a planned service is defined'),
+    () => undefined,
+  );
+  return {
+    ...resolved,
+    ...(routes && { routes }),
+    task: { ...task, forceUpdate: resolved.task.forceUpdate },
+  };
 }
 
 function prerequisiteChanges(plan: DeploymentPlan): ObjectChange[] {
-  const inUse = fileIdsOf(
-    plan.services.flatMap((one) => (one.kind === 'update' ? [one.existing.spec.task] : [])),
-  );
+  const updated = plan.services.flatMap((one) => (one.kind === 'update' ? [one.existing.spec] : []));
+  const inUse = new Set([...fileIdsOf(updated.map(({ task }) => task)), ...updated.flatMap(routeFileIds)]);
   const created = new Set([...plan.networks, ...plan.secrets, ...plan.configs].map(({ id }) => id));
   const change = (kind: 'network' | 'secret' | 'config', name: string): ObjectChange => {
     const id = assertDefined(plan.ids[`${kind}s`].get(name), 'a planned object has an id');
@@ -125,7 +132,11 @@ export function planDigest(view: StateView, target: StackTarget, plan: Deploymen
   const stateOf = ({ id, spec }: Service): unknown => [id, deployedSettings(spec)];
   const referenced = new Set<string>();
   for (const { spec } of plan.services)
-    for (const id of [...fileIdsOf([spec.task]), ...spec.task.networks.map((one) => one.target)])
+    for (const id of [
+      ...fileIdsOf([spec.task]),
+      ...routeFileIds(spec),
+      ...spec.task.networks.map((one) => one.target),
+    ])
       referenced.add(id);
   for (const { id } of [...plan.networks, ...plan.secrets, ...plan.configs]) referenced.delete(id);
   const facts = [

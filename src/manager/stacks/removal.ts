@@ -10,6 +10,7 @@ import type { StateView } from '../state/view.ts';
 import { serviceRemoval } from './changes.ts';
 import { deleteRevisions, retainPayload, revisionsOf } from './revisions.ts';
 import { objectsOf } from './snapshot.ts';
+import { routeFileIds } from '../../model/routes/files.ts';
 
 /** The actions that delete the stack's record, its source and its revisions. */
 export function forgetStack(view: StateView, stack: string): Action[] {
@@ -65,7 +66,8 @@ function outsideUsers(view: StateView, stack: string): Map<string, string[]> {
     if (pendingDelete || spec.labels[STACK_LABEL] === stack) continue;
     const tasks = taskSpecsInUse(service);
     const networks = new Set(tasks.flatMap((task) => task.networks.map(({ target }) => target)));
-    for (const id of fileIdsOf(tasks).union(networks)) users.getOrInsert(id, []).push(`service ${spec.name}`);
+    for (const id of new Set([...fileIdsOf(tasks), ...routeFileIds(spec), ...networks]))
+      users.getOrInsert(id, []).push(`service ${spec.name}`);
   }
   for (const { containers = [] } of view.all('node'))
     for (const { networkId, container } of containers)

@@ -33,6 +33,7 @@ import { logDriver, placementStrategy } from './service-schema.ts';
 import type { ClusterSpec, ConfigSpec, NetworkSpec, NodeSpec, SecretSpec } from '../spec.ts';
 import { payloadTemplateProblem } from '../task-template.ts';
 import { AUDIT_AGE_MS, AUDIT_BYTES } from '../audit/record.ts';
+import { checkRouterSettings } from './routes/rules.ts';
 
 /** Prefix lengths a network's own subnet may have. */
 const SUBNET_PREFIX_MIN = 8;
@@ -209,6 +210,7 @@ export const clusterSpecSchema = object<ClusterSpec>({
 
 function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {
   checkLabels(spec.labels, 'labels', problems);
+  checkRouterSettings(spec, problems);
   if (spec.logDriver !== undefined)
     problems.push('logDriver: a cluster has no default log driver; name one for the service');
   if (

@@ -11,6 +11,7 @@ import { checkDependencies } from './dependencies.ts';
 import { checkSchedule } from './schedule.ts';
 import { checkTaskSpec } from './task.ts';
 import { checkShares } from './sharing.ts';
+import { withCheckedRoutes } from './routes/rules.ts';
 
 /** Parses and validates untrusted input as a service spec. Network targets and file IDs may still be names. */
 export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
@@ -18,7 +19,7 @@ export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
   return spec.ok ? validateServiceSpec(spec.value) : spec;
 }
 
-/** Checks the rules that span fields of a service spec. */
+/** Checks the rules that span fields of a service spec, and normalizes its routes. */
 export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   const problems: Problems = [];
   checkDnsName(spec.name, 'name', problems);
@@ -31,7 +32,7 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkHostIps(spec, problems);
   checkAutoUpdate(spec, problems);
   checkShares(spec, problems);
-  return resultOf(spec, problems);
+  return resultOf(withCheckedRoutes(spec, problems), problems);
 }
 
 function checkAutoUpdate({ autoUpdate, task }: ServiceSpec, problems: Problems): void {

@@ -4,11 +4,16 @@ import type { ConfigId, SecretId } from '../../ids.ts';
 import type { CertificateSource, RateLimit, RouteConfig, RouteFile } from '../../routes/route.ts';
 import type { AcmeConfig, RouterConfig } from '../../routes/settings.ts';
 import { integer, list, number, object, text, variants } from '../schema.ts';
+import { ROUTE_DURATION_MS_MAX } from '../../routes/limits.ts';
 
 const port = integer(1, 65_535);
 
+function duration(minMs: number): z.ZodNumber {
+  return number(minMs, ROUTE_DURATION_MS_MAX);
+}
+
 function routeFile<Id extends SecretId | ConfigId>(): z.ZodType<RouteFile<Id>> {
-  return object<RouteFile<Id>>({ id: text as z.ZodType<string> as z.ZodType<Id>, name: text });
+  return object<RouteFile<Id>>({ id: text.default('') as z.ZodType<string> as z.ZodType<Id>, name: text });
 }
 
 const secret = routeFile<SecretId>();
@@ -28,16 +33,16 @@ export const routeSchema = object<RouteConfig>({
   backendProtocol: z.enum(['h2c']).optional(),
   certificate: certificate.optional(),
   sticky: z.boolean().optional(),
-  timeoutMs: number(1).optional(),
-  idleTimeoutMs: number(0).optional(),
-  holdMs: number(0).optional(),
-  drainMs: number(0).optional(),
+  timeoutMs: duration(1).optional(),
+  idleTimeoutMs: duration(0).optional(),
+  holdMs: duration(0).optional(),
+  drainMs: duration(0).optional(),
   bodyBytesMax: integer(0).optional(),
   allow: list(text).optional(),
   basicAuth: secret.optional(),
   rateLimit: object<RateLimit>({
     requests: integer(1),
-    perMs: number(1),
+    perMs: duration(1),
     burst: integer(1).optional(),
   }).optional(),
   maintenance: object<NonNullable<RouteConfig['maintenance']>>({
