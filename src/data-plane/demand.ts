@@ -3,10 +3,14 @@ import { allPorts } from '../model/network/port-addresses.ts';
 import type { RoutingState } from '../worker/types.ts';
 import type { PlaneSettings } from './protocol.ts';
 
-/** True with a DNS listener for the host, a network on which tasks look up names, or a port published in ingress mode. */
-export function hasWork({ dnsHost, overlay }: PlaneSettings, { networks, services }: RoutingState): boolean {
+/** True with a DNS listener for the host, a network on which tasks look up names, a route, or a port published in ingress mode. */
+export function hasWork(
+  { dnsHost, overlay }: PlaneSettings,
+  { networks, services, router }: RoutingState,
+): boolean {
   return (
     dnsHost !== null ||
+    (router?.size ?? 0) > 0 ||
     (overlay && networks.values().some(({ ingress, driver }) => !ingress && driver === undefined)) ||
     services
       .values()

@@ -6,7 +6,7 @@
  */
 import type { RoutingState } from '../worker/types.ts';
 
-const TABLES = ['networks', 'services', 'endpoints'] as const;
+const TABLES = ['networks', 'services', 'endpoints', 'router', 'routedServices', 'certificates'] as const;
 
 /** A record that is added or replaced; null: removed. */
 type Change = readonly [table: (typeof TABLES)[number], id: string, record: unknown];
@@ -17,14 +17,16 @@ export interface RoutingDiff {
   readonly changes: readonly Change[];
 }
 
+const NO_RECORDS: ReadonlyMap<string, unknown> = new Map();
+
 export const NO_ROUTING: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
 
 /** The difference from `before` to `after`; `before` is null if the receiver's state is unknown. */
 export function diffRouting(before: RoutingState | null, after: RoutingState): RoutingDiff {
   const changes: Change[] = [];
   for (const table of TABLES) {
-    const old = (before ?? NO_ROUTING)[table];
-    const next = after[table];
+    const old = before?.[table] ?? NO_RECORDS;
+    const next = after[table] ?? NO_RECORDS;
     if (old === next) continue;
     for (const id of old.keys()) if (!next.has(id)) changes.push([table, id, null]);
     for (const [id, record] of next) if (old.get(id) !== record) changes.push([table, id, record]);

@@ -20,7 +20,6 @@ import type {
   Annotations,
   ClusterSpec,
   ConfigSpec,
-  EndpointSpec,
   NetworkSpec,
   NodeSpec,
   PortConfig,
@@ -41,6 +40,7 @@ import type {
 } from './status/service-status.ts';
 import type { TaskOrigin } from './status/task-origin.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
+import type { TaskEndpointSpec } from './routes/task-ports.ts';
 
 export type * from './status/service-status.ts';
 export type { Meta, NodeState, NodeStatus };
@@ -273,7 +273,7 @@ export interface Task {
   readonly desiredState: DesiredState;
   /** The task's allocated address and its DNS aliases on each network. */
   readonly networks: readonly (NetworkAttachment & { readonly aliases: readonly string[] })[];
-  /** The service's published ports (allocated) when the task was allocated. */
+  /** The service's published ports when the task was allocated, and its routed ports, which have no published number. */
   readonly endpointPorts: readonly PortConfig[];
   /** Generic resources claimed by the scheduler. */
   readonly genericResources?: Readonly<Record<string, number>>;
@@ -284,11 +284,11 @@ export interface Task {
   readonly jobIteration?: number;
   /**
    * Set on a replacement task. Its desired state stays `ready` until `notBefore` has passed and `afterTask` has ended
-   * (waiting at most 1 minute for that).
+   * (waiting at most 1 minute for that, plus the drain time of its routes).
    */
   readonly delayedStart?: { readonly notBefore: number; readonly afterTask: TaskId };
   /** The service's endpoint spec when the task was created. */
-  readonly endpointSpec?: EndpointSpec;
+  readonly endpointSpec?: TaskEndpointSpec;
   /** Restarts of this slot so far, where the restart policy limits them. */
   readonly restarts?: RestartHistory;
   /** Set if the task ended and its restart policy does not replace it. It keeps its slot. */

@@ -2,6 +2,7 @@
 import { deepEqual } from '../base/deep-equal.ts';
 import type { Service, Task } from './objects.ts';
 import type { EndpointSpec, ServiceSpec, TaskSpec } from './spec.ts';
+import { reachesRoutedPorts, taskEndpointSpec } from './routes/task-ports.ts';
 
 /** Whether an update would keep the task, ignoring placement. Scaling, for example, leaves all tasks up to date. */
 export function isUpToDate(
@@ -24,13 +25,14 @@ export function predatesRestart(
   return task.specVersion < (dependencyStatus?.restartVersion ?? 0);
 }
 
-type Template = Pick<ServiceSpec, 'task' | 'endpoint'>;
+type Template = Pick<ServiceSpec, 'task' | 'endpoint' | 'routes'>;
 
-/** Whether tasks of the two specs are interchangeable, ignoring placement. */
+/** Whether tasks of `a` serve as tasks of `b`, ignoring placement. They may have more routed ports than `b` needs. */
 export function runSameTasks(a: Template, b: Template): boolean {
   return (
     deepEqual({ ...a.task, placement: null }, { ...b.task, placement: null }) &&
-    taskEndpoint(a.endpoint, a.task) === taskEndpoint(b.endpoint, b.task)
+    taskEndpoint(a.endpoint, a.task) === taskEndpoint(b.endpoint, b.task) &&
+    reachesRoutedPorts(taskEndpointSpec(a), taskEndpointSpec(b))
   );
 }
 

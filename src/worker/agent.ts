@@ -14,7 +14,15 @@ import type { TaskId } from '../model/ids.ts';
 import type { ManagerPeer, SessionMessage } from '../model/session/messages.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
 import type { AgentDependencies, AgentOptions } from './agent-options.ts';
-import { type Assignments, beginSession, needsOf, noAssignments, receive } from './core/assignments.ts';
+import {
+  type Assignments,
+  beginSession,
+  needsOf,
+  noAssignments,
+  receive,
+  ROUTING_KINDS,
+  routingOf,
+} from './core/assignments.ts';
 import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { acknowledge, forget, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
@@ -254,7 +262,7 @@ export class Agent {
         const { change } = received.value;
         if (change === null) break;
         const { complete, putTasks, removedTasks, kinds, unrouted } = change;
-        if (kinds.has('network') || kinds.has('service') || kinds.has('endpoint')) this.#publishRouting();
+        if (ROUTING_KINDS.some((kind) => kinds.has(kind))) this.#publishRouting();
         if (complete || putTasks.length + removedTasks.length + unrouted.length > 0) {
           this.#dispatch({ kind: 'assignments', complete, put: putTasks, remove: removedTasks, unrouted });
         }
@@ -279,16 +287,12 @@ export class Agent {
   }
 
   #publishRouting(): void {
-    const { network, service, endpoint } = this.#assignments.tables;
-    this.#routed = this.#dependencies.onRouting({
-      networks: network,
-      services: service,
-      endpoints: endpoint,
-    });
+    this.#routed = this.#dependencies.onRouting(routingOf(this.#assignments.tables));
     const { clock } = this.#dependencies;
     this.#routingTimer ??= clock.setTimer(ROUTING_WRITE_INTERVAL_MS, () => this.#storeRouting());
   }
 
+  /** Routes and certificates are left out: they hold keys and password hashes. */
   #storeRouting(): void {
     this.#routingTimer?.cancel();
     this.#routingTimer = null;

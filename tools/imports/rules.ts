@@ -76,14 +76,13 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'manager/**', 'stack/**', 'raft/**', 'rpc/**', 'pki/**'],
   },
   {
-    files: [
-      'manager/orchestrator/**',
-      'manager/update/**',
-      'manager/scheduler/**',
-      'manager/allocator/**',
-      'manager/dispatcher/core/**',
-    ],
+    files: ['manager/orchestrator/**', 'manager/update/**', 'manager/scheduler/**', 'manager/allocator/**'],
     mayImport: [...LEAVES, 'manager/state/**'],
+    pure: true,
+  },
+  {
+    files: ['manager/dispatcher/core/**'],
+    mayImport: [...LEAVES, 'manager/state/**', 'manager/certificates/core/**'],
     pure: true,
   },
   // Rebalancing asks the scheduler where a task would go.

@@ -1,6 +1,6 @@
 /** Converts objects to the rows of listings. */
 import type { NodeView, ServiceView } from '../../model/api.ts';
-import type { ClusterNode, Task } from '../../model/objects.ts';
+import type { ClusterNode, PortMapping, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
@@ -8,6 +8,7 @@ import { conditionsOf, type TaskView, waitingFor } from '../../model/status/cond
 import { autoscaleText, type ScaledView } from './autoscale.ts';
 import { humanDuration, familiarImage, naturalCompare, shortId, type Column, type Row } from './format.ts';
 import { lastRunText, nextRunText } from './schedule.ts';
+import { isRoutedOnly } from '../../model/routes/task-ports.ts';
 
 export const serviceColumns: readonly Column[] = [
   ['ID', 'ID'],
@@ -162,7 +163,14 @@ function taskError(task: Task, full: boolean): string {
 
 function taskPorts(task: Task): string {
   const ports = task.spec.runtime === 'process' ? [] : (task.status.ports ?? []);
+  const isPublished = (mapping: PortMapping): boolean => {
+    const own = task.endpointPorts.filter(
+      ({ protocol, targetPort }) => protocol === mapping.protocol && targetPort === mapping.targetPort,
+    );
+    return own.length === 0 || !own.every(isRoutedOnly);
+  };
   return ports
+    .filter(isPublished)
     .flatMap(({ hostPort, targetPort, protocol }) => {
       const { hostIps = ['*'] } =
         task.endpointPorts.find(

@@ -15,12 +15,13 @@ import type { Action } from '../state/actions.ts';
 import type { Arrivals, Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
-import { connectedServices, joinsNetworks, usesIngressNetwork } from './connected-services.ts';
+import { connectedServices, isInMesh, joinsNetworks } from './connected-services.ts';
 import { isAllocated, isManaged, planNetworks, type NetworkPlan } from './network-allocation.ts';
 import { buildPools, type NetworkPool } from './network-pools.ts';
 import { findAttachmentNeeds, planAttachmentActions, type AttachmentNeed } from './node-attachments.ts';
 import { planPorts } from './port-allocation.ts';
 import { findVirtualIpNeeds, allocateVirtualIps } from './virtual-ips.ts';
+import { withRoutedPorts } from '../../model/routes/task-ports.ts';
 
 /** Status message of a task that waits for the scheduler. */
 export const PENDING_MESSAGE = 'pending task scheduling';
@@ -53,7 +54,10 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const waiting: WaitingTask[] = [];
   for (const task of view.derived(waitingTasks).new.values()) {
     const last = waiting.at(-1);
-    const hasSameSpec = last?.task.spec === task.spec && last.task.serviceId === task.serviceId;
+    const hasSameSpec =
+      last?.task.spec === task.spec &&
+      last.task.serviceId === task.serviceId &&
+      last.task.endpointSpec === task.endpointSpec;
     const requested = hasSameSpec ? last.requested : requestedNetworks(task, view, networks, ports);
     if (requested !== null) waiting.push({ task, requested });
   }
@@ -73,8 +77,11 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const attachments = planAttachmentActions(needs, pools);
   const reasons = new Map(ports.reasons);
   const services = allocateVirtualIps(ports.services, virtualIpNeeds, pools, reasons);
-  const portsOf = (id: string): Task['endpointPorts'] =>
-    (services.get(id) ?? connected.withPorts.get(id))?.endpoint.ports ?? NONE;
+  const portsOf = ({ serviceId: id, endpointSpec }: Task): Task['endpointPorts'] =>
+    withRoutedPorts(
+      (services.get(id) ?? connected.withPorts.get(id))?.endpoint.ports ?? NONE,
+      endpointSpec?.routedPorts,
+    );
   const addressesOf = ({ task, requested }: WaitingTask): Result<Task['networks']> => {
     if (!requested.ok) return requested;
     const missing = reasons.get(task.serviceId);
@@ -136,7 +143,11 @@ function requestedNetworks(
     requested.set(network.id, { network, config });
   }
   const { ingress } = networks;
-  if (ingress !== null && usesIngressNetwork(service) && !requested.has(ingress.id)) {
+  // Routers reach a task on the node's own network at the node's address.
+  const isRouted =
+    task.endpointSpec?.routedPorts !== undefined &&
+    !requested.values().some(({ network }) => network.spec.driver === 'host');
+  if (ingress !== null && (isInMesh(service) || isRouted) && !requested.has(ingress.id)) {
     requested.set(ingress.id, { network: ingress, config: { aliases: [] } });
   }
   const all = [...requested.values()];
@@ -163,7 +174,7 @@ function requestedNetworks(
 function allocateTasks(
   waiting: readonly WaitingTask[],
   addressesOf: (one: WaitingTask) => Result<Task['networks']>,
-  portsOf: (serviceId: string) => Task['endpointPorts'],
+  portsOf: (task: Task) => Task['endpointPorts'],
   nowMs: number,
 ): Action[] {
   const status: TaskStatus = { state: 'pending', at: nowMs, message: PENDING_MESSAGE, error: '' };
@@ -172,8 +183,8 @@ function allocateTasks(
   const tryAllocate = (one: WaitingTask): string | null => {
     const addresses = addressesOf(one);
     if (!addresses.ok) return addresses.reason;
-    const { id, meta, serviceId } = one.task;
-    const patch = { networks: addresses.value, endpointPorts: portsOf(serviceId), status };
+    const { id, meta } = one.task;
+    const patch = { networks: addresses.value, endpointPorts: portsOf(one.task), status };
     actions.push({ kind: 'patch-task', id, expect: meta.version, patch });
     return null;
   };

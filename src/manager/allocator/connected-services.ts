@@ -7,15 +7,21 @@ import type { Service } from '../../model/objects.ts';
 import type { PortConfig, TaskSpec } from '../../model/spec.ts';
 import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
+import { hasRoutes } from '../../model/routes/task-ports.ts';
 
 /** Whether any of the ports is published on every node. */
 export function publishesIngress(ports: readonly PortConfig[]): boolean {
   return ports.some((port) => port.publishMode === 'ingress');
 }
 
-/** Whether the service's tasks join the ingress network: containers behind an ingress port. */
-export function usesIngressNetwork(service: Service): boolean {
+/** Whether the routing mesh reaches the service's tasks on the ingress network. */
+export function isInMesh(service: Service): boolean {
   return joinsNetworks(service.spec.task) && publishesIngress(service.endpoint.ports);
+}
+
+/** Whether the service's tasks join the ingress network: containers behind an ingress port or a route. */
+export function usesIngressNetwork(service: Service): boolean {
+  return isInMesh(service) || (joinsNetworks(service.spec.task) && hasRoutes(service.spec));
 }
 
 /** Whether tasks get their own addresses. Containers always do; processes do if the service lists networks. */
@@ -25,12 +31,12 @@ export function joinsNetworks({ runtime, networks }: Pick<TaskSpec, 'runtime' | 
 
 function isConnected({ spec, endpoint }: Service): boolean {
   const requested = spec.task.networks.length + spec.endpoint.ports.length;
-  return requested + endpoint.ports.length + endpoint.virtualIps.length > 0;
+  return requested + endpoint.ports.length + endpoint.virtualIps.length > 0 || hasRoutes(spec);
 }
 
 /** Obtain with `view.derived(connectedServices)`. */
 export class ConnectedServices implements Follower {
-  /** Services with allocated or requested ports. */
+  /** Services with allocated, requested or routed ports. */
   readonly withPorts = new Map<string, Service>();
   /** Services that changed, or whose networks may have. The allocator removes those that it finds fully allocated. */
   readonly dirty = new Map<string, Service>();
@@ -65,7 +71,8 @@ export class ConnectedServices implements Follower {
     const { id, spec, endpoint } = service;
     this.#services.set(id, service);
     this.dirty.set(id, service);
-    if (spec.endpoint.ports.length + endpoint.ports.length > 0) this.withPorts.set(id, service);
+    if (spec.endpoint.ports.length + endpoint.ports.length > 0 || hasRoutes(spec))
+      this.withPorts.set(id, service);
     if (usesIngressNetwork(service)) this.#onIngress.add(id);
   }
 }

@@ -3,7 +3,7 @@
  * address; on other networks it has no address.
  * Invariants:
  * - A gateway never collides with a task's address.
- * - While containers are published through the routing mesh, every overlay-capable node is attached to the ingress
+ * - While containers are published through the routing mesh or routed, every overlay-capable node is attached to the ingress
  *   network.
  * - Removed standalone containers hold no address.
  */

@@ -5,7 +5,7 @@
  * network. A service that lacks a VIP gets a reason.
  */
 import type { Network, NetworkAttachment, Service } from '../../model/objects.ts';
-import { usesIngressNetwork } from './connected-services.ts';
+import { isInMesh } from './connected-services.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
 import type { NetworkPool } from './network-pools.ts';
 
@@ -41,7 +41,7 @@ function desiredNetworks(
   const { endpoint, task } = service.spec;
   if (endpoint.mode !== 'vip' || task.runtime !== 'docker') return [];
   const desired = new Set(task.networks.flatMap(({ target }) => networks.get(target) ?? []));
-  if (ingress !== null && usesIngressNetwork(service)) desired.add(ingress);
+  if (ingress !== null && isInMesh(service)) desired.add(ingress);
   return [...desired].filter((network) => isOverlay(network) && isAllocated(network));
 }
 

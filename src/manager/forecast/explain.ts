@@ -35,6 +35,7 @@ import type { StateView } from '../state/view.ts';
 import { groupRefusals } from '../sharing/place-groups.ts';
 import { filtersIn } from '../../model/status/texts.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
+import { taskEndpointSpec } from '../../model/routes/task-ports.ts';
 
 /** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for one more task. */
 export function explainService(view: StateView, service: Service, nowMs: number): ServiceExplanation {
@@ -92,6 +93,7 @@ function hypotheticalTask(service: Service): Task {
     desiredState: 'running',
     networks: [],
     endpointPorts: service.endpoint.ports.length > 0 ? service.endpoint.ports : spec.endpoint.ports,
+    endpointSpec: taskEndpointSpec(spec),
   };
 }
 

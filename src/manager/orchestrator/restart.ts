@@ -35,6 +35,7 @@ import { isStopped } from './slots.ts';
 import { newTask } from './task-factory.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import { runsOnce } from '../state/dependency-index.ts';
+import { drainingOf, taskDraining } from '../../model/routes/task-ports.ts';
 
 /** Why an active task needs a replacement. */
 export type RestartCause = 'ended' | 'node-drained' | 'node-lost';
@@ -230,8 +231,9 @@ function startWhenDue(builder: PlanBuilder, view: StateView, service: Service, t
     }
     // Two tasks must not write to one volume, however long the old one takes to stop.
     if ((task.nodeId === '' || task.nodeId === before.nodeId) && sharesLocalVolume(task, before)) return;
-    if (!isDue(createdAt, STOP_WAIT_MS, context.nowMs)) {
-      wakeBy(builder, createdAt + STOP_WAIT_MS);
+    const waitMs = STOP_WAIT_MS + (taskDraining(before.endpointSpec, drainingOf(service.spec))?.drainMs ?? 0);
+    if (!isDue(createdAt, waitMs, context.nowMs)) {
+      wakeBy(builder, createdAt + waitMs);
       return;
     }
   }

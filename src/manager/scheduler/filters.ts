@@ -23,6 +23,7 @@ import { reportedLevel } from '../state/feature-levels.ts';
 import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
 import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
+import { ROUTES_LEVEL } from '../../model/routes/route.ts';
 
 /** Whether a node passes a filter, for the task that the check was prepared for. */
 export type NodeCheck = (info: NodeInfo) => boolean;
@@ -73,6 +74,14 @@ const hostIpFilter: Filter = {
   prepare: ({ endpointPorts }) =>
     endpointPorts.some(isBound) ? ({ node }) => reportedLevel(node) >= HOST_IPS_LEVEL : null,
   explain: (count) => `swarmd is ${phrases['host-ips']} on ${nodesText(count)}`,
+};
+
+/** An older worker would stop the task with requests in flight. */
+const routesFilter: Filter = {
+  name: 'settings',
+  prepare: ({ endpointSpec }) =>
+    endpointSpec?.routedPorts === undefined ? null : ({ node }) => reportedLevel(node) >= ROUTES_LEVEL,
+  explain: (count) => `a route ${phrases.settings} on ${nodesText(count)}`,
 };
 
 /** An older worker would ignore the setting. */
@@ -233,6 +242,7 @@ export const filters: readonly Filter[] = [
   hostIpFilter,
   clusterImageFilter,
   settingsFilter,
+  routesFilter,
   sharingFilter,
   engineFilter,
   engineRuntimeFilter,

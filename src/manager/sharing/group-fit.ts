@@ -105,6 +105,7 @@ function nextTask({ service, slot, current }: Member, waiting: Task): Task {
     desiredState: 'running',
     networks: [],
     endpointPorts: template.endpoint.ports,
+    endpointSpec: template.endpoint,
   };
 }
 

@@ -2,7 +2,7 @@
  * Decides which tasks an update must replace.
  *
  * A task with the service's current spec version is up to date. So is one whose spec differs only in placement, if its
- * node still matches, and one whose service merely changed a published port.
+ * node still matches, and one whose service merely changed a published port, or routes to ports that the task has.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
@@ -11,6 +11,7 @@ import { predatesRestart, taskEndpoint } from '../../model/task-currency.ts';
 import type { StateView } from '../state/view.ts';
 import { placementCheck } from '../orchestrator/node-fit.ts';
 import type { Slot } from '../orchestrator/slots.ts';
+import { reachesRoutedPorts, taskEndpointSpec } from '../../model/routes/task-ports.ts';
 
 type SpecDifference = 'none' | 'placement' | 'more';
 
@@ -36,12 +37,14 @@ function specDifference(task: TaskSpec, service: TaskSpec): SpecDifference {
 /** Returns a predicate for the service's outdated tasks. */
 export function dirtyCheck(view: StateView, service: Service): (task: Task) => boolean {
   const fits = placementCheck(service.spec.task.placement);
+  const routed = taskEndpointSpec(service.spec);
   const endpoint = taskEndpoint(service.spec.endpoint, service.spec.task);
   return (task) => {
     if (task.specVersion === service.specVersion) return false;
     if (predatesRestart(service, task)) return true;
     if (task.endpointSpec !== undefined && taskEndpoint(task.endpointSpec, task.spec) !== endpoint)
       return true;
+    if (!reachesRoutedPorts(task.endpointSpec ?? service.spec.endpoint, routed)) return true;
     const difference = specDifference(task.spec, service.spec.task);
     if (difference !== 'placement') return difference === 'more';
     const node = task.nodeId === '' ? undefined : view.get('node', task.nodeId);

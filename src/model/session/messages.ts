@@ -20,6 +20,8 @@ import type {
   TaskStatus,
 } from '../objects.ts';
 import { taskStateRank } from '../task-state.ts';
+import type { CertificateRecord, RoutedService, RouterRecord } from '../routes/records.ts';
+import type { Draining } from '../routes/task-ports.ts';
 
 export interface SessionRequest {
   readonly description: NodeDescription;
@@ -104,6 +106,8 @@ export interface ServiceRecord {
   readonly sessionAffinity?: EndpointSpec['sessionAffinity'];
   /** The images of its tasks and of its rollback spec. Nodes do not prune them. */
   readonly images?: readonly string[];
+  /** Set if it has routes. */
+  readonly draining?: Draining;
 }
 
 /** A running, healthy task that should receive traffic. The record exists exactly as long as that is true. */
@@ -152,7 +156,11 @@ export type AssignmentItem =
       readonly kind: 'credential';
       readonly id: ServiceId;
       readonly value: { readonly auths: Credential['auths'] };
-    };
+    }
+  /** This kind and the next two go only to the nodes that serve routes. */
+  | { readonly kind: 'router'; readonly id: string; readonly value: RouterRecord }
+  | { readonly kind: 'routedService'; readonly id: ServiceId; readonly value: RoutedService }
+  | { readonly kind: 'certificate'; readonly id: string; readonly value: CertificateRecord };
 
 export type AssignmentKind = AssignmentItem['kind'];
 

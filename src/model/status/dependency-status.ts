@@ -1,11 +1,12 @@
 /** What the managers store about a service that has dependencies, and the spec that its tasks get meanwhile. */
-import type { EndpointSpec, ServiceSpec, TaskSpec } from '../spec.ts';
+import type { ServiceSpec, TaskSpec } from '../spec.ts';
+import { type TaskEndpointSpec, taskEndpointSpec } from '../routes/task-ports.ts';
 
 /** The parts of one version of a service's spec that its tasks carry. */
 export interface TaskTemplate {
   readonly specVersion: number;
   readonly task: TaskSpec;
-  readonly endpoint: EndpointSpec;
+  readonly endpoint: TaskEndpointSpec;
 }
 
 /** A first start, an update or a job's run that may not begin until the dependencies are ready. */
@@ -49,7 +50,9 @@ interface Versioned {
 
 /** What a task that is created now runs: the service's spec, or the previous one while its update is held. */
 export function releasedTemplate({ spec, specVersion, dependencyStatus }: Versioned): TaskTemplate {
-  return dependencyStatus?.hold?.released ?? { specVersion, task: spec.task, endpoint: spec.endpoint };
+  return (
+    dependencyStatus?.hold?.released ?? { specVersion, task: spec.task, endpoint: taskEndpointSpec(spec) }
+  );
 }
 
 /** The task specs whose networks, secrets and configs the service needs. */

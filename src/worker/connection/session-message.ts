@@ -25,7 +25,17 @@ const controlMessage: z.ZodType<SessionMessage> = z.discriminatedUnion('kind', [
 
 const id = z.string();
 const anyObject = z.object({});
-const opaqueKinds = ['network', 'service', 'endpoint', 'secret', 'config', 'credential'] as const;
+const opaqueKinds = [
+  'network',
+  'service',
+  'endpoint',
+  'secret',
+  'config',
+  'credential',
+  'router',
+  'routedService',
+  'certificate',
+] as const;
 
 const assignment = z.discriminatedUnion('kind', [
   z

@@ -23,7 +23,8 @@ import type {
   ServiceRecord,
   SessionMessage,
 } from '../../model/session/messages.ts';
-import type { Needs } from '../types.ts';
+import type { Needs, RoutingState } from '../types.ts';
+import type { CertificateRecord, RoutedService, RouterRecord } from '../../model/routes/records.ts';
 
 export type AssignmentMessage = Extract<SessionMessage, { readonly kind: 'assignments' }>;
 
@@ -39,6 +40,9 @@ export interface AssignmentTables {
   readonly secret: ReadonlyMap<string, AssignedFile>;
   readonly config: ReadonlyMap<string, AssignedFile>;
   readonly credential: ReadonlyMap<string, Pick<Credential, 'auths'>>;
+  readonly router: ReadonlyMap<string, RouterRecord>;
+  readonly routedService: ReadonlyMap<string, RoutedService>;
+  readonly certificate: ReadonlyMap<string, CertificateRecord>;
 }
 
 export interface Assignments {
@@ -62,6 +66,24 @@ export interface AssignmentChange {
 /** Maximum number of objects in one set. */
 export const ASSIGNMENT_ITEMS_MAX = 500_000;
 
+/** The kinds of which the routing state consists. */
+export const ROUTING_KINDS: readonly AssignmentKind[] = [
+  'network',
+  'service',
+  'endpoint',
+  'router',
+  'routedService',
+  'certificate',
+];
+const ALL_KINDS: readonly AssignmentKind[] = [
+  ...ROUTING_KINDS,
+  'task',
+  'peer',
+  'secret',
+  'config',
+  'credential',
+];
+
 export function noAssignments(): Assignments {
   return { tables: emptyTables(), sequence: null, partial: null };
 }
@@ -77,6 +99,9 @@ function emptyTables(): AssignmentTables {
     secret: new Map(),
     config: new Map(),
     credential: new Map(),
+    router: new Map(),
+    routedService: new Map(),
+    certificate: new Map(),
   };
 }
 
@@ -116,9 +141,7 @@ function applied(
 ): { assignments: Assignments; change: AssignmentChange } {
   const complete = set.type === 'complete';
   const base = assignments.tables;
-  const kinds = new Set<AssignmentKind>(
-    complete ? ['task', 'network', 'peer', 'service', 'endpoint', 'secret', 'config', 'credential'] : [],
-  );
+  const kinds = new Set<AssignmentKind>(complete ? ALL_KINDS : []);
   for (const { kind } of set.put) kinds.add(kind);
   for (const { kind } of set.remove) kinds.add(kind);
   const networkRecord = changed(base.networkRecord, 'network', set, kinds);
@@ -138,6 +161,9 @@ function applied(
     secret: changed(base.secret, 'secret', set, kinds),
     config: changed(base.config, 'config', set, kinds),
     credential: changed(base.credential, 'credential', set, kinds),
+    router: changed(base.router, 'router', set, kinds),
+    routedService: changed(base.routedService, 'routedService', set, kinds),
+    certificate: changed(base.certificate, 'certificate', set, kinds),
   };
   const putTasks = set.put.flatMap((item) => (item.kind === 'task' ? [item.value] : []));
   const removedTasks = set.remove.flatMap((item) => (item.kind === 'task' ? [item.id as TaskId] : []));
@@ -180,6 +206,17 @@ function networksOf(
   }
   const isSame = networks.size === known.size && [...networks].every(([id, one]) => known.get(id) === one);
   return isSame ? known : networks;
+}
+
+export function routingOf(tables: AssignmentTables): RoutingState {
+  return {
+    networks: tables.network,
+    services: tables.service,
+    endpoints: tables.endpoint,
+    router: tables.router,
+    routedServices: tables.routedService,
+    certificates: tables.certificate,
+  };
 }
 
 /**

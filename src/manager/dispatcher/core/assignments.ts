@@ -28,6 +28,7 @@ import type {
 } from '../../../model/session/messages.ts';
 import { PartsWriter } from '../../../model/shared-parts.ts';
 import type { StateView } from '../../state/view.ts';
+import { drainingOf } from '../../../model/routes/task-ports.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -72,9 +73,20 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
       task.spec.runtime === 'docker' || node.description.networkRung === 'overlay'
         ? task.networks
         : task.networks.map(({ networkId, aliases }) => ({ networkId, aliases, address: '' })),
-    ports: task.status.ports ?? [],
+    ports: task.status.ports ?? hostNetworkPorts(view, task),
     ...endpointNames(task, node),
   };
+}
+
+/** A container on its node's own network has no port mappings, and listens on its routed ports themselves. */
+function hostNetworkPorts(view: StateView, { endpointSpec, networks }: Task): EndpointRecord['ports'] {
+  const ports = endpointSpec?.routedPorts;
+  if (
+    ports === undefined ||
+    !networks.some(({ networkId }) => view.get('network', networkId)?.spec.driver === 'host')
+  )
+    return [];
+  return ports.map((port) => ({ protocol: 'tcp', targetPort: port, hostPort: port }));
 }
 
 export function serviceItem(service: Service): AssignmentItem {
@@ -84,6 +96,7 @@ export function serviceItem(service: Service): AssignmentItem {
 /** A service as DNS and ingress see it. */
 function serviceRecordOf(service: Service): ServiceRecord {
   const { sessionAffinity } = service.spec.endpoint;
+  const draining = drainingOf(service.spec);
   return {
     id: service.id,
     name: service.spec.name,
@@ -93,6 +106,7 @@ function serviceRecordOf(service: Service): ServiceRecord {
     virtualIps: service.endpoint.virtualIps,
     ...(sessionAffinity === undefined ? {} : { sessionAffinity }),
     images: imagesOf(service),
+    ...(draining === null ? {} : { draining }),
   };
 }
 

@@ -18,6 +18,7 @@ const ITEM_BYTES_ESTIMATE = 2_048;
 const REMOVALS_MAX = 1_024;
 
 function weightOf(item: AssignmentItem): number {
+  if (item.kind === 'routedService' || item.kind === 'certificate') return JSON.stringify(item.value).length;
   return item.kind === 'secret' || item.kind === 'config' ? item.value.data.length : ITEM_BYTES_ESTIMATE;
 }
 

@@ -7,7 +7,7 @@ import type { Part } from './broadcasts.ts';
 import type { Silence } from './grace-period.ts';
 import { fileChanges, sentFiles, type SentFiles } from './assignments.ts';
 
-const ownKinds = ['network', 'task'] as const;
+const ownKinds = ['network', 'task', 'router', 'routedService', 'certificate'] as const;
 export type OwnKind = (typeof ownKinds)[number];
 
 export interface Session {
@@ -40,9 +40,19 @@ export interface Session {
   unrouted: TaskId[];
 }
 
+export function nothingPending(): Session['pending'] {
+  return {
+    network: new Map(),
+    task: new Map(),
+    router: new Map(),
+    routedService: new Map(),
+    certificate: new Map(),
+  };
+}
+
 /** Whether node-specific changes are pending. */
 export function hasOwnUpdates({ pending, unrouted }: Session): boolean {
-  return pending.network.size + pending.task.size + unrouted.length > 0;
+  return unrouted.length > 0 || ownKinds.some((kind) => pending[kind].size > 0);
 }
 
 /** Removes and returns the pending changes, with the files that the node's tasks now need. */

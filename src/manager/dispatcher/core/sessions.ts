@@ -39,7 +39,7 @@ import {
 } from './heartbeat-period.ts';
 import { Broadcasts, messages, partsOf } from './broadcasts.ts';
 import { type ChangeSink, isLeaving, markNetwork, routeChanges } from './changes.ts';
-import { hasOwnUpdates, type OwnKind, type Session, takePending } from './session.ts';
+import { hasOwnUpdates, nothingPending, type OwnKind, type Session, takePending } from './session.ts';
 import {
   afterPause,
   expiryOf,
@@ -50,6 +50,7 @@ import {
 } from './grace-period.ts';
 import { type LeavingTask, Withdrawals } from './withdrawals.ts';
 import { commonSet, ownSet, sentFiles, servicesOf, withPeersInside } from './assignments.ts';
+import { Routers } from './routers.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -82,6 +83,7 @@ export class DispatcherCore {
   readonly #broadcasts = new Broadcasts();
   /** Version of the latest urgent broadcast. */
   #urgent = 0;
+  readonly #routers: Routers;
   readonly #offers = new KeepaliveOffers();
   readonly #sink: ChangeSink = {
     mark: (nodeId, kind, id, item) => this.#mark(nodeId, kind, id, item),
@@ -101,6 +103,7 @@ export class DispatcherCore {
     this.#heartbeatsPerSecond = options.heartbeatsPerSecond;
     this.#ownNode = options.ownNode;
     this.#startedMs = options.nowMs;
+    this.#routers = new Routers(view, this.#sink);
     const nodes = [...view.all('node')].filter(({ status }) => status.state !== 'down');
     this.#managers = [...view.all('node')].filter(({ manager }) => manager !== undefined).length;
     for (const node of nodes) {
@@ -127,7 +130,7 @@ export class DispatcherCore {
     nowMs: number,
     takesPeers = true,
   ): AssignmentMessage[] {
-    const items = ownSet(view, node);
+    const items = [...ownSet(view, node), ...this.#routers.open(node)];
     const files = sentFiles(view, node.id);
     // Merely renewing a session does not extend the grace period, or one node could postpone expiry forever.
     if (this.#sessions.get(node.id)?.stalledMs !== 0)
@@ -150,7 +153,7 @@ export class DispatcherCore {
       heartbeatMs: this.#heartbeatMs,
       sequence: 1,
       broadcastVersion: this.#broadcasts.version,
-      pending: { network: new Map(), task: new Map() },
+      pending: nothingPending(),
       files,
       withdrawal: version,
       unrouted: [],
@@ -346,6 +349,7 @@ export class DispatcherCore {
   /** Processes one applied batch. `view` is the state after it. */
   changed(view: StateView, changes: readonly Change[]): void {
     const networks = routeChanges(view, changes, this.#sink);
+    this.#routers.changed(view, changes);
     if (networks.size === 0) return;
     for (const { nodeId, takesPeers } of this.#sessions.values())
       if (!takesPeers) for (const id of networks) markNetwork(this.#sink, view, nodeId, id);

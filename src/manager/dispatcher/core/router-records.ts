@@ -1,0 +1,61 @@
+/** Computes the records that the nodes which serve routes get. */
+import { Buffer } from 'node:buffer';
+import { type Service, STACK_LABEL } from '../../../model/objects.ts';
+import type { RoutedService, RouteRecord, RouterRecord } from '../../../model/routes/records.ts';
+import type { RouteConfig } from '../../../model/routes/route.ts';
+import { type RouterConfig, routerDefaults } from '../../../model/routes/settings.ts';
+import { hasRoutes } from '../../../model/routes/task-ports.ts';
+import { acmeThumbprintOf, certificateIdOf, usesAcme } from '../../certificates/core/sources.ts';
+import type { StateView } from '../../state/view.ts';
+
+export function routerConfigOf(view: StateView): RouterConfig {
+  const [cluster] = view.all('cluster');
+  return cluster?.spec.router ?? {};
+}
+
+export function routerRecordOf(view: StateView): RouterRecord {
+  const { httpPort, httpsPort, trustedProxies = [] } = routerConfigOf(view);
+  const acmeThumbprint = acmeThumbprintOf(view);
+  return {
+    httpPort: httpPort ?? routerDefaults.httpPort,
+    httpsPort: httpsPort ?? routerDefaults.httpsPort,
+    trustedProxies,
+    ...(acmeThumbprint === undefined ? {} : { acmeThumbprint }),
+  };
+}
+
+/** Null for a service without routes. A removed service releases its routes at once, like its name. */
+export function routedServiceOf(view: StateView, service: Service): RoutedService | null {
+  const { id, spec } = service;
+  if (service.pendingDelete || !hasRoutes(spec)) return null;
+  return {
+    id,
+    name: spec.name,
+    stack: spec.labels[STACK_LABEL] ?? '',
+    routes: (spec.routes ?? []).map((route) => routeRecordOf(view, route)),
+  };
+}
+
+function routeRecordOf(view: StateView, route: RouteConfig): RouteRecord {
+  const { certificate: _, basicAuth, maintenance, ...rest } = route;
+  const certificateId = certificateIdOf(route);
+  const page =
+    maintenance?.page === undefined ? undefined : view.get('config', maintenance.page.id)?.spec.data;
+  // Without its secret a protected route has no users, and admits nobody.
+  const users = basicAuth === undefined ? undefined : (view.get('secret', basicAuth.id)?.spec.data ?? '');
+  return {
+    ...rest,
+    ...(certificateId === undefined ? {} : { certificateId }),
+    ...(usesAcme(view, route) ? { usesAcme: true } : {}),
+    ...(users === undefined ? {} : { basicAuth: Buffer.from(users, 'base64').toString() }),
+    ...(maintenance === undefined ? {} : { maintenance: page === undefined ? {} : { page } }),
+  };
+}
+
+/** The ids of the secrets and configs whose contents go into a service's record or its certificates. */
+export function filesOfRoutes({ spec }: Service): string[] {
+  return (spec.routes ?? []).flatMap(({ certificate, basicAuth, maintenance }) => {
+    const own = certificate?.kind === 'secret' ? [certificate.chain, certificate.key] : [];
+    return [...own, basicAuth, maintenance?.page].flatMap((file) => file?.id ?? []);
+  });
+}

@@ -1,0 +1,86 @@
+/** What a service's routes require of its tasks: ports that routers can reach, and time to finish requests. */
+import type { EndpointSpec, PortConfig, ServiceSpec } from '../spec.ts';
+import { routeDefaults } from './route.ts';
+
+/** A service's endpoint as its tasks record it. */
+export interface TaskEndpointSpec extends EndpointSpec {
+  /** The target ports of the service's routes, in their order. Absent without routes. */
+  readonly routedPorts?: readonly number[];
+}
+
+/** How a routed service's tasks are drained before they stop. */
+export interface Draining {
+  readonly ports: readonly number[];
+  readonly drainMs: number;
+}
+
+type Routed = Pick<ServiceSpec, 'routes'> & { readonly endpoint: TaskEndpointSpec };
+
+/** Memoized, so that the tasks of a spec share one object. Specs are immutable. */
+const endpoints = new WeakMap<Routed, TaskEndpointSpec>();
+
+export function hasRoutes({ routes }: Pick<ServiceSpec, 'routes'>): boolean {
+  return routes !== undefined && routes.length > 0;
+}
+
+/** The endpoint that a new task of the spec records. */
+export function taskEndpointSpec(spec: Routed): TaskEndpointSpec {
+  if (!hasRoutes(spec)) return spec.endpoint;
+  const known = endpoints.get(spec) ?? { ...spec.endpoint, routedPorts: targetPorts(spec) };
+  endpoints.set(spec, known);
+  return known;
+}
+
+/** Whether routers reach a task that was created with `own` at all the routed ports of `desired`. */
+export function reachesRoutedPorts(own: TaskEndpointSpec, desired: TaskEndpointSpec): boolean {
+  const { routedPorts = [] } = desired;
+  return routedPorts.every(
+    (port) => own.routedPorts?.includes(port) === true || isBehindIngress(own.ports, port),
+  );
+}
+
+/**
+ * The ports of a task: those that its service publishes, then the other routed ones. Runtimes treat these like the
+ * targets of ingress ports, but they have no published number.
+ */
+export function withRoutedPorts(
+  published: readonly PortConfig[],
+  routedPorts: readonly number[] | undefined,
+): readonly PortConfig[] {
+  const added = (routedPorts ?? [])
+    .filter((port) => !isBehindIngress(published, port))
+    .map(
+      (targetPort): PortConfig => ({ protocol: 'tcp', targetPort, publishedPort: 0, publishMode: 'ingress' }),
+    );
+  return added.length === 0 ? published : [...published, ...added];
+}
+
+/** Whether a task has this port only for routes. */
+export function isRoutedOnly({ publishMode, publishedPort }: PortConfig): boolean {
+  return publishMode === 'ingress' && publishedPort === 0;
+}
+
+/** The longest drain time among the routes applies to the whole task. Null without routes. */
+export function drainingOf(spec: Pick<ServiceSpec, 'routes'>): Draining | null {
+  if (!hasRoutes(spec)) return null;
+  const times = (spec.routes ?? []).map(({ drainMs }) => drainMs ?? routeDefaults.drainMs);
+  return { ports: targetPorts(spec), drainMs: Math.max(...times) };
+}
+
+/** How a task is drained, given its service's current `draining`. It may still serve routes that the service has lost. */
+export function taskDraining(own: TaskEndpointSpec | undefined, draining: Draining | null): Draining | null {
+  const ports = [...new Set([...(own?.routedPorts ?? []), ...(draining?.ports ?? [])])];
+  return ports.length === 0 ? null : { ports, drainMs: draining?.drainMs ?? routeDefaults.drainMs };
+}
+
+function targetPorts({ routes = [] }: Pick<ServiceSpec, 'routes'>): number[] {
+  return [...new Set(routes.map(({ targetPort }) => targetPort))];
+}
+
+/** Without overlay networks, the target of a port that is bound to an address is reachable from its own node only. */
+function isBehindIngress(ports: readonly PortConfig[], target: number): boolean {
+  return ports.some(
+    ({ protocol, targetPort, publishMode, hostIps }) =>
+      protocol === 'tcp' && targetPort === target && publishMode === 'ingress' && hostIps === undefined,
+  );
+}
