@@ -50,6 +50,7 @@ import { nodeDescriber } from './describe.ts';
 import type { Identity } from './identity/identity.ts';
 import { Predecessors } from './recovery/predecessors.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
+import { readConnections, RequestDrain } from '../worker/tasks/draining.ts';
 
 export interface WorkerAssemblyDependencies {
   readonly clock: Clock;
@@ -251,6 +252,7 @@ export class WorkerAssembly {
           prepare: (task, networks, signal) => this.#resolvers.prepare(task, networks, signal),
         }),
         sockets: new TaskSockets(readListeners, clock),
+        drain: new RequestDrain(readConnections, clock),
         connect: (address, handlers, signal) => dependencies.connect(address, handlers, signal),
         openKeepalive: (address, token, signal) => dependencies.openKeepalive(address, token, signal),
         clock,

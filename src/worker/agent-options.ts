@@ -9,6 +9,7 @@ import type { ManagerLink } from './connection/manager-link.ts';
 import type { TaskSockets } from './tasks/listening-sockets.ts';
 import type { RoutingState, Runtime, TaskNetworkProvider } from './types.ts';
 import type { WorkerStore } from './store.ts';
+import type { RequestDrain } from './tasks/draining.ts';
 
 export interface AgentOptions {
   readonly nodeId: string;
@@ -34,7 +35,7 @@ export interface AgentDependencies {
   /** The node's current description. Polled every `DESCRIBE_INTERVAL_MS`; it must not hang. */
   describe(): Promise<NodeDescription>;
   /**
-   * Called after each change of networks, services or endpoints; the last state stays in force while disconnected.
+   * Called after each change of networks, services, endpoints or routes; the last state stays in force while disconnected.
    * Resolves once no new connection is routed by an older state. Must not reject.
    */
   onRouting(state: RoutingState): Promise<void>;
@@ -45,6 +46,8 @@ export interface AgentDependencies {
   onTrust?(rootsPem: string, signingRootPem: string): void;
   /** Detects when tasks listen on their ports. If omitted, a task is ready as soon as it has started. */
   readonly sockets?: TaskSockets;
+  /** If omitted, a routed task is stopped without waiting for its requests. */
+  readonly drain?: RequestDrain;
   /** Defaults to a store in the data directory; the simulator injects its own. */
   readonly store?: WorkerStore;
   /** Lets the simulator inject the link of an earlier release. */

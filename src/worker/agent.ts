@@ -83,6 +83,7 @@ export class Agent {
       networks: dependencies.networks,
       clock: dependencies.clock,
       sockets: dependencies.sockets,
+      drain: dependencies.drain,
       nodeAddress: options.nodeAddress,
       hostname: options.hostname,
       platform: () => this.#description?.platform ?? { os: '', architecture: '' },

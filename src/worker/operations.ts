@@ -22,6 +22,8 @@ import type { TaskSockets } from './tasks/listening-sockets.ts';
 import type { Runtime, RuntimeTaskState, TaskNetworking, TaskNetworkProvider } from './types.ts';
 import { type Borrowed, borrowed, withMounts } from './core/sharing.ts';
 import { Semaphore } from '../base/semaphore.ts';
+import type { RequestDrain } from './tasks/draining.ts';
+import { taskDraining } from '../model/routes/task-ports.ts';
 
 export interface OperationDependencies {
   readonly runtimes: readonly Runtime[];
@@ -32,6 +34,7 @@ export interface OperationDependencies {
   platform(): Platform;
   /** If omitted, a task counts as listening as soon as it has started. */
   readonly sockets?: TaskSockets | undefined;
+  readonly drain?: RequestDrain | undefined;
   /** The current assignments. */
   assignments(): AssignmentTables;
   /** Adds the results of the worker's probes to the runtime's observation. */
@@ -113,10 +116,14 @@ export class OperationRunner {
   }
 
   async #perform(effect: RunEffect, abort: AbortController): Promise<WorkerEvent> {
-    const { taskId, operation, runtime: kind } = effect;
+    const { taskId, task, operation, runtime: kind } = effect;
+    const graceMs = operation === 'stop' && task !== null ? stopTimeMs(task.spec) : 0;
     try {
+      // Outside the concurrency limit, so that a slow request delays the stop of its own task only.
+      const drained = operation === 'stop' ? this.#drain(effect, abort) : null;
+      if (drained !== null) await drained;
       const observed = await this.#semaphore(kind, operation).run(abort.signal, () =>
-        this.#withTimeout(effect, abort),
+        this.#withTimeout(effect, abort, graceMs, () => this.#operate(effect, abort.signal)),
       );
       return { kind: 'done', taskId, operation, observed };
     } catch (error) {
@@ -130,18 +137,36 @@ export class OperationRunner {
     }
   }
 
-  #withTimeout(effect: RunEffect, abort: AbortController): Promise<Observation | null> {
+  /** Waits for the routers' requests to a stopping task; null if it has no routes. */
+  #drain(effect: RunEffect, abort: AbortController): Promise<void> | null {
+    const { task } = effect;
+    const { drain, assignments } = this.#dependencies;
+    if (drain === undefined || task === null || !awaitsUnrouting(task)) return null;
+    const { service, network } = assignments();
+    const draining = taskDraining(task.endpointSpec, service.get(task.serviceId)?.draining ?? null);
+    if (draining === null) return null;
+    return this.#withTimeout(effect, abort, draining.drainMs, async () => {
+      const state = await this.#runtime(effect.runtime).inspect(task.id, abort.signal);
+      if (state !== null) await drain.finished(task, state, draining, network, abort.signal);
+    });
+  }
+
+  #withTimeout<T>(
+    effect: RunEffect,
+    abort: AbortController,
+    extraMs: number,
+    work: () => Promise<T>,
+  ): Promise<T> {
     const { clock } = this.#dependencies;
-    const { operation, task, taskId } = effect;
-    const grace = operation === 'stop' && task !== null ? stopTimeMs(task.spec) : 0;
+    const { operation, taskId } = effect;
     return new Promise((resolve, reject) => {
-      const timer = clock.setTimer(operationTimeoutMs[operation] + grace, () => {
+      const timer = clock.setTimer(operationTimeoutMs[operation] + extraMs, () => {
         const message = `${operation} of task ${taskId} did not end in time; the ${effect.runtime} runtime may hang`;
         abort.abort(new SwarmdError('TIMEOUT', message, { details: { waits: true } }));
       });
       const onAbort = (): void => reject(abort.signal.reason as Error);
       abort.signal.addEventListener('abort', onAbort, { once: true });
-      void this.#operate(effect, abort.signal)
+      void work()
         .then(resolve, reject)
         .finally(() => {
           timer.cancel();
