@@ -23,6 +23,11 @@ export function readAddress(text: string): ClientAddress {
   return ip === null ? UNKNOWN_ADDRESS : { text: formatIpAddress(ip), ip };
 }
 
+/** What limits count as one client. A subscriber has a whole /64 of IPv6 addresses. */
+export function clientKey({ text, ip }: ClientAddress): string {
+  return ip?.version === 6 ? (ip.value >> 64n).toString(16) : text;
+}
+
 /** A lookup costs one step for each distinct prefix length, however many ranges there are. */
 export class AddressSet {
   /** By version and number of host bits: the network parts of the ranges. */

@@ -2,8 +2,9 @@
 import type { Clock } from '../../base/clock.ts';
 import type { RouterRecord } from '../../model/routes/records.ts';
 import { routerDefaults } from '../../model/routes/settings.ts';
-import type { AddressSet } from './addresses.ts';
+import { type AddressSet, clientKey } from './addresses.ts';
 import { hostOf, portOf, splitAbsoluteTarget } from './authority.ts';
+import type { Authentication } from './basic-auth.ts';
 import { clientOf, headersToForward, type RequestIds, type Visit } from './forwarding.ts';
 import type { GuardedRoute } from './guarded-route.ts';
 import { pages, textPage, withHeader } from './pages.ts';
@@ -89,8 +90,11 @@ function guard(
   if (Number(visit.headers.contentLength ?? 0) > (route.record.bodyBytesMax ?? Number.POSITIVE_INFINITY)) {
     return answer(visit, pages.tooLarge, route);
   }
-  if (route.record.basicAuth !== undefined) return answer(visit, pages.noPasswords, route);
-  return forward(visit, route, target, undefined);
+  if (route.passwords === undefined) return forward(visit, route, target, undefined);
+  const conclude = (result: Authentication): Decision =>
+    typeof result === 'string' ? forward(visit, route, target, result) : answer(visit, result, route);
+  const result = route.passwords.check(visit.headers.authorization, clientKey(address));
+  return result instanceof Promise ? result.then(conclude) : conclude(result);
 }
 
 /** Whether `Host` is repeated beside an absolute target, or differs from `:authority`. @see RFC 9113 §8.3.1 */

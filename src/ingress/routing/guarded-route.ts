@@ -1,9 +1,12 @@
 /** A route with its guards, compiled when the table changes. */
 import { deepEqual } from '../../base/deep-equal.ts';
+import type { Logger } from '../../base/log.ts';
 import type { RouteRecord, RoutedService } from '../../model/routes/records.ts';
 import { routeKey } from '../../model/routes/route.ts';
 import { AddressSet } from './addresses.ts';
+import { BasicAuth } from './basic-auth.ts';
 import { maintenancePage } from './pages.ts';
+import type { PasswordQueue } from './password-queue.ts';
 import { RateLimiter } from './rate-limiter.ts';
 import type { Page, Route } from './types.ts';
 
@@ -13,6 +16,12 @@ export interface GuardedRoute extends Route {
   readonly allowed: AddressSet | undefined;
   readonly limiter: RateLimiter | undefined;
   readonly maintenance: Page | undefined;
+  readonly passwords: BasicAuth | undefined;
+}
+
+export interface GuardDependencies {
+  readonly queue: PasswordQueue;
+  readonly logger: Logger;
 }
 
 /** Guards that are as in `before` keep what they remember. */
@@ -20,16 +29,21 @@ export function compileRoute(
   service: RoutedService,
   record: RouteRecord,
   before: GuardedRoute | undefined,
+  { queue, logger }: GuardDependencies,
 ): GuardedRoute {
   const { allow, rateLimit, basicAuth, maintenance, bodyBytesMax } = record;
   const limiter = deepEqual(before?.record.rateLimit, rateLimit) ? before?.limiter : undefined;
+  const passwords = before?.record.basicAuth === basicAuth ? before?.passwords : undefined;
+  const key = routeKey(record);
   return {
-    key: routeKey(record),
+    key,
     record,
     service,
     isGuarded: (allow ?? rateLimit ?? basicAuth ?? maintenance ?? bodyBytesMax) !== undefined,
     allowed: allow && new AddressSet(allow),
     limiter: rateLimit && (limiter ?? new RateLimiter(rateLimit)),
     maintenance: maintenance && maintenancePage(maintenance.page),
+    passwords:
+      basicAuth === undefined ? undefined : (passwords ?? new BasicAuth(key, basicAuth, queue, logger)),
   };
 }

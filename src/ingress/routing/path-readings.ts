@@ -31,9 +31,9 @@ export function fold(text: string): string | undefined {
     bytes = decoded;
   }
   const characters = Buffer.from(bytes, 'latin1').toString().normalize('NFKC');
-  // URL parsers drop tabs and line ends. By way of upper case, the dotless i becomes an i.
+  // URL parsers drop some control characters, and `trim` others. By way of upper case, the dotless i becomes an i.
   return characters
-    .replaceAll(/[\t\r\n]/g, '')
+    .replaceAll(/(?!\0)\p{Cc}/gu, '')
     .toUpperCase()
     .toLowerCase();
 }

@@ -1,14 +1,9 @@
 /** Token buckets for the clients of one route. */
 import type { RateLimit } from '../../model/routes/route.ts';
-import type { ClientAddress } from './addresses.ts';
+import { type ClientAddress, clientKey } from './addresses.ts';
 
 /** A route remembers at least this many of its latest clients, and at most twice as many. */
 export const RATE_CLIENTS_MAX = 50_000;
-
-/** One subscriber has a whole /64 of IPv6 addresses. */
-export function clientKey({ text, ip }: ClientAddress): string {
-  return ip?.version === 6 ? (ip.value >> 64n).toString(16) : text;
-}
 
 /**
  * A bucket is stored as the time at which it is full again, so an absent one is full. Buckets live in two generations.

@@ -12,9 +12,11 @@ import { routeKey } from '../../model/routes/route.ts';
 import type { RoutingState } from '../../worker/types.ts';
 import { AddressSet } from './addresses.ts';
 import { hostOf } from './authority.ts';
+import { bcryptInThread, type ComparePassword } from './bcrypt.ts';
 import { type DecisionContext, decide } from './decide.ts';
 import { RequestIds } from './forwarding.ts';
-import { compileRoute, type GuardedRoute } from './guarded-route.ts';
+import { compileRoute, type GuardDependencies, type GuardedRoute } from './guarded-route.ts';
+import { PasswordQueue } from './password-queue.ts';
 import { Site } from './site.ts';
 import type { Decision, RequestHead, Route } from './types.ts';
 
@@ -22,6 +24,7 @@ export interface RouteTableDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random?: Random;
+  readonly comparePassword?: ComparePassword;
 }
 
 interface ServiceRoutes {
@@ -35,10 +38,13 @@ export class RouteTable {
   /** By host, or by `*.example.com`. */
   readonly #sites = new Map<string, Site<GuardedRoute>>();
   readonly #services = new Map<string, ServiceRoutes>();
+  readonly #guards: GuardDependencies;
   #records = NO_SERVICES;
   #context: DecisionContext;
 
-  constructor({ clock, random = systemRandom() }: RouteTableDependencies) {
+  constructor(dependencies: RouteTableDependencies) {
+    const { clock, logger, random = systemRandom(), comparePassword = bcryptInThread() } = dependencies;
+    this.#guards = { queue: new PasswordQueue(comparePassword, logger), logger };
     this.#context = {
       clock,
       ids: new RequestIds(random),
@@ -66,7 +72,7 @@ export class RouteTable {
     for (const [id, service] of records) {
       if (this.#services.has(id)) continue;
       const routes = service.routes.map((record) =>
-        compileRoute(service, record, removed.get(routeKey(record))),
+        compileRoute(service, record, removed.get(routeKey(record)), this.#guards),
       );
       this.#services.set(id, { service, routes });
       for (const route of routes) this.#add(route);
