@@ -5,6 +5,7 @@ import type { Service, Task } from '../model/objects.ts';
 import type { MetricValues, Sample } from '../model/metrics.ts';
 import { taskStateRank } from '../model/task-state.ts';
 import { taskCountsOf } from './api/services.ts';
+import { certificateMetrics } from './certificates/core/metrics.ts';
 import { isRunning } from './orchestrator/schedules.ts';
 import { filterReasons, filtersIn } from '../model/status/texts.ts';
 import type { StateView } from './state/view.ts';
@@ -68,6 +69,7 @@ export function clusterMetrics(
     swarmd_nodes: Array.from(nodes, ([kind, count]) => [count, ...kind.split(' ')]),
     swarmd_pending_tasks: samplesOf(pendingTasks(view)),
     ...serviceMetrics(view, failures),
+    ...certificateMetrics(view),
     ...autoscaleMetrics(view, autoscaling),
   };
 }

@@ -18,6 +18,8 @@ import { retireForceRemoved } from './membership/force-removed.ts';
 import { recordingRollbacks, withAudit } from './audit/changes.ts';
 import { AuditPruner } from './audit/pruner.ts';
 import { Autoscaler } from './autoscaler.ts';
+import { CertificateKeeper } from './certificates/keeper.ts';
+import { acmeOrdering } from './certificates/ordering.ts';
 import { ControlLoop } from './control-loop.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import { DispatcherServer } from './dispatcher/server.ts';
@@ -85,6 +87,7 @@ export class Leadership {
   readonly #checks: StateChecks;
   readonly #raiser: LevelRaiser;
   readonly #images: ImageKeeper;
+  readonly #certificates: CertificateKeeper;
   readonly #audit: AuditPruner;
   readonly #webhooks: WebhookSender;
   readonly #abort = new AbortController();
@@ -124,6 +127,8 @@ export class Leadership {
     const { repositories } = dependencies;
     this.#following = new Following({ ...this.stacks, connectionOf, repositories }, dependencies);
     this.#images = new ImageKeeper({ ...dependencies, view: store, connectionOf });
+    const placeOrder = acmeOrdering(store, clock);
+    this.#certificates = new CertificateKeeper({ ...dependencies, view: store, placeOrder });
     this.#webhooks = new WebhookSender(this.stacks, dependencies);
     this.#raiser = new LevelRaiser(dependencies);
     this.#reaping = reapIdentities(store, dependencies, this.#abort.signal);
@@ -133,6 +138,7 @@ export class Leadership {
         this.dispatcher.changed(changes);
         this.autoscaler.changed(changes);
         this.#images.changed(changes);
+        this.#certificates.changed(changes);
         this.#audit.changed(changes);
         this.#supervisor.changed(changes);
         this.#following.changed(changes);
@@ -178,6 +184,7 @@ export class Leadership {
     await this.autoscaler.stop();
     await this.#webhooks.stop();
     await this.#images.stop();
+    await this.#certificates.stop();
     await this.#audit.stop();
     await this.#supervisor.stop();
     await this.#following.stop();

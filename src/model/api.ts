@@ -19,6 +19,7 @@ import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './f
 import type { EventMethods } from './history/event-api.ts';
 import type { QuotaMethods } from './access/quota.ts';
 import type { WebhookMethods } from './history/webhook.ts';
+import type { CertificateMethods } from './routes/certificate.ts';
 import type { SourceMethods } from './follow/api.ts';
 import type { StackMethods } from './stack/api.ts';
 import type { ChannelPurpose, LogBatch, LogSelection, TaskChannel, TaskStats } from './task-io.ts';
@@ -239,6 +240,7 @@ export interface ApiMethods
     StackMethods,
     QuotaMethods,
     WebhookMethods,
+    CertificateMethods,
     SourceMethods {
   /** Served by the daemon itself, manager or worker. */
   info: { params: Record<never, never>; result: InfoView };

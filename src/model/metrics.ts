@@ -145,6 +145,12 @@ const leaderMetrics = {
     'Replicas that an autoscaled service needs for its current usage, ignoring its bounds.',
     'service',
   ),
+  swarmd_route_certificate_expiry_timestamp_seconds: gauge(
+    'Expiry of the certificate that a host is served with (Unix time).',
+    'host',
+    'issuer',
+  ),
+  swarmd_route_certificate_failed_orders: gauge('Consecutive failed ACME orders for a host.', 'host'),
   swarmd_metrics_services_left_out: gauge(
     'Services omitted from per-service metrics because the limit was reached.',
   ),

@@ -192,13 +192,13 @@ function readRoot(x509: X509, certificatePem: string): Certificate {
 }
 
 /** 127 random bits in hexadecimal, never zero, so that the DER integer stays positive. */
-function createSerialNumber(): string {
+export function createSerialNumber(): string {
   const bytes = randomBytes(16);
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;
   return bytes.toString('hex');
 }
 
-function pemOf(certificate: Certificate): string {
+export function pemOf(certificate: Certificate): string {
   return `${certificate.toString('pem').trimEnd()}\n`;
 }
 

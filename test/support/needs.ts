@@ -171,6 +171,12 @@ const checks = {
   git: [commands([{ command: 'git', from: 'git' }])],
   docker: [commands([{ command: 'docker', from: 'docker.io' }])],
   packaging: [commands(PACKAGING)],
+  pebble: [
+    commands([
+      { command: 'pebble', from: 'pebble' },
+      { command: 'curl', from: 'curl' },
+    ]),
+  ],
   root: [root],
   engine: [root, commands(ENGINE), namespaces],
   hosts: [root, commands(HOSTS), namespaces],

@@ -231,6 +231,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   'openid-client': ['manager/oidc/relying-party.ts'],
   undici: ['ingress/http/**'],
   bcryptjs: ['ingress/routing/bcrypt-thread.ts'],
+  'acme-client': ['manager/certificates/acme.ts'],
   fastify: ['http/**'],
   commander: ['cli/**'],
   preact: ['dashboard/browser/**'],

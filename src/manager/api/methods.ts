@@ -56,6 +56,7 @@ import { untagImage } from '../images/untag.ts';
 import { quotaMethods } from '../quotas/methods.ts';
 import { applyStack, planStack, removeStack } from '../stacks/methods.ts';
 import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
+import { certificateMethods } from '../certificates/methods.ts';
 import { createdWebhook, webhookMethods } from '../webhooks/methods.ts';
 import { taskStats } from './stats.ts';
 
@@ -116,6 +117,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'source.remove': unfollowSource,
   ...quotaMethods,
   ...webhookMethods,
+  ...certificateMethods,
   ...grantMethods,
   'event.list': listEvents,
   'event.timeline': timelineOf,
@@ -167,6 +169,7 @@ const traits: { readonly [M in LeaderMethod]?: Traits } = {
   'stack.plan': { isRead: true },
   'stack.history': { isRead: true },
   'stack.revision': { isRead: true },
+  'route.root': { isRead: true },
   // A change that is in flight when the first quota is set has reserved no room.
   'quota.set': { claims: 'all' },
   'service.remove': { claims: [] },

@@ -69,7 +69,8 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   quota: { shown: ['limits'], reader: 'admin' },
   joinToken: { shown: ['role', 'usesMax', 'labels', 'expiresAt', 'uses'], reader: 'admin' },
   audit: null,
-  certificate: null,
+  // Users set nothing here, but `route.retry` is recorded.
+  certificate: { compared: [], shown: [], reader: 'deployer' },
   acmeAccount: null,
   webhook: {
     compared: ['url', 'secret', 'alerts', 'stacks'],

@@ -17,6 +17,7 @@ const KINDS: Readonly<Record<Alert, { readonly type: string; readonly one: strin
     'update-failed': { type: 'alert.update_failed', one: 'Update failed', many: 'failed updates' },
     'node-lost': { type: 'alert.node_lost', one: 'Node lost', many: 'nodes lost' },
     'crash-loop': { type: 'alert.crash_loop', one: 'Crash loop', many: 'crash loops' },
+    certificate: { type: 'alert.certificate', one: 'Certificate problem', many: 'certificate problems' },
   };
 
 export interface Message {

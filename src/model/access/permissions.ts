@@ -94,6 +94,9 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'webhook.remove': ['admin', 'change'],
   'webhook.test': ['admin', 'change'],
 
+  'route.root': ['viewer', 'read'],
+  'route.retry': ['deployer', 'change'],
+
   'network.list': ['viewer', 'read'],
   'network.inspect': ['viewer', 'read'],
   'network.create': ['deployer', 'change'],

@@ -2,7 +2,7 @@
 import type { Labels } from '../spec.ts';
 
 /** The kinds of events that need a person. Webhooks tell of these. */
-export type Alert = 'update-failed' | 'node-lost' | 'crash-loop';
+export type Alert = 'update-failed' | 'node-lost' | 'crash-loop' | 'certificate';
 
 export const eventKinds = ['node', 'service', 'task', 'network', 'secret', 'config', 'stack'] as const;
 export type EventKind = (typeof eventKinds)[number];

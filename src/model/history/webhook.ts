@@ -2,7 +2,12 @@
 import type { Meta } from '../meta.ts';
 import type { Alert, HistoryEvent } from './event.ts';
 
-export const alertKinds = ['update-failed', 'node-lost', 'crash-loop'] as const satisfies readonly Alert[];
+export const alertKinds = [
+  'update-failed',
+  'node-lost',
+  'crash-loop',
+  'certificate',
+] as const satisfies readonly Alert[];
 
 /** The most webhooks in a cluster. */
 export const WEBHOOKS_MAX = 32;

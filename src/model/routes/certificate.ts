@@ -1,4 +1,5 @@
 /** The certificates that the cluster obtains for the hosts of routes, and its ACME accounts. Times are wall-clock milliseconds. */
+import type { ServiceId } from '../ids.ts';
 import type { Meta } from '../meta.ts';
 
 /** The id under which the table of certificates holds the root of the cluster's CA for routes. It is no host name. */
@@ -40,6 +41,8 @@ export interface HostCertificate {
   readonly unusedSince?: number;
   /** The expiry of the certificate in use, once it is near. Setting it raises an alert. */
   readonly expiringAt?: number;
+  /** The service whose events tell of `failure` and `expiringAt`. */
+  readonly serviceId?: ServiceId;
 }
 
 export interface AcmeAccount {
@@ -64,4 +67,10 @@ export interface CertificateStatus {
   readonly error?: string;
   /** When a failed order is repeated. */
   readonly retryAt?: number;
+}
+
+export interface CertificateMethods {
+  /** The root of the cluster's CA for routes, as PEM. */
+  'route.root': { params: Record<string, never>; result: { certificatePem: string } };
+  'route.retry': { params: { host: string; once?: string }; result: null };
 }

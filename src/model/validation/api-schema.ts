@@ -20,6 +20,7 @@ import {
 } from './objects.ts';
 import { oidcShapes } from './methods/oidc.ts';
 import { quotaShapes } from './methods/quota.ts';
+import { certificateShapes } from './methods/certificate.ts';
 import { webhookShapes } from './methods/webhook.ts';
 import { grantShapes } from './methods/grant.ts';
 import { at, pastShapes } from './methods/past.ts';
@@ -299,6 +300,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   ...quotaShapes(once),
   ...eventShapes,
   ...webhookShapes(once),
+  ...certificateShapes(once),
   ...pastShapes,
   'task.list': {
     summary: 'Lists tasks.',

@@ -10,6 +10,7 @@ import type { AuditEntry } from '../../../model/audit/record.ts';
 import type { HistoryEvent } from '../../../model/history/event.ts';
 import type { Change } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
+import { certificateEvents } from './certificates.ts';
 import type { Entry } from './entry.ts';
 import { nodeEvents } from './nodes.ts';
 import { serviceEvents } from './services.ts';
@@ -28,6 +29,7 @@ export function deriveEvents(
     if (table === 'service') serviceEvents(entry, change.before, change.after);
     else if (table === 'node') nodeEvents(entry, change.before, change.after);
     else if (table === 'stack') stackEvents(entry, change.before, change.after);
+    else if (table === 'certificate') certificateEvents(entry, change.before, change.after);
     else if (table === 'network' || table === 'secret' || table === 'config')
       resourceEvents(entry, table, change.before, change.after);
   }

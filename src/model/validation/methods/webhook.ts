@@ -12,7 +12,9 @@ export const webhookShapes = (once: z.ZodType<string | null>) => ({
     parameters: {
       name,
       url: z.string().describe('The http or https URL to post to.'),
-      alerts: optionalList('Of `update-failed`, `node-lost` and `crash-loop`; absent for all.'),
+      alerts: optionalList(
+        'Of `update-failed`, `node-lost`, `crash-loop` and `certificate`; absent for all.',
+      ),
       stacks: optionalList('Patterns of the stacks whose alerts it gets; absent for all services.'),
       once,
     },

@@ -1,0 +1,11 @@
+/** The parameters of the methods for the certificates of routes. */
+import * as z from 'zod';
+
+/** @param once the schema of an idempotency key. */
+export const certificateShapes = (once: z.ZodType<string | null>) => ({
+  'route.root': { summary: "Returns the root certificate of the cluster's CA for routes.", parameters: {} },
+  'route.retry': {
+    summary: 'Repeats a failed ACME order now.',
+    parameters: { host: z.string().describe('The host name of a route.'), once },
+  },
+});

@@ -1,0 +1,100 @@
+/**
+ * The CA for the hosts of routes, and the keys and requests for ACME.
+ *
+ * Its root is unrelated to the one that signs nodes and API clients, so swarmd itself trusts nothing that it issues,
+ * whatever host name a user chooses (ADR 67).
+ */
+import { createHash, createPublicKey } from 'node:crypto';
+import { isIP } from 'node:net';
+import type { IssuedCertificate } from './api-certificate.ts';
+import {
+  backdateMs,
+  type CertificateAuthority,
+  createSerialNumber,
+  pemOf,
+  rootLifetimeMs,
+} from './certificate-authority.ts';
+import { generatePrivateKey, importKeyPair, signatureAlgorithm } from './key-pair.ts';
+import { loadX509, type X509 } from './x509-library.ts';
+
+const HOST_LIFETIME_MS = 90 * 86_400_000;
+/** @see RFC 5280, appendix A.1 */
+const COMMON_NAME_MAX = 64;
+
+function commonNameOf(host: string): { CN: string[] }[] {
+  return host.length > COMMON_NAME_MAX ? [] : [{ CN: [host] }];
+}
+
+function alternativeNameOf(x509: X509, host: string): InstanceType<X509['Extension']> {
+  return new x509.SubjectAlternativeNameExtension([{ type: isIP(host) === 0 ? 'dns' : 'ip', value: host }]);
+}
+
+export async function createRouteAuthority(clusterId: string, nowMs: number): Promise<CertificateAuthority> {
+  const x509 = await loadX509();
+  const privateKeyPem = await generatePrivateKey();
+  const keys = await importKeyPair(privateKeyPem);
+  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
+    serialNumber: createSerialNumber(),
+    name: [{ CN: [`swarmd routes ${clusterId}`] }],
+    notBefore: new Date(nowMs - backdateMs),
+    notAfter: new Date(nowMs + rootLifetimeMs),
+    signingAlgorithm: signatureAlgorithm,
+    keys,
+    extensions: [
+      new x509.BasicConstraintsExtension(true, 0, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey as CryptoKey),
+    ],
+  });
+  return { certificatePem: pemOf(certificate), privateKeyPem };
+}
+
+/** Generates a key, and a server certificate for it that is valid for 90 days. */
+export async function issueHostCertificate(
+  authority: CertificateAuthority,
+  host: string,
+  nowMs: number,
+): Promise<IssuedCertificate> {
+  const x509 = await loadX509();
+  const root = new x509.X509Certificate(authority.certificatePem);
+  const signingKeys = await importKeyPair(authority.privateKeyPem);
+  const privateKeyPem = await generatePrivateKey();
+  const { publicKey } = await importKeyPair(privateKeyPem);
+  const certificate = await x509.X509CertificateGenerator.create({
+    serialNumber: createSerialNumber(),
+    subject: [{ O: ['swarmd routes'] }, ...commonNameOf(host)],
+    issuer: root.subjectName,
+    notBefore: new Date(nowMs - backdateMs),
+    notAfter: new Date(nowMs + HOST_LIFETIME_MS),
+    signingAlgorithm: signatureAlgorithm,
+    publicKey: publicKey as CryptoKey,
+    signingKey: signingKeys.privateKey as CryptoKey,
+    extensions: [
+      new x509.BasicConstraintsExtension(false, undefined, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
+      alternativeNameOf(x509, host),
+      await x509.SubjectKeyIdentifierExtension.create(publicKey as CryptoKey),
+      await x509.AuthorityKeyIdentifierExtension.create(root.publicKey),
+    ],
+  });
+  return { certificatePem: pemOf(certificate), privateKeyPem };
+}
+
+/** A CSR (PEM) that asks another CA for the host's certificate. */
+export async function createHostRequest(privateKeyPem: string, host: string): Promise<string> {
+  const x509 = await loadX509();
+  const request = await x509.Pkcs10CertificateRequestGenerator.create({
+    name: commonNameOf(host),
+    keys: await importKeyPair(privateKeyPem),
+    signingAlgorithm: signatureAlgorithm,
+    extensions: [alternativeNameOf(x509, host)],
+  });
+  return request.toString('pem');
+}
+
+/** The thumbprint of an EC key. @see RFC 7638 */
+export function keyThumbprint(privateKeyPem: string): string {
+  const { crv, kty, x, y } = createPublicKey(privateKeyPem).export({ format: 'jwk' });
+  return createHash('sha256').update(JSON.stringify({ crv, kty, x, y })).digest('base64url');
+}
