@@ -15,7 +15,7 @@ import { DATA_PATH_PORT } from '../model/defaults.ts';
 import type { MetricValues } from '../model/metrics.ts';
 import type { AssignedNetwork, ManagerPeer } from '../model/session/messages.ts';
 import { planeCommand } from '../data-plane/command.ts';
-import { dataPlaneMetrics } from '../data-plane/metrics.ts';
+import { dataPlaneMetrics, trafficMetrics } from '../data-plane/metrics.ts';
 import { DataPlane } from '../data-plane/supervisor.ts';
 import { VxlanProbe } from '../doctor/vxlan-probe.ts';
 import { systemCommands } from '../network/kernel/commands.ts';
@@ -33,6 +33,7 @@ import { formatAddress } from '../rpc/address.ts';
 import type { RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import { installedBuild } from '../system/program.ts';
 import { Agent } from '../worker/agent.ts';
+import { WakeRequests } from '../worker/connection/wake-requests.ts';
 import { stuckWarning } from '../worker/core/local-task.ts';
 import type { NodeImages } from '../worker/images/node-images.ts';
 import { engineAddress } from '../worker/runtime/docker/engine.ts';
@@ -210,6 +211,7 @@ export class WorkerAssembly {
     });
     const dataPath = { nodeId, address: identity.dataPathAddress, mtu: capabilities.pathMtu };
     this.vxlanProbe = new VxlanProbe(dataPath, systemCommands(), clock);
+    const wakes = new WakeRequests((services) => this.#agent.wake(services), log);
     this.#dataPlane = new DataPlane(
       {
         dataDir: realpathSync(options.dataDir),
@@ -221,6 +223,7 @@ export class WorkerAssembly {
         clock,
         log: log.child({ part: 'data-plane' }),
         isPartitioned: () => !this.#agent.isLeaderResponsive,
+        onWanted: (services) => wakes.add(services),
         onForeignPorts: () => this.#networks.refresh(),
       },
     );
@@ -269,6 +272,7 @@ export class WorkerAssembly {
             ...(certificateAuthority === null ? {} : { certificateAuthority }),
           };
         },
+        traffic: async (query, signal) => (await this.#dataPlane.count(query, signal))?.services ?? [],
         onRouting: (routing) => this.#route(routing),
         onManagers: (peers) => dependencies.onManagers(peers),
         onRole: (role, raftId) => dependencies.onRole(role, raftId),
@@ -352,8 +356,10 @@ export class WorkerAssembly {
 
   /** The worker's metrics. Tasks whose runtime does not respond before `signal` aborts are omitted. */
   async metrics(signal: AbortSignal): Promise<MetricValues> {
+    const traffic = this.#dataPlane.count({ withRoutes: true }, signal);
     return {
       ...(await taskMetrics(this.#agent.tasks(), this.#runtimes, signal)),
+      ...trafficMetrics(await traffic),
       swarmd_node_connected: this.#agent.connected ? 1 : 0,
       swarmd_node_warnings: this.#agent.warnings.length,
       ...dataPlaneMetrics(this.#dataPlane.status, this.#dataPlane.restarts),

@@ -8,6 +8,7 @@ import { connect, type Socket } from 'node:net';
 import type { Clock, Timer } from '../base/clock.ts';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
+import type { ServiceId } from '../model/ids.ts';
 import { withSocketPath } from './files.ts';
 import { readLines, sendLine } from './json-lines.ts';
 import {
@@ -18,6 +19,8 @@ import {
   type PlaneStatus,
   type PlaneUpdate,
   PROTOCOL_VERSION,
+  type TrafficQuery,
+  type TrafficReport,
 } from './protocol.ts';
 import { splitDiff } from './routing-diff.ts';
 
@@ -35,6 +38,7 @@ export interface LinkDependencies {
   readonly clock: Clock;
   readonly log: Logger;
   onStatus(status: PlaneStatus): void;
+  onWanted?: ((services: readonly ServiceId[]) => void) | undefined;
 }
 
 export class PlaneLink {
@@ -47,6 +51,7 @@ export class PlaneLink {
   #failure = new SwarmdError('UNAVAILABLE', 'the data-plane process exited');
   #hello: Hello | null = null;
   #silentIntervals = 0;
+  #counted: Promise<unknown> = Promise.resolve();
   #timer: Timer;
 
   /** Null if nothing listens on the socket `name`. Rejects if a process does, but sends no greeting. */
@@ -112,6 +117,16 @@ export class PlaneLink {
     await this.#expect('applied');
   }
 
+  /** Reads the router's counters. Calls may overlap. */
+  count(query: TrafficQuery): Promise<TrafficReport> {
+    const counted = this.#counted.then(async () => {
+      this.send({ kind: 'count', query });
+      return (await this.#expect('traffic')).report;
+    });
+    this.#counted = counted.catch(() => {});
+    return counted;
+  }
+
   /** Makes the process start its successor; resolves with the successor's process id. */
   async spawn(command: PlaneCommand): Promise<number> {
     this.send({ kind: 'spawn', command });
@@ -149,6 +164,7 @@ export class PlaneLink {
 
   #observe(message: PlaneMessage): void {
     if (message.kind === 'log') this.#deps.log[message.level](message.message, message.fields);
+    else if (message.kind === 'wanted') this.#deps.onWanted?.(message.services);
     else if (message.kind === 'failed') this.#failure = new SettingsError(message.code, message.message);
     else if (message.kind === 'status' || message.kind === 'applied') this.#deps.onStatus(message.status);
   }

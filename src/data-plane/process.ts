@@ -27,6 +27,7 @@ import {
 } from './protocol.ts';
 import type { RoutingDiff } from './routing-diff.ts';
 import { Servers } from './servers.ts';
+import { TrafficReporter } from './traffic.ts';
 
 const CHECK_INTERVAL_MS = 1_000;
 const LOCK_FILE = 'swarmd.pid';
@@ -42,6 +43,7 @@ export class PlaneProcess {
   readonly #dataDir: string;
   readonly #clock = systemClock();
   readonly #logs = new LogRelay(() => this.#clock.nowMs());
+  readonly #reporter: TrafficReporter;
   #socketName = initialSocket(process.pid);
   #socketInode = 0;
   #phase: LifetimeFacts['phase'] = 'new';
@@ -55,6 +57,8 @@ export class PlaneProcess {
 
   constructor(dataDir: string) {
     this.#dataDir = dataDir;
+    const send = (message: PlaneMessage): void => this.#send(message);
+    this.#reporter = new TrafficReporter(dataDir, { clock: this.#clock, log: this.#logs.log, send });
   }
 
   /** Listens for the daemon. The process then runs until it exits by itself. */
@@ -66,6 +70,7 @@ export class PlaneProcess {
     process.umask(umask);
     server.on('error', (error) => this.#logs.log.warn('cannot accept a control connection', { error }));
     this.#socketInode = statSync(this.#path(this.#socketName)).ino;
+    process.on('exit', () => this.#reporter.accessLog.flushSync());
     process.on('SIGTERM', () => this.#exit(0));
     process.on('uncaughtException', (error) => {
       this.#logs.log.error('the data-plane process crashed', { error: error.stack ?? errorMessage(error) });
@@ -73,6 +78,7 @@ export class PlaneProcess {
     });
     setInterval(() => {
       this.#check();
+      this.#reporter.sendWanted();
       // A slow update is not a hang.
       if (this.#queued > 0) this.#sendStatus();
       // An empty update lets the servers notice that their records have become stale.
@@ -130,6 +136,7 @@ export class PlaneProcess {
         this.#servers ??= new Servers(message.settings, {
           clock: this.#clock,
           log: this.#logs.log,
+          traffic: this.#reporter.traffic,
           onStatus: () => this.#sendStatus(),
         });
         return;
@@ -138,6 +145,11 @@ export class PlaneProcess {
         return;
       case 'update':
         return await this.#update(connection, message);
+      case 'count':
+        return this.#send(
+          { kind: 'traffic', report: this.#reporter.report(message.query) },
+          connection.socket,
+        );
       case 'spawn':
         // Not awaited: health checks are answered meanwhile.
         void this.#spawn(connection, message.command);

@@ -7,6 +7,8 @@
 import type { DnsSettings } from '../dns/settings.ts';
 import type { ErrorCode } from '../base/errors.ts';
 import type { LogFields, LogLevel } from '../base/log.ts';
+import type { ServiceId } from '../model/ids.ts';
+import type { RouteTraffic, ServiceTraffic } from '../model/routes/traffic.ts';
 import type { RoutingDiff } from './routing-diff.ts';
 
 export const PROTOCOL_VERSION = 1;
@@ -60,6 +62,20 @@ export interface PlaneUpdate {
   readonly isPartitioned?: boolean;
 }
 
+/** The router's counters that the daemon asks for. */
+export interface TrafficQuery {
+  readonly services?: readonly ServiceId[];
+  readonly withResponses?: boolean;
+  readonly withRoutes?: boolean;
+}
+
+export interface TrafficReport {
+  readonly services: readonly ServiceTraffic[];
+  readonly routes: readonly RouteTraffic[];
+  /** Of the access log. */
+  readonly droppedLines: number;
+}
+
 /** From the daemon. */
 export type DaemonMessage =
   | {
@@ -71,6 +87,8 @@ export type DaemonMessage =
   | { readonly kind: 'records'; readonly routing: RoutingDiff }
   /** Answered with `applied`, in order. An empty one is the health check. */
   | ({ readonly kind: 'update' } & PlaneUpdate)
+  /** Answered with `traffic`. */
+  | { readonly kind: 'count'; readonly query: TrafficQuery }
   /** Start a successor that inherits the listening sockets. */
   | { readonly kind: 'spawn'; readonly command: PlaneCommand }
   /** The successor serves: stop receiving, close this connection, and exit when the work in flight is done. */
@@ -89,6 +107,9 @@ export interface Hello {
 export type PlaneMessage =
   | Hello
   | { readonly kind: 'applied' | 'status'; readonly status: PlaneStatus }
+  | { readonly kind: 'traffic'; readonly report: TrafficReport }
+  /** Requests wait for these services, which may be scaled to zero. Repeated for as long as they do. */
+  | { readonly kind: 'wanted'; readonly services: readonly ServiceId[] }
   /** The process cannot serve its settings, and exits. */
   | { readonly kind: 'failed'; readonly code: ErrorCode; readonly message: string }
   /** The successor's process id, or why there is none. */

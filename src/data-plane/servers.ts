@@ -10,6 +10,7 @@ import { systemRandom } from '../base/random.ts';
 import { type DnsSettings, NO_DNS_SETTINGS } from '../dns/settings.ts';
 import { DnsServer } from '../dns/server.ts';
 import { IngressProxy } from '../ingress/proxy.ts';
+import type { Traffic } from '../ingress/traffic/traffic.ts';
 import type { ListenerCounts, PlaneSettings, PlaneStatus, PlaneUpdate } from './protocol.ts';
 import { applyDiffs, NO_ROUTING, type RoutingDiff } from './routing-diff.ts';
 import { hasWork } from './demand.ts';
@@ -20,6 +21,8 @@ export const STALE_AFTER_MS = 10_000;
 export interface ServersDependencies {
   readonly clock: Clock;
   readonly log: Logger;
+  /** What the HTTP router counts its requests in. */
+  readonly traffic: Traffic;
   /** Called when the status has changed in a way that the kernel's rules depend on. */
   onStatus(): void;
 }
@@ -29,6 +32,7 @@ export class Servers {
   readonly #settings: PlaneSettings;
   readonly #dns: DnsServer;
   readonly #ingress: IngressProxy;
+  readonly #traffic: Traffic;
   #routing = NO_ROUTING;
   /** Until the daemon knows whether virtual IPs work, names resolve to tasks. */
   #dnsSettings: DnsSettings = { ...NO_DNS_SETTINGS, hasVirtualIps: false };
@@ -37,9 +41,10 @@ export class Servers {
   #reportedMs: number;
   #isStarted = false;
 
-  constructor(settings: PlaneSettings, { clock, log, onStatus }: ServersDependencies) {
+  constructor(settings: PlaneSettings, { clock, log, traffic, onStatus }: ServersDependencies) {
     this.#clock = clock;
     this.#settings = settings;
+    this.#traffic = traffic;
     this.#reportedMs = clock.monotonicMs();
     this.#dns = new DnsServer(
       { host: settings.dnsHost },
@@ -61,6 +66,7 @@ export class Servers {
   async apply(earlier: readonly RoutingDiff[], { routing, dns, isPartitioned }: PlaneUpdate): Promise<void> {
     if (routing !== undefined) {
       this.#routing = applyDiffs(this.#routing, [...earlier, routing]);
+      this.#traffic.update(this.#routing);
       this.#ingress.update(this.#routing);
     }
     if (isPartitioned !== undefined) this.#reportedMs = this.#clock.monotonicMs();

@@ -15,8 +15,16 @@ import type { DnsSettings } from '../dns/settings.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { CONTROL_SOCKET, initialSocket, recordedPid } from './files.ts';
 import { launch } from './launch.ts';
-import { HEALTH_INTERVAL_MS, PlaneLink, SettingsError } from './link.ts';
-import type { PlaneCommand, PlaneLabels, PlaneSettings, PlaneStatus, PlaneUpdate } from './protocol.ts';
+import { HEALTH_INTERVAL_MS, type LinkDependencies, PlaneLink, SettingsError } from './link.ts';
+import type {
+  PlaneCommand,
+  PlaneLabels,
+  PlaneSettings,
+  PlaneStatus,
+  PlaneUpdate,
+  TrafficQuery,
+  TrafficReport,
+} from './protocol.ts';
 import { diffRouting, NO_ROUTING } from './routing-diff.ts';
 import { killPlane, stopDataPlane } from './stop.ts';
 import { hasWork } from './demand.ts';
@@ -52,6 +60,8 @@ export interface DataPlaneDependencies {
   isPartitioned(): boolean;
   /** Called when the published ports that other programs hold have changed. */
   onForeignPorts(): void;
+  /** Called at once, and then every second, while requests wait for services that may be scaled to zero. */
+  readonly onWanted?: LinkDependencies['onWanted'];
 }
 
 /** A connected process, and what it has been sent. */
@@ -139,6 +149,17 @@ export class DataPlane {
     });
     this.#last = this.#next;
     return this.#next;
+  }
+
+  /** The router's counters; null if no process answers before `signal` aborts. */
+  count(query: TrafficQuery, signal: AbortSignal): Promise<TrafficReport | null> {
+    const link = this.#attached?.link;
+    if (link?.isCompatible !== true || signal.aborted) return Promise.resolve(null);
+    const { promise, resolve } = Promise.withResolvers<TrafficReport | null>();
+    const giveUp = (): void => resolve(null);
+    signal.addEventListener('abort', giveUp, { once: true });
+    link.count(query).then(resolve, giveUp);
+    return promise.finally(() => signal.removeEventListener('abort', giveUp));
   }
 
   /** Disconnects; the process keeps serving. */
@@ -251,13 +272,13 @@ export class DataPlane {
   }
 
   #connect(socketName: string): Promise<PlaneLink | null> {
-    const { clock, log } = this.#deps;
+    const { clock, log, onWanted } = this.#deps;
     const onStatus = (status: PlaneStatus): void => {
       const hasChanged = !deepEqual(status.foreignPorts, this.#status.foreignPorts);
       this.#status = status;
       if (hasChanged) this.#deps.onForeignPorts();
     };
-    return PlaneLink.open(this.#options.dataDir, socketName, { clock, log, onStatus });
+    return PlaneLink.open(this.#options.dataDir, socketName, { clock, log, onStatus, onWanted });
   }
 
   #describe(link: PlaneLink, isAdopted: boolean, isOutdated: boolean): Attached {

@@ -4,7 +4,7 @@
  * `swarm_` metrics mean the same as in Docker's Swarm mode, and `process_` and `nodejs_` metrics the same as in the
  * Prometheus client libraries. Metrics specific to swarmd start with `swarmd_`.
  *
- * Invariant: label values are service names, IDs or fixed words, so cardinality is bounded by the number of objects.
+ * Invariant: label values are service names, routes, IDs or fixed words, so cardinality is bounded by the number of objects.
  */
 import type { DurationCounts } from '../base/duration-stats.ts';
 
@@ -18,7 +18,11 @@ export interface MetricDefinition {
 
 const gauge = (help: string, ...labels: string[]): MetricDefinition => ({ type: 'gauge', help, labels });
 const counter = (help: string, ...labels: string[]): MetricDefinition => ({ type: 'counter', help, labels });
-const histogram = (help: string): MetricDefinition => ({ type: 'histogram', help, labels: [] });
+const histogram = (help: string, ...labels: string[]): MetricDefinition => ({
+  type: 'histogram',
+  help,
+  labels,
+});
 
 type Definitions = Readonly<Record<string, MetricDefinition>>;
 
@@ -73,6 +77,31 @@ const taskMetrics = {
   swarmd_task_disk_written_bytes_total: counter('Bytes that a container wrote to disks.', ...TASK),
   swarmd_metrics_tasks_left_out: gauge(
     'Running tasks omitted from per-task metrics because the limit was reached or their runtime timed out.',
+  ),
+} as const satisfies Definitions;
+
+const ROUTE = ['service', 'route'];
+
+const routeMetrics = {
+  swarmd_http_requests_total: counter(
+    'Finished requests of a route, by class of status: 1xx to 5xx.',
+    ...ROUTE,
+    'status',
+  ),
+  swarmd_http_request_duration_seconds: histogram(
+    'Time from the head of a request to the end of its response.',
+    ...ROUTE,
+  ),
+  swarmd_http_requests_in_flight: gauge('Open requests and upgraded connections of a route.', ...ROUTE),
+  swarmd_http_requests_waiting: gauge(
+    'Requests that are held until their service has a ready task.',
+    ...ROUTE,
+  ),
+  swarmd_http_access_log_dropped_lines_total: counter(
+    'Lines of the access log lost to a slow or failing disk.',
+  ),
+  swarmd_metrics_routes_left_out: gauge(
+    'Routes omitted from per-route metrics because the limit was reached.',
   ),
 } as const satisfies Definitions;
 
@@ -173,6 +202,7 @@ const processMetrics = {
 export const metricGroups: readonly (readonly [exporter: string, definitions: Definitions])[] = [
   ['Every node', nodeMetrics],
   ['Every node, for its running tasks', taskMetrics],
+  ['Every node that serves routes', routeMetrics],
   ['Every manager', managerMetrics],
   ['The leader', leaderMetrics],
   ['Every daemon, for its own process', processMetrics],
@@ -182,6 +212,7 @@ export const metricGroups: readonly (readonly [exporter: string, definitions: De
 export const metricDefinitions = {
   ...nodeMetrics,
   ...taskMetrics,
+  ...routeMetrics,
   ...managerMetrics,
   ...leaderMetrics,
   ...processMetrics,
@@ -192,5 +223,13 @@ export type MetricName = keyof typeof metricDefinitions;
 /** A value followed by its label values. */
 export type Sample = readonly [value: number, ...labels: readonly string[]];
 
+/** A histogram with labels. `bounds` are the buckets' upper bounds in seconds. */
+export interface Histograms {
+  readonly bounds: readonly number[];
+  readonly series: readonly (DurationCounts & { readonly labels: readonly string[] })[];
+}
+
 /** Measured values. A number is a single sample without labels; absent metrics are not exported. */
-export type MetricValues = { readonly [N in MetricName]?: number | readonly Sample[] | DurationCounts };
+export type MetricValues = {
+  readonly [N in MetricName]?: number | readonly Sample[] | DurationCounts | Histograms;
+};

@@ -7,6 +7,7 @@ import type { ManagerPeer } from '../model/session/messages.ts';
 import type { RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import type { ManagerLink } from './connection/manager-link.ts';
 import type { TaskSockets } from './tasks/listening-sockets.ts';
+import type { TaskStreamDependencies } from './tasks/streams.ts';
 import type { RoutingState, Runtime, TaskNetworkProvider } from './types.ts';
 import type { WorkerStore } from './store.ts';
 import type { RequestDrain } from './tasks/draining.ts';
@@ -39,6 +40,8 @@ export interface AgentDependencies {
    * Resolves once no new connection is routed by an older state. Must not reject.
    */
   onRouting(state: RoutingState): Promise<void>;
+  /** The router's counters; none for services that it does not serve. */
+  readonly traffic?: TaskStreamDependencies['traffic'];
   onManagers(peers: readonly ManagerPeer[]): void;
   /** The node's desired role. Called for each new session and on every change. */
   onRole?(role: 'manager' | 'worker', raftId: number): void;

@@ -10,7 +10,7 @@
 import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { NodeDescription } from '../model/objects.ts';
-import type { TaskId } from '../model/ids.ts';
+import type { ServiceId, TaskId } from '../model/ids.ts';
 import type { ManagerPeer, SessionMessage } from '../model/session/messages.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
 import type { AgentDependencies, AgentOptions } from './agent-options.ts';
@@ -105,12 +105,18 @@ export class Agent {
 
   /** The RPC handlers for every connection that this worker opens to a manager. */
   #handlers(): RpcHandlers {
-    const { clock } = this.#dependencies;
+    const { clock, traffic } = this.#dependencies;
     return taskStreamHandlers({
       clock,
+      traffic,
       runtimeOf: (taskId, signal) => this.#runtimeOf(taskId, signal),
       connectBack: (request) => this.#reverseDialer.connectBack(request),
     });
+  }
+
+  /** Asks the leader to start services that are scaled to zero. Does nothing without a session. */
+  async wake(services: readonly ServiceId[]): Promise<void> {
+    await this.#link?.wake(services);
   }
 
   /** The records of all tasks on this node, for diagnostics. */

@@ -10,6 +10,7 @@ import {
 } from '../../model/routes/traffic.ts';
 
 const STATUS_CLASSES = 5;
+const LEFT_OUT: Responses = { requests: 0, errors: 0, latency: [] };
 
 class ResponseCounts {
   requests = 0;
@@ -25,7 +26,6 @@ class ResponseCounts {
 export class ServiceMeter {
   readonly id: ServiceId;
   name = '';
-  stack = '';
   /** Requests that wait for a task. */
   waiting = 0;
   readonly stable = new ResponseCounts();
@@ -62,7 +62,7 @@ export class ServiceMeter {
     if (by === 1 && this.waiting === 1) this.#onWaiting();
   }
 
-  read(): ServiceTraffic {
+  read(withResponses: boolean): ServiceTraffic {
     const nowMs = this.#clock.monotonicMs();
     const unchangedMs = nowMs - this.#changedMs;
     return {
@@ -72,8 +72,8 @@ export class ServiceMeter {
       requests: this.#requests,
       busyMs: this.#busyMs + this.#open * unchangedMs,
       idleMs: this.#open === 0 ? unchangedMs : 0,
-      stable: this.stable.read(),
-      canary: this.canary.read(),
+      stable: withResponses ? this.stable.read() : LEFT_OUT,
+      canary: withResponses ? this.canary.read() : LEFT_OUT,
     };
   }
 }
@@ -151,7 +151,6 @@ export class RouteMeter {
     return {
       route: this.#route,
       service: this.#service?.name ?? '',
-      stack: this.#service?.stack ?? '',
       statuses: [...this.#statuses],
       durations: [...this.#durations],
       durationSumMs: this.#durationSumMs,

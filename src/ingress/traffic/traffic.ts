@@ -84,8 +84,8 @@ export class Traffic {
   }
 
   /** The counters of those of the services that have routes here. */
-  services(ids: readonly string[]): ServiceTraffic[] {
-    return ids.flatMap((id) => this.#services.get(id)?.meter.read() ?? []);
+  services(ids: readonly string[], withResponses = true): ServiceTraffic[] {
+    return ids.flatMap((id) => this.#services.get(id)?.meter.read(withResponses) ?? []);
   }
 
   /** The counters of the routes that have had a request. */
@@ -102,7 +102,6 @@ export class Traffic {
     const meter =
       known?.meter ?? new ServiceMeter(record.id, randomUUID(), this.#dependencies.clock, onWaiting);
     meter.name = record.name;
-    meter.stack = record.stack;
     const routes = new Map<string, RouteMeter>();
     for (const route of record.routes) {
       const key = routeKey(route);

@@ -2,10 +2,10 @@
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
-import { ROUTES_LEVEL } from '../../model/routes/route.ts';
-import type { ServiceTraffic } from '../../model/routes/traffic.ts';
+import { type ServiceTraffic, TRAFFIC_BATCH_SIZE, type TrafficMethod } from '../../model/routes/traffic.ts';
 import { parseTraffic } from '../../model/validation/routes/traffic.ts';
 import type { NodeApiContext } from '../api/context.ts';
+import { routerCheck } from '../dispatcher/core/routers.ts';
 import type { StateView } from '../state/view.ts';
 import { type Readings, sampleOf, type TrafficSample } from './samples.ts';
 
@@ -16,15 +16,16 @@ export interface SamplerDependencies {
 }
 
 const TIMEOUT_MS = 1_500;
-/** Services per request, to bound the size of an answer. */
-const BATCH_SIZE = 250;
 
 /** Each user has its own, because a sample covers the time since the previous one. */
 export class TrafficSampler {
   readonly #dependencies: SamplerDependencies;
+  readonly #method: TrafficMethod;
   #readings: ReadonlyMap<ServiceId, Readings> = new Map();
 
-  constructor(dependencies: SamplerDependencies) {
+  /** With `worker.demand`, answers are much smaller, and `stable` and `canary` stay empty. */
+  constructor(dependencies: SamplerDependencies, method: TrafficMethod = 'worker.traffic') {
+    this.#method = method;
     this.#dependencies = dependencies;
   }
 
@@ -49,11 +50,10 @@ export class TrafficSampler {
 
   /** A node that is down is left out, or it would prevent scaling down until someone removes it. */
   #routers(): NodeId[] {
-    return [...this.#dependencies.view.all('node')]
-      .filter(
-        ({ status, description }) =>
-          status.state !== 'down' && (description.featureLevel ?? 0) >= ROUTES_LEVEL,
-      )
+    const { view } = this.#dependencies;
+    const isRouter = routerCheck(view);
+    return [...view.all('node')]
+      .filter((node) => node.status.state !== 'down' && isRouter(node))
       .map(({ id }) => id);
   }
 
@@ -65,11 +65,11 @@ export class TrafficSampler {
     const { connectionOf, log } = this.#dependencies;
     const counters = new Map<ServiceId, ServiceTraffic>();
     try {
-      for (let start = 0; start < ids.length; start += BATCH_SIZE) {
-        const batch = ids.slice(start, start + BATCH_SIZE);
+      for (let start = 0; start < ids.length; start += TRAFFIC_BATCH_SIZE) {
+        const batch = ids.slice(start, start + TRAFFIC_BATCH_SIZE);
         const connection = connectionOf(nodeId);
         if (connection === null) throw new Error('the node is not connected');
-        const answer = await connection.call('worker.traffic', batch, { signal, timeoutMs: TIMEOUT_MS });
+        const answer = await connection.call(this.#method, batch, { signal, timeoutMs: TIMEOUT_MS });
         const parsed = parseTraffic(answer, batch.length);
         if (parsed === null) throw new Error('the answer is malformed');
         for (const one of parsed) counters.set(one.serviceId, one);

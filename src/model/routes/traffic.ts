@@ -7,6 +7,14 @@ export const DURATION_BOUNDS_MS: readonly number[] = [5, 25, 100, 250, 1_000, 2_
 /** Upper bounds of the buckets of {@link Responses}: 0.25 ms to 65 s, each 19% above the last. One more takes the rest. */
 export const LATENCY_BOUNDS_MS: readonly number[] = Array.from({ length: 73 }, (_, i) => 2 ** (i / 4 - 2));
 
+/** The leader's calls that take service ids and return {@link ServiceTraffic}. The second leaves out the responses. */
+export type TrafficMethod = 'worker.traffic' | 'worker.demand';
+
+/** A router's call to the leader, with the ids of services that requests wait for. */
+export const WAKE_METHOD = 'dispatcher.wake';
+/** The most services in one of these calls. */
+export const TRAFFIC_BATCH_SIZE = 250;
+
 /** The outcomes of requests that were sent to one group of a service's tasks. */
 export interface Responses {
   readonly requests: number;
@@ -35,10 +43,9 @@ export interface ServiceTraffic {
 
 /** One router's counters of a route, with every request in them. */
 export interface RouteTraffic {
-  /** The route's key. It is '', like `service` and `stack`, for requests that match no route. */
+  /** The route's key. It is '', like `service`, for requests that match no route. */
   readonly route: string;
   readonly service: string;
-  readonly stack: string;
   /** Finished requests with a status of 1xx to 5xx. */
   readonly statuses: readonly number[];
   /** Finished requests in the buckets of {@link DURATION_BOUNDS_MS}; not cumulative. */

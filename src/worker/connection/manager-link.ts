@@ -10,6 +10,7 @@ import type { Random } from '../../base/random.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { type Liveness, aliveUntil } from '../../model/session/liveness.ts';
 import { PARTITIONED_HEARTBEATS } from '../../model/defaults.ts';
+import type { ServiceId } from '../../model/ids.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { CONNECT_TIMEOUT_MS, type RelayRequest } from '../../model/session/reconnect.ts';
 import type { SessionMessage, SessionRequest } from '../../model/session/messages.ts';
@@ -132,6 +133,10 @@ export class ManagerLink {
     if (this.#session === null) return;
     this.#reopen = true;
     this.#session.stream.destroy();
+  }
+
+  async wake(services: readonly ServiceId[]): Promise<void> {
+    if (this.connected) await this.#session?.wake(services);
   }
 
   /** Schedules a status report. */

@@ -6,6 +6,8 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import type { ServiceId } from '../../model/ids.ts';
+import { WAKE_METHOD } from '../../model/routes/traffic.ts';
 import { type Liveness, idleTimeoutMs, withoutKeepalive } from '../../model/session/liveness.ts';
 import {
   heartbeatTimeoutMs,
@@ -44,6 +46,7 @@ export const CONFIRM_DELAY_MS = 20;
 /** A manager whose heartbeat response is this late counts as unresponsive. */
 export const SILENCE_MS = 300;
 export const REPORT_TIMEOUT_MS = 10_000;
+const WAKE_TIMEOUT_MS = 3_000;
 /** Time limit for finding the leader before a restart, and again for its response. */
 export const RESTART_NOTICE_MS = 3_000;
 
@@ -174,6 +177,10 @@ export class Session {
     this.#close();
     const options = { signal: this.#signal, timeoutMs: RESTART_NOTICE_MS };
     await this.#connection.call(`dispatcher.${what}`, { sessionId: this.id }, options);
+  }
+
+  async wake(services: readonly ServiceId[]): Promise<void> {
+    await this.#connection.call(WAKE_METHOD, services, { signal: this.#signal, timeoutMs: WAKE_TIMEOUT_MS });
   }
 
   destroy(): void {

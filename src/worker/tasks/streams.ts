@@ -1,5 +1,5 @@
 /**
- * The RPC handlers through which managers reach this node's tasks: logs, channels and stats.
+ * The RPC handlers through which managers reach this node's tasks: logs, channels, stats and traffic.
  *
  * Invariants:
  * - Only managers are served.
@@ -12,7 +12,9 @@ import { joinChannels } from '../../base/channel.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
-import type { TaskId } from '../../model/ids.ts';
+import type { ServiceId, TaskId } from '../../model/ids.ts';
+import type { ServiceTraffic } from '../../model/routes/traffic.ts';
+import { parseServiceIds } from '../../model/validation/routes/traffic.ts';
 import type {
   ChannelFrame,
   LinkRequest,
@@ -39,6 +41,12 @@ export interface TaskStreamDependencies {
   runtimeOf(taskId: TaskId, signal: AbortSignal): Promise<Runtime>;
   /** Opens a reverse connection to a manager that needs channels. */
   connectBack(request: LinkRequest): Promise<null>;
+  readonly traffic?:
+    | ((
+        query: { readonly services: readonly ServiceId[]; readonly withResponses: boolean },
+        signal: AbortSignal,
+      ) => Promise<readonly ServiceTraffic[]>)
+    | undefined;
 }
 
 /** Delay before a task's logs are requested again after an engine outage. */
@@ -47,6 +55,11 @@ export const LOGS_RETRY_MS = 1_000;
 export const DIAL_TIMEOUT_MS = 10_000;
 
 export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHandlers {
+  const traffic = async (params: unknown, context: RpcContext, withResponses: boolean): Promise<unknown> => {
+    requireManager(context);
+    const services = parseServiceIds(params);
+    return (await dependencies.traffic?.({ services, withResponses }, context.signal)) ?? [];
+  };
   return {
     notifications: {},
     calls: {
@@ -54,6 +67,8 @@ export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHan
         requireManager(context);
         return await statsOf(dependencies, parsed(readTaskIds(params)), context.signal);
       },
+      'worker.traffic': (params, context) => traffic(params, context, true),
+      'worker.demand': (params, context) => traffic(params, context, false),
       'worker.link': async (params, context) => {
         requireManager(context);
         return await dependencies.connectBack(parsed(readLinkRequest(params)));

@@ -1,12 +1,14 @@
-/** The schema of the counters that a router node reports. */
+/** The schemas of the calls about traffic between the leader and routers. */
 import { z } from 'zod';
-import { LATENCY_BOUNDS_MS, type ServiceTraffic } from '../../routes/traffic.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { ServiceId } from '../../ids.ts';
+import { LATENCY_BOUNDS_MS, type ServiceTraffic, TRAFFIC_BATCH_SIZE } from '../../routes/traffic.ts';
 
 const amount = z.number().min(0).max(Number.MAX_SAFE_INTEGER);
 const responses = z.object({
   requests: amount,
   errors: amount,
-  latency: z.array(amount).length(LATENCY_BOUNDS_MS.length + 1),
+  latency: z.array(amount).max(LATENCY_BOUNDS_MS.length + 1),
 });
 const serviceTraffic = z.object({
   serviceId: z.string().max(64),
@@ -18,6 +20,14 @@ const serviceTraffic = z.object({
   stable: responses,
   canary: responses,
 });
+
+const serviceIds = z.array(z.string().max(64)).max(TRAFFIC_BATCH_SIZE);
+
+export function parseServiceIds(value: unknown): readonly ServiceId[] {
+  const { data } = serviceIds.safeParse(value);
+  if (data !== undefined) return data as ServiceId[];
+  throw new SwarmdError('INVALID_ARGUMENT', `expected a list of at most ${TRAFFIC_BATCH_SIZE} service ids`);
+}
 
 /** The answer to a request for the counters of `count` services; null if it is malformed. */
 export function parseTraffic(answer: unknown, count: number): readonly ServiceTraffic[] | null {
