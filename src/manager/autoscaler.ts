@@ -1,5 +1,6 @@
 /**
- * The autoscaler's driver: the leader polls the resource usage of the tasks of autoscaled services.
+ * The autoscaler's driver: the leader polls the resource usage and the traffic of autoscaled services, and starts those
+ * at zero when a router asks.
  *
  * Samples and their history are kept in memory for one term only, so a new leader observes a full window before it
  * scales down.
@@ -8,12 +9,13 @@
  * - A node is queried for a few tasks at a time.
  * - Each scaling step is one log entry, computed from the latest version of the service.
  */
-import type { Clock, Timer } from '../base/clock.ts';
+import type { Clock } from '../base/clock.ts';
 import { errorMessage } from '../base/errors.ts';
 import type { LogFields, Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { clusterCaller } from '../model/access/caller.ts';
 import type { AutoscaleView } from '../model/api.ts';
+import { isAsleep, scaledResources, usesTraffic } from '../model/autoscale.ts';
 import type { NodeId, ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { withAdmission } from './admission/admission.ts';
@@ -21,11 +23,14 @@ import { commitLatest } from './api/commit.ts';
 import type { NodeApiContext } from './api/context.ts';
 import { requestStats } from './api/stats.ts';
 import {
+  decideAtZero,
   decideScale,
   SAMPLE_INTERVAL_MS,
   type SampleHistory,
   type Sample,
   type TaskUsage,
+  TRAFFIC_INTERVAL_MS,
+  type TrafficLoad,
   usageOf,
   withDecision,
 } from './orchestrator/autoscale.ts';
@@ -33,6 +38,8 @@ import { isActive, isUp } from './orchestrator/slots.ts';
 import { withinQuotas } from './quotas/scaling.ts';
 import type { Action, Change, Proposer } from './state/actions.ts';
 import type { StateView } from './state/view.ts';
+import { Poll } from './traffic/poll.ts';
+import { TrafficSampler } from './traffic/sampler.ts';
 import { withAudit } from './audit/changes.ts';
 
 export interface AutoscalerDependencies {
@@ -52,29 +59,42 @@ interface ServiceState {
   readonly view: AutoscaleView;
 }
 
+/** For this long after a request that could not start a service, polls try again, and its view tells the obstacle. */
+const WANTED_MS = 60_000;
+
 /** Scales services for one term of leadership. */
 export class Autoscaler {
   readonly #dependencies: AutoscalerDependencies;
   /** The state of each autoscaled service; null before its first evaluation. */
   readonly #services = new Map<ServiceId, ServiceState | null>();
+  /** Those of them that depend on traffic. */
+  readonly #byTraffic = new Set<ServiceId>();
+  /** When a request last waited for a service that is still at zero. */
+  readonly #wantedMs = new Map<ServiceId, number>();
+  readonly #waking = new Map<ServiceId, Promise<void>>();
   #samples: ReadonlyMap<string, Sample> = new Map();
+  #usages: ReadonlyMap<ServiceId, readonly TaskUsage[]> = new Map();
   readonly #abort = new AbortController();
-  #timer: Timer | null = null;
-  #polling: Promise<void> | null = null;
+  readonly #sampler: TrafficSampler;
+  readonly #usagePoll: Poll;
+  readonly #trafficPoll: Poll;
 
   constructor(dependencies: AutoscalerDependencies) {
     this.#dependencies = dependencies;
+    this.#sampler = new TrafficSampler(dependencies, 'worker.demand');
+    this.#usagePoll = new Poll(dependencies.clock, SAMPLE_INTERVAL_MS, () => this.#pollUsage());
+    this.#trafficPoll = new Poll(dependencies.clock, TRAFFIC_INTERVAL_MS, () => this.#pollTraffic());
     for (const service of dependencies.view.all('service')) this.#track(service.id, service);
-    this.#schedulePoll(0);
+    this.changed([]);
   }
 
   /** The change feed: call after each applied batch. */
   changed(changes: readonly Change[]): void {
-    const before = this.#services.size;
+    if (this.#abort.signal.aborted) return;
     for (const { table, id, after } of changes)
       if (table === 'service') this.#track(id as ServiceId, after as Service | null);
-    if (this.#services.size === 0) this.#timer?.cancel();
-    else if (before === 0) this.#schedulePoll(0);
+    this.#usagePoll.setActive(this.#services.size > 0);
+    this.#trafficPoll.setActive(this.#byTraffic.size > 0);
   }
 
   /** The result of each service's last evaluation. Services that have not been evaluated are omitted. */
@@ -82,41 +102,71 @@ export class Autoscaler {
     return new Map([...this.#services].flatMap(([id, known]) => (known === null ? [] : [[id, known.view]])));
   }
 
+  /** Starts those of the services that are scaled to zero until a request. Never rejects: routers ask again. */
+  async wake(ids: readonly ServiceId[]): Promise<void> {
+    const { view, clock } = this.#dependencies;
+    const started: Promise<void>[] = [];
+    for (const id of ids) {
+      const service = this.#byTraffic.has(id) ? view.get('service', id) : undefined;
+      if (service === undefined || !isAsleep(service.spec) || this.#abort.signal.aborted) continue;
+      this.#wantedMs.set(id, clock.monotonicMs());
+      const waking = this.#waking.get(id) ?? this.#scale(id, null).finally(() => this.#waking.delete(id));
+      this.#waking.set(id, waking);
+      started.push(waking);
+    }
+    await Promise.all(started);
+  }
+
   async stop(): Promise<void> {
     this.#abort.abort(new Error('no longer the leader'));
-    this.#timer?.cancel();
-    await this.#polling;
+    await Promise.all([this.#usagePoll.stop(), this.#trafficPoll.stop(), ...this.#waking.values()]);
   }
 
   #track(id: ServiceId, service: Service | null): void {
-    if (service?.spec.autoscale === undefined || service.pendingDelete) this.#services.delete(id);
+    const config = service?.pendingDelete ? undefined : service?.spec.autoscale;
+    if (config === undefined) this.#services.delete(id);
     else if (!this.#services.has(id)) this.#services.set(id, null);
+    if (usesTraffic(config)) this.#byTraffic.add(id);
+    else this.#byTraffic.delete(id);
+    if (service === null || !isAsleep(service.spec)) this.#wantedMs.delete(id);
   }
 
-  #schedulePoll(delayMs: number): void {
-    if (this.#services.size === 0 || this.#polling !== null || this.#abort.signal.aborted) return;
-    const { clock } = this.#dependencies;
-    this.#timer?.cancel();
-    this.#timer = clock.setTimer(delayMs, () => {
-      const nextMs = clock.monotonicMs() + SAMPLE_INTERVAL_MS;
-      this.#polling = this.#poll().finally(() => {
-        this.#polling = null;
-        this.#schedulePoll(Math.max(0, nextMs - clock.monotonicMs()));
-      });
+  /** Never rejects. Services that depend on traffic are evaluated by the other poll, with the usage from this one. */
+  async #pollUsage(): Promise<void> {
+    const { view } = this.#dependencies;
+    const before = this.#samples;
+    const ids = [...this.#services.keys()].filter((id) => {
+      const config = view.get('service', id)?.spec.autoscale;
+      return scaledResources.some((resource) => config?.[resource] !== undefined);
     });
+    const tasks = ids.map((id) => [...view.tasksOfService(id)]);
+    this.#samples = await this.#sample(tasks.flat());
+    this.#usages = new Map(ids.map((id, index) => [id, usageOf(tasks[index] ?? [], before, this.#samples)]));
+    for (const id of ids) {
+      if (this.#abort.signal.aborted) return;
+      if (!this.#byTraffic.has(id)) await this.#scale(id, null);
+    }
+    if (this.#services.size === 0) this.#samples = new Map();
   }
 
   /** Never rejects. */
-  async #poll(): Promise<void> {
+  async #pollTraffic(): Promise<void> {
     const { view } = this.#dependencies;
-    const before = this.#samples;
-    const tasks = new Map([...this.#services.keys()].map((id) => [id, [...view.tasksOfService(id)]]));
-    this.#samples = await this.#sample([...tasks.values()].flat());
-    for (const [id, itsTasks] of tasks) {
+    const ids = [...this.#byTraffic];
+    const awake = ids.filter((id) => {
+      const service = view.get('service', id);
+      return service !== undefined && !isAsleep(service.spec);
+    });
+    const samples = await this.#sampler.sample(awake, this.#abort.signal);
+    for (const id of ids) {
       if (this.#abort.signal.aborted) return;
-      await this.#scale(id, usageOf(itsTasks, before, this.#samples));
+      const sample = samples.get(id);
+      const isServing = [...view.tasksOfService(id)].some((task) => isActive(task) && isUp(task));
+      await this.#scale(
+        id,
+        sample === undefined ? null : { ...sample, rps: sample.requestsPerSecond, isServing },
+      );
     }
-    if (this.#services.size === 0) this.#samples = new Map();
   }
 
   /** Samples the running tasks. A task for which no stats arrive keeps its previous sample. */
@@ -148,7 +198,7 @@ export class Autoscaler {
   }
 
   /** Never rejects: a failure is retried at the next poll. */
-  async #scale(id: ServiceId, usages: readonly TaskUsage[]): Promise<void> {
+  async #scale(id: ServiceId, traffic: TrafficLoad | null): Promise<void> {
     const { view, proposer, random, clock, log } = this.#dependencies;
     const context = withAdmission({
       caller: clusterCaller('autoscaler'),
@@ -164,7 +214,10 @@ export class Autoscaler {
       const service = view.get('service', id);
       const config = service?.spec.autoscale;
       if (service === undefined || config === undefined || service.pendingDelete) return [];
-      const desired = decideScale(service, config, usages, clock.monotonicMs(), before);
+      const nowMs = clock.monotonicMs();
+      const desired = isAsleep(service.spec)
+        ? decideAtZero(nowMs - (this.#wantedMs.get(id) ?? -Infinity) < WANTED_MS, nowMs)
+        : decideScale(service, config, this.#usages.get(id) ?? [], nowMs, before, traffic);
       const decision = withinQuotas(view, service, desired);
       found.known = decision;
       const object = withDecision(service, decision, clock.nowMs());

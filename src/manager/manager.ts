@@ -322,6 +322,7 @@ export class Manager {
       callLocal: ({ method, caller = FORWARDED_CALLER }, params, signal) =>
         this.#callLocal(caller, method, params, signal),
       dispatcher: () => this.#dispatcher(),
+      autoscaler: () => this.#leadership?.autoscaler,
     });
   }
 

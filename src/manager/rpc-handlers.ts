@@ -5,6 +5,8 @@
 import { SwarmdError } from '../base/errors.ts';
 import type { JoinRequest } from '../model/session/messages.ts';
 import { LIVENESS_METHOD } from '../model/session/reconnect.ts';
+import { WAKE_METHOD } from '../model/routes/traffic.ts';
+import { parseServiceIds } from '../model/validation/routes/traffic.ts';
 import type { RpcContext, RpcHandlers } from '../rpc/types.ts';
 import {
   ANNOUNCE_FORWARDED_METHOD,
@@ -14,6 +16,8 @@ import {
   handleAnnouncement,
 } from './membership/address-announcer.ts';
 import type { NodeApiContext } from './api/context.ts';
+import type { Autoscaler } from './autoscaler.ts';
+import { routerCheck } from './dispatcher/core/routers.ts';
 import { hostOf, requirePeer } from './dispatcher/responses.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import type { BlockedNodes } from './membership/errors.ts';
@@ -49,6 +53,7 @@ export interface RpcDependencies {
   callLocal(call: ForwardedCall, params: unknown, signal: AbortSignal): Promise<unknown>;
   /** The dispatcher of this term. On a follower, throws an error with the leader's address. */
   dispatcher(): DispatcherServer;
+  autoscaler(): Pick<Autoscaler, 'wake'> | undefined;
 }
 
 export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
@@ -71,6 +76,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
     if (method === 'dispatcher.status') return await dispatcher.status(params, context);
     if (method === 'dispatcher.restart') return await dispatcher.restart(params, context);
     if (method === 'dispatcher.leave') return await dispatcher.leave(params, context);
+    if (method === WAKE_METHOD) return await wake(manager, params, context);
     if (method === LIVENESS_METHOD) return dispatcher.alive(params, context);
     throw new SwarmdError('NOT_FOUND', `there is no session method ${method}`);
   };
@@ -145,6 +151,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       'dispatcher.leave': (params, context) => sessionCall('dispatcher.leave', params, context),
       'dispatcher.restart': (params, context) => sessionCall('dispatcher.restart', params, context),
       'dispatcher.status': (params, context) => sessionCall('dispatcher.status', params, context),
+      [WAKE_METHOD]: (params, context) => sessionCall(WAKE_METHOD, params, context),
       [RELAY_TO_LEADER]: async (envelope, context) => {
         requireManager(context);
         const relayed = unwrapRelayed(envelope, context);
@@ -190,6 +197,15 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       },
     },
   };
+}
+
+async function wake(manager: RpcDependencies, params: unknown, context: RpcContext): Promise<null> {
+  const { view } = manager.api();
+  const node = view.get('node', requirePeer(context));
+  if (node === undefined || !routerCheck(view)(node))
+    throw new SwarmdError('PERMISSION_DENIED', 'only nodes that serve routes may start a service');
+  await manager.autoscaler()?.wake(parseServiceIds(params));
+  return null;
 }
 
 async function join(manager: RpcDependencies, params: unknown, context: RpcContext): Promise<unknown> {

@@ -52,6 +52,9 @@ export interface AutoscaleView {
   readonly measured: number;
   readonly nanoCpus?: number;
   readonly memoryBytes?: number;
+  /** The service's requests a second and open requests, divided by its replicas. */
+  readonly rps?: number;
+  readonly concurrency?: number;
   /** What prevents scaling to `needed`; empty if nothing does. */
   readonly held: string;
   /** Absent if there are none, and in responses of 0.1.0. */

@@ -5,6 +5,34 @@ import type { AutoscaleConfig, ResourceRequirements, ServiceSpec, UseTarget } fr
 export const scaledResources = ['cpu', 'memory'] as const;
 export type ScaledResource = (typeof scaledResources)[number];
 
+/** The measures of traffic that can have a target. */
+export const trafficMeasures = ['rps', 'concurrency'] as const;
+export type TrafficMeasure = (typeof trafficMeasures)[number];
+
+/** The default of {@link AutoscaleConfig.idleAfterMs}. */
+export const IDLE_AFTER_MS = 900_000;
+
+/** Whether autoscaling depends on the routers' counters. */
+export function usesTraffic(config: AutoscaleConfig | undefined): boolean {
+  return config !== undefined && (config.min === 0 || (config.rps ?? config.concurrency) !== undefined);
+}
+
+/** Whether the service is scaled to zero, and a request would start it. */
+export function isAsleep({ mode, autoscale }: Pick<ServiceSpec, 'mode' | 'autoscale'>): boolean {
+  return autoscale?.min === 0 && mode.kind === 'replicated' && mode.replicas === 0;
+}
+
+/** The replica count of a new service that names none. One with `min` 0 starts too, to show that it works. */
+export function initialReplicas(config: AutoscaleConfig | undefined): number {
+  return Math.max(1, config?.min ?? 1);
+}
+
+/** Formats traffic per task: `rps 184 (target 100)`, or `rps target 100` without a measurement. */
+export function trafficText(measure: TrafficMeasure, used: number | undefined, target: number): string {
+  if (used === undefined) return `${measure} target ${target}`;
+  return `${measure} ${Number(used.toFixed(used < 10 ? 2 : 0))} (target ${target})`;
+}
+
 /** The fraction by which usage may deviate from its target before the replica count changes. */
 export const TOLERANCE = 0.1;
 
@@ -46,6 +74,12 @@ export function usageText(
 /** Formats a target: `cpu target 70%`. */
 export function targetText(resource: ScaledResource, { percent, amount = 0 }: UseTarget): string {
   return `${resource} target ${percent === undefined ? amountText(resource, amount) : `${percent}%`}`;
+}
+
+/** Formats a duration: `30 s`, `5 min`. */
+export function timeText(ms: number): string {
+  const seconds = Math.round(ms / 1_000);
+  return seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
 }
 
 function amountText(resource: ScaledResource, amount: number): string {

@@ -225,14 +225,19 @@ export interface UseTarget {
   readonly amount?: number;
 }
 
-/** Scales a service by its tasks' resource usage. `mode.replicas` holds the latest result. */
+/** Scales a service by its tasks' resource usage or by its traffic. `mode.replicas` holds the latest result. */
 export interface AutoscaleConfig {
-  /** 1 or more: with no task there is nothing to measure. */
+  /** With 0, an idle service has no task until a request arrives on one of its routes. */
   readonly min: number;
   readonly max: number;
-  /** Set `cpu`, `memory` or both; the target that needs more tasks wins. */
+  /** Of several targets, the one that needs the most tasks wins. */
   readonly cpu?: UseTarget;
   readonly memory?: UseTarget;
+  /** Requests a second, and open requests, for each task. */
+  readonly rps?: number;
+  readonly concurrency?: number;
+  /** With `min` 0, the time without a request after which the last tasks stop. Absent: 15 minutes. */
+  readonly idleAfterMs?: number;
   /** The most tasks added per minute. Absent: the current count, but at least 4. */
   readonly growMax?: number;
   /** The most tasks removed per minute. Absent: half of them. */

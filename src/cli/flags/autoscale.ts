@@ -12,7 +12,8 @@ import { UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
 
 const FLAG = 'autoscale';
-const KNOWN = 'min=N, max=N, cpu=70%, memory=300M, grow-max=N, shrink-max=N, shrink-after=5m';
+const KNOWN =
+  'min=N, max=N, cpu=70%, memory=300M, rps=N, concurrency=N, grow-max=N, shrink-max=N, shrink-after=5m, idle-after=15m';
 
 type Change = Partial<Record<keyof AutoscaleConfig, number | UseTarget | undefined>>;
 
@@ -38,13 +39,19 @@ function changeOf(part: string): Change {
   const isOff = value === 'off';
   switch (key.trim()) {
     case 'min':
-      return { min: count(part, value) };
+      return { min: value === '0' ? 0 : count(part, value, 0) };
     case 'max':
       return { max: count(part, value) };
     case 'cpu':
       return { cpu: isOff ? undefined : unwrap(FLAG, parseUtilizationTarget(value, parseNanoCpus)) };
     case 'memory':
       return { memory: isOff ? undefined : unwrap(FLAG, parseUtilizationTarget(value, parseBytes)) };
+    case 'rps':
+      return { rps: isOff ? undefined : amount(part, value) };
+    case 'concurrency':
+      return { concurrency: isOff ? undefined : amount(part, value) };
+    case 'idle-after':
+      return { idleAfterMs: unwrap(FLAG, parseDurationMs(value)) };
     case 'grow-max':
       return { growMax: isOff ? undefined : count(part, value) };
     case 'shrink-max':
@@ -56,17 +63,25 @@ function changeOf(part: string): Change {
   }
 }
 
-function count(part: string, text: string): number {
+function count(part: string, text: string, least = 1): number {
   if (/^[1-9][0-9]{0,5}$/.test(text)) return Number(text);
-  throw new UsageError(`--${FLAG}: "${part}" needs a whole number of 1 or more`);
+  throw new UsageError(`--${FLAG}: "${part}" needs a whole number of ${least} or more`);
 }
 
-/** Clamps the replica count to the autoscaling limits, unless `--replicas` sets it. */
+function amount(part: string, text: string): number {
+  if (/^[0-9]{1,7}(\.[0-9]{1,3})?$/.test(text)) return Number(text);
+  throw new UsageError(`--${FLAG}: "${part}" needs a number for each task, such as 100, or off`);
+}
+
+/** Clamps the replica count to the autoscaling limits, unless `--replicas` sets it. `before` is the earlier setting. */
 export function withinAutoscale(
   flags: FlagReader,
   mode: ServiceMode,
   config: AutoscaleConfig | undefined,
+  before?: AutoscaleConfig,
 ): ServiceMode {
-  if (config === undefined || mode.kind !== 'replicated' || flags.has('replicas')) return mode;
+  if (mode.kind !== 'replicated' || flags.has('replicas')) return mode;
+  // Without autoscaling, no request would start a service that happens to be idle.
+  if (config === undefined) return before?.min === 0 && mode.replicas === 0 ? { ...mode, replicas: 1 } : mode;
   return { ...mode, replicas: withinBounds(config, mode.replicas) };
 }

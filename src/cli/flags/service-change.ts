@@ -67,7 +67,7 @@ export function changeSpec(input: ChangeInput): ServiceSpec {
       autoscale,
     }),
     labels: changedMap(flags, 'label', spec.labels),
-    mode: withinAutoscale(flags, changeMode(flags, spec.mode), autoscale),
+    mode: withinAutoscale(flags, changeMode(flags, spec.mode), autoscale, before),
     update: updateConfigOf(flags, 'update', spec.update),
     rollback: updateConfigOf(flags, 'rollback', spec.rollback),
     endpoint: {

@@ -132,7 +132,7 @@ function addScalingFlags(command: SwarmdCommand): void {
       '--auto-update <options>',
       "update the service when its image's tag moves: on, off, or interval=15m",
     )
-    .value('--autoscale <options>', 'scale by resource usage: off, or min=2,max=10,cpu=70%,memory=300M');
+    .value('--autoscale <options>', 'scale by usage or traffic: off, or min=2,max=10,cpu=70%,rps=100');
 }
 
 function addRestartFlags(command: SwarmdCommand): void {

@@ -1,7 +1,16 @@
 /** Formats the autoscaling state of a service: limits, usage, the last change and what blocks the next. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient, AutoscaleView, ServiceView } from '../../model/api.ts';
-import { scaledResources, targetText, usageText } from '../../model/autoscale.ts';
+import {
+  IDLE_AFTER_MS,
+  isAsleep,
+  scaledResources,
+  targetText,
+  timeText,
+  trafficMeasures,
+  trafficText,
+  usageText,
+} from '../../model/autoscale.ts';
 import { humanDuration } from './format.ts';
 
 /** A service with the leader's autoscaling measurement, if there is one. */
@@ -44,7 +53,12 @@ export function autoscaleText({ spec, autoscaling }: Scaled): string {
       ? targetText(resource, target)
       : usageText(resource, now, target, task.resources);
   });
-  return [`${autoscale.min} to ${autoscale.max}`, ...uses].join(', ');
+  const traffic = trafficMeasures.flatMap((measure) => {
+    const target = autoscale[measure];
+    return target === undefined ? [] : trafficText(measure, autoscaling?.[measure], target);
+  });
+  const state = isAsleep(spec) ? ['idle'] : [];
+  return [`${autoscale.min} to ${autoscale.max}`, ...uses, ...traffic, ...state].join(', ');
 }
 
 /** Mentions the needed replicas if they differ from the current ones. Without measurements they are equal. */
@@ -55,9 +69,12 @@ function otherNumber({ spec: { mode } }: Scaled, needed: number): string {
 /** The autoscaling state as labelled lines. */
 export function autoscaleFacts(service: Scaled, nowMs: number): readonly (readonly [string, string])[] {
   const { autoscaleStatus: last, autoscaling } = service;
-  if (service.spec.autoscale === undefined) return [];
+  const { autoscale } = service.spec;
+  if (autoscale === undefined) return [];
+  const idle = `after ${timeText(autoscale.idleAfterMs ?? IDLE_AFTER_MS)} without a request`;
   return [
     ['Autoscale:', autoscaleText(service)],
+    ...(autoscale.min === 0 ? [['Scale to 0:', idle] as const] : []),
     ...(last === undefined
       ? []
       : [

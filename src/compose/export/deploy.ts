@@ -1,4 +1,5 @@
 /** Writes the `deploy` section of a service. */
+import { initialReplicas } from '../../model/autoscale.ts';
 import {
   defaultAutoscaleConfig,
   defaultRebalanceConfig,
@@ -25,7 +26,7 @@ import { bytes, changed, cpus, duration, type Keys, section, some, unless, witho
 /** @param isProvider other services use its volumes, which changes the default of its restart condition. */
 export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undefined {
   const { task, mode, endpoint, autoscale, autoUpdate } = spec;
-  const replicas = mode.kind === 'replicated' ? unless(mode.replicas, autoscale?.min ?? 1) : undefined;
+  const replicas = mode.kind === 'replicated' ? unless(mode.replicas, initialReplicas(autoscale)) : undefined;
   return section({
     mode: unless(mode.kind, 'replicated'),
     replicas: mode.kind === 'replicated-job' ? unless(mode.totalCompletions, 1) : replicas,
@@ -136,8 +137,11 @@ function autoscaleKeys(config: AutoscaleConfig): Keys | undefined {
     max,
     cpu: target(cpu, cpus),
     memory: target(memory, bytes),
+    rps: config.rps,
+    concurrency: config.concurrency,
     grow_max: growMax,
     shrink_max: shrinkMax,
     shrink_after: duration(shrinkAfterMs),
+    idle_after: duration(config.idleAfterMs),
   });
 }

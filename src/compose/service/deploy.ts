@@ -198,9 +198,12 @@ export function readAutoscale(
     ...defaultAutoscaleConfig,
     max,
     ...compact({
-      min: optional(config, at, 'min', integer(1)),
+      min: optional(config, at, 'min', integer(0)),
       cpu: optional(config, at, 'cpu', useTarget(parseNanoCpus)),
       memory: optional(config, at, 'memory', useTarget(parseBytes)),
+      rps: optional(config, at, 'rps', decimal),
+      concurrency: optional(config, at, 'concurrency', decimal),
+      idleAfterMs: optional(config, at, 'idle_after', durationMs),
       growMax: optional(config, at, 'grow_max', integer(1)),
       shrinkMax: optional(config, at, 'shrink_max', integer(1)),
       shrinkAfterMs: optional(config, at, 'shrink_after', durationMs),

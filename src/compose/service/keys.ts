@@ -190,7 +190,18 @@ export const scheduleKeys: KeyTable = {
 
 /** Keys of the extension `deploy.x-autoscale`. */
 export const autoscaleKeys: KeyTable = {
-  known: ['min', 'max', 'cpu', 'memory', 'grow_max', 'shrink_max', 'shrink_after'],
+  known: [
+    'min',
+    'max',
+    'cpu',
+    'memory',
+    'rps',
+    'concurrency',
+    'grow_max',
+    'shrink_max',
+    'shrink_after',
+    'idle_after',
+  ],
 };
 
 export const restartKeys: KeyTable = { known: ['condition', 'delay', 'max_attempts', 'window'] };

@@ -1,4 +1,5 @@
 /** Converts one compose service to a service spec. Networks are referenced by name until resolved. */
+import { initialReplicas } from '../../model/autoscale.ts';
 import { defaultServiceSpec, defaultTaskSpec } from '../../model/defaults.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../model/objects.ts';
 import { isLoopback } from '../../model/network/port-addresses.ts';
@@ -106,7 +107,7 @@ export function readService(
       [STACK_LABEL]: context.stack,
     },
     task,
-    mode: readMode(service, deploy, path, autoscale?.min ?? 1),
+    mode: readMode(service, deploy, path, initialReplicas(autoscale)),
     update: readUpdateConfig(deploy, path, 'update_config', context),
     rollback: readUpdateConfig(deploy, path, 'rollback_config', context),
     endpoint: {

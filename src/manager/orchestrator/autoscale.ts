@@ -5,15 +5,21 @@
  *    scaling down.
  * 2. A service scales down only if fewer tasks would have sufficed at every evaluation in a full window. The window
  *    restarts with a new leader, and when someone else changes the replica count.
- * 3. The count does not change while an update is in progress or paused.
+ * 3. The count does not change while an update is in progress or paused, except that a request starts a service at zero.
+ * 4. Only idleness takes the last task, and only if every router has confirmed it.
  */
 import type { AutoscaleView } from '../../model/api.ts';
 import {
+  IDLE_AFTER_MS,
   type ScaledResource,
   scaledResources,
   targetAmount,
+  timeText,
   TOLERANCE,
+  trafficMeasures,
+  trafficText,
   usageText,
+  usesTraffic,
   withinBounds,
 } from '../../model/autoscale.ts';
 import type { Service, Task } from '../../model/objects.ts';
@@ -23,6 +29,8 @@ import { isActive, isUp } from './slots.ts';
 
 /** Time between two samples of a task. */
 export const SAMPLE_INTERVAL_MS = 15_000;
+/** Time between two samples of the routers' counters. */
+export const TRAFFIC_INTERVAL_MS = 3_000;
 /** A longer gap between evaluations restarts the window, because the load during the gap is unknown. */
 export const SAMPLE_GAP_MS = 3 * SAMPLE_INTERVAL_MS;
 /**
@@ -49,6 +57,18 @@ export interface TaskUsage extends Readonly<Record<ScaledResource, number>> {
   readonly isWarm: boolean;
 }
 
+/** What the routers have counted for a service since the previous evaluation. */
+export interface TrafficLoad {
+  readonly rps: number;
+  readonly concurrency: number;
+  /** The time since a request was last open. */
+  readonly idleMs: number;
+  /** If not, the traffic may have been higher. */
+  readonly isComplete: boolean;
+  /** Whether a task runs. If none does, requests pile up for another reason than load. */
+  readonly isServing: boolean;
+}
+
 /** The result of one evaluation. */
 interface Evaluation {
   readonly atMs: number;
@@ -63,6 +83,8 @@ export interface SampleHistory {
   /** The replica count after the last evaluation. */
   readonly replicas: number;
   readonly evaluations: readonly Evaluation[];
+  /** Since when a task has run without an update in progress; absent if that is not so now. */
+  readonly servingSinceMs?: number;
 }
 
 export interface ScalingDecision {
@@ -96,17 +118,21 @@ export function usageOf(
   return usages;
 }
 
-/** Evaluates the service at monotonic time `nowMs`. `before` is the history from the previous evaluation, if any. */
+/**
+ * Evaluates a service that has replicas, at monotonic time `nowMs`. `before` is the history from the previous evaluation, if any, and
+ * `traffic` is null if there is no sample of it.
+ */
 export function decideScale(
   service: Service,
   config: AutoscaleConfig,
   usages: readonly TaskUsage[],
   nowMs: number,
   before: SampleHistory | null,
+  traffic: TrafficLoad | null = null,
 ): ScalingDecision {
   const { mode, task } = service.spec;
   const replicas = mode.kind === 'replicated' ? mode.replicas : 0;
-  const demand = demandOf(config, task.resources, usages, replicas);
+  const demand = demandOf(config, task.resources, usages, traffic, replicas);
   const update = blockingUpdate(service);
   const needed = update === null ? demand.needed : Math.max(demand.needed, replicas);
   const continues =
@@ -120,6 +146,13 @@ export function decideScale(
   const next = update === null ? nextReplicas(config, evaluations, sinceMs) : replicas;
   const lowForMs = nowMs - lowSince(evaluations, replicas, sinceMs);
   const used = demand.texts.join(', ');
+  const isServing = traffic?.isServing === true && update === null;
+  const servingSinceMs = (continues ? before.servingSinceMs : undefined) ?? nowMs;
+  const { idleAfterMs = IDLE_AFTER_MS } = config;
+  // A service that starts slowly must get the whole idle time too, or it might never serve a request.
+  const idleMs = isServing && traffic.isComplete ? Math.min(traffic.idleMs, nowMs - servingSinceMs) : 0;
+  if (config.min === 0 && idleMs >= idleAfterMs)
+    return { ...decideAtZero(false, nowMs), reason: `no request for ${timeText(idleAfterMs)}` };
   return {
     replicas: next,
     reason: next < replicas ? `${used}; below target for ${timeText(config.shrinkAfterMs)}` : used,
@@ -127,9 +160,21 @@ export function decideScale(
       needed: demand.needed,
       measured: usages.length,
       ...averages(usages),
-      held: update ?? missingData(usages) ?? heldBack(config, next, needed, lowForMs),
+      ...trafficPerTask(traffic, replicas),
+      held: update ?? missingData(config, usages, traffic) ?? heldBack(config, next, needed, lowForMs),
     },
-    history: { sinceMs, replicas: next, evaluations },
+    history: { sinceMs, replicas: next, evaluations, ...(isServing ? { servingSinceMs } : {}) },
+  };
+}
+
+/** The decision for a service without tasks. `isWanted`: a request waits for it. */
+export function decideAtZero(isWanted: boolean, nowMs: number): ScalingDecision {
+  const replicas = isWanted ? 1 : 0;
+  return {
+    replicas,
+    reason: isWanted ? 'a request arrived' : '',
+    view: { needed: replicas, measured: 0, held: '' },
+    history: { sinceMs: nowMs, replicas, evaluations: [{ atMs: nowMs, replicas, needed: replicas }] },
   };
 }
 
@@ -167,6 +212,7 @@ function demandOf(
   config: AutoscaleConfig,
   resources: Service['spec']['task']['resources'],
   usages: readonly TaskUsage[],
+  traffic: TrafficLoad | null,
   replicas: number,
 ): { readonly needed: number; readonly texts: readonly string[] } {
   const needs: number[] = [];
@@ -174,10 +220,18 @@ function demandOf(
   for (const resource of scaledResources) {
     const target = config[resource];
     const amount = target === undefined ? null : targetAmount(resource, target, resources);
-    if (target === undefined || amount === null || usages.length === 0) continue;
+    if (target === undefined || amount === null) continue;
     const counted = countedUsages(usages, resource);
     needs.push(neededFor(sum(counted) / amount, replicas, Math.max(0, replicas - counted.length)));
-    texts.push(usageText(resource, average(usages, resource), target, resources));
+    if (usages.length > 0) texts.push(usageText(resource, average(usages, resource), target, resources));
+  }
+  for (const measure of trafficMeasures) {
+    const target = config[measure];
+    if (target === undefined) continue;
+    const total = traffic?.isServing === true ? traffic[measure] : 0;
+    const isKnown = traffic?.isServing === true && traffic.isComplete;
+    needs.push(neededFor(total / target, replicas, isKnown ? 0 : replicas));
+    texts.push(trafficText(measure, trafficPerTask(traffic, replicas)[measure], target));
   }
   return { needed: needs.length === 0 ? replicas : Math.max(...needs), texts };
 }
@@ -214,7 +268,7 @@ function nextReplicas(config: AutoscaleConfig, evaluations: readonly Evaluation[
   const ofWindow = evaluations
     .filter(({ atMs }) => atMs >= nowMs - shrinkAfterMs)
     .map((evaluation) => evaluation.needed);
-  return Math.min(replicas, withinBounds(config, Math.max(...ofWindow, least)));
+  return Math.min(replicas, withinBounds(config, Math.max(...ofWindow, least, 1)));
 }
 
 /** The time since which fewer tasks would have sufficed. */
@@ -223,7 +277,16 @@ function lowSince(evaluations: readonly Evaluation[], replicas: number, sinceMs:
   return last < 0 ? sinceMs : (evaluations[last + 1]?.atMs ?? (evaluations.at(-1) as Evaluation).atMs);
 }
 
-function missingData(usages: readonly TaskUsage[]): string | null {
+function missingData(
+  config: AutoscaleConfig,
+  usages: readonly TaskUsage[],
+  traffic: TrafficLoad | null,
+): string | null {
+  if (usesTraffic(config)) {
+    if (traffic?.isServing !== true) return 'no task is running';
+    if (!traffic.isComplete) return 'not every router has reported its traffic yet';
+  }
+  if (scaledResources.every((resource) => config[resource] === undefined)) return null;
   if (usages.length === 0) return 'no task has reported stats yet';
   return usages.some(({ isWarm }) => isWarm) ? null : 'its tasks are still warming up';
 }
@@ -236,21 +299,24 @@ function heldBack(
   lowForMs: number,
 ): string {
   if (needed > next) return next === max ? `at the maximum of ${max} tasks` : 'scaling up in steps';
-  if (needed === next) return '';
+  if (needed === next || (min === 0 && next === 1)) return '';
   if (next === min) return `at the minimum of ${min} tasks`;
   if (lowForMs < shrinkAfterMs)
     return `scales down after ${timeText(shrinkAfterMs)} below target; ${timeText(lowForMs)} so far`;
   return 'scaling down in steps';
 }
 
-function timeText(ms: number): string {
-  const seconds = Math.round(ms / 1_000);
-  return seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
-}
-
 function averages(usages: readonly TaskUsage[]): Pick<AutoscaleView, 'nanoCpus' | 'memoryBytes'> {
   if (usages.length === 0) return {};
   return { nanoCpus: average(usages, 'cpu'), memoryBytes: average(usages, 'memory') };
+}
+
+function trafficPerTask(
+  traffic: TrafficLoad | null,
+  replicas: number,
+): Pick<AutoscaleView, 'rps' | 'concurrency'> {
+  if (traffic === null || (!traffic.isComplete && traffic.rps + traffic.concurrency === 0)) return {};
+  return { rps: traffic.rps / replicas, concurrency: traffic.concurrency / replicas };
 }
 
 function average(usages: readonly TaskUsage[], resource: ScaledResource): number {

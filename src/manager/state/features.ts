@@ -1,4 +1,5 @@
 /** The uses of existing object kinds that need a higher feature level. Released entries never change. */
+import { usesTraffic } from '../../model/autoscale.ts';
 import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../model/images/reference.ts';
 import type { Service } from '../../model/objects.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
@@ -34,6 +35,11 @@ export const features: readonly Feature[] = [
     ({ dependsOn }) => dependsOn !== undefined,
   ),
   serviceFeature('a route', ROUTES_LEVEL, ({ routes }) => routes !== undefined),
+  serviceFeature(
+    'scaling by traffic',
+    ROUTES_LEVEL,
+    ({ autoscale }) => usesTraffic(autoscale) || autoscale?.idleAfterMs !== undefined,
+  ),
   serviceFeature('automatic image updates', 3, ({ autoUpdate }) => autoUpdate !== undefined),
   serviceFeature('sharing with another service', SHARING_LEVEL, ({ task }) => task.shares !== undefined),
   serviceFeature('a cluster image', CLUSTER_IMAGES_LEVEL, ({ task }) => clusterDigestsOf(task).length > 0),

@@ -1,5 +1,6 @@
 /** Computes the conditions of a service from its tasks and the nodes. */
 import type { AutoscaleView, ServiceView } from '../api.ts';
+import { isAsleep } from '../autoscale.ts';
 import {
   findCondition,
   type HealthCondition,
@@ -237,6 +238,8 @@ function healthWithoutProblem({ service, failed, recentFailures, done, nowMs }: 
     return { type: 'Progressing', reason: 'Starting', message: 'is starting' };
   if (service.runsOnce === true && running > 0)
     return { type: 'Progressing', reason: 'Completing', message: 'is running, and has yet to complete' };
+  if (isAsleep(service.spec))
+    return { type: 'Available', reason: 'ScaledToZero', message: 'is scaled to 0 until the next request' };
   if (desired === 0) return { type: 'Available', reason: 'ScaledToZero', message: 'is scaled to 0' };
   return running === 0 && done.length > 0 ? COMPLETE : RUNNING;
 }

@@ -1,5 +1,11 @@
 /** Validation rules for autoscaling. */
-import { limitOf, type ScaledResource, scaledResources, targetAmount } from '../autoscale.ts';
+import {
+  limitOf,
+  type ScaledResource,
+  scaledResources,
+  targetAmount,
+  trafficMeasures,
+} from '../autoscale.ts';
 import type { Problems } from './schema.ts';
 import type { AutoscaleConfig, ResourceRequirements, ServiceSpec, UseTarget } from '../spec.ts';
 
@@ -11,7 +17,7 @@ export const TARGET_OF_LIMIT_PERCENT_MAX = 85;
 
 /** Checks the bounds, the targets and the replica count. */
 export function checkAutoscale(
-  { mode, task }: Pick<ServiceSpec, 'mode' | 'task'>,
+  { mode, task, routes = [] }: Pick<ServiceSpec, 'mode' | 'task' | 'routes'>,
   config: AutoscaleConfig,
   problems: Problems,
 ): void {
@@ -31,8 +37,20 @@ export function checkAutoscale(
       `mode.replicas: ${mode.replicas} is outside the autoscaling range of ${min} to ${max}; ${help}`,
     );
   }
-  if (scaledResources.every((resource) => config[resource] === undefined))
+  const hasTarget = [...scaledResources, ...trafficMeasures].some((key) => config[key] !== undefined);
+  // Between no task and one, requests alone decide.
+  if (!hasTarget && !(min === 0 && max === 1))
     problems.push('autoscale: no target is set; add one such as cpu 70% or memory 300M');
+  if (routes.length === 0) {
+    if (min === 0)
+      problems.push(
+        'autoscale.min: 0 needs a route, whose requests start the service; add one, or use 1 or more',
+      );
+    for (const measure of trafficMeasures.filter((key) => config[key] !== undefined))
+      problems.push(
+        `autoscale.${measure}: only requests on routes are counted; add a route, or remove this target`,
+      );
+  }
   for (const resource of scaledResources) {
     const target = config[resource];
     const problem = target === undefined ? null : targetProblem(resource, target, task.resources);

@@ -60,6 +60,12 @@ import { shareSchema } from './sharing.ts';
 /** The most replicas of one service, so that a typo cannot fill the cluster. */
 export const REPLICAS_MAX = 100_000;
 
+/** The range of a target for requests a second or open requests. */
+export const TRAFFIC_TARGET_MIN = 0.1;
+export const TRAFFIC_TARGET_MAX = 1_000_000;
+/** The range of the idle time before a service is scaled to zero. */
+export const IDLE_AFTER_MS_MIN = 5_000;
+export const IDLE_AFTER_MS_MAX = 86_400_000;
 /** The highest autoscaling target, as a percentage of the reservation. */
 export const TARGET_PERCENT_MAX = 1_000;
 /** The shortest scale-down stabilization window: a few samples. */
@@ -360,10 +366,13 @@ const useTarget = object<UseTarget>({
 });
 
 const autoscale = object<AutoscaleConfig>({
-  min: integer(1, REPLICAS_MAX).default(defaultAutoscaleConfig.min),
+  min: integer(0, REPLICAS_MAX).default(defaultAutoscaleConfig.min),
   max: integer(1, REPLICAS_MAX),
   cpu: useTarget.optional(),
   memory: useTarget.optional(),
+  rps: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX).optional(),
+  concurrency: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX).optional(),
+  idleAfterMs: number(IDLE_AFTER_MS_MIN, IDLE_AFTER_MS_MAX).optional(),
   growMax: integer(1, REPLICAS_MAX).optional(),
   shrinkMax: integer(1, REPLICAS_MAX).optional(),
   shrinkAfterMs: number(SHRINK_AFTER_MS_MIN, SHRINK_AFTER_MS_MAX).default(

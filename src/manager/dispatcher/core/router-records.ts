@@ -33,6 +33,7 @@ export function routedServiceOf(view: StateView, service: Service): RoutedServic
     name: spec.name,
     stack: spec.labels[STACK_LABEL] ?? '',
     routes: (spec.routes ?? []).map((route) => routeRecordOf(view, route)),
+    ...(spec.autoscale?.min === 0 ? { wakes: true } : {}),
   };
 }
 
