@@ -37,6 +37,7 @@ import { registerServiceCreate } from './commands/service/create.ts';
 import { registerServiceLogs } from './commands/service/logs.ts';
 import { registerServiceRun } from './commands/service/run.ts';
 import {
+  registerServicePromote,
   registerServiceRollback,
   registerServiceScale,
   registerServiceUpdate,
@@ -151,6 +152,7 @@ function registerService(program: SwarmdCommand, run: Run): void {
   registerServiceInspect(service, run);
   registerServiceScale(service, run);
   registerServiceUpdate(service, run);
+  registerServicePromote(service, run);
   registerServiceRollback(service, run);
   registerServiceRun(service, run);
   registerServiceLogs(service, run);

@@ -12,6 +12,7 @@ import { ProgressDeadline } from './progress-deadline.ts';
 import { type Problem, progressView, type ProgressView } from './output/progress.ts';
 import { StackProgress } from './output/stack-progress.ts';
 import { dueText } from './output/schedule.ts';
+import { promotionHint } from './output/canary.ts';
 
 export const POLL_MS = 200;
 
@@ -41,8 +42,8 @@ export interface WaitOptions {
 }
 
 export type WaitOutcome =
-  /** `isScheduled`: a job that has nothing to do before it is due. */
-  | { readonly kind: 'converged'; readonly isScheduled?: true }
+  /** `isScheduled`: a job that has nothing to do before it is due. `promotionHint`: its canaries are ready. */
+  | { readonly kind: 'converged'; readonly isScheduled?: true; readonly promotionHint?: string }
   /** `failing`: its tasks keep failing or cannot be scheduled. */
   | (Problem & { readonly kind: 'rolled-back' | 'paused' | 'rollback-paused' | 'timeout' | 'failing' })
   /** It waits for a dependency whose own outcome has the cause. */
@@ -134,6 +135,10 @@ export async function waitForService(
         const what = ended.kind === 'rolled-back' ? 'rolled back' : `service ${name} paused`;
         screen.show(view, `${what}: ${ended.message}`);
         return ended;
+      }
+      if (service.canaryStatus?.state === 'ready') {
+        screen.show(view, `verify: the canaries of service ${name} are ready`);
+        return { kind: 'converged', promotionHint: promotionHint(service) };
       }
       const empty = view.desired === 0 && mode.kind === 'global' && now - startedAt < GLOBAL_SETTLE_MS;
       const stableMs = stability.stableForMs(view.state === 'converged' && !empty, tasks, now);
@@ -287,7 +292,9 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
   const exitCode = exitCodeOf(outcome, strict);
   if (outcome.kind === 'interrupted') {
     printError(cli, `The operation continues in the background. To check: swarmd service ps ${name}`);
-  } else if (outcome.kind !== 'converged') {
+  } else if (outcome.kind === 'converged') {
+    if (outcome.promotionHint !== undefined) printError(cli, outcome.promotionHint);
+  } else {
     printError(cli, `${exitCode === 0 ? 'warning' : 'Error'}: ${escapeValue(outcome.message)}`);
     if (outcome.kind === 'failing' || outcome.kind === 'timeout')
       printError(cli, `The service stays as it is. To check: swarmd service ps ${name}`);
@@ -305,6 +312,7 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
 function outcomeText(outcome: WaitOutcome, hasCompleted: boolean): string {
   if (outcome.kind !== 'converged') return outcome.kind === 'rollback-paused' ? 'paused' : outcome.kind;
   if (outcome.isScheduled === true) return 'scheduled';
+  if (outcome.promotionHint !== undefined) return 'canaries ready';
   return hasCompleted ? 'completed' : 'running';
 }
 

@@ -3,7 +3,15 @@
  * would otherwise be ignored silently.
  */
 import { nearestName } from '../base/nearest-name.ts';
-import { deployKeys, type KeyTable, placementKeys, portKeys, rootKeys, serviceKeys } from './service/keys.ts';
+import {
+  deployKeys,
+  type KeyTable,
+  placementKeys,
+  portKeys,
+  rootKeys,
+  serviceKeys,
+  updateKeys,
+} from './service/keys.ts';
 
 /** For each mapping with extensions: its key table, its path below the service, and its extension keys. */
 const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
@@ -26,6 +34,7 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
     'deploy.placement.',
     ['x-affinities', 'x-preferred-constraints', 'x-strategy', 'x-volume-affinity'],
   ],
+  [updateKeys, 'deploy.update_config.', ['x-canary', 'x-canary-analysis', 'x-canary-weight']],
   [portKeys, 'ports[].', ['x-proxy-protocol']],
 ];
 

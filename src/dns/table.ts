@@ -23,6 +23,7 @@ import type {
 } from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { updateIndexes, RecordIndex } from './record-index.ts';
+import { ownerOf } from '../model/canary/endpoints.ts';
 
 /** What a name resolves to: a task, a container, or a service's virtual IP. */
 export interface NameTarget {
@@ -223,10 +224,11 @@ export class NameTable implements Names {
   }
 
   clientAt(address: string): KnownClient | undefined {
-    for (const { networks, serviceId } of this.#endpointsByAddress.get(address)) {
+    for (const endpoint of this.#endpointsByAddress.get(address)) {
+      const { networks } = endpoint;
       // The index also lists tasks under their node's address.
       if (!networks.some((attachment) => addressesOf(attachment).includes(address))) continue;
-      const stack = this.#routing.services.get(serviceId)?.stack.toLowerCase() ?? '';
+      const stack = this.#routing.services.get(ownerOf(endpoint))?.stack.toLowerCase() ?? '';
       return { networkIds: networks.map(({ networkId }) => networkId), stack };
     }
     return undefined;

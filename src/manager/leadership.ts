@@ -36,6 +36,8 @@ import { StackSupervisor } from './stacks/supervisor.ts';
 import { StateChecks } from './state-checks.ts';
 import type { StoreStateMachine } from './state-machine.ts';
 import { type SenderDependencies, WebhookSender } from './webhooks/sender.ts';
+import { CanaryAnalyzer } from './canary/analyzer.ts';
+import { TrafficSampler } from './traffic/sampler.ts';
 
 /** The part of the Raft node that the leader uses to change membership. */
 export interface RaftCluster {
@@ -92,6 +94,7 @@ export class Leadership {
   readonly #webhooks: WebhookSender;
   readonly #abort = new AbortController();
   readonly #unsubscribe: () => void;
+  readonly #canaries: CanaryAnalyzer;
   readonly #reaping: Promise<void>;
   #adding: Promise<void> | null = null;
   /** The state changed while managers were being added. */
@@ -113,6 +116,8 @@ export class Leadership {
     this.#audit = new AuditPruner({ view: store, proposer, clock });
     const connectionOf = (id: NodeId): RpcConnection | null => this.dispatcher.connectionOf(id);
     this.autoscaler = new Autoscaler({ ...dependencies, view: store, connectionOf });
+    const sampler = new TrafficSampler({ ...dependencies, view: store, connectionOf });
+    this.#canaries = new CanaryAnalyzer({ ...dependencies, view: store, sampler });
     const withoutPlanning: StackContext['withoutPlanning'] = (run) => this.#loop.hold(run);
     this.stacks = {
       caller: OWN_CALLER,
@@ -137,6 +142,7 @@ export class Leadership {
       if (changes !== null) {
         this.dispatcher.changed(changes);
         this.autoscaler.changed(changes);
+        this.#canaries.changed(changes);
         this.#images.changed(changes);
         this.#certificates.changed(changes);
         this.#audit.changed(changes);
@@ -182,6 +188,7 @@ export class Leadership {
     await this.#checks.stop();
     await this.#raiser.stop();
     await this.autoscaler.stop();
+    await this.#canaries.stop();
     await this.#webhooks.stop();
     await this.#images.stop();
     await this.#certificates.stop();

@@ -316,6 +316,7 @@ export interface ApiMethods
   };
   'service.rollback': { params: { ref: string; version: number } & Keyed; result: ServiceView };
   /** Starts a run of a job now. `replace` stops a run that is still in progress. */
+  'service.promote': { params: { ref: string; version: number } & Keyed; result: ServiceView };
   'service.run': { params: { ref: string; replace: boolean } & Keyed; result: ServiceView };
   'service.remove': { params: { ref: string } & Keyed; result: null };
   /** Removes, creates and updates services atomically. */

@@ -41,6 +41,7 @@ import type {
 import type { TaskOrigin } from './status/task-origin.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
 import type { TaskEndpointSpec } from './routes/task-ports.ts';
+import type { CanaryStatus } from './canary/status.ts';
 
 export type * from './status/service-status.ts';
 export type { Meta, NodeState, NodeStatus };
@@ -200,6 +201,8 @@ export interface Service {
   readonly previousSpecVersion?: number;
   readonly endpoint: ServiceEndpoint;
   readonly updateStatus?: UpdateStatus;
+  /** Present while the update has canaries. */
+  readonly canaryStatus?: CanaryStatus;
   /** Jobs: bumped at every run; its tasks carry it. */
   readonly jobIteration?: number;
   /** Jobs that have, or had, a schedule: their tasks belong to the last run, if there was one. */

@@ -11,6 +11,7 @@ import type { ServiceDependency } from './stack/dependencies.ts';
 import type { RouteConfig } from './routes/route.ts';
 import type { AcmeConfig, RouterConfig } from './routes/settings.ts';
 import type { Share } from './placement/sharing.ts';
+import type { CanaryConfig } from './canary/config.ts';
 
 export type * from './container-spec.ts';
 export type { Labels } from './meta.ts';
@@ -251,6 +252,8 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   readonly mode: ServiceMode;
   readonly update: UpdateConfig;
   readonly rollback: UpdateConfig;
+  /** Replicated services only. Absent: an update replaces tasks without waiting for promotion. */
+  readonly canary?: CanaryConfig;
   readonly endpoint: EndpointSpec;
   /** Absent: running tasks are never moved. */
   readonly rebalance?: RebalanceConfig;

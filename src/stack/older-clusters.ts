@@ -11,6 +11,7 @@ import { networkProvider } from '../model/placement/sharing.ts';
 import { containersOf, mapContainers } from '../model/pod.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../model/spec.ts';
 import { withoutShare, withoutSharedNetwork } from './without-shares.ts';
+import { ROUTES_LEVEL } from '../model/routes/route.ts';
 
 /** The feature level from which the managers store stacks, and the settings below. */
 export const STACKS_LEVEL = 3;
@@ -80,6 +81,13 @@ const newerSettings: readonly NewerSetting[] = [
   },
   { key: 'ipc: service', omit: (spec) => withoutShare(spec, 'ipc') },
   { key: 'pid: service', omit: (spec) => withoutShare(spec, 'pid') },
+  {
+    key: 'deploy.update_config.x-canary',
+    level: ROUTES_LEVEL,
+    omit: ({ canary: _omitted, ...spec }) => spec,
+    harm: ({ canary }, deployed) =>
+      canary && deployed && 'an update would replace all tasks without waiting for promotion',
+  },
   { key: 'deploy.x-auto-update', omit: ({ autoUpdate: _omitted, ...spec }) => spec },
   containerSetting('privileged', 'privileged'),
   {

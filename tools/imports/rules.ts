@@ -54,6 +54,8 @@ export const importRules: readonly ImportRule[] = [
       'manager/dispatcher/**',
       'manager/api/**',
       'manager/admission/**',
+      'manager/canary/**',
+      'manager/traffic/**',
       'manager/quotas/**',
       'manager/webhooks/**',
       'manager/certificates/**',
@@ -148,6 +150,7 @@ export const importRules: readonly ImportRule[] = [
   },
   { files: ['manager/webhooks/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/certificates/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
+  { files: ['manager/canary/verdict.ts'], mayImport: LEAVES, pure: true },
   { files: ['manager/follow/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/images/{plan,records}.ts'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   {

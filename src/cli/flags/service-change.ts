@@ -45,6 +45,7 @@ import {
   restartOf,
   updateConfigOf,
 } from './service-spec.ts';
+import { canaryOf } from './canary.ts';
 
 export interface ChangeInput {
   readonly flags: FlagReader;
@@ -55,12 +56,13 @@ export interface ChangeInput {
 
 export function changeSpec(input: ChangeInput): ServiceSpec {
   const { flags, spec } = input;
-  const { autoUpdate, rebalance, routes, schedule, autoscale: before, ...kept } = spec;
+  const { autoUpdate, canary, rebalance, routes, schedule, autoscale: before, ...kept } = spec;
   const autoscale = autoscaleOf(flags, before);
   return {
     ...kept,
     ...compact({
       autoUpdate: autoUpdateOf(flags, autoUpdate),
+      canary: canaryOf(flags, canary),
       rebalance: rebalanceOf(flags, rebalance),
       routes: routesOf(flags, routes, input.ids),
       schedule: scheduleOf(flags, schedule),

@@ -51,6 +51,7 @@ import {
   unwrap,
   type FlagReader,
 } from './values.ts';
+import { canaryOf } from './canary.ts';
 
 /** The input of {@link createSpec}. */
 export interface CreateInput {
@@ -75,6 +76,7 @@ export function createSpec(input: CreateInput): ServiceSpec {
   return {
     ...compact({
       autoUpdate: autoUpdateOf(flags, undefined),
+      canary: canaryOf(flags, undefined),
       rebalance: rebalanceOf(flags, undefined),
       routes: routesOf(flags, undefined, input.ids),
       schedule: scheduleOf(flags, undefined),

@@ -3,6 +3,7 @@ import { routeOptionNames } from '../../model/routes/parse-options.ts';
 import type { SwarmdCommand } from '../command.ts';
 import { addPlacementFlags, placementLists } from './placement.ts';
 import { addScheduleFlags } from './schedule.ts';
+import { addCanaryFlags } from './canary.ts';
 
 type Mode = 'create' | 'update';
 
@@ -154,6 +155,7 @@ function addUpdateFlags(command: SwarmdCommand, kind: 'update' | 'rollback'): vo
     .value(`--${kind}-monitor <duration>`, 'how long each new task is monitored for failure (default: 5s)')
     .value(`--${kind}-max-failure-ratio <ratio>`, 'tolerated fraction of failed tasks, 0 to 1')
     .value(`--${kind}-order <order>`, 'stop-first or start-first');
+  if (kind === 'update') addCanaryFlags(command);
 }
 
 /** A flag that may be given several times: `--env` on create is `--env-add` and `--env-rm` on update. */

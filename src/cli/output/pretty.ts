@@ -12,6 +12,7 @@ import { containerLines, type Line, pairsText, withDetails } from './pretty-cont
 import { workOf } from './rows.ts';
 import { scheduleFacts } from './schedule.ts';
 import { sourceFacts } from './source.ts';
+import { canaryFacts } from './canary.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */
@@ -102,6 +103,7 @@ export function serviceLines(
     ...scheduleFacts(service, nowMs),
     ...autoscaleFacts(service, nowMs),
     ...autoUpdateFacts(service, nowMs),
+    ...canaryFacts(service),
     ['Last update:', service.updateStatus?.message || service.updateStatus?.state],
     ['Update started:', timeText(service.updateStatus?.startedAt)],
     ['Update completed:', timeText(service.updateStatus?.completedAt)],

@@ -9,6 +9,7 @@ import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { findCondition, type TaskReason, waitingFor } from '../../model/status/conditions.ts';
 import { serviceConditionsOf } from '../../model/status/service-conditions.ts';
 import { taskWarnings } from './rows.ts';
+import { awaitsPromotion, canaryCount, isCanary } from '../../model/canary/status.ts';
 
 /** With more slots, only the overall line is shown. */
 export const SLOT_LINES_MAX = 20;
@@ -85,18 +86,20 @@ function slotsView(
   nowMs: number,
 ): ProgressView {
   const { mode } = service.spec;
+  const hasCanaries = awaitsPromotion(service);
+  const shown = hasCanaries ? tasks.filter((task) => isCanary(service, task)) : tasks;
   const slots =
     mode.kind === 'replicated'
-      ? replicatedSlots(tasks, mode.replicas)
+      ? replicatedSlots(shown, hasCanaries ? canaryCount(service.spec) : mode.replicas)
       : globalSlots(tasks, nodes, service.runsOnce === true);
   const desired =
-    mode.kind === 'replicated' ? mode.replicas : Math.max(slots.length, service.taskCounts.desired);
+    mode.kind === 'replicated' ? slots.length : Math.max(slots.length, service.taskCounts.desired);
   const done = slots.filter((slot) => slot.current !== undefined && isDone(service, slot.current)).length;
   const surplus = tasks.filter(
     (task) => task.desiredState === 'running' && !isTerminalState(task.status.state),
   ).length;
   const settled = done === desired && surplus <= desired;
-  const lines = [`overall progress: ${done} out of ${desired} tasks`];
+  const lines = [`overall progress: ${done} out of ${desired} ${hasCanaries ? 'canaries' : 'tasks'}`];
   if (slots.length <= SLOT_LINES_MAX) {
     for (const slot of slots)
       lines.push(slotLine(slot, mode.kind === 'replicated' ? `${slot.name}/${desired}` : slot.name));

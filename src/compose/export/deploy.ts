@@ -22,6 +22,7 @@ import type {
 } from '../../model/spec.ts';
 import { deviceRequests } from './container.ts';
 import { bytes, changed, cpus, duration, type Keys, section, some, unless, without } from './values.ts';
+import { type CanaryConfig, defaultCanaryAnalysis } from '../../model/canary/config.ts';
 
 /** @param isProvider other services use its volumes, which changes the default of its restart condition. */
 export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undefined {
@@ -34,7 +35,7 @@ export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undef
     endpoint_mode: unless(endpoint.mode, 'vip'),
     resources: resourceKeys(task),
     restart_policy: restartKeys(task.restart, isProvider),
-    update_config: updateKeys(spec.update),
+    update_config: section({ ...updateKeys(spec.update), ...(spec.canary && canaryKeys(spec.canary)) }),
     rollback_config: updateKeys(spec.rollback),
     placement: placementKeys(task.placement),
     'x-session-affinity': endpoint.sessionAffinity,
@@ -94,6 +95,21 @@ function updateKeys(config: UpdateConfig): Keys | undefined {
     max_failure_ratio: maxFailureRatio,
     order,
   });
+}
+
+function canaryKeys({ replicas, weight, analysis }: CanaryConfig): Keys {
+  const given = analysis && changed(analysis, defaultCanaryAnalysis);
+  const limits = section({
+    period: duration(given?.periodMs),
+    min_requests: given?.requestsMin,
+    error_margin: given?.errorMarginPercent,
+    latency_ratio: given?.latencyRatioMax,
+  });
+  return {
+    'x-canary': replicas,
+    'x-canary-weight': weight,
+    'x-canary-analysis': analysis && (limits ?? true),
+  };
 }
 
 function placementKeys(placement: Placement): Keys | undefined {

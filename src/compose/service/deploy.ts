@@ -57,6 +57,7 @@ import {
   reservationsKeys,
   resourcesKeys,
   restartKeys,
+  rollbackKeys,
   updateKeys,
 } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
@@ -117,7 +118,7 @@ export function readUpdateConfig(
   const node = get(deploy, key);
   if (node === undefined) return defaultUpdateConfig;
   const config = mapping(node, at);
-  checkKeys(config, at, updateKeys, context.warnings);
+  checkKeys(config, at, key === 'update_config' ? updateKeys : rollbackKeys, context.warnings);
   const actions: readonly UpdateConfig['failureAction'][] =
     key === 'update_config' ? ['pause', 'continue', 'rollback'] : ['pause', 'continue'];
   return {

@@ -180,6 +180,9 @@ export const updateKeys: KeyTable = {
   known: ['parallelism', 'delay', 'failure_action', 'monitor', 'max_failure_ratio', 'order'],
 };
 
+/** The same keys in a table of their own, because only `update_config` has extensions. */
+export const rollbackKeys: KeyTable = { ...updateKeys };
+
 /** Keys of the extension `deploy.x-rebalance`. */
 export const rebalanceKeys: KeyTable = { known: ['max_moves', 'margin', 'cooldown'] };
 

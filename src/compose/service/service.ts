@@ -54,6 +54,7 @@ import { readAutoUpdate } from './auto-update.ts';
 import { readPod } from './pod.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { withoutSharedModes } from './sharing.ts';
+import { readCanary } from './canary.ts';
 
 export function readService(
   name: string,
@@ -117,6 +118,7 @@ export function readService(
     },
     ...compact({
       autoUpdate: readAutoUpdate(deploy, path, image, context),
+      canary: readCanary(deploy, path, context),
       rebalance: readRebalance(deploy, path, context),
       schedule: readSchedule(deploy, path, context),
       autoscale,

@@ -191,6 +191,7 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'service.create': { result: shownService },
   'service.update': { params: own('service'), result: shownService },
   'service.rollback': { params: own('service'), result: shownService },
+  'service.promote': { params: own('service'), result: shownService },
   'service.run': { params: own('service'), result: shownService },
   'service.remove': { params: own('service') },
   'service.deploy': {

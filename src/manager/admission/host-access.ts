@@ -211,6 +211,7 @@ const serviceRules: Rules<ServiceSpec, IsReserved> = {
   mode: 'safe',
   update: 'safe',
   rollback: 'safe',
+  canary: 'safe',
   endpoint: (endpoint, _service, isReserved) => classify(endpointRules, endpoint, isReserved),
   rebalance: 'safe',
   // Removing a grant turns it off.

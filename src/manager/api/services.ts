@@ -31,6 +31,7 @@ import { requireNoCycle } from './dependency-cycles.ts';
 import { findNode, findService, findTask, requireFreeName } from './lookup.ts';
 import { withVolumeWarnings } from './volume-views.ts';
 import { mapRouteFiles } from '../../model/routes/files.ts';
+import { startPromotion } from '../update/canary-changes.ts';
 
 /** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
 export function required<T>(result: Parsed<T>): T {
@@ -134,6 +135,18 @@ export async function rollbackService(
   const next = startRollback(current, context.nowMs());
   if (!next.ok) throw new SwarmdError('FAILED_PRECONDITION', next.reason);
   requireFreePorts(context.view, next.value.spec, current.id);
+  return await replace(context, current, next.value, signal);
+}
+
+export async function promoteService(
+  context: ApiContext,
+  params: ApiParams<'service.promote'>,
+  signal: AbortSignal,
+): Promise<ServiceView> {
+  const current = findService(context.view, params.ref);
+  requireVersion(current, params.version);
+  const next = startPromotion(current);
+  if (!next.ok) throw new SwarmdError('FAILED_PRECONDITION', next.reason);
   return await replace(context, current, next.value, signal);
 }
 

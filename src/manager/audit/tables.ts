@@ -49,7 +49,13 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
     shown: ['spec', 'containers'],
     reader: 'operator',
   },
-  service: { ...annotated, defaults: { spec: defaultServiceSpec } },
+  // A promotion changes no spec.
+  service: {
+    ...annotated,
+    compared: ['spec', 'canaryStatus'],
+    shown: ['spec', 'canaryStatus'],
+    defaults: { spec: defaultServiceSpec },
+  },
   task: null,
   network: annotated,
   secret: annotated,

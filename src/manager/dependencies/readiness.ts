@@ -11,6 +11,7 @@ import { restartCause } from '../orchestrator/restart.ts';
 import { byCreation, isActive, isUp, slotKey } from '../orchestrator/slots.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
+import { stableService } from '../../model/canary/status.ts';
 
 export type Readiness =
   | { readonly state: 'ready' }
@@ -36,6 +37,9 @@ export function readinessOf(
   const { scheduleStatus, updateStatus } = service;
   if (scheduleStatus !== undefined && scheduleStatus.lastRun === undefined)
     return condition === 'completed' ? { state: 'waiting', goal: 'complete its first run' } : READY;
+  // Ready canaries may wait for days, and the old tasks serve meanwhile.
+  if (service.canaryStatus?.state === 'ready')
+    return readinessOfTasks(view, stableService(service), condition, nowMs);
   const own = readinessOfTasks(view, service, condition, nowMs);
   if (updateStatus === undefined || updateStatus.completedAt !== undefined || isJob(service.spec)) return own;
   // Tasks that have completed cannot fail any more, so there is nothing left to monitor.

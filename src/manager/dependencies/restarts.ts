@@ -8,12 +8,15 @@ import { taskEndpoint } from '../../model/task-currency.ts';
 import { withRun } from '../orchestrator/schedules.ts';
 import { canonicalText } from '../state/digest.ts';
 import type { StateView } from '../state/view.ts';
+import { stableService } from '../../model/canary/status.ts';
 
 /** Memoized, which is safe because specs are immutable. */
 const taskDigests = new WeakMap<TaskSpec, string>();
 
 /** Changes when an update replaces the service's tasks, but not when it is scaled, relabelled or runs on schedule. */
-function digestOf({ id, spec, jobIteration, dependencyStatus }: Service): string {
+function digestOf(service: Service): string {
+  // Dependants restart after the promotion, not for canaries.
+  const { id, spec, jobIteration, dependencyStatus } = stableService(service);
   const task = taskDigests.get(spec.task) ?? hash('sha256', canonicalText({ ...spec.task, placement: null }));
   taskDigests.set(spec.task, task);
   const run = spec.schedule === undefined ? jobIteration : undefined;

@@ -23,7 +23,7 @@ import { taskStateRank } from '../../model/task-state.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { awaitsDependency } from '../../model/status/texts.ts';
-import { byCreation, slotsOf } from '../orchestrator/slots.ts';
+import { byCreation, canarySlotsOf, slotsOf } from '../orchestrator/slots.ts';
 import { preparePipeline, type Filter } from '../scheduler/filters.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
@@ -43,7 +43,7 @@ export function explainService(view: StateView, service: Service, nowMs: number)
   const isShared = view.derived(sharerIndex).includes(service);
   const tasks = isJob(service.spec)
     ? tasksOfRun(view, service)
-    : slotsOf(view, service).flatMap((slot) =>
+    : [...slotsOf(view, service), ...canarySlotsOf(view, service)].flatMap((slot) =>
         slot.active.length > 0 ? slot.active : slot.finished === null ? [] : [slot.finished],
       );
   return {

@@ -9,11 +9,12 @@ import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { isActive, slotKey, slotsOf } from '../orchestrator/slots.ts';
+import { isActive, slotKey, slotsOf, canarySlotsOf } from '../orchestrator/slots.ts';
 import { volumeWarnings } from '../scheduler/volume-records.ts';
 import type { Action, Refusal } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { settle } from './settle.ts';
+import { isCanary } from '../../model/canary/status.ts';
 
 /** A store that can apply actions tentatively and roll them back. */
 export interface DraftStore extends StateView {
@@ -101,11 +102,12 @@ interface Placement {
 function placementsOf(view: StateView): Map<string, Placement> {
   const places = new Map<string, Placement>();
   for (const service of view.all('service')) {
-    for (const slot of slotsOf(view, service)) {
+    for (const slot of [...slotsOf(view, service), ...canarySlotsOf(view, service)]) {
       const task = slot.active.at(-1);
       if (task === undefined || isTerminalState(task.status.state)) continue;
       const hostname = hostnameOf(view, task.nodeId);
-      const name = `${service.spec.name}.${isGlobal(service) ? hostname : task.slot}`;
+      const role = isCanary(service, task) ? ' (canary)' : '';
+      const name = `${service.spec.name}.${isGlobal(service) ? hostname : task.slot}${role}`;
       places.set(`${service.id}/${slotKey(service, task)}`, {
         task,
         service: service.spec.name,
@@ -147,7 +149,7 @@ function compare(
 }
 
 function slotOf(move: ForecastMove): number {
-  return Number(/\.(\d+)$/.exec(move.name)?.[1] ?? 0);
+  return Number(/\.(\d+)(?: \(canary\))?$/.exec(move.name)?.[1] ?? 0);
 }
 
 function compareText(a: string, b: string): number {
@@ -181,7 +183,7 @@ function shortagesOf(view: StateView): ForecastShortage[] {
 function shortageOf(view: StateView, service: Service): ForecastShortage[] {
   const { mode, name } = service.spec;
   if (mode.kind !== 'replicated' || service.pendingDelete) return [];
-  const tasks = [...view.tasksOfService(service.id)];
+  const tasks = [...view.tasksOfService(service.id)].filter((task) => !isCanary(service, task));
   const running = tasks.filter(
     (task) =>
       isActive(task) &&

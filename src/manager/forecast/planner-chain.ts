@@ -18,6 +18,7 @@ import { waitingTasks } from '../state/waiting-tasks.ts';
 import { planUpdates } from '../update/updates.ts';
 import { planFollowing } from '../sharing/follow.ts';
 import { placeGroups } from '../sharing/place-groups.ts';
+import { planCanaries, planCanaryEnds } from '../update/canaries.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -55,6 +56,8 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'global', plan: planGlobal },
   { name: 'jobs', plan: planJobs },
   { name: 'schedules', plan: planSchedules },
+  { name: 'canaries', plan: planCanaries },
+  { name: 'canary-ends', plan: planCanaryEnds },
   { name: 'updates', plan: planUpdates },
   { name: 'sharing', plan: planFollowing },
   { name: 'delayed-starts', plan: planDelayedStarts },

@@ -194,7 +194,9 @@ export function withDecision(
   };
 }
 
-function blockingUpdate({ updateStatus }: Service): string | null {
+function blockingUpdate({ updateStatus, canaryStatus }: Service): string | null {
+  // Ready canaries may wait for days.
+  if (canaryStatus?.state === 'ready') return null;
   switch (updateStatus?.state) {
     case 'updating':
     case 'rollback_started':

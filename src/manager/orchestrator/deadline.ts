@@ -23,3 +23,8 @@ export function surelyDueAt(
   const isAhead = stampMs > nowMs + periodMs;
   return periodMs + (isAhead ? steadySinceMs : Math.max(stampMs, steadySinceMs));
 }
+
+/** `nowMs`, but strictly after the previous update's start, because the start time identifies an update's tasks. */
+export function laterThan(before: number | undefined, nowMs: number): number {
+  return before === undefined ? nowMs : Math.max(nowMs, before + 1);
+}

@@ -24,6 +24,7 @@ import {
 } from './plan-builder.ts';
 import { awaitsDependants } from './removal-order.ts';
 import { byCreation, isCreatedByUpdate, isStopped, slotKey } from './slots.ts';
+import { isCanary } from '../../model/canary/status.ts';
 
 export function planReaping(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -146,6 +147,9 @@ function byAge(a: Task, b: Task): number {
 function isCounted(service: Service, task: Task): boolean {
   const status = service.updateStatus;
   if (status?.state !== 'updating' && status?.state !== 'rollback_started') return false;
+  // Canaries may wait for days, so only the failures that can still stop the update are kept.
+  const mayStop = task.update?.failedAt !== undefined && service.spec.update.failureAction !== 'continue';
+  if (isCanary(service, task) && !mayStop) return false;
   return isCreatedByUpdate(service, status, task);
 }
 

@@ -8,7 +8,7 @@ import { spreadValue } from '../../model/placement/constraint.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { isActive, type Slot } from './slots.ts';
+import { canarySlotsOf, isActive, type Slot } from './slots.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 
 /** A slot, represented by its running task or else its newest. */
@@ -24,8 +24,16 @@ function byKeepPriority(a: Entry, b: Entry): number {
   return Number(b.isRunning) - Number(a.isRunning) || a.slot.number - b.slot.number;
 }
 
-/** Sorts occupied slots so that those to keep come first. */
+/** Sorts occupied slots so that those to keep come first. A slot with a canary is among them. */
 export function keepOrder(view: StateView, service: Service, slots: readonly Slot[]): Slot[] {
+  const tried = new Set(
+    canarySlotsOf(view, service).flatMap(({ number, active }) => (active.length > 0 ? number : [])),
+  );
+  const ordered = placementOrder(view, service, slots);
+  return ordered.sort((a, b) => Number(tried.has(b.number)) - Number(tried.has(a.number)));
+}
+
+function placementOrder(view: StateView, service: Service, slots: readonly Slot[]): Slot[] {
   // Services that share are paired by slot number, so all of them keep their lowest slots.
   if (view.derived(sharerIndex).includes(service)) return [...slots];
   const entries = slots.map((slot): Entry => {

@@ -1,13 +1,15 @@
 /**
  * Groups a service's tasks by slot (replicated) or node (global).
  * Invariants: a task with desired state REMOVE belongs to no slot; a slot's tasks are ordered oldest first; a slot is
- * occupied while it has an active task, or its last task has finished for good.
+ * occupied while it has an active task, or its last task has finished for good. Canaries are grouped apart from
+ * the old tasks whose slot numbers they share.
  */
 import type { NodeId } from '../../model/ids.ts';
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { StateView } from '../state/view.ts';
+import { isCanary } from '../../model/canary/status.ts';
 
 /** One slot of a replicated service, or one node of a global one. */
 export interface Slot {
@@ -57,11 +59,14 @@ export function byCreation(a: Task, b: Task): number {
 
 /** Whether the update or rollback that `status` describes created the task. */
 export function isCreatedByUpdate(service: Service, status: UpdateStatus, task: Task): boolean {
-  return task.specVersion === service.specVersion && task.update?.startedAt === status.startedAt;
+  // A canary outlasts changes of the weight and the replica count.
+  const isCurrent = task.specVersion === service.specVersion || isCanary(service, task);
+  return isCurrent && task.update?.startedAt === status.startedAt;
 }
 
 /** The key of the slot a task belongs to. */
 export function slotKey(service: Service, task: Task): string {
+  if (isCanary(service, task)) return `${task.slot} canary`;
   return isGlobal(service) ? task.nodeId : String(task.slot);
 }
 
@@ -82,12 +87,21 @@ function createSlot(key: string | number, tasks: Task[], ofNodes: boolean): Slot
   };
 }
 
-/** Every slot that has tasks, lowest first (by number, then node id). */
+/** Every slot that has tasks, lowest first (by number, then node id), without its canaries. */
 export function slotsOf(view: StateView, service: Service): Slot[] {
+  return groupSlots(view, service, false);
+}
+
+/** Every slot that has canaries, lowest first, with only those. */
+export function canarySlotsOf(view: StateView, service: Service): Slot[] {
+  return service.canaryStatus === undefined ? [] : groupSlots(view, service, true);
+}
+
+function groupSlots(view: StateView, service: Service, ofCanaries: boolean): Slot[] {
   const ofNodes = isGlobal(service);
   const groups = new Map<string | number, Task[]>();
   for (const task of view.tasksOfService(service.id)) {
-    if (task.desiredState === 'remove') continue;
+    if (task.desiredState === 'remove' || isCanary(service, task) !== ofCanaries) continue;
     const key = ofNodes ? task.nodeId : task.slot;
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [task]);

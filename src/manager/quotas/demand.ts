@@ -1,6 +1,6 @@
 /**
  * What a service counts against a quota.
- * Invariant: it covers the service's spec, its existing tasks and an automatic rollback, but not the surge of
+ * Invariant: it covers the service's spec, its existing tasks, its canaries and an automatic rollback, but not the surge of
  * replacements or tasks that are stopping.
  */
 import type { QuotaAmounts } from '../../model/access/quota.ts';
@@ -13,6 +13,7 @@ import { isUpToDate } from '../../model/task-currency.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { placementCheck } from '../orchestrator/node-fit.ts';
 import type { StateView } from '../state/view.ts';
+import { canaryCount, stableService } from '../../model/canary/status.ts';
 
 /** The resources that containers have limits for. */
 export const limitedResources = ['nanoCpus', 'memoryBytes'] as const;
@@ -35,7 +36,12 @@ export function demandOf(view: StateView, service: Service): Demand {
   const inUse = taskSpecsInUse(service);
   const planned = inUse.length === 1 ? requested : amountsOf(view, spec.mode, inUse);
   const live = [...view.tasksOfService(service.id)].filter(isLive);
-  const all = [planned, runningAmounts(live, planned.tasks), rollbackAmounts(view, service, live)];
+  const all = [
+    planned,
+    runningAmounts(live, planned.tasks),
+    rollbackAmounts(view, service, live),
+    canaryAmounts(view, service),
+  ];
   const most = (resource: keyof QuotaAmounts): number => Math.max(...all.map((one) => one[resource]));
   return {
     requested,
@@ -117,4 +123,16 @@ function rollbackAmounts(view: StateView, service: Service, live: readonly Task[
   return isUpdating
     ? amountsOf(view, keepScaledReplicas(previousSpec, spec).mode, [previousSpec.task])
     : NOTHING;
+}
+
+/** Canaries run beside all the old tasks for as long as nobody promotes them. */
+function canaryAmounts(view: StateView, service: Service): QuotaAmounts {
+  const { spec } = service;
+  const stable = stableService(service);
+  if (stable === service) return NOTHING;
+  const old = amountsOf(view, spec.mode, [stable.spec.task]);
+  const tasks = canaryCount(spec);
+  const total = (resource: LimitedResource): number =>
+    old[resource] + tasks * taskAmount(spec.task, resource);
+  return { tasks: old.tasks + tasks, nanoCpus: total('nanoCpus'), memoryBytes: total('memoryBytes') };
 }

@@ -37,6 +37,7 @@ import {
 } from './volume-affinity.ts';
 import { recordPlacement } from './volume-records.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
+import { isCanary } from '../../model/canary/status.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
@@ -122,7 +123,10 @@ export function planScheduling(
   usage.attempt(() => {
     if (sharers.isEmpty) return planGroups(draft, pending.values());
     const { shared = [], alone = [] } = Object.groupBy(pending.values(), (task) =>
-      sharers.includesTask(task) ? 'shared' : 'alone',
+      // No service shares with a canary before it is promoted.
+      sharers.includesTask(task) && !isCanary(view.get('service', task.serviceId) ?? {}, task)
+        ? 'shared'
+        : 'alone',
     );
     planGroups(draft, alone, () => placeSharing?.(view, context, shared, placerOf(draft)));
   });

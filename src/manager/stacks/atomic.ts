@@ -17,6 +17,7 @@ import { runsOnce } from '../state/dependency-index.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 import { revisionOf, servicesOf } from './revisions.ts';
+import { awaitsPromotion } from '../../model/canary/status.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */
 const CRASHES_MAX = 3;
@@ -125,6 +126,8 @@ function failureOf(service: Service, all: readonly Task[], since: number): strin
 function isReady(view: StateView, service: Service, tasks: readonly Task[], nowMs: number): boolean {
   const { mode, schedule } = service.spec;
   if (schedule !== undefined) return true;
+  // A promotion may take days, and is no part of the deployment.
+  if (awaitsPromotion(service)) return service.canaryStatus?.state === 'ready';
   if (owesRestart(view, service)) return false;
   if (runsOnce(view, service)) return readinessOf(view, service, 'completed', nowMs).state === 'ready';
   const isDone = (task: Task): boolean =>

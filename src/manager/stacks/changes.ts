@@ -14,6 +14,7 @@ import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 import { deployedSettings, namedSpec } from './snapshot.ts';
 import { routeFileIds } from '../../model/routes/files.ts';
+import { awaitsPromotion, isCanary } from '../../model/canary/status.ts';
 
 /**
  * The changes of a plan, compared with the state before it.
@@ -106,6 +107,9 @@ function restartsOf(view: StateView, before: Service, after: Service): string[] 
     return taskNames(view, before, (task) => isRunning(task) || task.jobIteration === before.jobIteration);
   }
   const [wasDirty, isDirty] = [dirtyCheck(view, before), dirtyCheck(view, after)];
+  // No old task restarts before the promotion.
+  if (awaitsPromotion(after))
+    return taskNames(view, before, (task) => isRunning(task) && isCanary(after, task) && isDirty(task));
   const hasEnded = (task: Task): boolean =>
     task.finished === true && task.desiredState !== 'remove' && !wasDirty(task);
   return taskNames(view, before, (task) => (isRunning(task) || hasEnded(task)) && isDirty(task));

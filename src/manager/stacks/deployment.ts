@@ -183,7 +183,7 @@ function writtenServices(
     if (change.kind === 'create')
       written.set(spec.name, serviceOf(newId<ServiceId>(context.random), spec, nowMs));
     else if (change.kind === 'update') {
-      const updated = startUpdate(change.existing, spec, nowMs);
+      const updated = startUpdate(change.existing, spec, nowMs, isRollback);
       written.set(spec.name, isRollback ? withRejectedDigest(change.existing, updated) : updated);
     }
   }

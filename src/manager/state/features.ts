@@ -40,6 +40,7 @@ export const features: readonly Feature[] = [
     ROUTES_LEVEL,
     ({ autoscale }) => usesTraffic(autoscale) || autoscale?.idleAfterMs !== undefined,
   ),
+  serviceFeature('a canary', ROUTES_LEVEL, ({ canary }) => canary !== undefined),
   serviceFeature('automatic image updates', 3, ({ autoUpdate }) => autoUpdate !== undefined),
   serviceFeature('sharing with another service', SHARING_LEVEL, ({ task }) => task.shares !== undefined),
   serviceFeature('a cluster image', CLUSTER_IMAGES_LEVEL, ({ task }) => clusterDigestsOf(task).length > 0),

@@ -44,7 +44,7 @@ export function replaceSlot(
 }
 
 /** Keeps and returns one task, preferring up, then not terminated, then oldest. Stops the others. */
-function keepBest(builder: PlanBuilder, tasks: readonly Task[]): Task | undefined {
+export function keepBest(builder: PlanBuilder, tasks: readonly Task[]): Task | undefined {
   const ordered = tasks.toSorted(byCreation);
   const best =
     ordered.find(isUp) ?? ordered.find((task) => !isTerminalState(task.status.state)) ?? ordered[0];

@@ -10,9 +10,12 @@ import { withRejectedDigest } from '../../model/follow/auto-update.ts';
 import type { Service } from '../../model/objects.ts';
 import { isJob } from '../../model/placement/service-mode.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { updateFailureText } from '../../model/status/texts.ts';
 import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
+import { laterThan } from '../orchestrator/deadline.ts';
+import { abandoned, startingStatus, withCanaries } from './canary-changes.ts';
+import { awaitsPromotion } from '../../model/canary/status.ts';
+import { rejectionText, updateFailureText } from '../../model/status/texts.ts';
 
 /** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies differ. */
 function rerun(service: Service, spec: ServiceSpec, nowMs: number): Service {
@@ -57,15 +60,16 @@ function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: S
  * The service as updated to `spec`. If the spec is unchanged, a paused update or rollback resumes, a job runs again,
  * and anything else is left as it is, including an update in progress. A scheduled job runs now only if forced. The
  * caller must check that mode and name are unchanged.
+ * @param isReturn the spec is that of an earlier revision of its stack, and gets no canaries.
  */
-export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number): Service {
+export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number, isReturn = false): Service {
   // The same settings, spelled differently by a Docker client, do not trigger an update.
   const isRewritten = deepEqual({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
   const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
   if (!deepEqual(service.spec, spec)) {
     const changed = holdChange(service, withSpec(service, spec, nowMs), 'update');
     const isScaled = deepEqual(service.spec, keepScaledReplicas(spec, service.spec));
-    const next = isScaled ? withFormerOf(service, changed) : changed;
+    const next = withCanaries(service, isScaled ? withFormerOf(service, changed) : changed, nowMs, !isReturn);
     const isForced = spec.task.forceUpdate > service.spec.task.forceUpdate;
     return isForced && next.scheduleStatus !== undefined ? withRun(next, nowMs) : next;
   }
@@ -73,6 +77,7 @@ export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number):
   if (isJob(spec)) return spec.schedule === undefined ? runAgain(rest, nowMs) : service;
   switch (updateStatus?.state) {
     case 'paused':
+      if (awaitsPromotion(service)) return { ...service, updateStatus: startingStatus(service, nowMs) };
       return { ...rest, meta: { ...service.meta, updatedAt: nowMs } };
     case 'rollback_paused':
       return { ...service, updateStatus: manualRollback(service, nowMs) };
@@ -87,7 +92,7 @@ export function startRollback(service: Service, nowMs: number): Result<Service> 
     return refuse(`service ${service.spec.name} does not have a previous spec to roll back to`);
   }
   const spec = keepScaledReplicas(service.previousSpec, service.spec);
-  const swapped = holdChange(service, withSpec(service, spec, nowMs), 'rollback');
+  const swapped = abandoned(service, holdChange(service, withSpec(service, spec, nowMs), 'rollback'));
   return ok(withRejectedDigest(service, { ...swapped, updateStatus: manualRollback(service, nowMs) }));
 }
 
@@ -99,25 +104,29 @@ function manualRollback(service: Service, nowMs: number): NonNullable<Service['u
   };
 }
 
-/** `nowMs`, but strictly after the previous update's start, because the start time identifies an update's tasks. */
-export function laterThan(before: number | undefined, nowMs: number): number {
-  return before === undefined ? nowMs : Math.max(nowMs, before + 1);
-}
-
 /** The service as rolled back by a failed update, which cannot be undone. Null if there is no previous spec. */
 export function automaticRollback(service: Service, taskId: string, nowMs: number): Service | null {
+  return rolledBack(service, updateFailureText('update rolled back', taskId), nowMs);
+}
+
+/** Like {@link automaticRollback}, for canaries that failed their analysis for `reason`. */
+export function rejectCanaries(service: Service, reason: string, nowMs: number): Service | null {
+  return rolledBack(service, rejectionText(reason), nowMs, reason);
+}
+
+function rolledBack(service: Service, message: string, nowMs: number, analysis?: string): Service | null {
   // A restart after an updated dependency changed no spec, so the previous one is not what ran before it.
   const isRestart = service.dependencyStatus?.restartVersion === service.specVersion;
   if (service.previousSpec === undefined || isRestart) return null;
   const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
   return withRejectedDigest(service, {
-    ...rest,
+    ...abandoned(service, rest, analysis),
     spec: keepScaledReplicas(service.previousSpec, service.spec),
     specVersion: service.specVersion + 1,
     updateStatus: {
       state: 'rollback_started',
       startedAt: laterThan(service.updateStatus?.startedAt, nowMs),
-      message: updateFailureText('update rolled back', taskId),
+      message,
     },
   });
 }

@@ -8,14 +8,13 @@
  * 3. A rollback is never rolled back. An automatic one leaves nothing to roll back to.
  * 4. The current spec is the only target: a newer update supersedes this one by replacing the service.
  * 5. No update begins or continues while dependencies hold the service.
+ * 6. No slot is updated while the update has canaries (canaries.ts).
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import { needsRunning } from '../../model/placement/sharing.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
-import { updateFailureText } from '../../model/status/texts.ts';
-import { assertDefined } from '../../base/assert.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
-import { isDue } from '../orchestrator/deadline.ts';
+import { isDue, laterThan } from '../orchestrator/deadline.ts';
 import {
   eachService,
   finishPlan,
@@ -33,7 +32,8 @@ import type { StateView } from '../state/view.ts';
 import { dirtyCheck, isDirtySlot } from './dirty.ts';
 import { readProgress, type UpdateProgress } from './progress.ts';
 import { clearSlot, replaceSlot } from './slot-step.ts';
-import { automaticRollback, laterThan } from './start.ts';
+import { failureAction, isRollback } from './failure-action.ts';
+import { isRejectionText } from '../../model/status/texts.ts';
 
 /** Plans the next step of every update. Runs after the orchestrators, which fill slots and restart tasks. */
 export function planUpdates(view: StateView, context: PlanContext): Plan {
@@ -41,13 +41,9 @@ export function planUpdates(view: StateView, context: PlanContext): Plan {
   for (const service of eachService(builder, view)) {
     const { kind } = service.spec.mode;
     if (service.pendingDelete || (kind !== 'replicated' && kind !== 'global')) continue;
-    planService(builder, view, service);
+    if (service.canaryStatus === undefined) planService(builder, view, service);
   }
   return finishPlan(builder);
-}
-
-function isRollback(status: UpdateStatus): boolean {
-  return status.state.startsWith('rollback');
 }
 
 function isInProgress(status: UpdateStatus): boolean {
@@ -184,39 +180,6 @@ function completedBefore(view: StateView, service: Service): boolean {
   return newest.size > 0 && newest.values().every(hasCompleted);
 }
 
-/** The service as paused or rolled back if the failure ratio is exceeded; otherwise null. */
-function failureAction(
-  builder: PlanBuilder,
-  service: Service,
-  status: UpdateStatus,
-  config: UpdateConfig,
-  progress: UpdateProgress,
-): Service | null {
-  const slots = Math.max(1, status.slots ?? 1);
-  if (progress.failures === 0 || progress.failures / slots <= config.maxFailureRatio) return null;
-  if (config.failureAction === 'continue') return null;
-  const task = assertDefined(progress.lastFailed, 'an update that counts failures knows one').id;
-  const fields = { service: service.spec.name, task, failures: progress.failures, slots };
-  const rollback = isRollback(status);
-  if (config.failureAction === 'rollback' && !rollback) {
-    const rolledBack = automaticRollback(service, task, builder.context.nowMs);
-    if (rolledBack !== null) {
-      builder.notes.push({ message: 'update rolled back', fields });
-      return rolledBack;
-    }
-  }
-  const subject = rollback ? 'rollback' : 'update';
-  builder.notes.push({ message: `${subject} paused`, fields });
-  return {
-    ...service,
-    updateStatus: {
-      ...status,
-      state: rollback ? 'rollback_paused' : 'paused',
-      message: updateFailureText(`${subject} paused`, task),
-    },
-  };
-}
-
 /** Starts updating as many slots as `parallelism` allows, lowest first. Returns their number. */
 function startSlots(
   builder: PlanBuilder,
@@ -256,7 +219,10 @@ function completion(
   return {
     ...status,
     state: isRollback(status) ? 'rollback_completed' : 'completed',
-    message: isRollback(status) ? 'rollback completed' : 'update completed',
+    // No task shows why canaries were rejected, so that reason is kept.
+    message: isRejectionText(status.message)
+      ? status.message
+      : `${isRollback(status) ? 'rollback' : 'update'} completed`,
     completedAt: nowMs,
   };
 }

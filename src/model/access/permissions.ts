@@ -60,6 +60,7 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'service.create': ['deployer', 'change'],
   'service.update': ['deployer', 'change'],
   'service.rollback': ['deployer', 'change'],
+  'service.promote': ['deployer', 'change'],
   'service.run': ['deployer', 'change'],
   'service.remove': ['deployer', 'change'],
   'service.deploy': ['deployer', 'change'],

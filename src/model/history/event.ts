@@ -24,6 +24,7 @@ export type CauseKind =
   | 'provider'
   | 'service-removed'
   | 'autoscaler'
+  | 'analysis'
   | 'schedule'
   | 'dependency'
   | 'image'

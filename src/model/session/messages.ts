@@ -113,6 +113,7 @@ export interface ServiceRecord {
 /** A running, healthy task that should receive traffic. The record exists exactly as long as that is true. */
 export interface EndpointRecord {
   readonly taskId: TaskId;
+  /** Of a canary with a weight, it names no service; `ownerOf` does. */
   readonly serviceId: ServiceId;
   readonly slot: number;
   readonly nodeId: NodeId;

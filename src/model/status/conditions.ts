@@ -56,7 +56,15 @@ export type HealthCondition = (
   | Condition<'Available', 'Running' | 'Complete' | 'ScaledToZero' | 'Suspended' | 'AwaitingSchedule'>
   | Condition<
       'Progressing',
-      'Starting' | 'Updating' | 'RollingBack' | 'Completing' | 'AwaitingDependency' | 'DependencyFailing'
+      | 'Starting'
+      | 'Updating'
+      | 'StartingCanaries'
+      | 'AwaitingPromotion'
+      | 'AnalyzingCanaries'
+      | 'RollingBack'
+      | 'Completing'
+      | 'AwaitingDependency'
+      | 'DependencyFailing'
     >
   /** The service runs, but had trouble recently. */
   | Condition<'Recovered', 'RecentFailures' | 'RolledBack'>

@@ -1,6 +1,7 @@
 /** What the managers store about a service that has dependencies, and the spec that its tasks get meanwhile. */
 import type { ServiceSpec, TaskSpec } from '../spec.ts';
 import { type TaskEndpointSpec, taskEndpointSpec } from '../routes/task-ports.ts';
+import { type CanaryStatus, stableService } from '../canary/status.ts';
 
 /** The parts of one version of a service's spec that its tasks carry. */
 export interface TaskTemplate {
@@ -45,20 +46,23 @@ export interface DependencyStatus {
 interface Versioned {
   readonly spec: ServiceSpec;
   readonly specVersion: number;
+  readonly previousSpec?: ServiceSpec;
+  readonly canaryStatus?: CanaryStatus;
   readonly dependencyStatus?: DependencyStatus;
 }
 
-/** What a task that is created now runs: the service's spec, or the previous one while its update is held. */
-export function releasedTemplate({ spec, specVersion, dependencyStatus }: Versioned): TaskTemplate {
+/** What a task that is created now runs: the service's spec, or the previous one while its update is held or has canaries. */
+export function releasedTemplate(service: Versioned): TaskTemplate {
+  const { spec, specVersion, dependencyStatus } = stableService(service);
   return (
     dependencyStatus?.hold?.released ?? { specVersion, task: spec.task, endpoint: taskEndpointSpec(spec) }
   );
 }
 
 /** The task specs whose networks, secrets and configs the service needs. */
-export function taskSpecsInUse({ spec, dependencyStatus }: Versioned): readonly TaskSpec[] {
-  const released = dependencyStatus?.hold?.released;
-  return released === undefined ? [spec.task] : [spec.task, released.task];
+export function taskSpecsInUse(service: Versioned): readonly TaskSpec[] {
+  const { task } = releasedTemplate(service);
+  return task === service.spec.task ? [task] : [service.spec.task, task];
 }
 
 /** Whether the service's new tasks wait instead of starting. */

@@ -17,6 +17,8 @@ import { isUpToDate } from '../task-currency.ts';
 import { isTerminalState } from '../task-state.ts';
 import { dependencyHealth } from './dependency-conditions.ts';
 import { holdsNewTasks } from './dependency-status.ts';
+import { canaryHealth } from '../canary/conditions.ts';
+import { stableService } from '../canary/status.ts';
 
 /** Older failures do not affect a service's health. */
 export const FAILURE_WINDOW_MS = 10 * 60_000;
@@ -100,9 +102,10 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     unhealthy: [],
   };
   const keepsSlot = slotKeeperCheck(service, tasks);
+  const versions = [service.specVersion, stableService(service).specVersion];
   for (const task of tasks) {
     const { state, error, healthy, at } = task.status;
-    const isCurrent = task.specVersion === service.specVersion && task.jobIteration === service.jobIteration;
+    const isCurrent = versions.includes(task.specVersion) && task.jobIteration === service.jobIteration;
     const hasEnded = state !== 'running' && isTerminalState(state);
     const hasFailed = hasEnded && findCondition(task, 'Failed') !== undefined;
     if (hasFailed) evidence.failed.push(task);
@@ -231,7 +234,8 @@ function healthWithoutProblem({ service, failed, recentFailures, done, nowMs }: 
     const message = 'was rolled back: it runs with the settings before its last update';
     return { type: 'Recovered', reason: 'RolledBack', message, ...failureOf(failed[0]) };
   }
-  if (state === 'updating') return { type: 'Progressing', reason: 'Updating', message: 'is updating' };
+  if (state === 'updating')
+    return canaryHealth(service) ?? { type: 'Progressing', reason: 'Updating', message: 'is updating' };
   if (state === 'rollback_started')
     return { type: 'Progressing', reason: 'RollingBack', message: 'is rolling back' };
   if (running + done.length < desired)

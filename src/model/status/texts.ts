@@ -188,3 +188,14 @@ export function ingressByNameText(service: string, network: string): string {
 export function noRoomText(bytes: number, limit: number): string {
   return `all configs and secrets would take ${Math.round(bytes)} bytes, over the limit of ${limit}; remove those that no service uses, or keep large files in images or volumes`;
 }
+
+const REJECTION = 'canaries rolled back: ';
+
+/** The message of a rollback after the analysis of canaries. */
+export function rejectionText(reason: string): string {
+  return REJECTION + reason;
+}
+
+export function isRejectionText(message: string): boolean {
+  return message.startsWith(REJECTION);
+}

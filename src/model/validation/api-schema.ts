@@ -207,6 +207,11 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: { ref, version, once },
     returns: 'ServiceSpec',
   },
+  'service.promote': {
+    summary: "Promotes a service's canaries, and continues its update.",
+    parameters: { ref, version, once },
+    returns: 'ServiceSpec',
+  },
   'service.run': {
     summary: 'Starts a run of a job now, regardless of its schedule.',
     parameters: { ref, replace: flag('Stop a run that is still in progress.'), once },

@@ -56,6 +56,7 @@ import {
   POLL_INTERVAL_MS_MIN,
 } from '../follow/auto-update.ts';
 import { shareSchema } from './sharing.ts';
+import { canarySchema } from './routes/canary.ts';
 
 /** The most replicas of one service, so that a typo cannot fill the cluster. */
 export const REPLICAS_MAX = 100_000;
@@ -415,6 +416,7 @@ export const serviceSpecSchema = object<ServiceSpec>({
   update: updateConfig.default(defaultServiceSpec.update),
   rollback: updateConfig.default(defaultServiceSpec.rollback),
   endpoint: endpoint.default(defaultServiceSpec.endpoint),
+  canary: canarySchema.optional(),
   rebalance: rebalance.optional(),
   autoUpdate: object<NonNullable<ServiceSpec['autoUpdate']>>({
     intervalMs: number(POLL_INTERVAL_MS_MIN, POLL_INTERVAL_MS_MAX).default(AUTO_UPDATE_INTERVAL_MS),

@@ -12,6 +12,7 @@ import { checkSchedule } from './schedule.ts';
 import { checkTaskSpec } from './task.ts';
 import { checkShares } from './sharing.ts';
 import { withCheckedRoutes } from './routes/rules.ts';
+import { checkCanary } from './routes/canary.ts';
 
 /** Parses and validates untrusted input as a service spec. Network targets and file IDs may still be names. */
 export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
@@ -26,6 +27,7 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkLabels(spec.labels, 'labels', problems);
   checkTaskSpec(spec.task, 'task', problems);
   checkMode(spec, problems);
+  checkCanary(spec, problems);
   checkDependencies(spec, problems);
   checkStaticAddresses(spec, problems);
   checkEndpoint(spec.endpoint, 'endpoint', problems);

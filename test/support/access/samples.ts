@@ -97,6 +97,7 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
     'service.create': { spec: {} },
     'service.update': { ref, version: 0, spec: {} },
     'service.rollback': { ref, version: 0 },
+    'service.promote': { ref, version: 0 },
     'service.run': { ref, replace: false },
     'service.remove': { ref },
     'service.deploy': { services: [], remove: [ref] },

@@ -30,6 +30,7 @@ import type { StateView } from '../../../src/manager/state/view.ts';
 import { startRollback, startUpdate } from '../../../src/manager/update/start.ts';
 import { planUpdates } from '../../../src/manager/update/updates.ts';
 import { makeCluster, makeNode, makeService, NOW_MS, type NodeOptions } from '../fixtures/planner.ts';
+import { planCanaries, planCanaryEnds } from '../../../src/manager/update/canaries.ts';
 
 /** What a worker makes of a task: where it ends up when nothing stops it. */
 export type TaskFate = 'run' | 'hang' | 'unhealthy' | Extract<TaskState, 'rejected' | 'failed' | 'complete'>;
@@ -61,6 +62,8 @@ export const orchestratorPlanners: readonly Planner[] = [
   planGlobal,
   planJobs,
   planSchedules,
+  planCanaries,
+  planCanaryEnds,
   planUpdates,
   planDelayedStarts,
 ];

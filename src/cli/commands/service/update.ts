@@ -1,4 +1,4 @@
-/** `service update`, `service rollback` and `service scale`. */
+/** `service update`, `service promote`, `service rollback` and `service scale`. */
 import { SwarmdError } from '../../../base/errors.ts';
 import type { Service } from '../../../model/objects.ts';
 import { pinsDigest } from '../../../model/placement/pull-policy.ts';
@@ -119,6 +119,37 @@ async function rollback(cli: CliEnv, command: SwarmdCommand, ref: string): Promi
     const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, isRollback: true };
     const outcome = await waitForService(cli, api, service.id, wait);
     return reportOutcome(cli, outcome, false, ref);
+  });
+}
+
+export function registerServicePromote(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('promote', 'accept the canaries of a service, and finish its update')
+    .argument('<service>', 'name or id')
+    .flag('-d, --detach', 'do not wait')
+    .flag('-q, --quiet', 'no progress')
+    .flag('--strict', 'exit with 1 if the rest of the update is rolled back')
+    .value('--timeout <duration>', 'maximum time to wait');
+  withConnectionFlags(command);
+  command.run(run, (args, self) => promote(run.cli, self, args[0] ?? ''));
+}
+
+async function promote(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
+  const flags = new FlagReader(command.opts());
+  const timeoutMs = flags.durationMs('timeout') ?? null;
+  return withApi(command, cli, async (api) => {
+    const service = await inspectService(cli, api, ref);
+    await retryOnConflict(async () => {
+      const { specVersion, meta } = await inspectService(cli, api, service.id);
+      requireSameSpec(ref, service, { specVersion }, 'inspect it, then promote it');
+      await api.call(
+        'service.promote',
+        { ref: service.id, version: meta.version },
+        { signal: cli.interrupt },
+      );
+    });
+    printLine(cli, ref);
+    return waitUnlessDetached(cli, api, service, { ref, flags, timeoutMs });
   });
 }
 

@@ -64,7 +64,7 @@ function serviceFields(service: ServiceView, options: ServiceOptions): object {
   return {
     ...commonFields(service.id, service.meta),
     Endpoint: endpointOf(service),
-    ...(updateStatus === undefined ? {} : { UpdateStatus: updateStatusToDocker(updateStatus) }),
+    ...(updateStatus === undefined ? {} : { UpdateStatus: updateStatusToDocker(updateStatus, service) }),
     ...(options.status === true
       ? {
           ServiceStatus: {
@@ -107,7 +107,12 @@ function endpointOf({ endpoint, spec }: Service): object {
   };
 }
 
-function updateStatusToDocker(status: UpdateStatus): object {
+/** Docker's clients wait while an update is in progress and fail if it is paused, so ready canaries complete it. */
+function updateStatusToDocker(stored: UpdateStatus, { canaryStatus }: Service): object {
+  const status: UpdateStatus =
+    canaryStatus?.state === 'ready'
+      ? { ...stored, state: 'completed', completedAt: canaryStatus.readyAt }
+      : stored;
   return {
     State: status.state,
     StartedAt: timestamp(status.startedAt),

@@ -67,6 +67,7 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
       endpointFromDocker(spec.EndpointSpec, stored?.endpoint),
       endpointToDocker,
     ),
+    canary: stored?.canary,
     rebalance: stored?.rebalance,
     autoUpdate: stored?.autoUpdate,
     dependsOn: stored?.dependsOn,

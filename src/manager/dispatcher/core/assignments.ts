@@ -29,6 +29,7 @@ import type {
 import { PartsWriter } from '../../../model/shared-parts.ts';
 import type { StateView } from '../../state/view.ts';
 import { drainingOf } from '../../../model/routes/task-ports.ts';
+import { markedEndpoint } from '../../../model/canary/endpoints.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -62,7 +63,7 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
   if (taskStateRank[task.desiredState] > taskStateRank.running || task.nodeId === '') return null;
   const node = view.get('node', task.nodeId);
   if (node === undefined || node.status.state === 'down') return null;
-  return {
+  const record: EndpointRecord = {
     taskId: task.id,
     serviceId: task.serviceId,
     slot: task.slot,
@@ -76,6 +77,7 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
     ports: task.status.ports ?? hostNetworkPorts(view, task),
     ...endpointNames(task, node),
   };
+  return markedEndpoint(record, view.get('service', task.serviceId), task);
 }
 
 /** A container on its node's own network has no port mappings, and listens on its routed ports themselves. */

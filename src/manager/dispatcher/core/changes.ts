@@ -16,6 +16,7 @@ import {
   serviceItem,
   withDefaultUser,
 } from './assignments.ts';
+import { canaryWeightOf, isCanary } from '../../../model/canary/status.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
 export interface ChangeSink {
@@ -38,6 +39,8 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
         break;
       case 'service':
         serviceChanged(sink, change.id, change.before, change.after);
+        if (change.before !== null && change.after !== null)
+          canariesChanged(sink, view, change.before, change.after);
         break;
       case 'node':
         nodeChanged(sink, view, change.before, change.after, networks);
@@ -81,6 +84,19 @@ function serviceChanged(sink: ChangeSink, id: string, before: Service | null, af
   // Most changes, such as replica counts and update progress, are not in the record that nodes get.
   if (deepEqual(before && serviceItem(before), item)) return;
   sink.broadcast(`service/${id}`, item, before !== null);
+}
+
+/** The endpoint of a canary also depends on its service. */
+function canariesChanged(sink: ChangeSink, view: StateView, before: Service, after: Service): void {
+  if ((before.canaryStatus ?? after.canaryStatus) === undefined) return;
+  const roleOf = (service: Service, task: Task): string => {
+    if (!isCanary(service, task)) return 'stable';
+    return canaryWeightOf(service) === undefined ? 'canary' : 'set apart';
+  };
+  for (const task of view.tasksOfService(after.id)) {
+    if (task.status.state === 'running' && roleOf(before, task) !== roleOf(after, task))
+      endpointChanged(sink, view, task.id, task);
+  }
 }
 
 function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, after: Task | null): void {

@@ -7,6 +7,7 @@ import { type RouterConfig, routerDefaults } from '../../../model/routes/setting
 import { hasRoutes } from '../../../model/routes/task-ports.ts';
 import { acmeThumbprintOf, certificateIdOf, usesAcme } from '../../certificates/core/sources.ts';
 import type { StateView } from '../../state/view.ts';
+import { canaryWeightOf } from '../../../model/canary/status.ts';
 
 export function routerConfigOf(view: StateView): RouterConfig {
   const [cluster] = view.all('cluster');
@@ -28,12 +29,14 @@ export function routerRecordOf(view: StateView): RouterRecord {
 export function routedServiceOf(view: StateView, service: Service): RoutedService | null {
   const { id, spec } = service;
   if (service.pendingDelete || !hasRoutes(spec)) return null;
+  const canaryWeight = canaryWeightOf(service);
   return {
     id,
     name: spec.name,
     stack: spec.labels[STACK_LABEL] ?? '',
     routes: (spec.routes ?? []).map((route) => routeRecordOf(view, route)),
     ...(spec.autoscale?.min === 0 ? { wakes: true } : {}),
+    ...(canaryWeight === undefined ? {} : { canaryWeight }),
   };
 }
 

@@ -6,6 +6,7 @@ import { isTerminalState } from '../../../model/task-state.ts';
 import { brief, deploymentCause, emit, type Entry, stackOf, type Subject } from './entry.ts';
 import { specChanges } from './spec-changes.ts';
 import { endCause, nodeNameOf, slotNameOf } from './task-causes.ts';
+import { canariesText, canaryCount } from '../../../model/canary/status.ts';
 
 /** One change of a service that exists before and after it. */
 interface Step {
@@ -35,6 +36,7 @@ export function serviceEvents(entry: Entry, before: Service | null, after: Servi
     specEvents(step);
     dependencyEvents(step);
     updateEvents(step);
+    canaryEvents(step);
     runEvents(step);
   }
 }
@@ -61,7 +63,8 @@ function specEvents(step: Step): void {
   const attributes = { specVersion: String(after.specVersion) };
   if (isRolledBack(step)) {
     // Only an automatic rollback leaves no previous spec.
-    const failure = after.previousSpec === undefined ? failureCause(step) : undefined;
+    const failure =
+      after.previousSpec === undefined ? (analysisCause(after) ?? failureCause(step)) : undefined;
     const details = {
       attributes,
       cause: failure ?? deployment,
@@ -97,7 +100,9 @@ function updateEvents(step: Step): void {
   }
   const kind = now.state.startsWith('rollback') ? 'rollback' : 'update';
   const isNew = now.startedAt !== was?.startedAt;
-  if (isNew && !isRolledBack(step)) emit(entry, subject, `${kind}-started`, `${name} ${kind} started`);
+  const isPromoted = before.canaryStatus?.state === 'promoted' && after.specVersion === before.specVersion;
+  if (isNew && !isRolledBack(step) && !isPromoted)
+    emit(entry, subject, `${kind}-started`, `${name} ${kind} started`);
   if (!isNew && now.state === was.state) return;
   if (now.state.endsWith('paused'))
     emit(entry, subject, `${kind}-paused`, `${name} ${kind} paused`, {
@@ -108,6 +113,26 @@ function updateEvents(step: Step): void {
     const took = isNew ? '' : ` in ${roughDuration(Math.max(0, entry.at - now.startedAt))}`;
     emit(entry, subject, `${kind}-completed`, `${name} ${kind} completed${took}`);
   }
+}
+
+function canaryEvents({ entry, subject, before, after }: Step): void {
+  const { name } = subject;
+  const state = after.canaryStatus?.state;
+  if (state === before.canaryStatus?.state) return;
+  if (state === 'ready')
+    emit(
+      entry,
+      subject,
+      'canaries-ready',
+      `${name} has ${canariesText(canaryCount(after.spec))} ready for promotion`,
+    );
+  else if (state === 'promoted')
+    emit(entry, subject, 'promoted', `${name} canaries promoted`, { cause: analysisCause(after) });
+}
+
+function analysisCause({ canaryStatus: status }: Service): EventCause | undefined {
+  const reason = status !== undefined && 'reason' in status ? status.reason : undefined;
+  return reason === undefined ? undefined : { kind: 'analysis', message: `canary analysis: ${reason}` };
 }
 
 /** The last failure of the update that was in progress. The reaper keeps an update's tasks while it runs. */

@@ -24,6 +24,7 @@ const OPENS: Readonly<Record<string, readonly CauseKind[]>> = {
   restarted: ['update'],
   'update-resumed': ['update'],
   'update-started': ['update'],
+  promoted: ['update'],
   'rollback-started': ['rollback'],
   'run-started': ['run'],
   removed: ['service-removed'],

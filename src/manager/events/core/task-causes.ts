@@ -10,6 +10,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { brief } from './entry.ts';
 import { downText, hostnameOf } from './nodes.ts';
+import { isCanary } from '../../../model/canary/status.ts';
 
 /** The host name of a node, or the start of its id if it was removed. */
 export function nodeNameOf(view: StateView, id: string): string {
@@ -72,6 +73,7 @@ function originCause(view: StateView, name: string, origin: TaskOrigin): EventCa
 
 const REBALANCE: EventCause = { kind: 'rebalance', message: 'rebalancing' };
 const UPDATE: EventCause = { kind: 'update', message: 'update' };
+const CANARY: EventCause = { kind: 'update', message: 'canary of an update' };
 const ROLLBACK: EventCause = { kind: 'rollback', message: 'rollback' };
 
 function updateCause({ updateStatus }: Service): EventCause {
@@ -84,6 +86,7 @@ export function recordedCause(view: StateView, task: Task, name: string): EventC
   if (task.movedFrom !== undefined) return REBALANCE;
   const service = view.get('service', task.serviceId);
   if (service !== undefined && isJob(service.spec)) return runCause(task);
+  if (service !== undefined && isCanary(service, task)) return CANARY;
   return task.update !== undefined && service?.specVersion === task.specVersion
     ? updateCause(service)
     : undefined;

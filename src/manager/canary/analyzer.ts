@@ -1,0 +1,162 @@
+/**
+ * The driver of canary analysis: the leader polls the routers' counters, and promotes or rolls back.
+ *
+ * Observations are kept in memory for one term only, so a new leader observes a full period.
+ * Invariant: without ready canaries that ask for analysis, there is no timer and no request.
+ */
+import type { Clock, Timer } from '../../base/clock.ts';
+import { errorMessage } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import type { Random } from '../../base/random.ts';
+import { clusterCaller } from '../../model/access/caller.ts';
+import type { ServiceId } from '../../model/ids.ts';
+import type { Service } from '../../model/objects.ts';
+import { addResponses, NO_RESPONSES } from '../../model/routes/traffic.ts';
+import { commitLatest } from '../api/commit.ts';
+import { withAudit } from '../audit/changes.ts';
+import type { Action, Change, Proposer } from '../state/actions.ts';
+import type { StateView } from '../state/view.ts';
+import type { TrafficSampler } from '../traffic/sampler.ts';
+import type { TrafficSample } from '../traffic/samples.ts';
+import { startPromotion } from '../update/canary-changes.ts';
+import { rejectCanaries } from '../update/start.ts';
+import { judgeCanaries, type Observation, type Verdict } from './verdict.ts';
+
+export interface AnalyzerDependencies {
+  readonly view: StateView;
+  readonly proposer: Proposer;
+  readonly sampler: Pick<TrafficSampler, 'sample'>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+}
+
+export const ANALYSIS_INTERVAL_MS = 2_000;
+
+/** What was observed of one set of canaries since they became ready. */
+interface Trial extends Omit<Observation, 'elapsedMs'> {
+  readonly readyAt: number;
+  /** Monotonic; null before the first poll. */
+  readonly sinceMs: number | null;
+}
+
+/** Analyzes canaries for one term of leadership. */
+export class CanaryAnalyzer {
+  readonly #dependencies: AnalyzerDependencies;
+  readonly #trials = new Map<ServiceId, Trial>();
+  readonly #abort = new AbortController();
+  #timer: Timer | null = null;
+  #polling: Promise<void> | null = null;
+
+  constructor(dependencies: AnalyzerDependencies) {
+    this.#dependencies = dependencies;
+    for (const service of dependencies.view.all('service')) this.#track(service.id, service);
+    this.#schedulePoll(0);
+  }
+
+  /** The change feed: call after each applied batch. */
+  changed(changes: readonly Change[]): void {
+    const before = this.#trials.size;
+    for (const change of changes)
+      if (change.table === 'service') this.#track(change.id as ServiceId, change.after);
+    if (this.#trials.size === 0) this.#timer?.cancel();
+    else if (before === 0) this.#schedulePoll(0);
+  }
+
+  async stop(): Promise<void> {
+    this.#abort.abort(new Error('no longer the leader'));
+    this.#timer?.cancel();
+    await this.#polling;
+  }
+
+  #track(id: ServiceId, service: Service | null): void {
+    const readyAt = analyzedSince(service);
+    if (readyAt === null) this.#trials.delete(id);
+    else if (this.#trials.get(id)?.readyAt !== readyAt)
+      this.#trials.set(id, { readyAt, sinceMs: null, stable: NO_RESPONSES, canary: NO_RESPONSES });
+  }
+
+  #schedulePoll(delayMs: number): void {
+    if (this.#trials.size === 0 || this.#polling !== null || this.#abort.signal.aborted) return;
+    this.#timer?.cancel();
+    this.#timer = this.#dependencies.clock.setTimer(delayMs, () => {
+      this.#polling = this.#poll().finally(() => {
+        this.#polling = null;
+        this.#schedulePoll(ANALYSIS_INTERVAL_MS);
+      });
+    });
+  }
+
+  /** Never rejects. */
+  async #poll(): Promise<void> {
+    const { sampler, clock } = this.#dependencies;
+    const polled = new Map(this.#trials);
+    const samples = await sampler.sample([...polled.keys()], this.#abort.signal);
+    for (const [id, sample] of samples) {
+      const before = this.#trials.get(id);
+      if (before === undefined || before !== polled.get(id) || this.#abort.signal.aborted) continue;
+      const trial = withSample(before, sample, clock.monotonicMs());
+      this.#trials.set(id, trial);
+      await this.#decide(id, trial.readyAt, { ...trial, elapsedMs: clock.monotonicMs() - trial.sinceMs });
+    }
+  }
+
+  /** Never rejects: a failure is retried at the next poll. */
+  async #decide(id: ServiceId, readyAt: number, observation: Observation): Promise<void> {
+    const { view, proposer, random, clock, log } = this.#dependencies;
+    const { spec } = view.get('service', id) ?? {};
+    if (spec?.canary?.analysis === undefined) return;
+    const verdict = judgeCanaries(spec.canary.analysis, observation);
+    const build = (): readonly Action[] => {
+      const service = view.get('service', id);
+      if (service === undefined || analyzedSince(service) !== readyAt) return [];
+      const object = withVerdict(service, verdict, clock.nowMs());
+      return object === service
+        ? []
+        : [{ kind: 'update', table: 'service', object, expect: service.meta.version }];
+    };
+    // Like the rollback of a failed update, this is not subject to admission: both specs were admitted.
+    const context = { caller: clusterCaller('updater'), view, proposer, random, nowMs: () => clock.nowMs() };
+    const audited = verdict.kind === 'wait' ? context : withAudit(context, `service.${verdict.kind}`);
+    try {
+      await commitLatest(audited, build, this.#abort.signal);
+      if (verdict.kind !== 'wait') log.info('canaries judged', { service: spec.name, ...verdict });
+    } catch (error) {
+      if (this.#abort.signal.aborted) return;
+      log.warn('failed to act on canary analysis', { service: spec.name, error: errorMessage(error) });
+    }
+  }
+}
+
+/** When the service's canaries became ready; null unless they are to be analyzed now. */
+function analyzedSince(service: Service | null): number | null {
+  if (service?.spec.canary?.analysis === undefined || service.pendingDelete) return null;
+  return service.canaryStatus?.state === 'ready' ? service.canaryStatus.readyAt : null;
+}
+
+/** The first sample is left out, because it may have requests of earlier canaries. */
+function withSample(
+  trial: Trial,
+  sample: TrafficSample,
+  nowMs: number,
+): Trial & { readonly sinceMs: number } {
+  const { readyAt, sinceMs, stable, canary } = trial;
+  if (sinceMs === null) return { ...trial, sinceMs: nowMs };
+  return {
+    readyAt,
+    sinceMs,
+    stable: addResponses(stable, sample.stable),
+    canary: addResponses(canary, sample.canary),
+  };
+}
+
+function withVerdict(service: Service, { kind, reason }: Verdict, nowMs: number): Service {
+  if (kind === 'rollback') return rejectCanaries(service, reason, nowMs) ?? service;
+  if (kind === 'promote') {
+    const promoted = startPromotion(service, reason);
+    return promoted.ok ? promoted.value : service;
+  }
+  const status = service.canaryStatus;
+  if (status?.state !== 'ready' || status.waitsFor === reason) return service;
+  return { ...service, canaryStatus: { ...status, waitsFor: reason } };
+}
