@@ -33,6 +33,7 @@ import type {
   ServiceSpec,
 } from './spec.ts';
 import type { AuditMethods } from './audit/api.ts';
+import type { RouteMethods } from './routes/api.ts';
 
 /** A node with its Raft status, as seen by the responding manager. */
 export interface NodeView extends ClusterNode {
@@ -242,6 +243,7 @@ export interface ApiMethods
     GrantMethods,
     StackMethods,
     QuotaMethods,
+    RouteMethods,
     WebhookMethods,
     CertificateMethods,
     SourceMethods {

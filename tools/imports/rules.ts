@@ -57,6 +57,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/canary/**',
       'manager/traffic/**',
       'manager/quotas/**',
+      'manager/routes/**',
       'manager/webhooks/**',
       'manager/certificates/**',
       'manager/stacks/**',
@@ -130,7 +131,7 @@ export const importRules: readonly ImportRule[] = [
   },
   {
     files: ['manager/admission/**'],
-    mayImport: [...LEAVES, 'manager/state/**'],
+    mayImport: [...LEAVES, 'manager/state/**', 'manager/certificates/core/**'],
     pure: true,
   },
   // It wraps the proposer.

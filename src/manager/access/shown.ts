@@ -10,6 +10,7 @@ import { containersOf } from '../../model/pod.ts';
 import type { StackChanges, StackView } from '../../model/stack/api.ts';
 import type { TaskView } from '../../model/status/conditions.ts';
 import type { CallerScope } from './caller-scope.ts';
+import type { RouteView } from '../../model/routes/api.ts';
 
 export function shownService(scope: CallerScope, service: ServiceView): ServiceView {
   const { conditions, dependencyStatus: status } = service;
@@ -21,6 +22,11 @@ export function shownService(scope: CallerScope, service: ServiceView): ServiceV
       : { dependencyStatus: { ...status, wait: scope.redact(status.wait) } }),
   };
   return scope.seesValues ? shown : maskService(shown);
+}
+
+export function shownRoute(scope: CallerScope, route: RouteView): RouteView {
+  const { problem, nodeProblems } = route;
+  return { ...route, ...scope.redact({ nodeProblems, ...(problem === undefined ? {} : { problem }) }) };
 }
 
 export function shownTask(scope: CallerScope, task: TaskView): TaskView {

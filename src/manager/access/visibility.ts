@@ -24,6 +24,7 @@ import {
   shownNetwork,
   shownNode,
   shownPayload,
+  shownRoute,
   shownService,
   shownStack,
   shownTask,
@@ -199,6 +200,11 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
       for (const service of params.services) scope.requireNotNeighbours('service', nameOf(service?.spec));
       return { ...params, remove: params.remove.map((ref) => ownId(scope, 'service', String(ref))) };
     },
+  },
+
+  'route.list': {
+    params: (scope, params) => ownService(scope, inScope(scope, params)),
+    result: listOf((scope, { stack }) => scope.seesStack(stack || undefined), shownRoute),
   },
 
   // The methods select the events. Their messages quote errors, which may name a neighbour.

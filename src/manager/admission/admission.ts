@@ -12,12 +12,14 @@ import { checkConfinement } from './confinement.ts';
 import { refuseMaskedValues } from './masked-values.ts';
 import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
 import { refuseWaitingSharers } from './waiting-sharers.ts';
+import { checkRoutes } from './route-claims.ts';
 
 /** In order; the first refusal ends the call. */
 const checks: readonly AdmissionCheck[] = [
   checkConfinement,
   refuseWaitingSharers,
   refuseMaskedValues,
+  checkRoutes,
   quotaRefusal,
 ];
 

@@ -22,6 +22,7 @@ import { type Proposal, proposalOf } from './proposal.ts';
 import { ProposedState } from './proposed-state.ts';
 import { type Finding, refusalOf } from './refusal.ts';
 import { ServiceNeeds } from './service-needs.ts';
+import { HostNeeds } from './route-hosts.ts';
 
 type StackObjectChange = Extract<Change, { table: 'service' | 'network' | 'secret' | 'config' }>;
 
@@ -29,11 +30,17 @@ interface Judge {
   readonly caller: Caller;
   readonly state: ProposedState;
   readonly services: ServiceNeeds;
+  readonly hosts: HostNeeds;
 }
 
 function judgeOf(view: StateView, caller: Caller, changes: readonly Change[] = []): Judge {
   const state = new ProposedState(view, changes);
-  return { caller, state, services: new ServiceNeeds(state, caller.stacks !== null) };
+  return {
+    caller,
+    state,
+    services: new ServiceNeeds(state, caller.stacks !== null),
+    hosts: new HostNeeds(state, caller, changes),
+  };
 }
 
 function problem(object: string, text: string): Finding[] {
@@ -157,7 +164,7 @@ function keepsCode(before: Service, after: Service): boolean {
 }
 
 function serviceFindings(
-  { services }: Judge,
+  { services, hosts }: Judge,
   before: Service | null,
   after: Service,
   names: readonly Need[],
@@ -165,7 +172,12 @@ function serviceFindings(
   if (before !== null && keepsCode(before, after)) return [];
   const object = `service ${after.spec.name}`;
   const locks = before === null ? [] : services.ofService(before);
-  const needs = [...names, ...services.ofService(after), ...services.ofAdditions(before, after.spec)];
+  const needs = [
+    ...names,
+    ...services.ofService(after),
+    ...services.ofAdditions(before, after.spec),
+    ...hosts.ofChange(before, after),
+  ];
   if (before === null || locks.length === 0) return lacking(object, stackOf(after.spec), needs);
   const known = new Set(locks.map((one) => JSON.stringify(one)));
   return [

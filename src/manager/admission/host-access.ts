@@ -219,7 +219,7 @@ const serviceRules: Rules<ServiceSpec, IsReserved> = {
   schedule: 'safe',
   autoscale: 'safe',
   dependsOn: 'reference',
-  routes: () => [{ setting: '', grant: null }],
+  routes: 'reference',
 };
 
 const driverNeeds: Readonly<Record<NetworkDriver, Need[]>> = {

@@ -82,8 +82,10 @@ function sharedNetwork(state: ProposedState, stack: string, id: string): string 
  */
 export function hostnameNeeds(state: ProposedState, before: Service | null, spec: ServiceSpec): Need[] {
   const stack = stackOf(spec);
-  const networksOf = ({ task, endpoint }: ServiceSpec): string[] => [
-    ...(endpoint.ports.some(({ publishMode }) => publishMode === 'ingress') ? ['the ingress network'] : []),
+  const networksOf = ({ task, endpoint, routes }: ServiceSpec): string[] => [
+    ...(routes !== undefined || endpoint.ports.some(({ publishMode }) => publishMode === 'ingress')
+      ? ['the ingress network']
+      : []),
     ...task.networks.flatMap(({ target }) => sharedNetwork(state, stack, target) ?? []),
   ];
   const { hostname = '' } = spec.task.container;

@@ -18,7 +18,7 @@ export function need(kind: GrantKind, value?: string): Need {
 /**
  * What each field of `T` needs. A new field does not compile until it is classified.
  * - `safe`: it has no effect outside the task.
- * - `reference`: it names another object, and is checked against the state (references.ts, names.ts).
+ * - `reference`: it names another object, and is checked against the state (references.ts, names.ts, route-hosts.ts).
  */
 export type Rules<T, Context> = {
   readonly [K in keyof T]-?:

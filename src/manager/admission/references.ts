@@ -10,6 +10,7 @@ import { below, each, need, type Need } from './needs.ts';
 import { namePattern, stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
 import { isNamedVolume } from './volume-origins.ts';
+import { filesOfRoute } from '../../model/routes/files.ts';
 
 function inContainers({ task }: ServiceSpec, needsOf: (container: ContainerSpec) => Need[]): Need[] {
   return [
@@ -116,6 +117,12 @@ export function foreignReferences(state: ProposedState, spec: ServiceSpec): Need
       each(shares, (share) => service(share.service)),
     ),
     ...below('task.placement.affinities', each(placement.affinities ?? [], repelled)),
+    ...below(
+      'routes',
+      each(spec.routes ?? [], (route) =>
+        filesOfRoute(route).flatMap(({ kind, id, field }) => below(field, object(kind, id))),
+      ),
+    ),
     ...below(
       'dependsOn',
       each(spec.dependsOn ?? [], (dependency) => service(dependency.service)),

@@ -60,6 +60,7 @@ import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory
 import { certificateMethods } from '../certificates/methods.ts';
 import { createdWebhook, webhookMethods } from '../webhooks/methods.ts';
 import { taskStats } from './stats.ts';
+import { listRoutes } from '../routes/list.ts';
 
 /** Methods that the daemon serves itself instead of the leader. */
 export type LocalMethod =
@@ -107,6 +108,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'service.run': runService,
   'service.remove': removeService,
   'service.deploy': deployServices,
+  'route.list': listRoutes,
   'stack.plan': planStack,
   'stack.apply': applyStack,
   'stack.list': ({ view }) => listStacks(view),
@@ -268,7 +270,7 @@ function keyedRun(
 
 /**
  * The locks of a call that validates against objects other than the one it changes, such as a free port or an unused
- * network. Services conflict only over ports. Null if it needs none: names and versions are checked when a change is
+ * network. Services conflict only over ports and routes. Null if it needs none: names and versions are checked when a change is
  * applied.
  */
 function claimsOf(name: LeaderMethod, { spec, node }: Readonly<Record<string, unknown>>): Claims | null {
@@ -279,13 +281,17 @@ function claimsOf(name: LeaderMethod, { spec, node }: Readonly<Record<string, un
   const [kind, verb] = name.split('.') as [string, string];
   if (kind === 'node' || !['create', 'update', 'rollback', 'remove', 'deploy', 'apply'].includes(verb))
     return null;
-  if (name === 'service.create' || name === 'service.update') return publishedPorts(spec);
+  if (name === 'service.create' || name === 'service.update') return serviceClaims(spec);
   return 'all';
 }
 
-/** The published port numbers of a spec that has not been validated yet. */
-function publishedPorts(spec: unknown): readonly string[] {
-  const { endpoint } = spec as { readonly endpoint?: { readonly ports?: unknown } | null };
+/** The published port numbers of a spec that has not been validated yet. A route may conflict with any port or route. */
+function serviceClaims(spec: unknown): Claims {
+  const { endpoint, routes } = spec as {
+    readonly endpoint?: { readonly ports?: unknown } | null;
+    readonly routes?: unknown;
+  };
+  if (Array.isArray(routes) && routes.length > 0) return 'all';
   const ports: readonly unknown[] = Array.isArray(endpoint?.ports) ? endpoint.ports : [];
   return ports.map((port) => String((port as Partial<PortConfig> | null)?.publishedPort));
 }

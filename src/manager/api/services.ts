@@ -32,6 +32,7 @@ import { findNode, findService, findTask, requireFreeName } from './lookup.ts';
 import { withVolumeWarnings } from './volume-views.ts';
 import { mapRouteFiles } from '../../model/routes/files.ts';
 import { startPromotion } from '../update/canary-changes.ts';
+import { Serving } from '../routes/serving.ts';
 
 /** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
 export function required<T>(result: Parsed<T>): T {
@@ -210,11 +211,12 @@ export function removal(view: StateView, id: ServiceId): readonly Action[] {
 
 export function listServices(context: ReadContext, stack: string | null): ServiceView[] {
   const nodes = nodesWithWarnings(context.view);
+  const serving = new Serving(context.view, context.nowMs());
   return [...context.view.all('service')]
     .filter(
       ({ pendingDelete, spec }) => !pendingDelete && (stack === null || spec.labels[STACK_LABEL] === stack),
     )
-    .map((service) => viewOf(context, service, nodes));
+    .map((service) => viewOf(context, service, nodes, serving));
 }
 
 export function inspectService(context: ReadContext, ref: string): ServiceView {
@@ -289,12 +291,14 @@ function viewOf(
   context: ReadContext,
   service: Service,
   nodes = service.endpoint.ports.length === 0 ? [] : nodesWithWarnings(context.view),
+  serving = new Serving(context.view, context.nowMs()),
 ): ServiceView {
   const tasks = [...context.view.tasksOfService(service.id)];
   const isOnce = runningState(service) === 'running' && runsOnce(context.view, service);
   const taskCounts = taskCountsOf(context.view, service, tasks);
   const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
-  return { ...counted, conditions: serviceConditions(counted, tasks, nodes, context.nowMs()) };
+  const conditions = serviceConditions(counted, tasks, nodes, context.nowMs());
+  return { ...counted, conditions: [...conditions, ...serving.conditionsOf(service)] };
 }
 
 function nodesWithWarnings(view: StateView): ClusterNode[] {

@@ -15,6 +15,8 @@ import { type DeploymentRequest, prepareDeployment } from './deployment.ts';
 import { planRemoval } from './removal.ts';
 import { collectChunks, commitWhole } from './staging.ts';
 import { findStack } from './views.ts';
+import { located } from '../../stack/resolve.ts';
+import { escapeValue } from '../../base/control-characters.ts';
 
 /** Attempts of a change whose services other writers keep changing. */
 const ATTEMPTS_MAX = 10;
@@ -45,8 +47,24 @@ export function planStack(context: StackContext, target: StackTarget): StackChan
   const request = parseTarget(context.view, target);
   admitPlanning(context.view, context.caller, request);
   const deployment = prepareDeployment(context, request);
-  admit(context, deployment.objectActions());
+  try {
+    admit(context, deployment.objectActions());
+  } catch (error) {
+    throw withOrigin(request, error);
+  }
   return deployment.plan;
+}
+
+/** Prefixes the refusal of a route with the place where the files declare its service. */
+function withOrigin({ definition }: StackTarget, error: unknown): unknown {
+  if (definition === null || !(error instanceof SwarmdError) || error.details['reason'] !== 'route')
+    return error;
+  const { code, message, details } = error;
+  return new SwarmdError(
+    code,
+    escapeValue(located(definition, 'service', String(details['service']), message)),
+    { details },
+  );
 }
 
 export async function applyStack(
@@ -85,7 +103,11 @@ export async function deploy(
     if (request.by !== context.caller) admitDelegated(context.view, request.by, actions);
     return { actions, result: deployment.applied };
   };
-  return await commitPrepared(context, prepare, signal);
+  try {
+    return await commitPrepared(context, prepare, signal);
+  } catch (error) {
+    throw withOrigin(request, error);
+  }
 }
 
 export async function removeStack(

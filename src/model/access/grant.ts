@@ -5,6 +5,7 @@ import { ok, refuse, type Result } from '../../base/result.ts';
 import type { Meta } from '../meta.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../network/ip-address.ts';
 import { matchesPattern } from './caller.ts';
+import { normalizeHost } from '../routes/normalize.ts';
 
 export interface StackGrant {
   /** A pattern of stack names. */
@@ -77,6 +78,7 @@ export const grantKinds = {
   config: 'NAME',
   service: 'NAME',
   name: 'NAME',
+  host: 'NAME',
   'anti-affinity': null,
 } as const satisfies Readonly<Record<string, KindShape>>;
 
@@ -144,7 +146,16 @@ function withValue(kind: GrantKind, value: string): Grant | null {
   if (kind === 'port' && !(/^[1-9]\d{0,4}$/.test(value) && Number(value) <= 65_535)) return null;
   if (kind === 'address' && parseIpAddress(value) === null) return null;
   if (kind === 'subnet' && parseIpPrefix(value) === null) return null;
+  if (kind === 'host') return hostGrant(value);
   return { kind, value: kind === 'capability' ? capabilityName(value) : value };
+}
+
+/** It is spelled like the hosts of routes, or it would match none. */
+function hostGrant(pattern: string): Grant | null {
+  const host = normalizeHost(pattern);
+  if (host.ok) return { kind: 'host', value: host.value };
+  const isPattern = pattern.includes('*') && /^[\da-z.*-]+(?<!\.)$/i.test(pattern);
+  return isPattern ? { kind: 'host', value: pattern.toLowerCase() } : null;
 }
 
 /** Whether `grant` allows everything that `need` stands for. */

@@ -52,6 +52,8 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'node.leave': ['admin', 'change'],
   'node.unlock': ['admin', 'change'],
 
+  'route.list': ['viewer', 'read'],
+
   'service.list': ['viewer', 'read'],
   'service.inspect': ['viewer', 'read'],
   'service.autoscaling': ['viewer', 'read'],

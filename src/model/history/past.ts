@@ -8,6 +8,7 @@ export const pastMethods = [
   'node.inspect',
   'service.list',
   'service.inspect',
+  'route.list',
   'task.list',
   'task.inspect',
   'network.list',

@@ -5,7 +5,10 @@ import type { RouteConfig } from './route.ts';
 
 /** The certificate of an `https` route. Times are wall-clock milliseconds. */
 export interface RouteCertificateView {
+  /** Where it should come from. */
   readonly source: 'acme' | 'cluster' | 'secret';
+  /** Where the one in use came from: `cluster` until ACME has delivered. */
+  readonly issuedBy?: 'acme' | 'cluster' | 'secret';
   /** Absent while there is no certificate. */
   readonly expiresAt?: number;
   /** Why the last order failed, or why the certificate cannot be used. */
@@ -33,6 +36,7 @@ export interface RouteView extends RouteConfig {
   readonly tasks: { readonly ready: number; readonly desired: number };
   /** Absent for an `http` route. */
   readonly tls?: RouteCertificateView;
+  /** The first ten, by host name. */
   readonly nodeProblems: readonly RouteNodeProblem[];
   /** Why no node serves it; absent if one does. */
   readonly problem?: string;

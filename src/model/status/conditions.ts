@@ -104,13 +104,19 @@ export interface PortCondition extends Condition<'PortUnavailable', 'ListenFaile
   readonly nodeId: string;
 }
 
+/** Clients cannot use a route of the service. The message names the first such route. */
+export type RouteCondition = Condition<'RouteUnavailable', 'NoRouter' | 'NoCertificate' | 'Conflict'>;
+
 /** The load needs more replicas than autoscaling may create. */
 export interface ScalingCondition extends Condition<'ScalingLimited', 'MaxReplicas' | 'Quota'> {
   readonly hint: string;
 }
 
 /** A service's conditions. The first is always its health. */
-export type ServiceConditions = readonly [HealthCondition, ...(UpdateCondition | PortCondition)[]];
+export type ServiceConditions = readonly [
+  HealthCondition,
+  ...(UpdateCondition | PortCondition | RouteCondition)[],
+];
 
 /** A task as the API returns it. */
 export interface TaskView extends Task {

@@ -307,6 +307,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   ...webhookShapes(once),
   ...certificateShapes(once),
   ...pastShapes,
+  'route.list': { summary: 'Lists the HTTP routes of services.', parameters: { stack, service, at } },
   'task.list': {
     summary: 'Lists tasks.',
     parameters: { service, node: stringOrNull('A node; null for all.'), stack, at },

@@ -89,6 +89,7 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
     'node.leave': { force: false },
     'node.unlock': { key: ref },
 
+    'route.list': { stack: null, service: null },
     'service.list': { stack: null },
     'service.inspect': { ref: service },
     'service.autoscaling': {},

@@ -8,6 +8,7 @@ import { hasRoutes } from '../../../model/routes/task-ports.ts';
 import { acmeThumbprintOf, certificateIdOf, usesAcme } from '../../certificates/core/sources.ts';
 import type { StateView } from '../../state/view.ts';
 import { canaryWeightOf } from '../../../model/canary/status.ts';
+import { routeIndex } from '../../state/route-index.ts';
 
 export function routerConfigOf(view: StateView): RouterConfig {
   const [cluster] = view.all('cluster');
@@ -30,14 +31,27 @@ export function routedServiceOf(view: StateView, service: Service): RoutedServic
   const { id, spec } = service;
   if (service.pendingDelete || !hasRoutes(spec)) return null;
   const canaryWeight = canaryWeightOf(service);
+  const index = view.derived(routeIndex);
   return {
     id,
     name: spec.name,
     stack: spec.labels[STACK_LABEL] ?? '',
-    routes: (spec.routes ?? []).map((route) => routeRecordOf(view, route)),
+    routes: (spec.routes ?? [])
+      .filter((route) => index.at(route)[0]?.serviceId === id)
+      .map((route) => routeRecordOf(view, route)),
     ...(spec.autoscale?.min === 0 ? { wakes: true } : {}),
     ...(canaryWeight === undefined ? {} : { canaryWeight }),
   };
+}
+
+/** The services whose records depend on this one's, because they claim one of its routes too. */
+export function rivalsOf(view: StateView, service: Service | null): string[] {
+  return (service?.spec.routes ?? []).flatMap((route) =>
+    view
+      .derived(routeIndex)
+      .at(route)
+      .map(({ serviceId }) => serviceId),
+  );
 }
 
 function routeRecordOf(view: StateView, route: RouteConfig): RouteRecord {
@@ -54,12 +68,4 @@ function routeRecordOf(view: StateView, route: RouteConfig): RouteRecord {
     ...(users === undefined ? {} : { basicAuth: Buffer.from(users, 'base64').toString() }),
     ...(maintenance === undefined ? {} : { maintenance: page === undefined ? {} : { page } }),
   };
-}
-
-/** The ids of the secrets and configs whose contents go into a service's record or its certificates. */
-export function filesOfRoutes({ spec }: Service): string[] {
-  return (spec.routes ?? []).flatMap(({ certificate, basicAuth, maintenance }) => {
-    const own = certificate?.kind === 'secret' ? [certificate.chain, certificate.key] : [];
-    return [...own, basicAuth, maintenance?.page].flatMap((file) => file?.id ?? []);
-  });
 }

@@ -17,7 +17,8 @@ import type { Change } from '../../state/actions.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import type { ChangeSink } from './changes.ts';
-import { filesOfRoutes, routedServiceOf, routerConfigOf, routerRecordOf } from './router-records.ts';
+import { rivalsOf, routedServiceOf, routerConfigOf, routerRecordOf } from './router-records.ts';
+import { routeFileIds } from '../../../model/routes/files.ts';
 
 type RouterKind = 'router' | 'routedService' | 'certificate';
 type RouterItem = Extract<AssignmentItem, { readonly kind: RouterKind }>;
@@ -88,7 +89,8 @@ export class Routers {
     const [services, certificates, nodes] = [new Set<string>(), new Set<string>(), new Set<NodeId>()];
     let hasNewSettings = false;
     for (const { table, id, before, after } of changes) {
-      if (table === 'service' && (before?.spec.routes ?? after?.spec.routes) !== undefined) services.add(id);
+      if (table === 'service' && (before?.spec.routes ?? after?.spec.routes) !== undefined)
+        for (const one of [id, ...rivalsOf(view, before), ...rivalsOf(view, after)]) services.add(one);
       else if (table === 'certificate') certificates.add(id);
       else if (table === 'node') nodes.add(id as NodeId);
       else if (table === 'acmeAccount') hasNewSettings = true;
@@ -121,7 +123,7 @@ export class Routers {
       const service = view.get('service', id);
       const value = service === undefined ? null : routedServiceOf(view, service);
       this.#put('routedService', id, value && { kind: 'routedService', id: value.id, value });
-      this.#files.set(id, service === undefined || value === null ? [] : filesOfRoutes(service));
+      this.#files.set(id, service === undefined || value === null ? [] : routeFileIds(service.spec));
       const used = value?.routes.flatMap(({ certificateId }) => certificateId ?? []) ?? [];
       for (const one of [...used, ...this.#certificates.set(id, used)]) certificates.add(one);
     }

@@ -1,0 +1,162 @@
+/**
+ * Refuses routes that conflict with each other or with published ports, or whose files cannot be used (ADR 63).
+ * Invariant: only what a change adds is judged, so a conflict that exists already blocks nothing else.
+ */
+import { escapeValue } from '../../base/control-characters.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
+import { SwarmdError } from '../../base/errors.ts';
+import type { Cluster, Service } from '../../model/objects.ts';
+import { CLUSTER_ROUTES_MAX } from '../../model/routes/limits.ts';
+import { routeKey } from '../../model/routes/route.ts';
+import { routerDefaults } from '../../model/routes/settings.ts';
+import { type RouteClaim, routesOf } from '../state/route-index.ts';
+import { stackOf } from './patterns.ts';
+import type { Proposal } from './proposal.ts';
+import { ProposedRoutes, type WrittenRoute, writtenRoutes } from './proposed-routes.ts';
+import { ProposedState } from './proposed-state.ts';
+import { RouteFiles } from './route-files.ts';
+
+const PROBLEMS_SHOWN_MAX = 5;
+
+/** `details.service` lets a deployment say where its files declare the service. */
+function refusal({ spec: { name } }: Service, problems: readonly string[]): SwarmdError {
+  const rest = problems.length - PROBLEMS_SHOWN_MAX;
+  const shown = [...problems.slice(0, PROBLEMS_SHOWN_MAX), ...(rest > 0 ? [`and ${rest} more`] : [])];
+  return new SwarmdError('FAILED_PRECONDITION', escapeValue(`service ${name}: ${shown.join('; ')}`), {
+    details: { reason: 'route', service: name },
+  });
+}
+
+/** It runs after confinement, because its errors tell what is in a secret. */
+export function checkRoutes({ view, changes }: Proposal): SwarmdError | null {
+  if (!changes.some(({ table }) => table === 'service' || table === 'cluster')) return null;
+  const routes = new ProposedRoutes(view, changes);
+  if (routes.size === 0) return null;
+  if (routes.size > Math.max(CLUSTER_ROUTES_MAX, routes.before.size))
+    return new SwarmdError(
+      'RESOURCE_EXHAUSTED',
+      `the cluster would have ${routes.size} routes, over the limit of ${CLUSTER_ROUTES_MAX}; remove some, or use wildcard hosts`,
+    );
+  const state = new ProposedState(view, changes);
+  const files = new RouteFiles(state);
+  const sources = new Map<string, readonly RouteClaim[]>();
+  const sourcesOn = (host: string): readonly RouteClaim[] =>
+    sources.getOrInsertComputed(host, () => certificateSources(routes.claimsOn(host)));
+  for (const { table, before, after } of changes) {
+    if (table !== 'service' || after === null || routesOf(after).length === 0) continue;
+    const written = writtenRoutes(before, after);
+    const problems = [
+      ...networkProblems(state, after),
+      ...written.flatMap((one) => duplicateProblems(routes, after, one)),
+      ...certificateProblems(sourcesOn, before, after, written),
+      ...files.problemsOf(after, written),
+    ];
+    if (problems.length > 0) return refusal(after, problems);
+  }
+  return portRefusal(state, routes, changes);
+}
+
+function networkProblems(state: ProposedState, { spec }: Service): string[] {
+  return spec.task.networks.some(({ target }) => state.get('network', target)?.spec.driver === 'null')
+    ? ['no router can reach a task on the network none; remove that network or the routes']
+    : [];
+}
+
+function duplicateProblems(
+  routes: ProposedRoutes,
+  { id }: Service,
+  { route, former }: WrittenRoute,
+): string[] {
+  const claims = former === undefined ? routes.onHost(route.host).get(route.path) : undefined;
+  const owner = claims?.find(({ serviceId }) => serviceId !== id);
+  if (owner === undefined) return [];
+  const url = `${owner.route.scheme}://${routeKey(route)}`;
+  return [
+    `${url} is already a route of service ${owner.service}; remove it there, or choose another host or path`,
+  ];
+}
+
+/** One `https` claim for each certificate and stack. */
+function certificateSources(claims: readonly RouteClaim[]): RouteClaim[] {
+  const secure = claims.filter(({ route }) => route.scheme === 'https');
+  const keyOf = ({ stack, route: { certificate } }: RouteClaim): string =>
+    certificate?.kind === 'secret'
+      ? `${stack}/${certificate.chain.id}/${certificate.key?.id}`
+      : `${stack}/${certificate?.kind}`;
+  return [...new Map(secure.map((claim) => [keyOf(claim), claim])).values()];
+}
+
+/**
+ * A service that joins a host must have its certificate. One that serves it already may change first, unless the others
+ * are in its stack: nothing else could change several services at once.
+ */
+function certificateProblems(
+  sourcesOn: (host: string) => readonly RouteClaim[],
+  before: Service | null,
+  after: Service,
+  written: readonly WrittenRoute[],
+): string[] {
+  const secure = written.filter(({ route }) => route.scheme === 'https');
+  if (secure.length === 0) return [];
+  const stack = stackOf(after.spec);
+  const served = new Map(
+    routesOf(before).flatMap((one) => (one.scheme === 'https' ? [[one.host, one]] : [])),
+  );
+  return [...new Map(secure.map(({ route }) => [route.host, route.certificate]))].flatMap(
+    ([host, certificate]) => {
+      const former = served.get(host);
+      if (former !== undefined && deepEqual(former.certificate, certificate)) return [];
+      const other = sourcesOn(host).find(
+        (claim) =>
+          !deepEqual(claim.route.certificate, certificate) &&
+          (former === undefined || (stack !== '' && claim.stack === stack)),
+      );
+      return other === undefined
+        ? []
+        : [
+            `https://${host} has another certificate in service ${other.service}; a host has one, so give its routes the same`,
+          ];
+    },
+  );
+}
+
+/** The ports that the service publishes and the router would open. */
+function portsInTheWay(service: Service | null | undefined, cluster: Cluster | undefined): number[] {
+  if (service?.pendingDelete !== false) return [];
+  const { httpPort, httpsPort, constraints = [] } = { ...routerDefaults, ...cluster?.spec.router };
+  const { ports } = service.spec.endpoint;
+  const dynamic = new Set(ports.flatMap((port) => (port.publishedPort === 0 ? port.targetPort : [])));
+  // A port in host mode may be on nodes that serve no routes.
+  return [...ports, ...service.endpoint.ports.filter(({ targetPort }) => dynamic.has(targetPort))]
+    .filter(
+      ({ protocol, publishMode }) =>
+        protocol === 'tcp' && (publishMode === 'ingress' || constraints.length === 0),
+    )
+    .map(({ publishedPort }) => publishedPort)
+    .filter((port) => port === httpPort || port === httpsPort);
+}
+
+function portRefusal(
+  state: ProposedState,
+  routes: ProposedRoutes,
+  changes: Proposal['changes'],
+): SwarmdError | null {
+  const { view } = state;
+  const [former] = view.all('cluster');
+  const cluster = state.get('cluster', former?.id ?? '');
+  const isOpen = routes.before.size > 0;
+  const unchanged = isOpen && cluster === former ? [] : [...view.all('service')];
+  for (const { id } of [...changes.filter(({ table }) => table === 'service'), ...unchanged]) {
+    const service = state.get('service', id);
+    const known = isOpen ? portsInTheWay(view.get('service', id), former) : [];
+    const port = portsInTheWay(service, cluster).find((one) => !known.includes(one));
+    if (service === undefined || port === undefined) continue;
+    const flag = port === (cluster?.spec.router?.httpsPort ?? routerDefaults.httpsPort) ? 'https' : 'http';
+    return new SwarmdError(
+      'FAILED_PRECONDITION',
+      `service ${service.spec.name} and the HTTP router, which listens while a route exists, cannot both have port ${port}; give the service a route or another port, or move the router: swarmd swarm update --${flag}-port PORT`,
+      { details: { reason: 'route', service: service.spec.name, port } },
+    );
+  }
+  return null;
+}

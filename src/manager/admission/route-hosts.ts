@@ -1,0 +1,123 @@
+/**
+ * Which hosts a non-admin may route (ADR 63). A host belongs to the stack that has routes on it, or on the wildcard
+ * over it. Only what a change adds is judged, so a later neighbour does not lock a service.
+ */
+import { deepEqual } from '../../base/deep-equal.ts';
+import { type Caller, isInScope } from '../../model/access/caller.ts';
+import type { Service } from '../../model/objects.ts';
+import { ABANDONED_ORDERS_MAX, ACME_HOSTS_MAX } from '../../model/routes/limits.ts';
+import { wildcardOver } from '../../model/routes/normalize.ts';
+import type { RouteConfig } from '../../model/routes/route.ts';
+import { usesAcme } from '../certificates/core/sources.ts';
+import type { Change } from '../state/actions.ts';
+import type { RouteClaim } from '../state/route-index.ts';
+import { need, type Need } from './needs.ts';
+import { stackOf } from './patterns.ts';
+import { ProposedRoutes, type WrittenRoute, writtenRoutes } from './proposed-routes.ts';
+import type { ProposedState } from './proposed-state.ts';
+
+/** Who has a host before the change. */
+interface Holders {
+  readonly stacks: ReadonlySet<string>;
+  /** By stack: its `https` route, if it has one. */
+  readonly secure: ReadonlyMap<string, RouteConfig>;
+  readonly usesAcme: boolean;
+}
+
+export class HostNeeds {
+  readonly #state: ProposedState;
+  readonly #caller: Caller;
+  readonly #routes: ProposedRoutes;
+  readonly #holders = new Map<string, Holders>();
+  #orderLimit: string | null | undefined;
+
+  constructor(state: ProposedState, caller: Caller, changes: readonly Change[]) {
+    this.#state = state;
+    this.#caller = caller;
+    this.#routes = new ProposedRoutes(state.view, changes);
+  }
+
+  /** The grants that the change of a service lacks for its routes. */
+  ofChange(before: Service | null, after: Service): Need[] {
+    const stack = stackOf(after.spec);
+    return writtenRoutes(before, after).flatMap((written) => {
+      const { route, at } = written;
+      if (this.#isGranted(stack, route.host)) return [];
+      const why = (this.#caller.stacks === null ? null : this.#capture(stack, written)) ?? this.#order(route);
+      return why === null ? [] : [{ ...need('host', route.host), setting: `${at}.host`, why }];
+    });
+  }
+
+  #isGranted(stack: string, host: string): boolean {
+    return this.#state.isGranted(stack, { kind: 'host', value: host });
+  }
+
+  #holdersOf(host: string): Holders {
+    return this.#holders.getOrInsertComputed(host, () => {
+      const claims = this.#routes.before.onHost(host);
+      const secure = claims.filter(({ route }) => route.scheme === 'https');
+      return {
+        stacks: new Set(claims.map(({ stack }) => stack)),
+        secure: new Map(secure.map(({ stack, route }) => [stack, route])),
+        usesAcme: secure.some(({ route }) => usesAcme(this.#state.view, route)),
+      };
+    });
+  }
+
+  /** How the route would get requests that are meant for another stack; null if it would not. */
+  #capture(stack: string, { route, former }: WrittenRoute): string | null {
+    const { host, scheme, certificate } = route;
+    const { stacks, secure } = this.#holdersOf(host);
+    if (!stacks.has(stack)) {
+      if (stacks.size > 0) return 'another stack has routes on this host';
+      if (host.startsWith('*')) return 'a wildcard would take its names from all other stacks';
+      const over = this.#holdersOf(wildcardOver(host) ?? '').stacks;
+      return over.size > 0 && !over.has(stack) ? 'another stack has the wildcard over it' : null;
+    }
+    if (stacks.size === 1) return null;
+    if (former === undefined && (this.#serverOf(route)?.stack ?? stack) !== stack)
+      return 'another stack serves this path';
+    const own = secure.get(stack);
+    const isShared = secure.size > (own === undefined ? 0 : 1);
+    return scheme === 'https' && isShared && own !== undefined && !deepEqual(own.certificate, certificate)
+      ? "another stack uses this host's certificate"
+      : null;
+  }
+
+  /** The route that has the path's requests before the change. */
+  #serverOf({ host, path }: RouteConfig): RouteClaim | undefined {
+    for (let prefix = path; ; prefix = prefix.slice(0, prefix.lastIndexOf('/'))) {
+      const [claim] = this.#routes.before.at({ host, path: prefix || '/' });
+      if (claim !== undefined || prefix === '') return claim;
+    }
+  }
+
+  /** Why the route may not cause an order; null if it may, or causes none. The CA's limits are shared by all stacks. */
+  #order(route: RouteConfig): string | null {
+    if (!usesAcme(this.#state.view, route) || this.#holdersOf(route.host).usesAcme) return null;
+    if (this.#orderLimit === undefined) this.#orderLimit = this.#hostsLimit() ?? this.#churnLimit();
+    return this.#orderLimit;
+  }
+
+  #hostsLimit(): string | null {
+    const max = ACME_HOSTS_MAX[this.#caller.stacks === null ? 'unscoped' : 'scoped'];
+    const counts = ({ stack, route }: RouteClaim): boolean =>
+      isInScope(this.#caller, stack || undefined) &&
+      usesAcme(this.#state.view, route) &&
+      !this.#isGranted(stack, route.host);
+    const hosts = [...this.#routes.hosts()].filter((host) => this.#routes.claimsOn(host).some(counts));
+    return hosts.length > max ? `at most ${max} hosts get ACME certificates without a grant` : null;
+  }
+
+  /** Adding and removing routes would order certificates without ever reaching the limit of hosts. */
+  #churnLimit(): string | null {
+    const abandoned = [...this.#state.view.all('certificate')].filter(
+      ({ id, issued, failure, orderedAt }) =>
+        (issued?.by === 'acme' || (failure ?? orderedAt) !== undefined) &&
+        this.#holdersOf(id).stacks.size === 0,
+    );
+    return abandoned.length >= ABANDONED_ORDERS_MAX
+      ? `${abandoned.length} ACME certificates were ordered for hosts that have no route any more`
+      : null;
+  }
+}

@@ -1,0 +1,68 @@
+/** The API method `route.list`. */
+import type { ApiParams } from '../../model/api.ts';
+import { type Service, STACK_LABEL } from '../../model/objects.ts';
+import type { RouteView } from '../../model/routes/api.ts';
+import { type RouteConfig, routeKey } from '../../model/routes/route.ts';
+import { type RouterConfig, routerDefaults } from '../../model/routes/settings.ts';
+import type { ApiContext } from '../api/context.ts';
+import { findService } from '../api/lookup.ts';
+import { taskCountsOf } from '../api/services.ts';
+import { endpointOf } from '../dispatcher/core/assignments.ts';
+import { routerConfigOf } from '../dispatcher/core/router-records.ts';
+import { routeIndex, routesOf } from '../state/route-index.ts';
+import type { StateView } from '../state/view.ts';
+import { Serving } from './serving.ts';
+
+/** Of each route, so that the result does not grow with routes times nodes. */
+const NODE_PROBLEMS_MAX = 10;
+
+export function listRoutes(
+  { view, nowMs }: Pick<ApiContext, 'view' | 'nowMs'>,
+  { stack, service: ref }: ApiParams<'route.list'>,
+): RouteView[] {
+  const services =
+    ref === null
+      ? [...view.derived(routeIndex).services].flatMap((id) => view.get('service', id) ?? [])
+      : [findService(view, ref)];
+  const serving = new Serving(view, nowMs());
+  return services
+    .filter(({ spec }) => stack === null || spec.labels[STACK_LABEL] === stack)
+    .flatMap((service) => viewsOf(view, serving, service))
+    .sort((a, b) => compare(a.host, b.host) || compare(a.path, b.path) || compare(a.service, b.service));
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b);
+}
+
+function viewsOf(view: StateView, serving: Serving, service: Service): RouteView[] {
+  const { id, spec } = service;
+  const router = routerConfigOf(view);
+  const tasks = {
+    ready: [...view.tasksOfService(id)].filter((task) => endpointOf(view, task) !== null).length,
+    desired: taskCountsOf(view, service).desired,
+  };
+  return routesOf(service).map((route) => {
+    const routers = serving.routersOf(route);
+    const tls = serving.certificateOf(route);
+    const problem = serving.rivalOf(service, route) ?? routers.problem;
+    return {
+      ...route,
+      key: routeKey(route),
+      url: urlOf(route, router),
+      serviceId: id,
+      service: spec.name,
+      stack: spec.labels[STACK_LABEL] ?? '',
+      tasks,
+      ...(tls === undefined ? {} : { tls }),
+      nodeProblems: routers.nodeProblems.slice(0, NODE_PROBLEMS_MAX),
+      ...(problem === undefined ? {} : { problem }),
+    };
+  });
+}
+
+function urlOf({ scheme, host, path }: RouteConfig, router: RouterConfig): string {
+  const standard = routerDefaults[`${scheme}Port`];
+  const port = router[`${scheme}Port`] ?? standard;
+  return `${scheme}://${host}${port === standard ? '' : `:${port}`}${path}`;
+}
