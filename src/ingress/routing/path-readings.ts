@@ -7,30 +7,57 @@
  */
 import { Buffer } from 'node:buffer';
 
-const DECODINGS_MAX = 4;
-const ESCAPE = /%([\da-f]{2})/gi;
+const PERCENT = 0x25;
+const LOWER_U = 0x75;
+/** By byte: its value as a hexadecimal digit, or -1. */
+const DIGITS = Int8Array.from({ length: 256 }, (_, byte) =>
+  '0123456789abcdef'.indexOf(String.fromCharCode(byte).toLowerCase()),
+);
 const NEEDS_DECODING = /[%\x80-\xff]/;
-const SEPARATOR = /[/\\;?#\0]/;
+const SEPARATORS = /[/\\;?#\0]+/;
 const PARENT = /(?:^|[/\\;?#\0]) *\.\.[. ]*(?:$|[/\\;?#\0])/;
+
+/** The value of the two hexadecimal digits at `index`; negative if there are none. */
+function byteAt(bytes: Buffer, index: number): number {
+  return ((DIGITS[bytes[index] as number] as number) << 4) | (DIGITS[bytes[index + 1] as number] as number);
+}
+
+/**
+ * Decodes in one pass, in place. With `isRepeated`, a decoded byte may be part of another escape, which gives the result
+ * of decoding until nothing changes; and `%u0061` is an escape, as it is to IIS.
+ */
+function decode(text: string, isRepeated: boolean): Buffer {
+  const bytes = Buffer.from(text, 'latin1');
+  let length = 0;
+  let settled = 0;
+  for (let index = 0; index < bytes.length; index++) {
+    bytes[length++] = bytes[index] as number;
+    for (;;) {
+      const start = isRepeated && isWideEscape(bytes, length - 6) ? length - 6 : length - 3;
+      const byte = start >= settled && bytes[start] === PERCENT ? byteAt(bytes, length - 2) : -1;
+      if (byte < 0) break;
+      bytes[start] = byte;
+      length = start + 1;
+      if (!isRepeated) settled = length;
+    }
+  }
+  return bytes.subarray(0, length);
+}
+
+function isWideEscape(bytes: Buffer, start: number): boolean {
+  if (start < 0 || bytes[start] !== PERCENT) return false;
+  return ((bytes[start + 1] as number) | 0x20) === LOWER_U && byteAt(bytes, start + 2) === 0;
+}
 
 /** Decodes percent escapes once, into one character for each byte. */
 export function decodeOnce(text: string): string {
-  if (!text.includes('%')) return text;
-  return text.replace(ESCAPE, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+  return text.includes('%') ? decode(text, false).toString('latin1') : text;
 }
 
-/** The text fully decoded and in one case. Undefined if it is encoded more often than any server decodes. */
-export function fold(text: string): string | undefined {
+/** The text fully decoded and in one case. */
+export function fold(text: string): string {
   if (!NEEDS_DECODING.test(text)) return text.toLowerCase();
-  let bytes = text;
-  for (let round = 0; ; round++) {
-    // `%u0061` is an escape to IIS.
-    const decoded = decodeOnce(bytes.replaceAll(/%u00(?=[\da-f]{2})/gi, '%'));
-    if (decoded === bytes) break;
-    if (round === DECODINGS_MAX) return undefined;
-    bytes = decoded;
-  }
-  const characters = Buffer.from(bytes, 'latin1').toString().normalize('NFKC');
+  const characters = decode(text, true).toString().normalize('NFKC');
   // URL parsers drop some control characters, and `trim` others. By way of upper case, the dotless i becomes an i.
   return characters
     .replaceAll(/(?!\0)\p{Cc}/gu, '')
@@ -38,9 +65,9 @@ export function fold(text: string): string | undefined {
     .toLowerCase();
 }
 
-/** The words of a folded text. A part that a server may skip gives an empty word. */
+/** The words of a folded text. The first is empty if a server may skip the start of the text. */
 export function wordsOf(folded: string): string[] {
-  return folded.split(SEPARATOR).map((part) => {
+  return folded.split(SEPARATORS).map((part) => {
     let end = part.length;
     while (end > 0 && (part[end - 1] === '.' || part[end - 1] === ' ')) end--;
     return part.slice(0, end).trim();

@@ -14,7 +14,13 @@ const HOP_BY_HOP = [
 const DROPPED = new Set([...HOP_BY_HOP, 'expect', 'proxy']);
 /** Some frameworks take the last two for the request's path, which would bypass the guards of that path. */
 const FROM_PROXIES = new Set(['forwarded', 'x-real-ip', 'x-request-id', 'x-original-url', 'x-rewrite-url']);
-const COLON = 0x3a;
+const READ = ['host', 'connection', 'cookie', 'authorization', 'content-type', 'content-length', 'transfer-encoding', 'upgrade', 'te'] as const;
+
+type Kind = (typeof READ)[number] | 'passed' | 'dropped' | 'from-proxies';
+
+/** By name as sent. Requests repeat a few dozen names, and a lookup is several times faster than the rules. */
+const kinds = new Map<string, Kind>();
+const KINDS_MAX = 512;
 
 function isFromProxies(name: string): boolean {
   return FROM_PROXIES.has(name) || name.startsWith('x-forwarded-');
@@ -25,6 +31,20 @@ function isLookAlike(name: string): boolean {
   if (!name.includes('_') && !name.includes('.')) return false;
   const read = name.replaceAll(/[_.]/g, '-');
   return isFromProxies(read) || read === 'content-length' || read === 'transfer-encoding';
+}
+
+function classify(name: string): Kind {
+  if (name.startsWith(':') || DROPPED.has(name) || isLookAlike(name)) return 'dropped';
+  return READ.find((read) => read === name) ?? (isFromProxies(name) ? 'from-proxies' : 'passed');
+}
+
+function kindOf(name: string): Kind {
+  const known = kinds.get(name);
+  if (known !== undefined) return known;
+  if (kinds.size === KINDS_MAX) kinds.clear();
+  const kind = classify(name.toLowerCase());
+  kinds.set(name, kind);
+  return kind;
 }
 
 function joined(before: string | undefined, separator: string, value: string): string {
@@ -54,13 +74,13 @@ export class RequestHeaders {
     let connection: string | undefined;
     for (let index = 0; index < raw.length; index += 2) {
       const name = raw[index] as string;
-      if (name.charCodeAt(0) === COLON) continue;
       const value = raw[index + 1] as string;
-      const lower = name.toLowerCase();
-      if (lower === 'connection') connection = joined(connection, ',', value);
-      else if (this.#take(lower, value) || DROPPED.has(lower) || isLookAlike(lower)) continue;
-      else if (!isFromProxies(lower)) this.passed.push(name, value);
+      const kind = kindOf(name);
+      if (kind === 'passed') this.passed.push(name, value);
+      else if (kind === 'connection') connection = joined(connection, ',', value);
+      else if (kind !== 'from-proxies') this.#take(kind, name, value);
       else if (isTrusted) {
+        const lower = name.toLowerCase();
         this.fromProxy ??= new Map();
         this.fromProxy.set(lower, joined(this.fromProxy.get(lower), ', ', value));
       }
@@ -69,36 +89,36 @@ export class RequestHeaders {
     else this.#dropNamed(new Set(tokensOf(connection)));
   }
 
-  /** Whether the header is one that the router writes anew. */
-  #take(name: string, value: string): boolean {
-    switch (name) {
+  #take(kind: Exclude<Kind, 'passed' | 'connection' | 'from-proxies'>, name: string, value: string): void {
+    switch (kind) {
       case 'host':
         this.host = joined(this.host, ',', value);
-        return true;
+        break;
       case 'cookie':
         // HTTP/2 sends each cookie by itself, and HTTP/1.1 allows one header only.
         this.cookie = joined(this.cookie, '; ', value);
-        return true;
+        break;
       case 'authorization':
         this.authorization = joined(this.authorization, ', ', value);
-        return true;
+        break;
       case 'content-length':
         this.contentLength = joined(this.contentLength, ',', value);
-        return true;
+        break;
       case 'transfer-encoding':
         this.transferEncoding = joined(this.transferEncoding, ',', value.toLowerCase());
-        return true;
+        break;
       case 'upgrade':
         this.upgrade = joined(this.upgrade, ', ', value);
-        return true;
+        break;
       case 'te':
         this.acceptsTrailers ||= tokensOf(value).includes('trailers');
-        return true;
+        break;
       case 'content-type':
         this.contentType = value;
-        return false;
-      default:
-        return false;
+        this.passed.push(name, value);
+        break;
+      case 'dropped':
+        break;
     }
   }
 

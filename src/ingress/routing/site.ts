@@ -53,7 +53,7 @@ function segmentsOfRoute(path: string): string[] {
 }
 
 function wordsOfRoute(path: string): string[] {
-  return wordsOf(fold(path) ?? path).filter((word) => word !== '');
+  return wordsOf(fold(path)).filter((word) => word !== '');
 }
 
 /** Whether some of `words`, in any order, lead from `node` to a route. */
@@ -126,7 +126,7 @@ export class Site<R extends SiteRoute> {
     // The only route is `/`, so every reading belongs to it.
     if (this.#routes.children.size === 0) return false;
     const folded = fold(rest);
-    if (folded === undefined || hasParentSegment(folded)) return true;
+    if (hasParentSegment(folded)) return true;
     if (this.#guarded.children.size === 0) return false;
     let node: Tree<R> | undefined = this.#guarded;
     for (const word of wordsOfRoute(route.record.path)) node = node?.children.get(word);
@@ -138,7 +138,7 @@ export class Site<R extends SiteRoute> {
 function mayEnter<R>(start: Tree<R>, rest: string, folded: string): boolean {
   let node = start;
   for (const segment of rest.split('/').slice(1)) {
-    const words = wordsOf(fold(segment) ?? '');
+    const words = wordsOf(fold(segment));
     // From a segment that may vanish or split, servers differ in which of the later words they keep.
     if (words[0] === '') return leadsToRoute(node, new Set(wordsOf(folded)));
     const child = node.children.get(words[0] as string);
