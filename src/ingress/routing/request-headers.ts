@@ -14,7 +14,17 @@ const HOP_BY_HOP = [
 const DROPPED = new Set([...HOP_BY_HOP, 'expect', 'proxy']);
 /** Some frameworks take the last two for the request's path, which would bypass the guards of that path. */
 const FROM_PROXIES = new Set(['forwarded', 'x-real-ip', 'x-request-id', 'x-original-url', 'x-rewrite-url']);
-const READ = ['host', 'connection', 'cookie', 'authorization', 'content-type', 'content-length', 'transfer-encoding', 'upgrade', 'te'] as const;
+const READ = [
+  'host',
+  'connection',
+  'cookie',
+  'authorization',
+  'content-type',
+  'content-length',
+  'transfer-encoding',
+  'upgrade',
+  'te',
+] as const;
 
 type Kind = (typeof READ)[number] | 'passed' | 'dropped' | 'from-proxies';
 

@@ -128,6 +128,12 @@ import {
 } from '../../../src/manager/webhooks/core/queue.ts';
 import { ATTEMPT_TIMEOUT_MS } from '../../../src/manager/webhooks/post.ts';
 import { GATHER_MS, RETRY_MAX_MS } from '../../../src/manager/webhooks/sender.ts';
+import {
+  WAITING_PER_CLIENT_MAX,
+  WAITING_PER_ROUTE_MAX,
+} from '../../../src/ingress/routing/password-queue.ts';
+import { RATE_CLIENTS_MAX } from '../../../src/ingress/routing/rate-limiter.ts';
+import { BCRYPT_COST_MAX } from '../../../src/model/routes/htpasswd.ts';
 import { QUOTAS_MAX } from '../../../src/model/access/quota.ts';
 import { WEBHOOKS_MAX } from '../../../src/model/history/webhook.ts';
 
@@ -266,6 +272,9 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'a file read from a commit': size(FILE_BYTES_MAX),
     'loading a commit': `${time(git.loadMs)}, ${size(git.loadHeapBytes)} of heap, a stack of ${size(git.definitionBytes)}`,
     'rolled-back digests of a service': count(REJECTED_DIGESTS_MAX),
+    'bcrypt cost in a password file': count(BCRYPT_COST_MAX),
+    'passwords that wait to be hashed on a node': `${WAITING_PER_ROUTE_MAX} for a route, ${WAITING_PER_CLIENT_MAX} of one client`,
+    'clients that a rate limit remembers on a node': `${count(RATE_CLIENTS_MAX)} to ${count(2 * RATE_CLIENTS_MAX)}`,
     quotas: count(QUOTAS_MAX),
     webhooks: count(WEBHOOKS_MAX),
     "alerts that share a webhook's message": `within ${time(GATHER_MS)}, ${MESSAGE_EVENTS_MAX} listed`,
