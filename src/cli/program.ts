@@ -32,6 +32,7 @@ import { registerDown } from './commands/project/down.ts';
 import { registerUp } from './commands/project/up.ts';
 import { registerQuota } from './commands/access/quota.ts';
 import { registerQuickstart } from './commands/quickstart.ts';
+import { registerRoute } from './commands/route.ts';
 import { registerFileObjects } from './commands/secret-config.ts';
 import { registerServiceCreate } from './commands/service/create.ts';
 import { registerServiceLogs } from './commands/service/logs.ts';
@@ -114,6 +115,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerDown(program, run);
   registerService(program, run);
   registerTask(program, run);
+  registerRoute(program, run);
   registerStack(program, run);
   registerPackage(program, run);
   registerImage(program, run);

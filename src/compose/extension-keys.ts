@@ -15,7 +15,11 @@ import {
 
 /** For each mapping with extensions: its key table, its path below the service, and its extension keys. */
 const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
-  [serviceKeys, '', ['x-api-access', 'x-artifacts', 'x-init-containers', 'x-probes', 'x-sidecars']],
+  [
+    serviceKeys,
+    '',
+    ['x-api-access', 'x-artifacts', 'x-init-containers', 'x-probes', 'x-routes', 'x-sidecars'],
+  ],
   [
     deployKeys,
     'deploy.',

@@ -7,6 +7,7 @@
 import { containsError } from './collect-errors.ts';
 import { longDependsOn } from './service/depends-on.ts';
 import { podKeys } from './service/keys.ts';
+import { routeIdentity } from './service/routes.ts';
 import {
   mapChildren,
   type MappingEntry,
@@ -142,6 +143,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map([
     'configs',
   ),
   ...inService(byIdentity(portIdentity), 'ports'),
+  ...inService(byIdentity(routeIdentity), 'x-routes'),
   ...inService(mergeHosts, 'extra_hosts', 'build.extra_hosts'),
   ...inService(mergeLogging, 'logging'),
   ...inService(mergeBuild, 'build'),

@@ -3,6 +3,7 @@
  * removed from the tree before it is converted, so that nothing of them is checked or read.
  */
 import { composeError } from './compose-error.ts';
+import { routeFileKeys } from './service/routes.ts';
 import type { Lookup } from './substitute.ts';
 import { bool, get, optional, textList } from './yaml/reader.ts';
 import type { MappingEntry, MappingNode, Mark, YamlNode } from './yaml/tree.ts';
@@ -77,7 +78,7 @@ function withoutDisabled(service: YamlNode, path: string, disabled: Disabled): Y
   return withValue(service, 'depends_on', without(dependencies, disabled));
 }
 
-/** The keys in `section` that the services refer to anywhere: in their pods, builds and artifacts too. */
+/** The keys in `section` that the services refer to anywhere: in their pods, builds, artifacts and routes too. */
 function usedBy(services: ReadonlyMap<string, MappingEntry>, section: 'secrets' | 'configs'): Set<string> {
   const used = new Set<string>();
   const visit = (node: YamlNode): void => {
@@ -91,6 +92,8 @@ function usedBy(services: ReadonlyMap<string, MappingEntry>, section: 'secrets' 
         const source = item?.kind === 'mapping' ? get(item, 'source') : item;
         if (source?.kind === 'scalar') used.add(source.text);
       }
+      for (const route of listed(get(node, 'x-routes')))
+        for (const key of routeFileKeys(route, section)) used.add(key);
       for (const { value } of node.entries.values()) visit(value);
     }
   };

@@ -9,6 +9,7 @@ import { deepEqual } from '../base/deep-equal.ts';
 import { isBound } from '../model/network/port-addresses.ts';
 import { networkProvider } from '../model/placement/sharing.ts';
 import { containersOf, mapContainers } from '../model/pod.ts';
+import { ROUTES_LEVEL } from '../model/routes/route.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../model/spec.ts';
 import { withoutShare, withoutSharedNetwork } from './without-shares.ts';
 import { ROUTES_LEVEL } from '../model/routes/route.ts';
@@ -19,7 +20,7 @@ export const STACKS_LEVEL = 3;
 export interface NewerSetting {
   /** The key below a service in a compose file. */
   readonly key: string;
-  /** The feature level that it needs, if that is below {@link STACKS_LEVEL}. */
+  /** The feature level that it needs, if that is not {@link STACKS_LEVEL}. */
   readonly level?: number;
   /** The spec as it would be without the key; an equal spec if it does not use it. */
   omit(spec: ServiceSpec, stack: ReadonlyMap<string, ServiceSpec>): ServiceSpec;
@@ -97,6 +98,7 @@ const newerSettings: readonly NewerSetting[] = [
     ),
   },
   containerSetting('command: []', 'clearArgs'),
+  { key: 'x-routes', level: ROUTES_LEVEL, omit: ({ routes: _omitted, ...spec }) => spec },
   { key: 'depends_on', omit: ({ dependsOn: _omitted, ...spec }) => spec },
 ];
 

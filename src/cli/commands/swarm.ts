@@ -57,16 +57,13 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
         1,
       );
     }
-    // A retry cannot read standard input again.
-    let roots: string | undefined;
-    const readOnce = (file: string): string => (roots ??= readGiven(cli, file));
     return withApi(self, cli, async (api) => {
       const options = { signal: cli.interrupt };
       const before = await retryOnConflict(async () => {
         const { meta, spec } = await api.call('cluster.inspect', {}, options);
         const defaultProcessUser = (user ?? spec.defaultProcessUser) || undefined;
         const router = routerOf(flags, spec.router);
-        const acme = acmeOf(flags, spec.acme, readOnce);
+        const acme = acmeOf(flags, spec.acme, (file) => readGiven(cli, file));
         const changed = compact({ ...spec, ...settings, defaultProcessUser, router, acme });
         await api.call('cluster.update', { version: meta.version, spec: changed }, options);
         return spec;

@@ -45,7 +45,7 @@ export function routesOf(
 
 /** The route that `text` names. Its scheme and the router's port, as in a URL from a browser, are ignored. */
 function existing(flag: string, text: string, routes: ReadonlyMap<string, RouteConfig>): RouteConfig {
-  const url = splitRoute(text).url.replace(/^((?:[^:/]*:\/\/)?[^:/]*):[0-9]+(?=\/|$)/, '$1');
+  const url = splitRoute(text).url.replace(/^((?:\w+:\/\/)?(?:[^:/]*|\[.*\])):[0-9]+(?=\/|$)/, '$1');
   const key = routeKey(unwrap(flag, parseRouteUrl(url)));
   const route = routes.get(key);
   if (route !== undefined) return route;

@@ -1,5 +1,6 @@
 /** Formats objects as labelled lines for `inspect --pretty`. */
 import { escapeValue } from '../../base/control-characters.ts';
+import { routeText } from '../../compose/export/routes.ts';
 import type { NodeView } from '../../model/api.ts';
 import type { Network } from '../../model/objects.ts';
 import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, UpdateConfig } from '../../model/spec.ts';
@@ -153,6 +154,7 @@ export function serviceLines(
         )
         .join(', '),
     ],
+    ...(spec.routes ?? []).map((route): Line => ['Route:', routeText(route)]),
     ['Created:', new Date(service.meta.createdAt).toISOString()],
   ]);
 }

@@ -1,4 +1,5 @@
 /** Converts objects to the rows of listings. */
+import { hostAndPath } from '../../compose/export/routes.ts';
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { ClusterNode, PortMapping, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
@@ -18,6 +19,9 @@ export const serviceColumns: readonly Column[] = [
   ['IMAGE', 'Image'],
   ['PORTS', 'Ports'],
 ];
+
+/** Shown if any listed service has a route. */
+export const serviceRouteColumns: readonly Column[] = [['ROUTES', 'Routes']];
 
 /** Shown if any listed service has a schedule. */
 export const scheduleColumns: readonly Column[] = [
@@ -96,6 +100,9 @@ export function serviceRow(service: ScaledView, nowMs: number): Row {
     Ports: portsText(
       service.endpoint.ports.length > 0 ? service.endpoint.ports : service.spec.endpoint.ports,
     ),
+    Routes: (service.spec.routes ?? [])
+      .map((route) => `${hostAndPath(route)}->${route.targetPort}`)
+      .join(', '),
     Autoscale: autoscaleText(service),
     LastRun: lastRunText(service, nowMs),
     NextRun: nextRunText(service, nowMs),

@@ -1,5 +1,6 @@
 /** Formats what a deployment changes: as the lines of `stack deploy`, and as a diff in the terms of a compose file. */
 import { escapeValue } from '../../base/control-characters.ts';
+import { routeText } from '../../compose/export/routes.ts';
 import { composeKeyAt, keyOf } from '../../compose/field-names.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import type { Platform } from '../../model/objects.ts';
@@ -78,6 +79,7 @@ const ITEM_TEXTS: Readonly<Record<string, (item: never) => string>> = {
     const mode = publishMode === 'host' ? ' (host)' : '';
     return `${published === 0 ? '' : `${published}:`}${targetPort}/${protocol}${mode}`;
   },
+  routes: routeText,
   mounts: ({ type, source = type, target, readOnly }: Mount) => `${source}:${target}${readOnly ? ':ro' : ''}`,
   networks: ({ target }: NetworkAttachmentConfig) => target,
   platforms: ({ os, architecture }: Platform) => `${os}/${architecture}`,

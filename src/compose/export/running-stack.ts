@@ -51,6 +51,8 @@ export function runningStack(name: string, objects: ClusterObjects): ExportedSta
         privileges?.credentialSpec?.config,
       ]),
   );
+  for (const { maintenance } of services.flatMap(({ routes = [] }) => routes))
+    used.add(maintenance?.page?.name);
   return {
     name,
     services,

@@ -8,6 +8,7 @@ import type { DependencyCondition } from '../../model/stack/dependencies.ts';
 import { containerKeys, deviceRequests } from './container.ts';
 import type { Declarations } from './declarations.ts';
 import { deployKeys } from './deploy.ts';
+import { routeEntry } from './routes.ts';
 import { bytes, cpus, type Keys, section, some, unless } from './values.ts';
 
 /** How the services of a stack relate. Both sets hold full names. */
@@ -31,6 +32,7 @@ export function serviceKeys(spec: ServiceSpec, declared: Declarations, relations
         : `${platform.os}/${platform.architecture}`,
     runtime: task.engineRuntime ?? unless(task.runtime, 'docker'),
     ports: some(spec.endpoint.ports.flatMap(portEntries)),
+    'x-routes': some(spec.routes?.map((route) => routeEntry(route, declared))),
     ...networkKeys(spec, declared),
     ...shareKeys(task.shares ?? [], declared),
     depends_on: dependencyKeys(spec, declared, relations),

@@ -52,6 +52,7 @@ import { loggingKeys, portKeys, serviceKeys } from './keys.ts';
 import { portsOnNode, readNetworkMode, readServiceNetworks } from './networks.ts';
 import { readAutoUpdate } from './auto-update.ts';
 import { readPod } from './pod.ts';
+import { readRoutes } from './routes.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { withoutSharedModes } from './sharing.ts';
 import { readCanary } from './canary.ts';
@@ -120,6 +121,7 @@ export function readService(
       autoUpdate: readAutoUpdate(deploy, path, image, context),
       canary: readCanary(deploy, path, context),
       rebalance: readRebalance(deploy, path, context),
+      routes: readRoutes(service, path, context, declared),
       schedule: readSchedule(deploy, path, context),
       autoscale,
     }),

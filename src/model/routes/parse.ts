@@ -1,5 +1,6 @@
 /** Parses the short form of a route: `[SCHEME://]HOST[/PATH]=PORT[,OPTION[=VALUE]...]`. */
 import { ok, refuse, type Result } from '../../base/result.ts';
+import { normalizeHost, normalizePath } from './normalize.ts';
 import { type RouteFileLookup, withRouteOptions, type WrittenOption } from './parse-options.ts';
 import type { RouteConfig } from './route.ts';
 
@@ -25,19 +26,19 @@ export function splitRoute(text: string): WrittenRoute {
 }
 
 export function parseRouteUrl(text: string): Result<RouteUrl> {
-  const [, written, authority = '', rest = ''] = /^(?:([^:/]*):\/\/)?([^/?#]*)(.*)$/s.exec(text) ?? [];
+  const [, written, authority = '', rest = ''] = /^(?:([^:/]*):\/\/)?([^/]*)(.*)$/s.exec(text) ?? [];
   const scheme = written?.toLowerCase();
   if (scheme !== undefined && scheme !== 'http' && scheme !== 'https')
     return refuse(`invalid URL "${text}": the scheme must be http or https`);
-  if (authority === '') return refuse(`invalid URL "${text}": it needs a host, such as shop.example.com`);
-  if (/[?#]/.test(rest)) return refuse(`invalid URL "${text}": a route has no query or fragment`);
-  if (/:[0-9]+$/.test(authority)) {
+  if (/^[^:]*:[0-9]+$|\]:[0-9]+$/.test(authority)) {
     return refuse(
-      `invalid URL "${text}": a route's URL has no port. The task's port is given separately, and the router's ports are settings of the cluster`,
+      `invalid URL "${text}": omit the port. The task's port is given separately, as in shop.example.com=8080, and the router's ports are settings of the cluster`,
     );
   }
-  const host = ok(authority.toLowerCase().replace(/\.$/, ''));
-  const path = ok(rest.replace(/\/+$/, '') || '/');
+  const host = normalizeHost(authority);
+  if (!host.ok) return host;
+  const path = normalizePath(rest);
+  if (!path.ok) return path;
   return ok({ ...(scheme === undefined ? {} : { scheme }), host: host.value, path: path.value });
 }
 

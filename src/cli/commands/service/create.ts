@@ -12,6 +12,7 @@ import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { fetchIds } from '../../connection/lookup.ts';
 import { printError, printLine } from '../../output/format.ts';
+import { reportRoutes } from '../../output/routes.ts';
 import { resolveImage, withImage } from '../../image-digest.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
@@ -74,12 +75,12 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
     printLine(cli, service.id);
     const isRun = flags.bool('run-now') === true;
     if (isRun) await api.call('service.run', { ref: service.id, replace: false }, { signal: cli.interrupt });
-    if (flags.bool('detach') === true) return 0;
     const strict = flags.bool('strict') === true;
     const quiet = flags.bool('quiet') === true;
     const wait = { quiet, strict, watchMaxMs: Infinity, timeoutMs, isRun };
-    const outcome = await waitForService(cli, api, service.id, wait);
-    return reportOutcome(cli, outcome, strict, service.spec.name);
+    const outcome = flags.bool('detach') === true ? null : await waitForService(cli, api, service.id, wait);
+    if (flags.has('route')) await reportRoutes(cli, api, { service: service.id }, quiet);
+    return outcome === null ? 0 : reportOutcome(cli, outcome, strict, service.spec.name);
   });
 }
 

@@ -16,6 +16,7 @@ import {
   autoscaleColumns,
   scheduleColumns,
   serviceColumns,
+  serviceRouteColumns,
   serviceRow,
   taskColumns,
   taskName,
@@ -77,7 +78,7 @@ export function printServices(
     .sort((a, b) => naturalCompare(a.spec.name, b.spec.name))
     .map((service) => serviceRow(service, cli.clock.nowMs()));
   // Omit columns that are empty for every service.
-  const extras = [autoscaleColumns, scheduleColumns].filter((columns) =>
+  const extras = [serviceRouteColumns, autoscaleColumns, scheduleColumns].filter((columns) =>
     rows.some((row) => columns.some(([, field]) => row[field] !== '')),
   );
   printList(cli, rows, [...serviceColumns, ...extras.flat()], options);

@@ -11,6 +11,7 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { retryOnConflict, requireSameSpec } from '../../connection/conflict-retry.ts';
 import { fetchIds, forEachRef } from '../../connection/lookup.ts';
 import { printLine } from '../../output/format.ts';
+import { reportRoutes } from '../../output/routes.ts';
 import { printFailure } from '../../output/errors.ts';
 import { type ResolvedImage, resolveImage, withImage } from '../../image-digest.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
@@ -72,7 +73,10 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
       return latest;
     });
     printLine(cli, ref);
-    return waitUnlessDetached(cli, api, service, { ref, flags, timeoutMs });
+    const exitCode = await waitUnlessDetached(cli, api, service, { ref, flags, timeoutMs });
+    if (flags.has('route-add') || flags.has('route-update'))
+      await reportRoutes(cli, api, { service: service.id }, flags.bool('quiet') === true);
+    return exitCode;
   });
 }
 

@@ -122,6 +122,7 @@ export async function applyTarget(
     changed: new Set(changed.map(({ name }) => name)),
     before: new Map(existing.map(({ spec, updateStatus }) => [spec.name, updateStatus])),
     revision: revision === plan.revision ? null : revision,
+    hasRoutes: services.some(({ routes }) => routes !== undefined),
   };
 }
 

@@ -5,6 +5,7 @@ import type { UpdateStatus } from '../../../model/objects.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine } from '../../output/format.ts';
+import { reportRoutes } from '../../output/routes.ts';
 import {
   POLL_MS,
   reportOutcome,
@@ -27,6 +28,8 @@ export interface Deployed {
   readonly before: ReadonlyMap<string, UpdateStatus | undefined>;
   /** The revision that the deployment made; null if it made none. */
   readonly revision: number | null;
+  /** Whether a service of the stack has a route. */
+  readonly hasRoutes?: boolean;
 }
 
 /** Waits unless the options say not to, or nothing was deployed. Resolves to the exit code. */
@@ -36,7 +39,18 @@ export async function waitForStack(
   deployed: Deployed | null,
   options: DeployOptions,
 ): Promise<number> {
-  if (deployed === null || options.detach) return 0;
+  if (deployed === null) return 0;
+  const exitCode = options.detach ? 0 : await waitForOutcome(cli, api, deployed, options);
+  if (deployed.hasRoutes === true) await reportRoutes(cli, api, { stack: deployed.stack }, options.quiet);
+  return exitCode;
+}
+
+async function waitForOutcome(
+  cli: CliEnv,
+  api: ApiConnection,
+  deployed: Deployed,
+  options: DeployOptions,
+): Promise<number> {
   const revision = options.atomic ? await watchedRevision(cli, api, deployed) : null;
   if (revision !== null) return await waitForAtomic(cli, api, { ...deployed, revision }, options);
   return report(cli, deployed.stack, await watch(cli, api, deployed, options), options.strict);

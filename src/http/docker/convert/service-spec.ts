@@ -71,6 +71,7 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
     rebalance: stored?.rebalance,
     autoUpdate: stored?.autoUpdate,
     dependsOn: stored?.dependsOn,
+    routes: stored?.routes,
     schedule: stored?.schedule,
     autoscale: stored?.autoscale,
     dockerEcho: undefined,

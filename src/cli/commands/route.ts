@@ -1,0 +1,87 @@
+/** `route ls` and `route settings`. */
+import { escapeValue } from '../../base/control-characters.ts';
+import type { RouteView } from '../../model/routes/api.ts';
+import { normalizeHost } from '../../model/routes/normalize.ts';
+import { routerDefaults } from '../../model/routes/settings.ts';
+import type { ClusterSpec } from '../../model/spec.ts';
+import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
+import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { withApiAt, withAtFlag } from '../connection/past.ts';
+import { matchesFilter, parseFilters } from '../flags/filters.ts';
+import { type ListOptions, printInspect, printLine, printList } from '../output/format.ts';
+import { routeColumns, routeRow } from '../output/routes.ts';
+
+export function registerRoute(program: SwarmdCommand, run: Run): void {
+  const route = program.sub('route', 'show the HTTP routes of services: ls, settings');
+  route.helpGroup(helpGroups.work);
+  registerList(route, run);
+  registerSettings(route, run);
+}
+
+function registerList(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('ls', 'list routes with their ready tasks, certificates and errors')
+    .alias('list')
+    .list('-f, --filter <key=value>', 'show only what matches: host, service, stack or certificate')
+    .value('--format <format>', 'table, json, or a template such as "{{.Host}} {{.ExpiresAt}}"')
+    .flag('-q, --quiet', 'URLs only');
+  withConnectionFlags(withAtFlag(command)).run(run, (_args, self) => {
+    const options = self.opts<ListOptions & { readonly filter: readonly string[] }>();
+    const matches = routeFilter(options.filter);
+    return withApiAt(self, run.cli, async (api, cli) => {
+      const routes = await api.call('route.list', { stack: null, service: null }, { signal: cli.interrupt });
+      const rows = routes.filter(matches).map((route) => routeRow(route, cli.clock.nowMs()));
+      printList(cli, rows, routeColumns, options, 'URL');
+      return 0;
+    });
+  });
+}
+
+function routeFilter(given: readonly string[]): (route: RouteView) => boolean {
+  const filters = parseFilters(given, ['certificate', 'host', 'service', 'stack']);
+  const hostOf = (value: string): string => {
+    const host = normalizeHost(value);
+    return host.ok ? host.value : value;
+  };
+  return ({ host, service, serviceId, stack, tls }) =>
+    matchesFilter(filters, 'host', (value) => host === hostOf(value)) &&
+    matchesFilter(filters, 'service', (value) => service === value || serviceId.startsWith(value)) &&
+    matchesFilter(filters, 'stack', (value) => stack === value) &&
+    matchesFilter(filters, 'certificate', (value) => (tls?.source ?? 'none') === value);
+}
+
+function registerSettings(parent: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const command = parent
+    .sub('settings', 'show the settings of the router and ACME; `swarmd swarm update` changes them')
+    .value('-f, --format <format>', 'json or a template such as "{{.Router.HttpsPort}}"');
+  withConnectionFlags(command).run(run, (_args, self) =>
+    withApi(self, cli, async (api) => {
+      const { spec } = await api.call('cluster.inspect', {}, { signal: cli.interrupt });
+      const { format } = self.opts<{ format?: string }>();
+      const router = { ...routerDefaults, constraints: [], trustedProxies: [], ...spec.router };
+      if (format !== undefined) printInspect(cli, [{ router, acme: spec.acme ?? null }], format);
+      else
+        for (const [label, value] of settingsLines(spec))
+          printLine(cli, label.padEnd(20) + escapeValue(value));
+      return 0;
+    }),
+  );
+}
+
+function settingsLines({ router = {}, acme }: ClusterSpec): (readonly [label: string, value: string])[] {
+  const lines: (readonly [string, string])[] = [
+    ['HTTP port:', String(router.httpPort ?? routerDefaults.httpPort)],
+    ['HTTPS port:', String(router.httpsPort ?? routerDefaults.httpsPort)],
+    ['Nodes:', router.constraints?.join(', ') || 'all'],
+    ['Trusted proxies:', router.trustedProxies?.join(', ') || 'none'],
+    ['ACME:', acme === undefined ? 'off' : 'on'],
+  ];
+  if (acme === undefined) return lines;
+  return [
+    ...lines,
+    ['ACME e-mail:', acme.email],
+    ['ACME directory:', acme.directory],
+    ['ACME roots:', acme.directoryRootsPem === undefined ? "the system's" : 'from --acme-roots'],
+  ];
+}

@@ -1,0 +1,87 @@
+/** Formats routes and the router's settings. */
+import { SwarmdError } from '../../base/errors.ts';
+import { routeOptionsText } from '../../compose/export/routes.ts';
+import type { RouteView } from '../../model/routes/api.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
+import { type Column, humanDuration, printError, type Row } from './format.ts';
+
+export const routeColumns: readonly Column[] = [
+  ['ROUTE', 'URL'],
+  ['SERVICE', 'Service'],
+  ['PORT', 'Port'],
+  ['READY', 'Ready', ({ Ready, Maintenance }) => `${Ready}${Maintenance === true ? ' (maintenance)' : ''}`],
+  ['CERTIFICATE', 'Certificate'],
+  ['EXPIRES', 'Expires'],
+  ['ERROR', 'Error'],
+];
+
+/** Nodes named for one problem; the rest are counted. */
+const NODES_SHOWN_MAX = 3;
+
+export function routeRow(route: RouteView, nowMs: number): Row {
+  const expiresAt = route.tls?.expiresAt;
+  return {
+    URL: route.url,
+    Scheme: route.scheme,
+    Host: route.host,
+    Path: route.path,
+    Service: route.service,
+    Stack: route.stack,
+    Port: String(route.targetPort),
+    Ready: `${route.tasks.ready}/${route.tasks.desired}`,
+    Maintenance: route.maintenance !== undefined,
+    Options: routeOptionsText(route),
+    Certificate: route.tls?.source ?? '',
+    Expires: route.tls === undefined ? '' : expiryText(route.tls, nowMs),
+    ExpiresAt: expiresAt === undefined ? '' : new Date(expiresAt).toISOString(),
+    Error: [...servingProblems(route), ...certificateProblems(route, nowMs)].join('; '),
+  };
+}
+
+function expiryText({ expiresAt, error }: NonNullable<RouteView['tls']>, nowMs: number): string {
+  if (expiresAt === undefined) return error === undefined ? 'pending' : '';
+  return expiresAt > nowMs ? `in ${humanDuration(expiresAt - nowMs)}` : 'expired';
+}
+
+function servingProblems({ problem, nodeProblems }: RouteView): string[] {
+  const ofNodes = [...Map.groupBy(nodeProblems, ({ message }) => message)].map(([message, nodes]) => {
+    const names = nodes.slice(0, NODES_SHOWN_MAX).map(({ hostname }) => hostname);
+    const more = nodes.length > names.length ? ` and ${nodes.length - names.length} more` : '';
+    return `${nodes.length === 1 ? 'node' : 'nodes'} ${names.join(', ')}${more}: ${message}`;
+  });
+  return problem === undefined ? ofNodes : [problem, ...ofNodes];
+}
+
+function certificateProblems({ tls }: RouteView, nowMs: number): string[] {
+  if (tls?.error === undefined) return [];
+  const waitMs = (tls.retryAt ?? nowMs) - nowMs;
+  return [waitMs > 0 ? `${tls.error} (next attempt in ${humanDuration(waitMs)})` : tls.error];
+}
+
+/**
+ * Prints the URLs of a service or stack that was just changed, and what keeps them from being served. All of it goes to
+ * standard error, because scripts read the standard output of these commands.
+ */
+export async function reportRoutes(
+  cli: CliEnv,
+  api: ApiConnection,
+  of: { readonly service: string } | { readonly stack: string },
+  quiet: boolean,
+): Promise<void> {
+  let routes: readonly RouteView[];
+  try {
+    routes = await api.call('route.list', { stack: null, service: null, ...of }, { signal: cli.interrupt });
+  } catch (error) {
+    // The change itself has succeeded, so this must not fail the command.
+    if (cli.interrupt.aborted) return;
+    if (!(error instanceof SwarmdError)) throw error;
+    printError(cli, `warning: cannot list the routes: ${error.message}`);
+    return;
+  }
+  if (!quiet) for (const { url, service } of routes) printError(cli, `Route ${url} -> ${service}`);
+  const warnings = routes.flatMap((route) => [
+    ...servingProblems(route),
+    ...certificateProblems(route, cli.clock.nowMs()).map((text) => `certificate of ${route.host}: ${text}`),
+  ]);
+  for (const warning of new Set(warnings)) printError(cli, `warning: ${warning}`);
+}
