@@ -26,5 +26,9 @@ export function checkSpec(
     mark = entry?.mark ?? mark;
     node = entry?.value;
   }
-  throw composeError(mark, `${[...path, ...(key === '' ? [] : [key])].join('.')}: ${problem}`);
+  // Routes keep the order of the file, unlike ports and mounts, so the item can be named.
+  const index = /^routes\[(\d+)\]/.exec(read.reason)?.[1];
+  const item = index !== undefined && node?.kind === 'sequence' ? node.items[Number(index)] : undefined;
+  const at = [...path, ...(key === '' ? [] : [key])].join('.');
+  throw composeError(item?.mark ?? mark, `${at}${item === undefined ? '' : `[${index}]`}: ${problem}`);
 }

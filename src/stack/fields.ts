@@ -58,13 +58,9 @@ function membersOf(value: unknown, field: string | undefined): ReadonlyMap<strin
   if (typeof value !== 'object' || value === null) return null;
   if (!Array.isArray(value)) return new Map(Object.entries(value));
   if (field === 'env') return new Map((value as string[]).map(splitVariable));
-  if (field === 'routes') return new Map((value as RouteConfig[]).map(splitRoute));
+  if (field === 'routes') return new Map((value as RouteConfig[]).map((route) => [routeKey(route), route]));
   if (field !== 'initContainers' && field !== 'sidecars') return null;
   return new Map((value as Members[]).map(({ name, ...rest }) => [String(name), rest]));
-}
-
-function splitRoute({ host, path, ...options }: RouteConfig): [string, object] {
-  return [routeKey({ host, path }), options];
 }
 
 /** The name and value of `NAME=value`. The value of `NAME` alone is null. */
@@ -76,6 +72,8 @@ export function splitVariable(entry: string): [string, string | null] {
 /** The fields below `path` in which two values differ. */
 export function differences(a: unknown, b: unknown, path: readonly string[]): FieldChange[] {
   if (deepEqual(a, b)) return [];
+  // A route is one setting, as it is one flag.
+  if (path.length === 2 && path[0] === 'routes') return [fieldChange(path, a, b)];
   if (isObject(a) && isObject(b)) return memberDifferences(a as Members, b as Members, path);
   const [left, right] = [membersOf(a, path.at(-1)), membersOf(b, path.at(-1))];
   if (left === null || right === null) return [fieldChange(path, a, b)];

@@ -5,6 +5,7 @@ import { composeKeyAt, keyOf } from '../../compose/field-names.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import type { Platform } from '../../model/objects.ts';
 import { formatBytes, formatDuration } from '../../model/quantities.ts';
+import type { RouteConfig } from '../../model/routes/route.ts';
 import type { Mount, NetworkAttachmentConfig, PortConfig } from '../../model/spec.ts';
 import type { FieldChange, ObjectChange, StackChanges } from '../../model/stack/api.ts';
 import type { CliEnv } from '../context.ts';
@@ -55,6 +56,7 @@ const USER_KEYED = new Set(['env', 'labels', 'sysctls', 'options', 'driverOption
 /** The path of a service's field as a compose file would write it: `deploy.update_config.failure_action`. */
 export function composePath(path: readonly string[]): string {
   const [, list = '', name = '', part, ...inner] = path;
+  if (isRoute(path)) return `${keyOf('routes')}[${list}]`;
   if ((list === 'sidecars' || list === 'initContainers') && part !== undefined) {
     const own = part === 'container' ? ['task', part, ...inner] : [part, ...inner];
     return `${keyOf(`task.${list}`)}.${name}.${composePath(own)}`;
@@ -68,6 +70,11 @@ export function composePath(path: readonly string[]): string {
   return [key, rest.map(snakeCase), path.slice(fixed.length)].flat().join('.');
 }
 
+/** Whether the path is that of a whole route, by its key. */
+function isRoute(path: readonly string[]): boolean {
+  return path.length === 2 && path[0] === 'routes';
+}
+
 function snakeCase(field: string): string {
   return field.replace(/(Ms|Bytes)$/, '').replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
@@ -79,7 +86,6 @@ const ITEM_TEXTS: Readonly<Record<string, (item: never) => string>> = {
     const mode = publishMode === 'host' ? ' (host)' : '';
     return `${published === 0 ? '' : `${published}:`}${targetPort}/${protocol}${mode}`;
   },
-  routes: routeText,
   mounts: ({ type, source = type, target, readOnly }: Mount) => `${source}:${target}${readOnly ? ':ro' : ''}`,
   networks: ({ target }: NetworkAttachmentConfig) => target,
   platforms: ({ os, architecture }: Platform) => `${os}/${architecture}`,
@@ -90,6 +96,7 @@ const ITEM_TEXTS: Readonly<Record<string, (item: never) => string>> = {
 function valueText(path: readonly string[], value: unknown, isShort: boolean): string {
   const field = path.at(-1) ?? '';
   if (value === undefined) return '(not set)';
+  if (isShort && isRoute(path)) return routeText(value as RouteConfig);
   if (isShort && field === 'image' && typeof value === 'string' && !USER_KEYED.has(path.at(-2) ?? ''))
     return value.replace(/(@sha256:[0-9a-f]{12})[0-9a-f]{52}$/, '$1');
   if (typeof value === 'string') return /^[^\s"(]\S*$/.test(value) ? value : JSON.stringify(value);

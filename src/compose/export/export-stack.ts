@@ -11,6 +11,7 @@ import { isObject } from '../../base/is-object.ts';
 import { refuse } from '../../base/result.ts';
 import { STACK_IMAGE_LABEL } from '../../model/objects.ts';
 import { containersOf, mapContainers } from '../../model/pod.ts';
+import { mapRouteFiles } from '../../model/routes/files.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
 import { keyOf } from '../field-names.ts';
 import { loadStack } from '../load-stack.ts';
@@ -94,7 +95,7 @@ function comparable(spec: ServiceSpec, unversioned: ReadonlyMap<string, string>)
   const isPinned =
     spec.autoUpdate !== undefined || containersOf(spec.task).some(({ image }) => image.includes('@'));
   return {
-    ...spec,
+    ...mapRouteFiles(spec, (kind, { name }) => ({ id: '', name: kind === 'config' ? nameOf(name) : name })),
     dockerEcho: '',
     labels: { ...spec.labels, [STACK_IMAGE_LABEL]: '' },
     task: {

@@ -76,7 +76,8 @@ function valuesOf(
   path: string,
   key: string,
 ): { readonly key: string; readonly value: YamlNode; readonly at: string }[] {
-  const [value, at] = [get(node, key), `${path}.${key}`];
+  // A key without a value is an error, not absent: `basic_auth:` must not leave the route open.
+  const [value, at] = [node.entries.get(key)?.value, `${path}.${key}`];
   if (value === undefined) return [];
   if (key !== 'allow' || value.kind !== 'sequence') return [{ key, value, at }];
   // Taken as absent, an empty list would let everyone in.

@@ -275,6 +275,7 @@ describe('Docker API: service specs', () => {
         const stored: ServiceSpec = {
           ...value,
           rebalance: { maxMoves: 1, margin: 2, cooldownMs: 5 },
+          routes: [{ scheme: 'https', host: 'a.test', path: '/', targetPort: 80, sticky: true }],
           schedule: { cron: '@daily', timeZone: 'UTC', whenRunning: 'forbid', suspended: true },
           autoscale: { ...defaultAutoscaleConfig, max: 9, cpu: { percent: 70 } },
           endpoint: {
