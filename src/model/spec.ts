@@ -265,7 +265,7 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   readonly autoscale?: AutoscaleConfig;
   /** The services that this one waits for. Changing them restarts no task. */
   readonly dependsOn?: readonly ServiceDependency[];
-  /** Absent if there are none. */
+  /** Absent if there are none. `service.update` keeps them if it is absent, and removes them if it is empty. */
   readonly routes?: readonly RouteConfig[];
 }
 

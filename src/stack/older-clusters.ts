@@ -12,7 +12,6 @@ import { containersOf, mapContainers } from '../model/pod.ts';
 import { ROUTES_LEVEL } from '../model/routes/route.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../model/spec.ts';
 import { withoutShare, withoutSharedNetwork } from './without-shares.ts';
-import { ROUTES_LEVEL } from '../model/routes/route.ts';
 
 /** The feature level from which the managers store stacks, and the settings below. */
 export const STACKS_LEVEL = 3;

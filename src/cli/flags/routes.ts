@@ -9,7 +9,10 @@ import type { IdsByName } from '../../stack/resolve.ts';
 import { UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
 
-/** Applies the route flags to `before`: removals, then additions, then updates. Undefined means no routes. */
+/**
+ * Applies the route flags to `before`: removals, then additions, then updates. The result is undefined if the service
+ * neither had nor gets a route, so that older managers accept the spec.
+ */
 export function routesOf(
   flags: FlagReader,
   before: readonly RouteConfig[] | undefined,
@@ -38,9 +41,17 @@ export function routesOf(
   }
   for (const text of flags.list('route-update')) {
     const route = existing('route-update', text, routes);
-    routes.set(routeKey(route), unwrap('route-update', changeRoute(route, splitRoute(text), files)));
+    const written = splitRoute(text);
+    // A careless scheme must not turn HTTPS off, and an intended one must not be ignored.
+    if (written.url.includes('://') && !written.url.toLowerCase().startsWith(`${route.scheme}://`))
+      throw new UsageError(
+        `--route-update: ${routeKey(route)} is an ${route.scheme} route; --route-add changes the scheme`,
+        '',
+        1,
+      );
+    routes.set(routeKey(route), unwrap('route-update', changeRoute(route, written, files)));
   }
-  return routes.size === 0 ? undefined : [...routes.values()];
+  return before === undefined && routes.size === 0 ? undefined : [...routes.values()];
 }
 
 /** The route that `text` names. Its scheme and the router's port, as in a URL from a browser, are ignored. */

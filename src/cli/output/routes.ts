@@ -15,7 +15,7 @@ export const routeColumns: readonly Column[] = [
   ['ERROR', 'Error'],
 ];
 
-/** Nodes named for one problem; the rest are counted. */
+/** Nodes named for one problem. The rest are not counted, because the managers list only some. */
 const NODES_SHOWN_MAX = 3;
 
 export function routeRow(route: RouteView, nowMs: number): Row {
@@ -46,7 +46,7 @@ function expiryText({ expiresAt, error }: NonNullable<RouteView['tls']>, nowMs: 
 function servingProblems({ problem, nodeProblems }: RouteView): string[] {
   const ofNodes = [...Map.groupBy(nodeProblems, ({ message }) => message)].map(([message, nodes]) => {
     const names = nodes.slice(0, NODES_SHOWN_MAX).map(({ hostname }) => hostname);
-    const more = nodes.length > names.length ? ` and ${nodes.length - names.length} more` : '';
+    const more = nodes.length > names.length ? ' and others' : '';
     return `${nodes.length === 1 ? 'node' : 'nodes'} ${names.join(', ')}${more}: ${message}`;
   });
   return problem === undefined ? ofNodes : [problem, ...ofNodes];

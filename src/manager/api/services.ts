@@ -1,5 +1,6 @@
 /** API methods of services and tasks. */
 import { SwarmdError } from '../../base/errors.ts';
+import { isObject } from '../../base/is-object.ts';
 import type { ApiParams, AutoscaleView, ServiceView } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
@@ -108,7 +109,7 @@ export function updatedService(
   keepsReplicas = false,
 ): Service {
   const { view } = context;
-  const parsed = required(parseServiceSpec(requested));
+  const parsed = required(parseServiceSpec(withKeptRoutes(requested, current.spec)));
   const spec = resolveReferences(view, keepsReplicas ? keepScaledReplicas(parsed, current.spec) : parsed);
   if (spec.name !== current.spec.name) {
     throw new SwarmdError(
@@ -124,6 +125,12 @@ export function updatedService(
   }
   requireFreePorts(view, spec, current.id);
   return startUpdate(current, spec, context.nowMs());
+}
+
+/** A client that does not know routes sends none, which must not take a site offline. An empty list removes them. */
+function withKeptRoutes(requested: ServiceSpec, { routes }: ServiceSpec): ServiceSpec {
+  const isOmitted = routes !== undefined && isObject(requested) && requested.routes === undefined;
+  return isOmitted ? { ...requested, routes } : requested;
 }
 
 export async function rollbackService(

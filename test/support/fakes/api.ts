@@ -56,6 +56,7 @@ export class FakeApi implements ApiClient {
   readonly secrets: Secret[] = [];
   readonly configs: Config[] = [];
   tasks: Task[] = [];
+  routes: ApiResult<'route.list'> = [];
   clusterSpec: ClusterSpec = defaultClusterSpec;
   apiAddress: string | undefined;
   clusterVersion = 5;
@@ -301,6 +302,7 @@ export class FakeApi implements ApiClient {
       if (rotate) this.unlockKey = 'SWMKEY-1-new';
       return { unlockKey: this.unlockKey };
     },
+    'route.list': () => this.routes,
     'cluster.inspect': () => this.#cluster(),
     'cluster.update': ({ version, spec }) => {
       checkVersion(this.clusterVersion, version);

@@ -24,7 +24,10 @@ const texts = (plan: StackPlan) => webOf(plan).routes?.map(routeText);
 
 test('both forms have the same options, and name files by their keys', () => {
   const env = { HOST: 'Shop.test', DOWN: 'false' };
-  const short = load(file('- ${HOST}/api=80,strip-prefix,cert=tls,allow=10.0.0.0/8,basic-auth=users,maintenance=page'), { env });
+  const short = load(
+    file('- ${HOST}/api=80,strip-prefix,cert=tls,allow=10.0.0.0/8,basic-auth=users,maintenance=page'),
+    { env },
+  );
   const long = load(
     file(
       '- url: ${HOST}/api',
@@ -49,10 +52,16 @@ test('errors have the file and line', () => {
   for (const [lines, message] of [
     [['- a.test=80', '- a.test'], /compose\.yml:6.*x-routes\[1\]: "a\.test" needs the port/],
     [['- a.test=80', '- http://A.test/=81'], /compose\.yml:6.*a\.test\/ is listed twice/],
-    [['- a.test=80,basic-auth=user'], /compose\.yml:5.*"user" is not declared under top-level `secrets`. Did you mean "users"/],
+    [
+      ['- a.test=80,basic-auth=user'],
+      /compose\.yml:5.*"user" is not declared under top-level `secrets`. Did you mean "users"/,
+    ],
     [['- url: a.test'], /compose\.yml:5.*needs a `port`/],
     [['- port: 80'], /compose\.yml:5.*needs a `url`/],
-    [['- url: a.test', '  port: 80', '  max_body: lots'], /compose\.yml:7.*x-routes\[0\]\.max_body: "lots" is not a size/],
+    [
+      ['- url: a.test', '  port: 80', '  max_body: lots'],
+      /compose\.yml:7.*x-routes\[0\]\.max_body: "lots" is not a size/,
+    ],
     [['- url: a.test', '  port: 80', '  basic-auth: users'], /compose\.yml:7.*Did you mean "basic_auth"/],
     [['- url: a.test', '  port: 80', '  allow: []'], /compose\.yml:7.*allow is empty/],
     [['- url: a.test', '  port: 80', '  basic_auth: ${UNSET}'], /compose\.yml:7.*basic_auth: needs a value/],
@@ -79,8 +88,14 @@ test('a later file, and a service that extends, replace the route with the same 
 
 test('a file that a route uses stays when the other service that uses it is disabled', () => {
   const disabled = 'services: {tool: {image: app, profiles: [x], secrets: [users], configs: [page]}}';
-  const plan = load([file('- a.test=80,basic-auth=users', '- {url: b.test, port: 80, maintenance: page}'), disabled]);
-  assert.deepEqual([...plan.secrets, ...plan.configs].map(({ name }) => name), ['stack_users', 'stack_page']);
+  const plan = load([
+    file('- a.test=80,basic-auth=users', '- {url: b.test, port: 80, maintenance: page}'),
+    disabled,
+  ]);
+  assert.deepEqual(
+    [...plan.secrets, ...plan.configs].map(({ name }) => name),
+    ['stack_users', 'stack_page'],
+  );
 });
 
 test('an export has the text of a maintenance page, without its version', () => {
@@ -89,7 +104,10 @@ test('an export has the text of a maintenance page, without its version', () => 
   const stack = runningStack('stack', {
     services: services.map((spec) => ({ spec, pendingDelete: false })),
     networks: [],
-    configs: plan.configs.map((spec) => ({ id: 'c' as ConfigId, spec: { ...spec, name: `${spec.name}.v2` } })),
+    configs: plan.configs.map((spec) => ({
+      id: 'c' as ConfigId,
+      spec: { ...spec, name: `${spec.name}.v2` },
+    })),
   });
   const { text, warnings } = exportStack({ ...stack, networks: toDefinition(plan).networks });
   assert.deepEqual(warnings, []);

@@ -13,7 +13,8 @@ const shop = { scheme: 'https', host: 'shop.example.com', path: '/', targetPort:
 
 const create = (cli: TestCli, ...routes: readonly string[]) =>
   cli.run('service', 'create', '-d', '--name', 'web', ...routes.flatMap((one) => ['--route', one]), 'nginx');
-const update = (cli: TestCli, ...flags: readonly string[]) => cli.run('service', 'update', '-d', ...flags, 'web');
+const update = (cli: TestCli, ...flags: readonly string[]) =>
+  cli.run('service', 'update', '-d', ...flags, 'web');
 const routesOf = (cli: TestCli) => cli.api.service('web').spec.routes;
 
 async function withFiles(): Promise<TestCli> {
@@ -45,7 +46,13 @@ function aView(change: Partial<RouteView>): RouteView {
 describe('--route', () => {
   it('normalizes the URL, which is https without a scheme', async () => {
     const cli = new TestCli();
-    await create(cli, 'Shop.Example.COM./=80', 'HTTP://bücher.example/a%3Db/=81', '*.example.com/api=82', 'http://[::1]=83');
+    await create(
+      cli,
+      'Shop.Example.COM./=80',
+      'HTTP://bücher.example/a%3Db/=81',
+      '*.example.com/api=82',
+      'http://[::1]=83',
+    );
     assert.deepEqual(routesOf(cli), [
       shop,
       { scheme: 'http', host: 'xn--bcher-kva.example', path: '/a=b', targetPort: 81 },
@@ -78,7 +85,9 @@ describe('--route', () => {
       accessLog: true,
     };
     assert.deepEqual(routesOf(cli), [route]);
-    const printed = /^Route: +(.*)$/m.exec((await cli.run('service', 'inspect', '--pretty', 'web')).stdout)?.[1];
+    const printed = /^Route: +(.*)$/m.exec(
+      (await cli.run('service', 'inspect', '--pretty', 'web')).stdout,
+    )?.[1];
     assert.equal((await update(cli, '--route-add', printed ?? '')).exitCode, 0);
     assert.deepEqual(routesOf(cli), [route]);
     const off =
@@ -131,7 +140,7 @@ describe('--route', () => {
     assert.equal(stdout, `${cli.api.service('web').id}\n`);
     assert.equal(
       stderr,
-      'Route https://shop.example.com -> web\nRoute https://shop.example.com/api -> web\nwarning: nodes a, b, c and 1 more: port 443 is in use\n',
+      'Route https://shop.example.com -> web\nRoute https://shop.example.com/api -> web\nwarning: nodes a, b, c and others: port 443 is in use\n',
     );
     assert.equal(exitCode, 0);
     cli.api.failures.set('route.list', new SwarmdError('NO_LEADER', 'no leader'));
@@ -149,9 +158,16 @@ describe('service update', () => {
     await update(cli, '--route-update', 'shop.example.com/api,maintenance,allow=10.0.0.2');
     await update(cli, '--replicas', '2');
     const api = { ...shop, path: '/api', targetPort: 81, holdMs: 1_000, allow: ['10.0.0.2'] };
-    assert.deepEqual(routesOf(cli), [{ ...shop, scheme: 'http', targetPort: 90 }, { ...api, maintenance: {} }]);
+    assert.deepEqual(routesOf(cli), [
+      { ...shop, scheme: 'http', targetPort: 90 },
+      { ...api, maintenance: {} },
+    ]);
     await update(cli, '--route-update', 'shop.example.com/api=82,maintenance=off');
     assert.deepEqual(routesOf(cli)?.[1], { ...api, targetPort: 82 });
+    assert.match(
+      (await update(cli, '--route-update', 'http://shop.example.com/api')).stderr,
+      /is an https route/,
+    );
   });
 
   it('removes a route by any form of its URL, and names the routes if there is no such one', async () => {
@@ -164,7 +180,7 @@ describe('service update', () => {
     }
     const urls = ['A.test', 'http://a.test/b/=80,sticky', 'https://a.test:8443/c', 'https://[::1]:8443'];
     assert.equal((await update(cli, ...urls.flatMap((url) => ['--route-rm', url]))).exitCode, 0);
-    assert.equal('routes' in cli.api.service('web').spec, false);
+    assert.deepEqual(routesOf(cli), []);
   });
 });
 
@@ -201,7 +217,10 @@ describe('swarm update', () => {
       (await cli.run('route', 'settings')).stdout.replace(/ +/g, ' '),
       'HTTP port: 8080\nHTTPS port: 443\nNodes: node.labels.edge==true\nTrusted proxies: 10.0.0.0/8\nACME: off\n',
     );
-    assert.match((await swarm(cli, '--trusted-proxy-rm', '10.0.0.1')).stderr, /not in the list, which has 10\.0\.0\.0\/8/);
+    assert.match(
+      (await swarm(cli, '--trusted-proxy-rm', '10.0.0.1')).stderr,
+      /not in the list, which has 10\.0\.0\.0\/8/,
+    );
     await swarm(cli, '--trusted-proxy-rm', '10.0.0.0/8', '--router-constraint-rm', 'node.labels.edge==true');
     assert.deepEqual(cli.api.clusterSpec.router, { httpPort: 8080 });
     assert.equal((await cli.run('route', 'settings', '-f', '{{.Router.HttpsPort}}')).stdout, '443\n');
@@ -216,7 +235,16 @@ describe('swarm update', () => {
     assert.match((await swarm(cli, '--acme-accept-terms')).stderr, /requires --acme-email/);
     assert.equal('acme' in cli.api.clusterSpec, false);
     const directory = 'https://localhost:14000/dir';
-    await swarm(cli, '--acme-email', 'a@a.test', '--acme-accept-terms', '--acme-directory', directory, '--acme-roots', 'roots.pem');
+    await swarm(
+      cli,
+      '--acme-email',
+      'a@a.test',
+      '--acme-accept-terms',
+      '--acme-directory',
+      directory,
+      '--acme-roots',
+      'roots.pem',
+    );
     await swarm(cli, '--acme-email', 'b@a.test');
     await swarm(cli, '--task-history-limit', '3');
     assert.deepEqual(cli.api.clusterSpec.acme, { email: 'b@a.test', directory, directoryRootsPem: 'roots' });
