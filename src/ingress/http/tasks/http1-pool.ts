@@ -1,0 +1,155 @@
+/**
+ * HTTP/1.1 connections to one task. Each is an undici `Client`, because undici's `Pool` searches all of its connections
+ * for each request. The most recently used one is taken first, so that surplus ones expire.
+ */
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import type { buildConnector, Dispatcher } from 'undici';
+// The package's entry point would also load fetch, WebSocket, caches and mocks.
+import Client from 'undici/lib/dispatcher/client.js';
+import { systemErrorCode } from '../../../base/errors.ts';
+import { ignore } from '../guard.ts';
+import { routerLimits } from '../limits.ts';
+import type { HeaderTable } from '../response-headers.ts';
+import type { Call, CallFailure, CallObserver, Dial, Pool, TaskRequest } from './call.ts';
+
+/**
+ * A request that crosses the task's closing of an idle connection cannot be told from one that crashed the task, so a POST
+ * would be lost. The router therefore closes first: the shortest common default of servers is Gunicorn's 2 s.
+ */
+const IDLE_MS = 1_000;
+const CANCELLED = new Error('the request was cancelled');
+const INVALID_REQUEST = new Set(['UND_ERR_INVALID_ARG', 'UND_ERR_NOT_SUPPORTED']);
+
+export class Http1Pool implements Pool {
+  readonly dial: Dial;
+  readonly #idle: Connection[] = [];
+  #isDraining = false;
+
+  constructor(dial: Dial) {
+    this.dial = dial;
+  }
+
+  send(request: TaskRequest, observer: CallObserver): Call {
+    const connection = this.#idle.pop() ?? new Connection(this);
+    connection.send(request, observer);
+    return connection;
+  }
+
+  drain(): void {
+    this.#isDraining = true;
+    for (const connection of this.#idle.splice(0)) connection.cancel();
+  }
+
+  release(connection: Connection): void {
+    if (this.#isDraining) connection.cancel();
+    else this.#idle.push(connection);
+  }
+
+  forget(connection: Connection): void {
+    const index = this.#idle.indexOf(connection);
+    if (index >= 0) this.#idle.splice(index, 1);
+  }
+}
+
+/** It carries one request at a time, so it is also that request's handler. */
+class Connection implements Call, Dispatcher.DispatchHandler {
+  readonly #pool: Http1Pool;
+  readonly #client: Client;
+  #socket: Socket | null = null;
+  #observer: CallObserver | null = null;
+  /** Null until the request is written to a socket. */
+  #controller: Dispatcher.DispatchController | null = null;
+  #hasLength = false;
+  #isDispatching = false;
+
+  constructor(pool: Http1Pool) {
+    this.#pool = pool;
+    this.#client = new Client('http://task', {
+      connect: (_, done) => this.#connect(done),
+      keepAliveTimeout: IDLE_MS,
+      keepAliveMaxTimeout: IDLE_MS,
+      keepAliveTimeoutThreshold: IDLE_MS / 2,
+      // The exchange has the route's timeouts.
+      headersTimeout: 0,
+      bodyTimeout: 0,
+      maxHeaderSize: routerLimits.responseHeadBytesMax,
+    });
+    this.#client.on('disconnect', () => {
+      if (this.#observer === null) pool.forget(this);
+    });
+  }
+
+  send({ method, path, headers, body, upgrade }: TaskRequest, observer: CallObserver): void {
+    this.#observer = observer;
+    this.#controller = null;
+    // Otherwise undici closes the connection after each HEAD, and after a DELETE with a body.
+    const reset = upgrade === null && (body === null || method !== 'GET') ? false : undefined;
+    const options = { method, path, headers, body, upgrade, reset } as Dispatcher.DispatchOptions;
+    this.#isDispatching = true;
+    this.#client.dispatch(options, this);
+    this.#isDispatching = false;
+  }
+
+  resume(): void {
+    this.#controller?.resume();
+  }
+
+  cancel(): void {
+    this.#observer = null;
+    this.#controller?.abort(CANCELLED);
+    this.#client.destroy(CANCELLED, ignore);
+    this.#socket?.destroy();
+  }
+
+  onRequestStart(controller: Dispatcher.DispatchController): void {
+    this.#controller = controller;
+  }
+
+  onResponseStart(_: unknown, status: number, headers: HeaderTable): void {
+    if (status < 200) return this.#observer?.onInformation(status, headers);
+    this.#hasLength = headers['content-length'] !== undefined;
+    this.#observer?.onHead(status, headers, false);
+  }
+
+  onResponseData(controller: Dispatcher.DispatchController, chunk: Buffer): void {
+    if (chunk.length > 0 && this.#observer?.onData(chunk) === false) controller.pause();
+  }
+
+  onResponseEnd(_: unknown, trailers: HeaderTable): void {
+    const observer = this.#observer;
+    if (observer === null) return;
+    // undici takes a reset for the end of a response that is delimited by closing.
+    if (!this.#hasLength && this.#socket?.errored != null) return this.#fail('broken');
+    this.#observer = null;
+    this.#controller = null;
+    this.#pool.release(this);
+    observer.onEnd(trailers);
+  }
+
+  onRequestUpgrade(_: unknown, _status: number, headers: HeaderTable, socket: Duplex): void {
+    const observer = this.#observer;
+    this.#observer = null;
+    this.#socket = null;
+    observer?.onUpgrade(headers, socket as Socket);
+  }
+
+  onResponseError(_: unknown, error: Error): void {
+    if (this.#controller !== null) this.#fail('broken');
+    else this.#fail(INVALID_REQUEST.has(systemErrorCode(error) ?? '') ? 'invalid' : 'unreachable');
+  }
+
+  #fail(failure: CallFailure): void {
+    if (this.#isDispatching) return process.nextTick(() => this.#fail(failure));
+    const observer = this.#observer;
+    if (observer === null) return;
+    this.#controller = null;
+    this.cancel();
+    observer.onFailure(failure);
+  }
+
+  #connect(done: buildConnector.Callback): void {
+    const socket = this.#pool.dial((error) => (error === null ? done(null, socket) : done(error, null)));
+    this.#socket = socket;
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * One port of one task, as this router sees it: its load, whether it accepts connections, and its pools.
+ *
+ * A target that fails a connect is ejected. Afterwards one request at a time probes it, until a connect succeeds.
+ */
+import { hash } from 'node:crypto';
+import { connect, type Socket } from 'node:net';
+import type { Clock } from '../../../base/clock.ts';
+import { systemErrorCode } from '../../../base/errors.ts';
+import { KEEP_ALIVE_S, outcomeOf, type Target as Address } from '../../tcp-sockets.ts';
+import { ignore } from '../guard.ts';
+import type { Pool } from './call.ts';
+import { Http1Pool } from './http1-pool.ts';
+import { Http2Pool } from './http2-pool.ts';
+
+const EJECT_MIN_MS = 50;
+const EJECT_MAX_MS = 1_000;
+
+export interface TargetDependencies {
+  readonly clock: Clock;
+  readonly connectMs: number;
+  /** Called when a target that was failing has accepted a connection. */
+  readonly onRecovered: () => void;
+}
+
+export class Target {
+  readonly taskId: string;
+  readonly address: Address;
+  /** Names the task in an affinity cookie. It is the same on every node. */
+  readonly token: string;
+  isCanary = false;
+  /** Requests in flight, and upgraded connections. */
+  load = 0;
+  /** Monotonic time before which it is not chosen; 0 while it accepts connections. */
+  ejectedUntilMs = 0;
+  /** When the current series of failed connects began; Infinity without one. */
+  failingSinceMs = Infinity;
+  #ejectMs = EJECT_MIN_MS;
+  readonly #deps: TargetDependencies;
+  #http1: Pool | null = null;
+  #http2: Pool | null = null;
+
+  constructor(taskId: string, address: Address, deps: TargetDependencies) {
+    this.taskId = taskId;
+    this.address = address;
+    this.token = hash('sha256', `affinity ${taskId}`).slice(0, 16);
+    this.#deps = deps;
+  }
+
+  /** The pool for a request that has chosen this target. */
+  pool(isHttp2: boolean): Pool {
+    const { clock, connectMs } = this.#deps;
+    if (this.ejectedUntilMs !== 0) this.ejectedUntilMs = clock.monotonicMs() + connectMs;
+    if (isHttp2) return (this.#http2 ??= new Http2Pool((done) => this.#dial(done), clock));
+    return (this.#http1 ??= new Http1Pool((done) => this.#dial(done)));
+  }
+
+  /** The task has accepted a connection, or has answered on an older one. */
+  restore(): void {
+    if (this.ejectedUntilMs === 0) return;
+    this.ejectedUntilMs = 0;
+    this.failingSinceMs = Infinity;
+    this.#ejectMs = EJECT_MIN_MS;
+    process.nextTick(this.#deps.onRecovered);
+  }
+
+  drain(): void {
+    this.#http1?.drain();
+    this.#http2?.drain();
+  }
+
+  #eject(isOwnFailure: boolean): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    this.ejectedUntilMs = nowMs + this.#ejectMs;
+    // A shortage on this node says nothing about the task, but an immediate retry would fail as well.
+    if (isOwnFailure) return;
+    this.failingSinceMs = Math.min(this.failingSinceMs, nowMs);
+    this.#ejectMs = Math.min(EJECT_MAX_MS, Math.max(EJECT_MIN_MS, (nowMs - this.failingSinceMs) / 2));
+  }
+
+  #dial(done: (error: Error | null) => void): Socket {
+    const { host, port } = this.address;
+    const socket = connect({ host, port, noDelay: true }).setKeepAlive(true, KEEP_ALIVE_S * 1_000);
+    const timer = this.#deps.clock.setTimer(this.#deps.connectMs, () =>
+      socket.destroy(new Error('the task did not accept the connection in time')),
+    );
+    const onClose = (): void => {
+      timer.cancel();
+      // Without an error the request was cancelled.
+      if (socket.errored !== null) this.#eject(outcomeOf(systemErrorCode(socket.errored)) === 'own-failure');
+      done(socket.errored ?? new Error('the connect was cancelled'));
+    };
+    socket.on('error', ignore).once('close', onClose);
+    return socket.once('connect', () => {
+      timer.cancel();
+      socket.off('close', onClose);
+      this.restore();
+      done(null);
+    });
+  }
+}
