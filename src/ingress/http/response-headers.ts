@@ -16,7 +16,8 @@ const NOT_FORWARDED = new Set([
   'upgrade',
   'http2-settings',
   ':status',
-  // The router frames the response itself.
+  // The router writes these itself.
+  'x-request-id',
   'content-length',
 ]);
 

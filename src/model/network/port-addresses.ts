@@ -37,7 +37,7 @@ export function allPorts({ ports, boundPorts }: ServiceRecord): readonly PortCon
 
 /** The task's host port mapping for the target of `port`, ignoring mappings bound to a specific address. */
 export function mappingOf(
-  { boundPorts = [] }: ServiceRecord,
+  { boundPorts = [] }: Pick<ServiceRecord, 'boundPorts'>,
   { protocol, targetPort }: PortConfig,
   mappings: readonly PortMapping[],
 ): PortMapping | undefined {

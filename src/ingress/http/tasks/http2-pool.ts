@@ -74,13 +74,15 @@ class Session {
   }
 
   #handshake(): void {
-    const session = connect('http://task', {
+    // Node's types have `strictSingleValueFields` for servers only.
+    const options = {
       createConnection: () => this.#socket,
       settings: { enablePush: false, initialWindowSize: STREAM_WINDOW_BYTES },
       maxHeaderListPairs: 1_000,
       maxSessionMemory: 128,
       strictSingleValueFields: false,
-    });
+    };
+    const session = connect('http://task', options);
     this.#session = session;
     session.on('remoteSettings', ({ maxConcurrentStreams = Infinity }) => {
       this.#streamsMax = Math.min(maxConcurrentStreams, routerLimits.streamsMax);

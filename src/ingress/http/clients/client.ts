@@ -1,0 +1,36 @@
+/** One request of a client and the way back to it, in either protocol. */
+import type { Socket } from 'node:net';
+import type { Page, RequestHead } from '../../routing/types.ts';
+import type { BodySource } from '../request-body.ts';
+import type { HeaderList } from '../response-headers.ts';
+
+export interface ClientObserver {
+  /** The client can take more of the response. */
+  onDrain(): void;
+  onClientGone(): void;
+}
+
+/** `answer`, `end` and `abort` each finish it. */
+export interface ClientRequest extends RequestHead, BodySource {
+  observer: ClientObserver | null;
+  /** Whether a body follows that no header announces, as HTTP/2 allows. */
+  readonly hasOpenStream: boolean;
+  readonly isGrpc: boolean;
+  readonly canUpgrade: boolean;
+  /** Tells a client that has sent `Expect: 100-continue` to go on. */
+  invite(): void;
+  inform(status: number, headers: HeaderList): void;
+  /** Sends a whole response of the router's own. */
+  answer(page: Page): void;
+  /** Begins the response. The head reaches the client without waiting for the body. */
+  begin(status: number, headers: HeaderList, rest: 'nothing' | 'body' | 'body-and-trailers'): void;
+  /** Returns false if the writer should wait for `onDrain`. */
+  write(chunk: Buffer): boolean;
+  end(last: Buffer | null, trailers: HeaderList | null): void;
+  /** Ends a response in a way that the client cannot take for complete. `reason` is for protocols that can carry it. */
+  abort(reason: Page | null): void;
+  /** Sends status 101 and returns the connection. Only if `canUpgrade`. */
+  upgrade(headers: HeaderList): Socket;
+}
+
+export type RequestHandler = (request: ClientRequest) => void;

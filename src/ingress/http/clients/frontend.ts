@@ -1,0 +1,103 @@
+/** The connections of all clients: finds out what each speaks, hands on its requests, and closes it when it is idle. */
+import type { Socket } from 'node:net';
+import type { Timer } from '../../../base/clock.ts';
+import { Slab } from '../../../base/slab.ts';
+import { Peer } from '../../routing/peer.ts';
+import { ignore } from '../guard.ts';
+import { Connection, type Scheme } from './connection.ts';
+import { Http1Server } from './http1.ts';
+import { Http2Connection, type Http2Dependencies } from './http2.ts';
+import { type TlsDependencies, TlsTerminator } from './tls.ts';
+
+const CHECK_INTERVAL_MS = 1_000;
+/** How the preface of HTTP/2 begins. The method is reserved for it. */
+const PREFACE = 'PRI ';
+
+export interface FrontendDependencies extends Http2Dependencies, TlsDependencies {
+  readonly onFault: (error: unknown) => void;
+}
+
+export class Frontend {
+  readonly #deps: FrontendDependencies;
+  readonly #connections = new Slab<Connection>();
+  readonly #counts = { http: 0, https: 0 };
+  readonly #http1: Http1Server;
+  #tls: TlsTerminator | null = null;
+  #timer: Timer | null = null;
+
+  constructor(deps: FrontendDependencies) {
+    this.#deps = deps;
+    this.#http1 = new Http1Server(deps.limits, deps.handle);
+  }
+
+  get counts(): Readonly<Record<Scheme, number>> {
+    return this.#counts;
+  }
+
+  accept(scheme: Scheme, socket: Socket): void {
+    socket.on('error', ignore);
+    if (this.#connections.size >= this.#deps.limits.connectionsMax) return void socket.resetAndDestroy();
+    const connection = new Connection(scheme, socket, this.#deps.clock.monotonicMs());
+    const slot = this.#connections.add(connection);
+    this.#counts[scheme]++;
+    socket.on('close', () => {
+      this.#connections.remove(slot);
+      this.#counts[scheme]--;
+    });
+    this.#scheduleCheck();
+    if (scheme === 'http') return this.#sniff(connection, null);
+    this.#tls ??= new TlsTerminator(this.#deps);
+    this.#tls.accept(socket, (secure) => {
+      const peer = new Peer(secure.remoteAddress, true, secure.servername);
+      this.#serve(connection, secure, peer, secure.alpnProtocol === 'h2');
+    });
+  }
+
+  /** Has the clients of one port leave, without losing a request. */
+  dismiss(scheme: Scheme): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    for (const connection of this.#connections.all())
+      if (connection.scheme === scheme) connection.dismiss(nowMs);
+  }
+
+  /** Cuts every connection. */
+  close(): void {
+    this.#timer?.cancel();
+    this.#http1.close();
+    for (const { socket } of this.#connections.all()) socket.destroy();
+  }
+
+  /** Tells HTTP/2 with prior knowledge from HTTP/1 by the first bytes, which are then put back. */
+  #sniff(connection: Connection, earlier: Buffer | null): void {
+    const { socket } = connection;
+    socket.once('data', (chunk: Buffer) => {
+      const bytes = earlier === null ? chunk : Buffer.concat([earlier, chunk]);
+      const start = bytes.toString('latin1', 0, PREFACE.length);
+      if (start !== PREFACE && PREFACE.startsWith(start)) return this.#sniff(connection, bytes);
+      socket.pause().unshift(bytes);
+      this.#serve(connection, socket, new Peer(socket.remoteAddress, false), start === PREFACE);
+      if (start !== PREFACE) socket.resume();
+    });
+  }
+
+  #serve(connection: Connection, socket: Socket, peer: Peer, isHttp2: boolean): void {
+    try {
+      if (isHttp2) connection.speak(new Http2Connection(socket, peer, this.#deps));
+      else this.#http1.serve(connection, socket, peer);
+    } catch (error) {
+      this.#deps.onFault(error);
+      socket.destroy();
+    }
+  }
+
+  #scheduleCheck(): void {
+    if (this.#timer !== null || this.#connections.size === 0) return;
+    const { clock, limits } = this.#deps;
+    this.#timer = clock.setTimer(CHECK_INTERVAL_MS, () => {
+      this.#timer = null;
+      const nowMs = clock.monotonicMs();
+      for (const connection of this.#connections.all()) connection.check(nowMs, limits);
+      this.#scheduleCheck();
+    });
+  }
+}

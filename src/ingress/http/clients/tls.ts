@@ -1,0 +1,81 @@
+/** Terminates TLS with the certificate of the name that the client asks for. Other names get no certificate at all. */
+import { randomBytes } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { createSecureContext, createServer, type SecureContext, type Server, type TLSSocket } from 'node:tls';
+import type { Clock } from '../../../base/clock.ts';
+import { errorMessage } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import type { CertificateRecord } from '../../../model/routes/records.ts';
+import { ignore } from '../guard.ts';
+
+/** Whoever learns the key of the session tickets can read the TLS 1.2 sessions that were made with it. */
+const TICKET_KEY_MS = 24 * 3_600_000;
+const TICKET_KEY_BYTES = 48;
+/** Forward secrecy and authenticated encryption only. The suites of TLS 1.3 have both. */
+const CIPHERS = [
+  'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256',
+  'ECDHE+AES128+AESGCM:ECDHE+AESGCM:ECDHE+CHACHA20',
+].join(':');
+
+export interface TlsDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly certificateFor: (serverName: string) => CertificateRecord | undefined;
+}
+
+export class TlsTerminator {
+  readonly #deps: TlsDependencies;
+  readonly #server: Server;
+  /** Null for a record that OpenSSL rejects. */
+  readonly #contexts = new WeakMap<CertificateRecord, SecureContext | null>();
+  readonly #handshakes = new WeakMap<Socket, (secure: TLSSocket) => void>();
+  #ticketKeySinceMs: number;
+
+  constructor(deps: TlsDependencies) {
+    this.#deps = deps;
+    this.#ticketKeySinceMs = deps.clock.monotonicMs();
+    this.#server = createServer({
+      minVersion: 'TLSv1.2',
+      ciphers: CIPHERS,
+      ALPNProtocols: ['h2', 'http/1.1', 'http/1.0'],
+      SNICallback: (serverName, done) => done(null, this.#contextFor(serverName) ?? undefined),
+    });
+    this.#server.on('tlsClientError', (_, secure) => secure.destroy());
+    this.#server.on('secureConnection', (secure) => {
+      secure.on('error', ignore).disableRenegotiation();
+      // Node has no public way from a TLS socket to the one that it wraps.
+      const socket = Reflect.get(secure, '_parent') as Socket;
+      this.#handshakes.get(socket)?.(secure);
+      this.#handshakes.delete(socket);
+    });
+  }
+
+  /** If the handshake fails, the socket is closed instead. */
+  accept(socket: Socket, onSecure: (secure: TLSSocket) => void): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    if (nowMs - this.#ticketKeySinceMs >= TICKET_KEY_MS) {
+      this.#ticketKeySinceMs = nowMs;
+      this.#server.setTicketKeys(randomBytes(TICKET_KEY_BYTES));
+    }
+    this.#handshakes.set(socket, onSecure);
+    this.#server.emit('connection', socket);
+  }
+
+  #contextFor(serverName: string): SecureContext | null {
+    const record = this.#deps.certificateFor(serverName);
+    if (record === undefined) return null;
+    let context = this.#contexts.get(record);
+    if (context !== undefined) return context;
+    try {
+      context = createSecureContext({ cert: record.chainPem, key: record.keyPem });
+    } catch (error) {
+      context = null;
+      this.#deps.logger.warn('cannot use the certificate of a host', {
+        host: serverName,
+        error: errorMessage(error),
+      });
+    }
+    this.#contexts.set(record, context);
+    return context;
+  }
+}

@@ -1,0 +1,408 @@
+/**
+ * One request, from its head to the end of its response: the choice of a task, holding, retries and timeouts.
+ *
+ * 1. A request that a task may have acted on is sent again only if its method is idempotent, and no response has begun.
+ * 2. A response that the task did not complete never looks complete to the client, nor a request to the task.
+ * 3. It finishes exactly once, and an exception in it ends nothing else.
+ *
+ * It has no timer: it keeps a deadline, and the router calls {@link Exchange.check}.
+ */
+import type { Socket } from 'node:net';
+import type { Clock } from '../../base/clock.ts';
+import type { Slab } from '../../base/slab.ts';
+import { routeDefaults } from '../../model/routes/route.ts';
+import { withHeader } from '../routing/pages.ts';
+import type { Decision, Forward, Page, Route } from '../routing/types.ts';
+import type { RouteMeter } from '../traffic/meters.ts';
+import type { Traffic } from '../traffic/traffic.ts';
+import { affinityCookie, affinityToken } from './affinity.ts';
+import type { ClientObserver, ClientRequest } from './clients/client.ts';
+import { failures } from './failures.ts';
+import type { RouterLimits } from './limits.ts';
+import { type BodyObserver, RequestBody } from './request-body.ts';
+import { endToEnd, type HeaderList, type HeaderTable } from './response-headers.ts';
+import type { Call, CallFailure, CallObserver } from './tasks/call.ts';
+import type { Target } from './tasks/target.ts';
+import type { HeldRequest, Upstream } from './tasks/upstream.ts';
+import { joinSockets } from './tunnel.ts';
+
+/** @see RFC 9110 §9.2.2 */
+const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE', 'QUERY']);
+/** nginx's status for a client that left before the response. */
+const CLIENT_GONE = 499;
+/** Interim responses that are passed on. They ignore backpressure, so their number is limited. */
+const INTERIM_MAX = 16;
+
+export interface ExchangeContext {
+  readonly clock: Clock;
+  readonly limits: RouterLimits;
+  readonly traffic: Traffic;
+  readonly open: Slab<Exchange>;
+  decide(request: ClientRequest): Decision | Promise<Decision>;
+  upstreamOf(route: Route): Upstream | undefined;
+  onFault(error: unknown): void;
+}
+
+type Phase = 'deciding' | 'choosing' | 'held' | 'sent' | 'responding' | 'finished';
+
+export class Exchange implements CallObserver, ClientObserver, BodyObserver, HeldRequest {
+  readonly #client: ClientRequest;
+  readonly #context: ExchangeContext;
+  readonly #slot: number;
+  readonly #startMs: number;
+  #phase: Phase = 'deciding';
+  #deadlineMs = Infinity;
+  #decision: Decision | null = null;
+  #meter: RouteMeter | null = null;
+  /** Set once the request is admitted. */
+  #upstream: Upstream | null = null;
+  #body: RequestBody | null = null;
+  /** From the client's affinity cookie. */
+  #token = '';
+  /** The task of the current attempt, or of the last one. */
+  #target: Target | null = null;
+  #call: Call | null = null;
+  #sentMs = 0;
+  #sends = 0;
+  #connectFailures = 0;
+  #interim = 0;
+  #status = CLIENT_GONE;
+  #bytes = 0;
+  /** The announced length of the response's body; -1 without one. */
+  #length = -1;
+  /** The chunk that completes that length. It waits for the task's confirmation, and leaves with the end. */
+  #last: Buffer | null = null;
+
+  constructor(client: ClientRequest, context: ExchangeContext) {
+    this.#client = client;
+    this.#context = context;
+    this.#slot = context.open.add(this);
+    this.#startMs = context.clock.monotonicMs();
+    client.observer = this;
+  }
+
+  start(): void {
+    try {
+      const decision = this.#context.decide(this.#client);
+      if (!(decision instanceof Promise)) return this.#follow(decision);
+      decision.then((later) => this.#follow(later)).catch((error: unknown) => this.#crash(error));
+    } catch (error) {
+      this.#crash(error);
+    }
+  }
+
+  /** Ends the request if its deadline has passed. */
+  check(nowMs: number): void {
+    if (nowMs < this.#deadlineMs) return;
+    if (this.#phase === 'held')
+      return this.#fail(this.#upstream?.hasTasks ? failures.unreachable : failures.noTask);
+    if (this.#phase !== 'sent') return this.#fail(failures.timeout);
+    if (this.#body?.isComplete === false && !this.#body.isBlocked) return this.#fail(failures.slowBody);
+    this.#count(504, nowMs);
+    this.#fail(failures.timeout);
+  }
+
+  wake(): boolean {
+    this.#attempt(this.#context.clock.monotonicMs());
+    return this.#phase !== 'held';
+  }
+
+  onRequestProgress(): void {
+    if (this.#phase === 'sent' || this.#phase === 'responding')
+      this.#extend(this.#context.clock.monotonicMs());
+  }
+
+  onRequestTooLarge(): void {
+    this.#fail(failures.tooLarge);
+  }
+
+  onDrain(): void {
+    if (this.#phase !== 'responding') return;
+    this.#extend(this.#context.clock.monotonicMs());
+    this.#call?.resume();
+  }
+
+  onClientGone(): void {
+    this.#finish();
+  }
+
+  onInformation(status: number, headers: HeaderTable): void {
+    if (status === 100 || ++this.#interim > INTERIM_MAX) return;
+    try {
+      this.#client.inform(status, endToEnd(headers));
+    } catch (error) {
+      this.#crash(error);
+    }
+  }
+
+  onHead(status: number, headers: HeaderTable, isLast: boolean): void {
+    const coding = headers['transfer-encoding'];
+    const isValid = status <= 599 && (coding === undefined || String(coding).toLowerCase() === 'chunked');
+    const nowMs = this.#context.clock.monotonicMs();
+    this.#count(isValid ? status : 502, nowMs);
+    if (!isValid) return this.#fail(failures.broken);
+    try {
+      const list = this.#responseHeaders(headers);
+      const length = status === 204 ? undefined : headers['content-length'];
+      // It comes last: Node garbles a `Content-Disposition` that is not ASCII if it already knows the length.
+      if (length !== undefined) list.push('content-length', String(length));
+      const hasBody = status !== 204 && status !== 304 && this.#client.method !== 'HEAD';
+      if (hasBody && length !== undefined) this.#length = Number(length);
+      if (isLast && this.#length > 0) return this.#fail(failures.broken);
+      this.#respond(status, nowMs);
+      const mayHaveTrailers = length === undefined || this.#isHttp2;
+      this.#client.begin(
+        status,
+        list,
+        isLast || !hasBody ? 'nothing' : mayHaveTrailers ? 'body-and-trailers' : 'body',
+      );
+    } catch (error) {
+      this.#crash(error);
+    }
+  }
+
+  onData(chunk: Buffer): boolean {
+    this.#bytes += chunk.length;
+    if (this.#bytes === this.#length) {
+      this.#last = chunk;
+      return true;
+    }
+    this.#extend(this.#context.clock.monotonicMs());
+    try {
+      return this.#client.write(chunk);
+    } catch (error) {
+      this.#crash(error);
+      return true;
+    }
+  }
+
+  onEnd(trailers: HeaderTable | null): void {
+    this.#endCall();
+    if (this.#length >= 0 && this.#bytes !== this.#length) return this.#fail(failures.broken);
+    try {
+      const list = trailers === null ? null : endToEnd(trailers);
+      this.#client.end(this.#last, list?.length === 0 ? null : list);
+      this.#finish();
+    } catch (error) {
+      this.#crash(error);
+    }
+  }
+
+  onUpgrade(headers: HeaderTable, socket: Socket): void {
+    // The tunnel counts as load, and ends with the exchange.
+    this.#call = { resume: () => {}, cancel: () => socket.destroySoon() };
+    const protocol = String(headers.upgrade);
+    const isOffered = this.#forward.upgrade?.toLowerCase().includes(protocol.toLowerCase()) === true;
+    const nowMs = this.#context.clock.monotonicMs();
+    this.#count(isOffered ? 101 : 502, nowMs);
+    if (!isOffered) return this.#fail(failures.broken);
+    try {
+      const list = this.#responseHeaders(headers);
+      list.push('connection', 'Upgrade', 'upgrade', protocol);
+      this.#respond(101, nowMs);
+      joinSockets(this.#client.upgrade(list), socket, (bytes) => {
+        this.#bytes += bytes;
+        this.onRequestProgress();
+      });
+    } catch (error) {
+      this.#crash(error);
+    }
+  }
+
+  onFailure(failure: CallFailure): void {
+    this.#endCall();
+    if (failure === 'invalid') return this.#fail(failures.invalid);
+    if (this.#phase === 'responding') return this.#fail(failures.broken);
+    const nowMs = this.#context.clock.monotonicMs();
+    this.#count(502, nowMs);
+    this.#body?.detach();
+    const { sendsMax } = this.#context.limits;
+    if (failure === 'unreachable') {
+      const isLate = ++this.#connectFailures >= sendsMax && nowMs >= this.#startMs + this.#holdMs;
+      if (isLate) return this.#fail(failures.unreachable);
+    } else {
+      const isSafe = failure === 'unprocessed' || IDEMPOTENT.has(this.#client.method);
+      if (!isSafe || ++this.#sends >= sendsMax) return this.#fail(failures.broken);
+    }
+    if (this.#body?.isReplayable === false) return this.#fail(failures.broken);
+    this.#phase = 'choosing';
+    this.#attempt(nowMs);
+  }
+
+  /** Only once the request is admitted. */
+  get #forward(): Forward {
+    return this.#decision as Forward;
+  }
+
+  get #holdMs(): number {
+    return this.#forward.route.record.holdMs ?? routeDefaults.holdMs;
+  }
+
+  get #upgrade(): string | null {
+    return this.#client.canUpgrade ? (this.#forward.upgrade ?? null) : null;
+  }
+
+  get #isHttp2(): boolean {
+    return (
+      this.#client.isGrpc || (this.#forward.route.record.backendProtocol === 'h2c' && this.#upgrade === null)
+    );
+  }
+
+  #follow(decision: Decision): void {
+    if (this.#phase === 'finished') return;
+    const { traffic, limits, open, clock } = this.#context;
+    const client = this.#client;
+    this.#decision = decision;
+    this.#meter = decision.route === undefined ? traffic.unrouted : traffic.meterOf(decision.route.record);
+    this.#meter.begin();
+    if (decision.kind === 'answer') return this.#answer(decision);
+    if (open.size > limits.requestsMax) return this.#fail(failures.busy);
+    const upstream = this.#context.upstreamOf(decision.route);
+    if (upstream === undefined) return this.#fail(failures.noTask);
+    this.#upstream = upstream;
+    this.#meter.admit();
+    this.#phase = 'choosing';
+    const { sticky, bodyBytesMax = Infinity } = decision.route.record;
+    if (sticky === true) this.#token = affinityToken(decision.cookie, upstream.cookieName);
+    const hasBody = decision.isChunked || (decision.contentLength ?? (client.hasOpenStream ? 1 : 0)) > 0;
+    if (!hasBody) return this.#attempt(clock.monotonicMs());
+    this.#body = new RequestBody(client, bodyBytesMax, limits.replayBytesMax, this);
+    client.invite();
+    // A small body has usually arrived with the head, and by then can be sent in one piece with it.
+    setImmediate(() => this.wake());
+  }
+
+  /** Sends the request to a task, or holds it. */
+  #attempt(nowMs: number): void {
+    if (this.#phase !== 'choosing' && this.#phase !== 'held') return;
+    try {
+      const upstream = this.#upstream as Upstream;
+      const target = upstream.choose(nowMs, this.#token, this.#target);
+      if (target === null) return this.#hold(upstream, nowMs);
+      this.#endHold();
+      this.#phase = 'sent';
+      this.#target = target;
+      this.#sentMs = nowMs;
+      this.#extend(nowMs);
+      const { target: path, headers } = this.#forward;
+      const body = this.#body?.open() ?? null;
+      const request = { method: this.#client.method, path, headers, body, upgrade: this.#upgrade };
+      this.#call = target.pool(this.#isHttp2).send(request, this);
+      target.load++;
+    } catch (error) {
+      this.#crash(error);
+    }
+  }
+
+  #hold(upstream: Upstream, nowMs: number): void {
+    if (upstream.isRemoved) return this.#fail(failures.noTask);
+    if (this.#phase === 'held') return;
+    // Tasks that have refused connections for a whole holding time are not merely starting.
+    this.#deadlineMs = Math.min(this.#startMs, upstream.failingSinceMs) + this.#holdMs;
+    if (nowMs >= this.#deadlineMs) {
+      // Even a request that is not held must start a service that is scaled to zero.
+      this.#meter?.wait();
+      this.#meter?.endWait();
+      return this.#fail(upstream.hasTasks ? failures.unreachable : failures.noTask);
+    }
+    if (!upstream.hold(this)) return this.#fail(failures.busy);
+    this.#phase = 'held';
+    this.#meter?.wait();
+  }
+
+  #endHold(): void {
+    if (this.#phase !== 'held') return;
+    this.#upstream?.release(this);
+    this.#meter?.endWait();
+  }
+
+  /** Sets the deadline after progress in either direction. */
+  #extend(nowMs: number): void {
+    const { timeoutMs = routeDefaults.timeoutMs, idleTimeoutMs = routeDefaults.idleTimeoutMs } =
+      this.#forward.route.record;
+    const limitMs = this.#phase === 'sent' && this.#body?.isComplete !== false ? timeoutMs : idleTimeoutMs;
+    this.#deadlineMs = limitMs === 0 ? Infinity : nowMs + limitMs;
+  }
+
+  #count(status: number, nowMs: number): void {
+    this.#meter?.responded((this.#target as Target).isCanary, status, nowMs - this.#sentMs);
+  }
+
+  #respond(status: number, nowMs: number): void {
+    this.#phase = 'responding';
+    this.#status = status;
+    this.#target?.restore();
+    this.#extend(nowMs);
+  }
+
+  #responseHeaders(headers: HeaderTable): HeaderList {
+    const { requestId, route, isHttps } = this.#forward;
+    const { token } = this.#target as Target;
+    const list = endToEnd(headers);
+    list.push('x-request-id', requestId);
+    if (route.record.sticky === true && token !== this.#token)
+      list.push('set-cookie', affinityCookie((this.#upstream as Upstream).cookieName, token, isHttps));
+    return list;
+  }
+
+  #endCall(): void {
+    if (this.#call === null) return;
+    this.#call = null;
+    (this.#target as Target).load--;
+  }
+
+  #answer(page: Page): void {
+    this.#status = page.status;
+    this.#bytes = page.body.length;
+    this.#client.answer(page);
+    this.#finish();
+  }
+
+  /** Answers with `page`, or breaks the response if it has begun. */
+  #fail(page: Page): void {
+    if (this.#phase === 'finished') return;
+    try {
+      if (this.#phase !== 'responding')
+        return this.#answer(withHeader(page, 'x-request-id', this.#forward.requestId));
+      this.#client.abort(page);
+      this.#finish();
+    } catch (error) {
+      this.#crash(error);
+    }
+  }
+
+  #crash(error: unknown): void {
+    this.#context.onFault(error);
+    this.#status = 500;
+    this.#client.abort(null);
+    this.#finish();
+  }
+
+  #finish(): void {
+    if (this.#phase === 'finished') return;
+    const { clock, open, traffic } = this.#context;
+    this.#endHold();
+    this.#phase = 'finished';
+    this.#deadlineMs = Infinity;
+    open.remove(this.#slot);
+    this.#call?.cancel();
+    this.#endCall();
+    this.#body?.discard();
+    const durationMs = clock.monotonicMs() - this.#startMs;
+    this.#meter?.end(this.#status, durationMs, this.#upstream !== null);
+    const decision = this.#decision;
+    if (decision?.route?.record.accessLog !== true) return;
+    traffic.log({
+      requestId: decision.requestId,
+      client: decision.clientAddress,
+      host: decision.kind === 'forward' ? decision.authority : decision.route.record.host,
+      method: this.#client.method,
+      target: this.#client.target,
+      status: this.#status,
+      bytes: this.#bytes,
+      durationMs,
+      service: decision.route.service.name,
+      task: this.#target?.taskId ?? '',
+    });
+  }
+}

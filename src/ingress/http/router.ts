@@ -1,0 +1,164 @@
+/**
+ * The HTTP router: serves the routes of the routing state on two ports, and forwards each request to a task.
+ *
+ * `routing/` decides what becomes of a request; this folder does the I/O. `clients/` speaks to clients, `tasks/` to tasks,
+ * and an `Exchange` joins the two for one request. Requests in progress survive every update.
+ */
+import type { Clock, Timer } from '../../base/clock.ts';
+import type { Logger } from '../../base/log.ts';
+import { Slab } from '../../base/slab.ts';
+import { ROUTER_ID } from '../../model/routes/records.ts';
+import type { RoutingState } from '../../worker/types.ts';
+import { RouteTable } from '../routing/table.ts';
+import type { IngressView } from '../table.ts';
+import type { Traffic } from '../traffic/traffic.ts';
+import type { Scheme } from './clients/connection.ts';
+import { Frontend } from './clients/frontend.ts';
+import { Exchange, type ExchangeContext } from './exchange.ts';
+import { faultReporter } from './guard.ts';
+import { type RouterLimits, routerLimits } from './limits.ts';
+import { RouterPort } from './port.ts';
+import { Upstreams } from './tasks/upstreams.ts';
+
+/** The precision of the timeouts of requests. */
+const CHECK_INTERVAL_MS = 100;
+
+export interface RouterOptions extends IngressView {
+  /** The only address to listen on. Default: all of them. */
+  readonly address?: string;
+  readonly limits?: Partial<RouterLimits>;
+}
+
+export interface RouterDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly traffic: Traffic;
+  /** Called when a port has been bound, or has failed in a new way. */
+  readonly onStatus?: () => void;
+}
+
+export interface RouterPortStatus {
+  readonly scheme: Scheme;
+  readonly port: number;
+  readonly state: 'listening' | 'failed' | 'starting';
+  /** Why it failed, with advice; otherwise empty. */
+  readonly error: string;
+  /** Whether another program has bound the port. */
+  readonly isTaken: boolean;
+  readonly connections: number;
+}
+
+/** Call `update` with every routing state, and finally `retire` or `close`. */
+export class HttpRouter {
+  readonly #address: string | undefined;
+  readonly #deps: RouterDependencies;
+  readonly #table: RouteTable;
+  readonly #upstreams: Upstreams;
+  readonly #frontend: Frontend;
+  readonly #context: ExchangeContext;
+  readonly #ports = new Map<Scheme, RouterPort>();
+  #certificates: RoutingState['certificates'];
+  #timer: Timer | null = null;
+  #isRetired = false;
+
+  constructor(options: RouterOptions, deps: RouterDependencies) {
+    const { clock, logger, traffic } = deps;
+    const limits = { ...routerLimits, ...options.limits };
+    const onFault = faultReporter(clock, logger);
+    this.#address = options.address;
+    this.#deps = deps;
+    this.#table = new RouteTable({ clock, logger });
+    this.#upstreams = new Upstreams(options, limits, clock);
+    this.#context = {
+      clock,
+      limits,
+      traffic,
+      onFault,
+      open: new Slab(),
+      decide: (request) => this.#table.decide(request),
+      upstreamOf: ({ service, record }) => this.#upstreams.get(service.id, record.targetPort),
+    };
+    this.#frontend = new Frontend({
+      clock,
+      logger,
+      limits,
+      onFault,
+      certificateFor: (serverName) => this.#certificates?.get(this.#table.certificateIdFor(serverName) ?? ''),
+      handle: (request) => {
+        new Exchange(request, this.#context).start();
+        this.#scheduleCheck();
+      },
+    });
+  }
+
+  /** New requests follow the state at once. Inherited sockets are claimed before this returns. */
+  update(routing: RoutingState): void {
+    if (this.#isRetired) return;
+    this.#deps.traffic.update(routing);
+    this.#table.update(routing);
+    this.#certificates = routing.certificates;
+    this.#upstreams.update(routing);
+    const record = routing.router?.get(ROUTER_ID);
+    const wanted = { http: record?.httpPort, https: record?.httpsPort };
+    // All are closed before any is opened, in case the two have swapped their numbers.
+    for (const [scheme, { options }] of this.#ports)
+      if (options.port !== wanted[scheme]) this.#closePort(scheme);
+    for (const scheme of ['http', 'https'] as const) {
+      const port = wanted[scheme];
+      if (port !== undefined && !this.#ports.has(scheme)) this.#openPort(scheme, port);
+    }
+  }
+
+  /** Empty while this node serves no routes. */
+  status(): RouterPortStatus[] {
+    return [...this.#ports]
+      .map(([scheme, { port, state, error, isTaken }]) => {
+        return { scheme, port, state, error, isTaken, connections: this.#frontend.counts[scheme] };
+      })
+      .toSorted((a, b) => a.scheme.length - b.scheme.length);
+  }
+
+  get hasConnections(): boolean {
+    const { http, https } = this.#frontend.counts;
+    return http + https > 0;
+  }
+
+  /** Hands over to a successor: ignores further updates, stops accepting, and has clients reconnect between requests. */
+  retire(): void {
+    this.#isRetired = true;
+    for (const scheme of this.#ports.keys()) this.#closePort(scheme);
+  }
+
+  /** Closes the ports and cuts every connection. */
+  close(): void {
+    this.retire();
+    this.#frontend.close();
+    for (const exchange of this.#context.open.all()) exchange.onClientGone();
+    this.#upstreams.close();
+    this.#timer?.cancel();
+  }
+
+  #openPort(scheme: Scheme, port: number): void {
+    const { clock, logger, onStatus = () => {} } = this.#deps;
+    const options = { scheme, port, address: this.#address, retryMs: this.#context.limits.bindRetryMs };
+    const onConnection = this.#frontend.accept.bind(this.#frontend, scheme);
+    this.#ports.set(scheme, new RouterPort(options, { clock, logger, onStatus, onConnection }));
+  }
+
+  #closePort(scheme: Scheme): void {
+    this.#ports.get(scheme)?.close();
+    this.#ports.delete(scheme);
+    this.#frontend.dismiss(scheme);
+  }
+
+  #scheduleCheck(): void {
+    const { clock, open } = this.#context;
+    if (this.#timer !== null || open.size === 0) return;
+    this.#timer = clock.setTimer(CHECK_INTERVAL_MS, () => {
+      this.#timer = null;
+      const nowMs = clock.monotonicMs();
+      for (const exchange of open.all()) exchange.check(nowMs);
+      this.#scheduleCheck();
+    });
+  }
+}
