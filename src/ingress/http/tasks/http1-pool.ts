@@ -120,7 +120,7 @@ class Connection implements Call, Dispatcher.DispatchHandler {
     const observer = this.#observer;
     if (observer === null) return;
     // undici takes a reset for the end of a response that is delimited by closing.
-    if (!this.#hasLength && this.#socket?.errored != null) return this.#fail('broken');
+    if (!this.#hasLength && this.#socket?.errored instanceof Error) return this.#fail('broken');
     this.#observer = null;
     this.#controller = null;
     this.#pool.release(this);
