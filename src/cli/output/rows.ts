@@ -100,12 +100,12 @@ export function serviceRow(service: ScaledView, nowMs: number): Row {
     Ports: portsText(
       service.endpoint.ports.length > 0 ? service.endpoint.ports : service.spec.endpoint.ports,
     ),
-    Routes: (service.spec.routes ?? [])
-      .map((route) => `${hostAndPath(route)}->${route.targetPort}`)
-      .join(', '),
     Autoscale: autoscaleText(service),
     LastRun: lastRunText(service, nowMs),
     NextRun: nextRunText(service, nowMs),
+    Routes: (service.spec.routes ?? [])
+      .map((route) => `${hostAndPath(route)}->${route.targetPort}`)
+      .join(', '),
   };
 }
 
