@@ -179,6 +179,23 @@ function podKeyOf(field: string, task: TaskSpec | undefined): string | undefined
   return `${keyOf(field)}.${name}${own}`;
 }
 
+/** The options of a route whose errors would not say which of them is meant. */
+const ROUTE_OPTIONS: ReadonlyMap<string, string> = new Map([
+  ['timeoutMs', 'timeout'],
+  ['idleTimeoutMs', 'idle-timeout'],
+  ['holdMs', 'hold'],
+  ['drainMs', 'drain'],
+  ['bodyBytesMax', 'max-body'],
+  ['allow', 'allow'],
+  ['rateLimit', 'rate-limit'],
+]);
+
+/** `option "timeout": ` for such a field of a route, which shares its flag with all the others; otherwise ''. */
+function routeOptionText(field: string): string {
+  const option = ROUTE_OPTIONS.get(/^routes\[\d+\]\.(\w+)/.exec(field)?.[1] ?? '');
+  return option === undefined ? '' : `option "${option}": `;
+}
+
 /** Matches a range error about a duration in milliseconds. */
 const TIME_RANGE = /(Ms: expected )a (?:whole )?number from (\d+) to (\d+), not number ([\d.]+)/g;
 
@@ -197,7 +214,7 @@ export function withFlags(reason: string, has: (flag: string) => boolean): strin
   return withTypedTimes(reason).replace(PROBLEM, (_whole, before: string, path: string) => {
     const flag = namesOf(path)?.flag;
     const found = flag === undefined ? undefined : [flag, `${flag}-add`].find(has);
-    return `${before}${found === undefined ? path : `--${found}`}: `;
+    return found === undefined ? `${before}${path}: ` : `${before}--${found}: ${routeOptionText(path)}`;
   });
 }
 
@@ -212,5 +229,5 @@ export function firstProblem(
   const key = podKeyOf(field, task) ?? namesOf(field)?.key;
   return key === undefined
     ? { key: '', problem: text.slice(0, second?.index) }
-    : { key, problem: text.slice(start.length, second?.index) };
+    : { key, problem: routeOptionText(field) + text.slice(start.length, second?.index) };
 }

@@ -56,6 +56,7 @@ test('errors have the file and line', () => {
       ['- a.test=80,basic-auth=user'],
       /compose\.yml:5.*"user" is not declared under top-level `secrets`. Did you mean "users"/,
     ],
+    [['- a.test=80,timeout=0'], /compose\.yml:5.*x-routes\[0\]: option "timeout": expected 1ms to/],
     [['- url: a.test'], /compose\.yml:5.*needs a `port`/],
     [['- port: 80'], /compose\.yml:5.*needs a `url`/],
     [

@@ -128,6 +128,16 @@ describe('--route', () => {
     assert.deepEqual(cli.api.services, []);
   });
 
+  it('is named, with its option, in an error of the managers', async () => {
+    const cli = new TestCli();
+    const reason = 'routes[0].timeoutMs: expected a number from 1 to 60000, not number 0';
+    cli.api.failures.set('service.create', new SwarmdError('INVALID_ARGUMENT', reason));
+    assert.match(
+      (await create(cli, 'a.test=80,timeout=0')).stderr,
+      /--route: option "timeout": expected 1ms to 1m, not 0s/,
+    );
+  });
+
   it('prints the URLs and their problems on standard error only', async () => {
     const cli = new TestCli();
     const nodeProblems = ['a', 'b', 'c', 'd'].map((hostname) => ({

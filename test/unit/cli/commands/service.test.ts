@@ -250,7 +250,7 @@ describe('service ls, ps and inspect', () => {
     >;
     assert.deepEqual(Object.keys(json), [
       ...['ID', 'Name', 'Mode', 'Replicas', 'Image', 'Ports'],
-      ...['Autoscale', 'LastRun', 'NextRun'],
+      ...['Autoscale', 'LastRun', 'NextRun', 'Routes'],
     ]);
     const { exitCode, stderr } = await cli.run('service', 'ls', '--format', '{{.Nme}}');
     assert.equal(exitCode, 1);
