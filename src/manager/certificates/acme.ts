@@ -42,9 +42,9 @@ interface Exchange {
 
 const exchanges = new AsyncLocalStorage<Exchange>();
 
-Object.assign((library.axios.defaults as unknown as { acmeSettings: object }).acmeSettings, {
-  retryMaxAttempts: 0,
-});
+// These are the library's retries. They also turn every network error into a TypeError.
+library.axios.interceptors.request.clear();
+library.axios.interceptors.response.clear();
 
 library.axios.interceptors.request.use((config) => {
   const exchange = exchanges.getStore() as Exchange;

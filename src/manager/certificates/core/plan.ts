@@ -95,17 +95,21 @@ function planWithoutAcme(object: HostCertificate, claims: readonly HostClaim[], 
   return warning.kind === 'wait' ? { kind: 'wait', wakeAt: issued.renewAt } : warning;
 }
 
-/** Keeps `expiringAt` set for the last 14 days of `watched`, or for the last sixth of a shorter life. */
+type Period = Pick<IssuedCertificate, 'notBefore' | 'notAfter'> & { readonly renewAt?: number };
+
+/** 14 days before the end, but only once half of the time for a renewal has passed. */
+function warningTime({ notBefore, notAfter, renewAt = (notBefore + 2 * notAfter) / 3 }: Period): number {
+  return notAfter - Math.min(EXPIRY_WARNING_MS, (notAfter - renewAt) / 2);
+}
+
+/** Keeps `expiringAt` set while `watched` is near its end. */
 function planWarning(
   object: HostCertificate,
-  watched: Pick<IssuedCertificate, 'notBefore' | 'notAfter'> | undefined,
+  watched: Period | undefined,
   claims: readonly HostClaim[],
   nowMs: number,
 ): HostStep {
-  const warnAt =
-    watched === undefined
-      ? Infinity
-      : watched.notAfter - Math.min(EXPIRY_WARNING_MS, (watched.notAfter - watched.notBefore) / 6);
+  const warnAt = watched === undefined ? Infinity : warningTime(watched);
   const expiringAt = warnAt <= nowMs ? watched?.notAfter : undefined;
   if (expiringAt === object.expiringAt) return { kind: 'wait', wakeAt: warnAt <= nowMs ? Infinity : warnAt };
   const { expiringAt: _changed, ...rest } = object;

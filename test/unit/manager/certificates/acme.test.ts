@@ -1,0 +1,102 @@
+/** Orders at a CA on loopback that refuses, hangs or talks nonsense. test/integration/routes has a real one. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import type { ServerResponse } from 'node:http';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { describe, it, type TestContext } from 'node:test';
+import { ManualClock } from '../../../../src/base/clock.ts';
+import { AcmeOrders, ORDER_TIMEOUT_MS } from '../../../../src/manager/certificates/acme.ts';
+import { generatePrivateKey } from '../../../../src/pki/key-pair.ts';
+import { aChain } from './chains.ts';
+
+const tls = await aChain(['127.0.0.1']);
+const accountKeyPem = await generatePrivateKey();
+
+type Reply = (response: ServerResponse, origin: string) => void;
+
+function json(status: number, body: unknown, headers: Readonly<Record<string, string>> = {}): Reply {
+  return (response, origin) => {
+    const common = { 'replay-nonce': 'n', location: `${origin}/object`, 'content-type': 'application/json' };
+    response.writeHead(status, { ...common, ...headers }).end(JSON.stringify(body).replaceAll('ORIGIN', origin));
+  };
+}
+
+const working: Readonly<Record<string, Reply>> = {
+  '/directory': json(200, { newNonce: 'ORIGIN/nonce', newAccount: 'ORIGIN/account', newOrder: 'ORIGIN/order' }),
+  '/nonce': json(200, {}),
+  '/account': json(201, { status: 'valid' }),
+  '/order': json(201, { status: 'valid', certificate: 'ORIGIN/certificate' }),
+};
+
+async function setUp(t: TestContext, replies: Readonly<Record<string, Reply>>, roots = tls.root) {
+  const paths: string[] = [];
+  const server = createServer({ cert: tls.leaf + tls.intermediate, key: tls.key }, ({ url = '' }, response) => {
+    paths.push(url);
+    (replies[url] ?? working[url] ?? json(404, {}))(response, origin);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close().closeAllConnections());
+  const origin = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const clock = new ManualClock(Date.UTC(2030, 0));
+  const orders = new AcmeOrders(clock);
+  const acme = { email: 'ops@example.com', directory: `${origin}/directory`, directoryRootsPem: roots };
+  const abort = new AbortController();
+  const failure = async () => {
+    const result = await orders.order({ host: 'shop.example.com', acme, accountKeyPem }, abort.signal);
+    return result.ok ? assert.fail('a certificate was issued') : result.reason;
+  };
+  return { server, clock, abort, paths, failure };
+}
+
+describe('an order', () => {
+  const limited = { type: 'urn:ietf:params:acme:error:rateLimited', detail: 'too many' };
+  const waits: readonly (readonly [string, Reply, number | undefined])[] = [
+    ['seconds', json(429, limited, { 'retry-after': '7200' }), 7_200_000],
+    ['a date', json(503, limited, { 'retry-after': 'Tue, 01 Jan 2030 00:05:00 GMT' }), 300_000],
+    ['a rate limit without a time', json(403, limited, { 'retry-after': 'soon' }), 3_600_000],
+    ['a plain refusal', json(400, { detail: 'too many' }), undefined],
+  ];
+  for (const [name, reply, waitMs] of waits)
+    it(`is placed once, and reports the wait for ${name}`, async (t) => {
+      const { failure, paths } = await setUp(t, { '/order': reply });
+      const error = await failure();
+      assert.match(error.message, /^the CA answered \d+: too many$/);
+      assert.deepEqual([error.waitMs, paths.filter((path) => path === '/order').length], [waitMs, 1]);
+    });
+
+  const nonsense: readonly (readonly [string, Readonly<Record<string, Reply>>, RegExp])[] = [
+    ['a wrong URL', { '/directory': json(404, {}) }, /answered 404: .*\/directory$/],
+    ['a web page', { '/directory': (response) => response.end('<html>') }, /Unable to locate API resource/],
+    ['a huge response', { '/order': json(201, 'x'.repeat(100_000)) }, /maxContentLength/],
+    ['null', { '/order': json(201, null) }, /not valid ACME/],
+    ['a redirect', { '/order': json(302, {}) }, /answered 302/],
+    ['a plain URL', { '/directory': json(200, { newAccount: 'x', newNonce: 'file:///x' }) }, /not https/],
+    ['no authorization', { '/order': json(201, { status: 'pending' }) }, /one authorization/],
+    ['no certificate', { '/certificate': (response) => response.end('hello') }, /no certificate in PEM/],
+    ["another's certificate", { '/certificate': (response) => response.end(tls.leaf) }, /does not match/],
+  ];
+  for (const [name, replies, message] of nonsense)
+    it(`fails on ${name}`, async (t) => {
+      const { failure } = await setUp(t, replies);
+      assert.match((await failure()).message, message);
+    });
+
+  it('trusts only the given roots', async (t) => {
+    const { failure, paths } = await setUp(t, {}, (await aChain([])).root);
+    assert.match((await failure()).message, /^the request to the CA failed: .*certificate/);
+    assert.deepEqual(paths, []);
+  });
+
+  it('ends at its deadline, and with the leadership', async (t) => {
+    const { server, clock, abort, failure } = await setUp(t, { '/directory': (response) => response.write('{') });
+    const timedOut = failure();
+    await once(server, 'request');
+    clock.advance(ORDER_TIMEOUT_MS);
+    assert.equal((await timedOut).message, 'the CA did not finish within 180 s');
+    const aborted = failure();
+    await once(server, 'request');
+    abort.abort(new Error('no longer the leader'));
+    assert.equal((await aborted).message, 'no longer the leader');
+  });
+});
