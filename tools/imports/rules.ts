@@ -261,6 +261,7 @@ export const pureBuiltins: Readonly<Record<string, readonly string[] | null>> = 
     'createHmac',
     'createPrivateKey',
     'hash',
+    'KeyObject',
     'timingSafeEqual',
     'X509Certificate',
   ],

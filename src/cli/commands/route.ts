@@ -10,12 +10,17 @@ import { withApiAt, withAtFlag } from '../connection/past.ts';
 import { matchesFilter, parseFilters } from '../flags/filters.ts';
 import { type ListOptions, printInspect, printLine, printList } from '../output/format.ts';
 import { routeColumns, routeRow } from '../output/routes.ts';
+import { registerRouteCertificates } from './route-certificates.ts';
 
 export function registerRoute(program: SwarmdCommand, run: Run): void {
-  const route = program.sub('route', 'show the HTTP routes of services: ls, settings');
+  const route = program.sub(
+    'route',
+    'show the HTTP routes of services and their certificates: ls, settings, ca, retry',
+  );
   route.helpGroup(helpGroups.work);
   registerList(route, run);
   registerSettings(route, run);
+  registerRouteCertificates(route, run);
 }
 
 function registerList(parent: SwarmdCommand, run: Run): void {

@@ -165,8 +165,8 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'webhook.remove': CLOSED,
   'webhook.test': CLOSED,
 
-  'route.root': PUBLIC,
-  'route.retry': SELF_FILTERED,
+  'certificate.root': PUBLIC,
+  'certificate.retry': SELF_FILTERED,
 
   'node.list': { result: listOf(() => true, shownNode) },
   'node.inspect': { result: shownNode },

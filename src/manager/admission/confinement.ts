@@ -83,7 +83,7 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
   const isInert =
     change.table === 'part' ||
     change.table === 'chunk' ||
-    // Only `route.retry` writes it, for the caller's own hosts.
+    // Only `certificate.retry` writes it, for the caller's own hosts.
     change.table === 'certificate' ||
     (change.table === 'identity' && change.id === caller.identityId && change.after === null);
   const isAllowed = isInert || (caller.stacks === null && change.table !== 'grant');

@@ -173,7 +173,8 @@ const traits: { readonly [M in LeaderMethod]?: Traits } = {
   'stack.plan': { isRead: true },
   'stack.history': { isRead: true },
   'stack.revision': { isRead: true },
-  'route.root': { isRead: true },
+  'certificate.root': { isRead: true },
+  'certificate.retry': { repeated: () => null },
   // A change that is in flight when the first quota is set has reserved no room.
   'quota.set': { claims: 'all' },
   'service.remove': { claims: [] },

@@ -75,7 +75,7 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   quota: { shown: ['limits'], reader: 'admin' },
   joinToken: { shown: ['role', 'usesMax', 'labels', 'expiresAt', 'uses'], reader: 'admin' },
   audit: null,
-  // Users set nothing here, but `route.retry` is recorded.
+  // Users set nothing here, but `certificate.retry` is recorded.
   certificate: { compared: [], shown: [], reader: 'deployer' },
   acmeAccount: null,
   webhook: {

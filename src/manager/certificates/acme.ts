@@ -18,7 +18,7 @@ import type { OrderError } from './core/orders.ts';
 import { hostProblem, type KeyedChain, readKeyedChain } from './core/pem.ts';
 
 export const ORDER_TIMEOUT_MS = 180_000;
-const RESPONSE_BYTES_MAX = 65_536;
+export const RESPONSE_BYTES_MAX = 65_536;
 const POLL_MS = { min: 250, max: 5_000 };
 /** The wait after a rate limit that names none. */
 const RATE_LIMIT_WAIT_MS = 3_600_000;

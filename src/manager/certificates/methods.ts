@@ -10,7 +10,7 @@ import type { ApiContext } from '../api/context.ts';
 import type { Action } from '../state/actions.ts';
 import { acmeConfigOf, currentFailure, usesAcme } from './core/sources.ts';
 
-function routeRoot({ view }: ApiContext): ApiResult<'route.root'> {
+function routeRoot({ view }: ApiContext): ApiResult<'certificate.root'> {
   const root = view.get('certificate', ROUTE_ROOT_ID)?.issued;
   if (root !== undefined) return { certificatePem: root.chainPem };
   throw new SwarmdError(
@@ -31,7 +31,7 @@ function isOrderedForCaller({ view, caller }: ApiContext, host: string): boolean
 /** Ends swarmd's own back-off, but not a wait that the CA asked for. */
 async function retryOrder(
   context: ApiContext,
-  params: ApiParams<'route.retry'>,
+  params: ApiParams<'certificate.retry'>,
   signal: AbortSignal,
 ): Promise<null> {
   const { view } = context;
@@ -57,4 +57,4 @@ async function retryOrder(
   return null;
 }
 
-export const certificateMethods = { 'route.root': routeRoot, 'route.retry': retryOrder };
+export const certificateMethods = { 'certificate.root': routeRoot, 'certificate.retry': retryOrder };

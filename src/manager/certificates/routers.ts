@@ -9,7 +9,7 @@ import { routerCheck } from '../dispatcher/core/routers.ts';
 import type { StateView } from '../state/view.ts';
 
 /** A firewall may keep the leader from a router that the CA can reach, so after this time the order goes ahead. */
-export const ROUTERS_WAIT_MS = 15_000;
+const ROUTERS_WAIT_MS = 15_000;
 /** All routers get a change at about the same time, so a few stand for the rest. */
 const ROUTERS_ASKED_MAX = 8;
 const ASK_AGAIN_MS = 250;

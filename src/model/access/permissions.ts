@@ -97,8 +97,8 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'webhook.remove': ['admin', 'change'],
   'webhook.test': ['admin', 'change'],
 
-  'route.root': ['viewer', 'read'],
-  'route.retry': ['deployer', 'change'],
+  'certificate.root': ['viewer', 'read'],
+  'certificate.retry': ['deployer', 'change'],
 
   'network.list': ['viewer', 'read'],
   'network.inspect': ['viewer', 'read'],

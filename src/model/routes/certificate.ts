@@ -71,6 +71,6 @@ export interface CertificateStatus {
 
 export interface CertificateMethods {
   /** The root of the cluster's CA for routes, as PEM. */
-  'route.root': { params: Record<string, never>; result: { certificatePem: string } };
-  'route.retry': { params: { host: string; once?: string }; result: null };
+  'certificate.root': { params: Record<string, never>; result: { certificatePem: string } };
+  'certificate.retry': { params: { host: string; once?: string }; result: null };
 }

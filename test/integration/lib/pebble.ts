@@ -21,7 +21,9 @@ export interface Pebble {
 
 function download(url: string, ca: string): Promise<string | undefined> {
   return new Promise((resolve) => {
-    get(url, { ca, agent: false }, (response) => resolve(text(response))).on('error', () => resolve(undefined));
+    get(url, { ca, agent: false }, (response) => resolve(text(response))).on('error', () =>
+      resolve(undefined),
+    );
   });
 }
 
@@ -68,7 +70,12 @@ export class Pebbles {
       httpPort,
       certificateValidityPeriod: lifetimeSeconds,
     };
-    const flags = ['-config', file('config.json', JSON.stringify({ pebble })), '-dnsserver', this.#dns.address];
+    const flags = [
+      '-config',
+      file('config.json', JSON.stringify({ pebble })),
+      '-dnsserver',
+      this.#dns.address,
+    ];
     const env = { PATH: process.env['PATH'], PEBBLE_VA_NOSLEEP: '1' };
     const child = spawn('pebble', flags, { env, stdio: ['ignore', 'pipe', 'inherit'] });
     this.#children.push(child);

@@ -65,8 +65,8 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
     'webhook.create': { name: ref, url: '' },
     'webhook.remove': { name: ref },
     'webhook.test': { name: ref },
-    'route.root': {},
-    'route.retry': { host: 'missing.example.com' },
+    'certificate.root': {},
+    'certificate.retry': { host: 'missing.example.com' },
 
     'cluster.inspect': {},
     'cluster.doctor': { nodes: [ref] },

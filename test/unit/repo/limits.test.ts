@@ -134,6 +134,10 @@ import {
 } from '../../../src/ingress/routing/password-queue.ts';
 import { RATE_CLIENTS_MAX } from '../../../src/ingress/routing/rate-limiter.ts';
 import { BCRYPT_COST_MAX } from '../../../src/model/routes/htpasswd.ts';
+import * as acme from '../../../src/manager/certificates/acme.ts';
+import * as orders from '../../../src/manager/certificates/core/orders.ts';
+import { CHAIN_LENGTH_MAX } from '../../../src/manager/certificates/core/pem.ts';
+import { ORDERS_AT_ONCE } from '../../../src/manager/certificates/keeper.ts';
 import { QUOTAS_MAX } from '../../../src/model/access/quota.ts';
 import { WEBHOOKS_MAX } from '../../../src/model/history/webhook.ts';
 
@@ -275,6 +279,12 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'bcrypt cost in a password file': count(BCRYPT_COST_MAX),
     'passwords that wait to be hashed on a node': `${WAITING_PER_ROUTE_MAX} for a route, ${WAITING_PER_CLIENT_MAX} of one client`,
     'clients that a rate limit remembers on a node': `${count(RATE_CLIENTS_MAX)} to ${count(2 * RATE_CLIENTS_MAX)}`,
+    'ACME orders in progress': count(ORDERS_AT_ONCE),
+    'ACME orders of an account': `${orders.ORDERS_BURST}, then one every ${time(orders.ORDER_INTERVAL_MS)}`,
+    'time for an ACME order': time(acme.ORDER_TIMEOUT_MS),
+    'a response of the CA': size(acme.RESPONSE_BYTES_MAX),
+    'a wait that the CA asks for': time(orders.BLOCKED_MAX_MS),
+    'certificates in a chain': count(CHAIN_LENGTH_MAX),
     quotas: count(QUOTAS_MAX),
     webhooks: count(WEBHOOKS_MAX),
     "alerts that share a webhook's message": `within ${time(GATHER_MS)}, ${MESSAGE_EVENTS_MAX} listed`,

@@ -12,10 +12,10 @@ import { currentFailure, settingsDigest } from './sources.ts';
 
 const MINUTE_MS = 60_000;
 export const DAY_MS = 86_400_000;
-const ORDERS_BURST = 250;
-const ORDER_INTERVAL_MS = 40_000;
+export const ORDERS_BURST = 250;
+export const ORDER_INTERVAL_MS = 40_000;
 /** The longest `Retry-After` that is obeyed: the longest period of a limit of Let's Encrypt. */
-const BLOCKED_MAX_MS = 7 * DAY_MS;
+export const BLOCKED_MAX_MS = 7 * DAY_MS;
 const ERROR_LENGTH_MAX = 400;
 
 export interface OrderError {

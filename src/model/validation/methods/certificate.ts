@@ -3,8 +3,11 @@ import * as z from 'zod';
 
 /** @param once the schema of an idempotency key. */
 export const certificateShapes = (once: z.ZodType<string | null>) => ({
-  'route.root': { summary: "Returns the root certificate of the cluster's CA for routes.", parameters: {} },
-  'route.retry': {
+  'certificate.root': {
+    summary: "Returns the root certificate of the cluster's CA for routes.",
+    parameters: {},
+  },
+  'certificate.retry': {
     summary: 'Repeats a failed ACME order now.',
     parameters: { host: z.string().describe('The host name of a route.'), once },
   },

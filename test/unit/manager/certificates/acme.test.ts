@@ -18,12 +18,18 @@ type Reply = (response: ServerResponse, origin: string) => void;
 function json(status: number, body: unknown, headers: Readonly<Record<string, string>> = {}): Reply {
   return (response, origin) => {
     const common = { 'replay-nonce': 'n', location: `${origin}/object`, 'content-type': 'application/json' };
-    response.writeHead(status, { ...common, ...headers }).end(JSON.stringify(body).replaceAll('ORIGIN', origin));
+    response
+      .writeHead(status, { ...common, ...headers })
+      .end(JSON.stringify(body).replaceAll('ORIGIN', origin));
   };
 }
 
 const working: Readonly<Record<string, Reply>> = {
-  '/directory': json(200, { newNonce: 'ORIGIN/nonce', newAccount: 'ORIGIN/account', newOrder: 'ORIGIN/order' }),
+  '/directory': json(200, {
+    newNonce: 'ORIGIN/nonce',
+    newAccount: 'ORIGIN/account',
+    newOrder: 'ORIGIN/order',
+  }),
   '/nonce': json(200, {}),
   '/account': json(201, { status: 'valid' }),
   '/order': json(201, { status: 'valid', certificate: 'ORIGIN/certificate' }),
@@ -31,10 +37,13 @@ const working: Readonly<Record<string, Reply>> = {
 
 async function setUp(t: TestContext, replies: Readonly<Record<string, Reply>>, roots = tls.root) {
   const paths: string[] = [];
-  const server = createServer({ cert: tls.leaf + tls.intermediate, key: tls.key }, ({ url = '' }, response) => {
-    paths.push(url);
-    (replies[url] ?? working[url] ?? json(404, {}))(response, origin);
-  });
+  const server = createServer(
+    { cert: tls.leaf + tls.intermediate, key: tls.key },
+    ({ url = '' }, response) => {
+      paths.push(url);
+      (replies[url] ?? working[url] ?? json(404, {}))(response, origin);
+    },
+  );
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close().closeAllConnections());
   const origin = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -89,7 +98,9 @@ describe('an order', () => {
   });
 
   it('ends at its deadline, and with the leadership', async (t) => {
-    const { server, clock, abort, failure } = await setUp(t, { '/directory': (response) => response.write('{') });
+    const { server, clock, abort, failure } = await setUp(t, {
+      '/directory': (response) => response.write('{'),
+    });
     const timedOut = failure();
     await once(server, 'request');
     clock.advance(ORDER_TIMEOUT_MS);

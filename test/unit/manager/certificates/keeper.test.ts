@@ -15,7 +15,11 @@ import {
   certificateStatusOf,
   isPublicName,
 } from '../../../../src/manager/certificates/core/sources.ts';
-import { CertificateKeeper, ORDERS_AT_ONCE, type PlaceOrder } from '../../../../src/manager/certificates/keeper.ts';
+import {
+  CertificateKeeper,
+  ORDERS_AT_ONCE,
+  type PlaceOrder,
+} from '../../../../src/manager/certificates/keeper.ts';
 import { deriveEvents } from '../../../../src/manager/events/core/derive.ts';
 import type { HistoryEvent } from '../../../../src/model/history/event.ts';
 import type { SecretId } from '../../../../src/model/ids.ts';
@@ -61,7 +65,10 @@ function setUp(t: TestContext, acme: AcmeConfig | null = ACME) {
     orders.push((nowMs - START) / MINUTE_MS);
     if (ca.hangs) await new Promise((resolve) => signal.addEventListener('abort', resolve));
     if (ca.error !== null) return refuse(ca.error);
-    const { leaf, key } = await aChain([host], { notBefore: nowMs - HOUR_MS, notAfter: nowMs + ca.lifetimeMs });
+    const { leaf, key } = await aChain([host], {
+      notBefore: nowMs - HOUR_MS,
+      notAfter: nowMs + ca.lifetimeMs,
+    });
     const chain = readKeyedChain(leaf, key);
     return chain.ok ? chain : assert.fail(chain.reason);
   };
@@ -87,7 +94,13 @@ function setUp(t: TestContext, acme: AcmeConfig | null = ACME) {
     /** Gives the service `web` a route for each host, or removes it. */
     route(hosts: readonly string[], certificate?: CertificateSource): void {
       const source = certificate === undefined ? {} : { certificate };
-      const routes = hosts.map((host) => ({ scheme: 'https' as const, host, path: '/', targetPort: 80, ...source }));
+      const routes = hosts.map((host) => ({
+        scheme: 'https' as const,
+        host,
+        path: '/',
+        targetPort: 80,
+        ...source,
+      }));
       const spec = aServiceSpec('web', { routes, labels: { [STACK_LABEL]: 'shop' } });
       const create = { kind: 'create', table: 'service', object: aService('web', { spec }) } as const;
       const remove = { kind: 'delete', table: 'service', id: 'web', expect: null } as const;
@@ -110,8 +123,13 @@ function setUp(t: TestContext, acme: AcmeConfig | null = ACME) {
       await keeper.stop();
       keeper = lead();
     },
-    async call(method: 'route.root' | 'route.retry', params: object, stacks: string[] | null = null) {
-      const caller = stacks === null ? context.caller : { ...context.caller, role: 'deployer' as const, stacks };
+    async call(
+      method: 'certificate.root' | 'certificate.retry',
+      params: object,
+      stacks: string[] | null = null,
+    ) {
+      const caller =
+        stacks === null ? context.caller : { ...context.caller, role: 'deployer' as const, stacks };
       return await runMethod({ ...context, caller }, method, params, new AbortController().signal);
     },
   };
@@ -127,7 +145,7 @@ describe("the cluster's CA", () => {
     const { log, timers, pass, call } = setUp(t);
     await pass();
     assert.deepEqual([log.batches.length, timers.size], [1, 0]);
-    await assert.rejects(call('route.root', {}), { code: 'NOT_FOUND' });
+    await assert.rejects(call('certificate.root', {}), { code: 'NOT_FOUND' });
   });
 
   it('issues server certificates under its own root, renews them, and forgets them', async (t) => {
@@ -136,10 +154,13 @@ describe("the cluster's CA", () => {
     route(['*.apps.example.com', long]);
     await pass();
     const leafOf = (host: string) => new X509Certificate(certificateRecordOf(store, host)?.chainPem ?? '');
-    const { certificatePem } = (await call('route.root', {})) as { certificatePem: string };
+    const { certificatePem } = (await call('certificate.root', {})) as { certificatePem: string };
     const { publicKey } = new X509Certificate(certificatePem);
     const first = leafOf(long);
-    assert.deepEqual([first.verify(publicKey), first.ca, first.keyUsage], [true, false, ['1.3.6.1.5.5.7.3.1']]);
+    assert.deepEqual(
+      [first.verify(publicKey), first.ca, first.keyUsage],
+      [true, false, ['1.3.6.1.5.5.7.3.1']],
+    );
     assert.equal(leafOf('*.apps.example.com').checkHost('a.apps.example.com'), '*.apps.example.com');
     assert.equal(certificateRecordOf(store, ROUTE_ROOT_ID), undefined);
     await pass(59 * DAY_MS);
@@ -204,15 +225,20 @@ describe('ACME', () => {
     ca.error = { message: 'too many', waitMs: 3 * HOUR_MS };
     route([HOST]);
     await pass(2 * HOUR_MS, HOUR_MS);
-    await assert.rejects(call('route.retry', { host: HOST }), /no order for \S+ before 2030-01-01T03:00/);
+    await assert.rejects(
+      call('certificate.retry', { host: HOST }),
+      /no order for \S+ before 2030-01-01T03:00/,
+    );
     ca.error = { message: 'no record' };
     await pass(HOUR_MS);
     ca.error = null;
-    await assert.rejects(call('route.retry', { host: HOST }, ['other']), { code: 'NOT_FOUND' });
-    await call('route.retry', { host: 'Shop.Example.com' }, ['shop']);
+    await assert.rejects(call('certificate.retry', { host: HOST }, ['other']), { code: 'NOT_FOUND' });
+    const params = { host: 'Shop.Example.com', once: 'k'.repeat(16) };
+    await call('certificate.retry', params, ['shop']);
     await pass();
+    assert.equal(await call('certificate.retry', params, ['shop']), null);
     assert.deepEqual([orders, status()?.issuedBy, status()?.error], [[0, 180, 180], 'acme', undefined]);
-    await assert.rejects(call('route.retry', { host: HOST }), /no failed order/);
+    await assert.rejects(call('certificate.retry', { host: HOST }), /no failed order/);
   });
 
   it('starts again with another address, and orders anew from another directory', async (t) => {
@@ -255,7 +281,7 @@ describe('ACME', () => {
     assert.equal(status()?.issuedBy, 'cluster');
   });
 
-  it("runs few orders at once, and a new leader does not repeat them right away", async (t) => {
+  it('runs few orders at once, and a new leader does not repeat them right away', async (t) => {
     const { ca, route, pass, elect, orders, status } = setUp(t);
     const hosts = Array.from({ length: 6 }, (_, index) => `h${index}.example.com`);
     ca.hangs = true;
