@@ -3,8 +3,9 @@
  * over it. Only what a change adds is judged, so a later neighbour does not lock a service.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
-import { type Caller, isInScope } from '../../model/access/caller.ts';
+import { type Caller, isInScope, matchesPattern } from '../../model/access/caller.ts';
 import type { Service } from '../../model/objects.ts';
+import type { HostCertificate } from '../../model/routes/certificate.ts';
 import { ABANDONED_ORDERS_MAX, ACME_HOSTS_MAX } from '../../model/routes/limits.ts';
 import { wildcardOver } from '../../model/routes/normalize.ts';
 import type { RouteConfig } from '../../model/routes/route.ts';
@@ -24,12 +25,16 @@ interface Holders {
   readonly usesAcme: boolean;
 }
 
+function wasOrdered(stored: HostCertificate | undefined): boolean {
+  return stored?.issued?.by === 'acme' || (stored?.failure ?? stored?.orderedAt) !== undefined;
+}
+
 export class HostNeeds {
   readonly #state: ProposedState;
   readonly #caller: Caller;
   readonly #routes: ProposedRoutes;
   readonly #holders = new Map<string, Holders>();
-  #orderLimit: string | null | undefined;
+  #limits: { readonly hosts: string | null; readonly churn: string | null } | null = null;
 
   constructor(state: ProposedState, caller: Caller, changes: readonly Change[]) {
     this.#state = state;
@@ -95,8 +100,9 @@ export class HostNeeds {
   /** Why the route may not cause an order; null if it may, or causes none. The CA's limits are shared by all stacks. */
   #order(route: RouteConfig): string | null {
     if (!usesAcme(this.#state.view, route) || this.#holdersOf(route.host).usesAcme) return null;
-    if (this.#orderLimit === undefined) this.#orderLimit = this.#hostsLimit() ?? this.#churnLimit();
-    return this.#orderLimit;
+    const { hosts, churn } = (this.#limits ??= { hosts: this.#hostsLimit(), churn: this.#churnLimit() });
+    // A host that returns gets the certificate, or the back-off, that it had.
+    return hosts ?? (wasOrdered(this.#state.view.get('certificate', route.host)) ? null : churn);
   }
 
   #hostsLimit(): string | null {
@@ -111,10 +117,12 @@ export class HostNeeds {
 
   /** Adding and removing routes would order certificates without ever reaching the limit of hosts. */
   #churnLimit(): string | null {
-    const abandoned = [...this.#state.view.all('certificate')].filter(
-      ({ id, issued, failure, orderedAt }) =>
-        (issued?.by === 'acme' || (failure ?? orderedAt) !== undefined) &&
-        this.#holdersOf(id).stacks.size === 0,
+    const { view } = this.#state;
+    const granted = [...view.all('grant')]
+      .flatMap(({ allows }) => allows)
+      .flatMap((text) => (text.startsWith('host=') ? text.slice('host='.length) : []));
+    const abandoned = [...view.all('certificate')].filter(
+(one) => wasOrdered(one) && this.#holdersOf(one.id).stacks.size === 0 && !granted.some((pattern) => matchesPattern(pattern, one.id)),
     );
     return abandoned.length >= ABANDONED_ORDERS_MAX
       ? `${abandoned.length} ACME certificates were ordered for hosts that have no route any more`

@@ -11,6 +11,7 @@ import type { PortConfig, PortProtocol } from '../../model/spec.ts';
 import type { StateView } from '../state/view.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { connectedServices, usesIngressNetwork } from './connected-services.ts';
+import { routerDefaults } from '../../model/routes/settings.ts';
 
 /** The dirty services after this plan: each with its ports, or with the reason why it has none. */
 export interface PortPlan {
@@ -84,11 +85,18 @@ export function planPorts(view: StateView): PortPlan {
   // fails to move, it keeps its ports and the rest is planned again.
   const stuck = new Set<string>();
   for (;;) {
-    const plan = attempt(agreeing, ordered, stuck);
+    const plan = attempt(agreeing, ordered, stuck, routerPorts(view));
     const before = stuck.size;
     for (const id of plan.reasons.keys()) stuck.add(id);
     if (stuck.size === before) return { ...plan, services: new Map([...services, ...plan.services]) };
   }
+}
+
+/** No dynamic port gets these, even before the first route exists. */
+function routerPorts(view: StateView): ReadonlySet<string> {
+  const [cluster] = view.all('cluster');
+  const { httpPort, httpsPort } = { ...routerDefaults, ...cluster?.spec.router };
+  return new Set([portKey('tcp', httpPort), portKey('tcp', httpsPort)]);
 }
 
 function oldestFirst(a: Service, b: Service): number {
@@ -100,6 +108,7 @@ function attempt(
   agreeing: readonly Service[],
   waiting: readonly Service[],
   stuck: ReadonlySet<string>,
+  reserved: ReadonlySet<string>,
 ): PortPlan {
   const owners: PortOwners = new Map();
   for (const service of [...agreeing, ...waiting]) {
@@ -117,7 +126,7 @@ function attempt(
     served = services.size;
     reasons.clear();
     for (const service of waiting.filter(({ id }) => !services.has(id))) {
-      const ports = allocatePorts(service, owners);
+      const ports = allocatePorts(service, owners, reserved);
       if (ports.ok)
         services.set(service.id, { ...service, endpoint: { ...service.endpoint, ports: ports.value } });
       else reasons.set(service.id, ports.reason);
@@ -133,7 +142,7 @@ function attempt(
 }
 
 /** Moves the service's entries in `owners` from its old ports to its new ones. On failure `owners` is unchanged. */
-function allocatePorts(service: Service, owners: PortOwners): Result<readonly PortConfig[]> {
+function allocatePorts(service: Service, owners: PortOwners, reserved: ReadonlySet<string>): Result<readonly PortConfig[]> {
   const taken = new Set<string>();
   const free = (key: string): boolean => {
     const owner = owners.get(key);
@@ -153,7 +162,7 @@ function allocatePorts(service: Service, owners: PortOwners): Result<readonly Po
   for (const choose of [stickyPort, lowestDynamicPort()]) {
     for (const port of dynamic) {
       if (numbers.has(port)) continue;
-      const number = choose(service, port, free);
+      const number = choose(service, port, (key) => free(key) && !reserved.has(key));
       if (number === null) continue;
       taken.add(portKey(port.protocol, number));
       numbers.set(port, number);

@@ -218,7 +218,7 @@ export function removal(view: StateView, id: ServiceId): readonly Action[] {
 
 export function listServices(context: ReadContext, stack: string | null): ServiceView[] {
   const nodes = nodesWithWarnings(context.view);
-  const serving = new Serving(context.view, context.nowMs());
+  const serving = new Serving(context);
   return [...context.view.all('service')]
     .filter(
       ({ pendingDelete, spec }) => !pendingDelete && (stack === null || spec.labels[STACK_LABEL] === stack),
@@ -298,7 +298,7 @@ function viewOf(
   context: ReadContext,
   service: Service,
   nodes = service.endpoint.ports.length === 0 ? [] : nodesWithWarnings(context.view),
-  serving = new Serving(context.view, context.nowMs()),
+  serving = new Serving(context),
 ): ServiceView {
   const tasks = [...context.view.tasksOfService(service.id)];
   const isOnce = runningState(service) === 'running' && runsOnce(context.view, service);

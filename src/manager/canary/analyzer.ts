@@ -21,6 +21,7 @@ import type { TrafficSample } from '../traffic/samples.ts';
 import { startPromotion } from '../update/canary-changes.ts';
 import { rejectCanaries } from '../update/start.ts';
 import { judgeCanaries, type Observation, type Verdict } from './verdict.ts';
+import { withRestorableRoutes } from '../update/restored-routes.ts';
 
 export interface AnalyzerDependencies {
   readonly view: StateView;
@@ -110,7 +111,7 @@ export class CanaryAnalyzer {
     const build = (): readonly Action[] => {
       const service = view.get('service', id);
       if (service === undefined || analyzedSince(service) !== readyAt) return [];
-      const object = withVerdict(service, verdict, clock.nowMs());
+      const object = withVerdict(view, service, verdict, clock.nowMs());
       return object === service
         ? []
         : [{ kind: 'update', table: 'service', object, expect: service.meta.version }];
@@ -150,8 +151,11 @@ function withSample(
   };
 }
 
-function withVerdict(service: Service, { kind, reason }: Verdict, nowMs: number): Service {
-  if (kind === 'rollback') return rejectCanaries(service, reason, nowMs) ?? service;
+function withVerdict(view: StateView, service: Service, { kind, reason }: Verdict, nowMs: number): Service {
+  if (kind === 'rollback') {
+ const rejected = rejectCanaries(service, reason, nowMs);
+ return rejected === null ? service : withRestorableRoutes(view, service, rejected);
+ }
   if (kind === 'promote') {
     const promoted = startPromotion(service, reason);
     return promoted.ok ? promoted.value : service;

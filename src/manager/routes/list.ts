@@ -4,27 +4,27 @@ import { type Service, STACK_LABEL } from '../../model/objects.ts';
 import type { RouteView } from '../../model/routes/api.ts';
 import { type RouteConfig, routeKey } from '../../model/routes/route.ts';
 import { type RouterConfig, routerDefaults } from '../../model/routes/settings.ts';
-import type { ApiContext } from '../api/context.ts';
 import { findService } from '../api/lookup.ts';
 import { taskCountsOf } from '../api/services.ts';
 import { endpointOf } from '../dispatcher/core/assignments.ts';
 import { routerConfigOf } from '../dispatcher/core/router-records.ts';
 import { routeIndex, routesOf } from '../state/route-index.ts';
 import type { StateView } from '../state/view.ts';
-import { Serving } from './serving.ts';
+import { Serving, type ServingContext } from './serving.ts';
 
 /** Of each route, so that the result does not grow with routes times nodes. */
-const NODE_PROBLEMS_MAX = 10;
+export const NODE_PROBLEMS_MAX = 10;
 
 export function listRoutes(
-  { view, nowMs }: Pick<ApiContext, 'view' | 'nowMs'>,
+  context: ServingContext,
   { stack, service: ref }: ApiParams<'route.list'>,
 ): RouteView[] {
+  const { view } = context;
   const services =
     ref === null
       ? [...view.derived(routeIndex).services].flatMap((id) => view.get('service', id) ?? [])
       : [findService(view, ref)];
-  const serving = new Serving(view, nowMs());
+  const serving = new Serving(context);
   return services
     .filter(({ spec }) => stack === null || spec.labels[STACK_LABEL] === stack)
     .flatMap((service) => viewsOf(view, serving, service))

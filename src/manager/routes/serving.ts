@@ -10,6 +10,9 @@ import { routerConfigOf } from '../dispatcher/core/router-records.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
 import { type RouteClaim, routeIndex, routesOf } from '../state/route-index.ts';
 import type { StateView } from '../state/view.ts';
+import type { NodeApiContext } from '../api/context.ts';
+
+export type ServingContext = Pick<NodeApiContext, 'view' | 'nowMs' | 'isPast'>;
 
 /** The nodes that should serve the routes of one scheme. */
 interface Routers {
@@ -22,12 +25,14 @@ interface Routers {
 export class Serving {
   readonly #view: StateView;
   readonly #nowMs: number;
+  readonly #isPast: boolean;
   readonly #routers = new Map<RouteConfig['scheme'], Routers>();
   readonly #disagreements = new Map<string, boolean>();
 
-  constructor(view: StateView, nowMs: number) {
+  constructor({ view, nowMs, isPast }: ServingContext) {
     this.#view = view;
-    this.#nowMs = nowMs;
+    this.#nowMs = nowMs();
+    this.#isPast = isPast === true;
   }
 
   routersOf({ scheme }: RouteConfig): Routers {
@@ -43,6 +48,8 @@ export class Serving {
   }
 
   certificateOf(route: RouteConfig): RouteCertificateView | undefined {
+    // The history keeps no content of secrets.
+    if (this.#isPast && route.certificate?.kind === 'secret') return { source: 'secret', issuedBy: 'secret' };
     const status = certificateStatusOf(this.#view, route);
     if (status === undefined) return undefined;
     const { notAfter, ...rest } = status;
@@ -76,7 +83,7 @@ export class Serving {
   /** A failed renewal is no problem while the certificate in use is valid. */
   #certificateProblem(route: RouteConfig): string | undefined {
     const tls = this.certificateOf(route);
-    if (tls === undefined || (tls.issuedBy === tls.source && (tls.expiresAt ?? 0) > this.#nowMs))
+    if (tls === undefined || (tls.issuedBy === tls.source && (tls.expiresAt ?? Infinity) > this.#nowMs))
       return undefined;
     return tls.error ?? 'its certificate is not issued yet';
   }

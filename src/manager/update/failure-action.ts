@@ -6,6 +6,8 @@ import { updateFailureText } from '../../model/status/texts.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import type { UpdateProgress } from './progress.ts';
 import { automaticRollback } from './start.ts';
+import type { StateView } from '../state/view.ts';
+import { withRestorableRoutes } from './restored-routes.ts';
 
 export function isRollback(status: UpdateStatus): boolean {
   return status.state.startsWith('rollback');
@@ -14,6 +16,7 @@ export function isRollback(status: UpdateStatus): boolean {
 /** The service as paused or rolled back if the failure ratio is exceeded; otherwise null. */
 export function failureAction(
   builder: PlanBuilder,
+  view: StateView,
   service: Service,
   status: UpdateStatus,
   config: UpdateConfig,
@@ -29,7 +32,7 @@ export function failureAction(
     const rolledBack = automaticRollback(service, task, builder.context.nowMs);
     if (rolledBack !== null) {
       builder.notes.push({ message: 'update rolled back', fields });
-      return rolledBack;
+      return withRestorableRoutes(view, service, rolledBack);
     }
   }
   const subject = rollback ? 'rollback' : 'update';

@@ -139,7 +139,7 @@ function runUpdate(
   );
   const tasks = view.tasksOfService(service.id);
   const progress = readProgress(builder, service, status, config, tasks, ending, mayComplete(view, service));
-  const stopped = failureAction(builder, service, status, config, progress);
+  const stopped = failureAction(builder, view, service, status, config, progress);
   if (stopped?.updateStatus?.state === 'rollback_started') {
     // The rollback starts at once, and its plan writes the service.
     planService(builder, view, stopped);

@@ -23,6 +23,9 @@ import { EXPIRED_KEPT_MS } from '../../../src/manager/access/identity-reaper.ts'
 import { IDENTITIES_MAX, PATTERNS_MAX as IDENTITY_PATTERNS_MAX } from '../../../src/model/access/identity.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admission/refusal.ts';
+import { NODE_PROBLEMS_MAX } from '../../../src/manager/routes/list.ts';
+import * as routeLimits from '../../../src/model/routes/limits.ts';
+import { HOST_LENGTH_MAX, PATH_LENGTH_MAX } from '../../../src/model/routes/normalize.ts';
 import { GRANT_LENGTH_MAX, GRANTS_MAX } from '../../../src/model/access/grant.ts';
 import { SUBNET_PREFIX_MAX } from '../../../src/manager/allocator/network-allocation.ts';
 import {
@@ -246,6 +249,17 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'the removed dependants of a removed service': `${time(REMOVAL_WAIT_MS)} plus their stop grace period`,
     'a new task in an update': time(UPDATE_START_DEADLINE_MS),
     "a task's published ports to open": time(LISTEN_WAIT_MS),
+    'routes of a service': count(routeLimits.SERVICE_ROUTES_MAX),
+    'routes of a cluster': count(routeLimits.CLUSTER_ROUTES_MAX),
+    'host and path of a route': `${HOST_LENGTH_MAX} and ${count(PATH_LENGTH_MAX)} characters`,
+    'a duration of a route': time(routeLimits.ROUTE_DURATION_MS_MAX),
+    'allowed ranges of a route, and trusted proxies': count(routeLimits.ADDRESS_RANGES_MAX),
+    'a maintenance page': size(routeLimits.MAINTENANCE_PAGE_BYTES_MAX),
+    'maintenance pages and password files of a service, counted for each route': size(routeLimits.ROUTE_FILES_BYTES_MAX),
+    'roots of an ACME directory': size(routeLimits.DIRECTORY_ROOTS_LENGTH_MAX),
+    'ACME hosts without a grant': `${routeLimits.ACME_HOSTS_MAX.scoped} in a caller's stacks; ${routeLimits.ACME_HOSTS_MAX.unscoped} in the cluster for an operator`,
+    'ACME certificates of removed hosts without a grant': count(routeLimits.ABANDONED_ORDERS_MAX),
+    'nodes with problems that a route lists': count(NODE_PROBLEMS_MAX),
     'grants of one pattern': count(GRANTS_MAX),
     'length of a grant': `${count(GRANT_LENGTH_MAX)} characters`,
     'objects that a refusal names': `${OBJECTS_SHOWN_MAX}, with ${ITEMS_SHOWN_MAX} settings each`,

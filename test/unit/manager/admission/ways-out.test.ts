@@ -16,6 +16,7 @@ import {
   suggestedGrants,
   usualSettings,
 } from '../../../support/fixtures/ways-out.ts';
+import { ROUTES_LEVEL } from '../../../../src/model/routes/route.ts';
 
 const HIDDEN = /(?:secret|config) not found: (?:blog_x|common)$|^network (?:blog_x|common) not found$/;
 
@@ -69,11 +70,11 @@ before(async () => {
   const described = {
     ...manager,
     rpcAddress: '127.0.0.1:12377',
-    description: { ...manager.description, featureLevel: 4 },
+    description: { ...manager.description, featureLevel: ROUTES_LEVEL },
   };
   node.log.apply([
     { kind: 'update', table: 'node', object: described, expect: manager.meta.version },
-    { kind: 'raise-level', level: 4 },
+    { kind: 'raise-level', level: ROUTES_LEVEL },
   ]);
   for (const stack of ['blog', 'shop', '']) {
     const annotations = { name: stack === '' ? 'common' : `${stack}_x`, labels: labelsOf(stack) };
