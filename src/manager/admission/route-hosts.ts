@@ -122,7 +122,10 @@ export class HostNeeds {
       .flatMap(({ allows }) => allows)
       .flatMap((text) => (text.startsWith('host=') ? text.slice('host='.length) : []));
     const abandoned = [...view.all('certificate')].filter(
-(one) => wasOrdered(one) && this.#holdersOf(one.id).stacks.size === 0 && !granted.some((pattern) => matchesPattern(pattern, one.id)),
+      (one) =>
+        wasOrdered(one) &&
+        this.#holdersOf(one.id).stacks.size === 0 &&
+        !granted.some((pattern) => matchesPattern(pattern, one.id)),
     );
     return abandoned.length >= ABANDONED_ORDERS_MAX
       ? `${abandoned.length} ACME certificates were ordered for hosts that have no route any more`

@@ -142,7 +142,11 @@ function attempt(
 }
 
 /** Moves the service's entries in `owners` from its old ports to its new ones. On failure `owners` is unchanged. */
-function allocatePorts(service: Service, owners: PortOwners, reserved: ReadonlySet<string>): Result<readonly PortConfig[]> {
+function allocatePorts(
+  service: Service,
+  owners: PortOwners,
+  reserved: ReadonlySet<string>,
+): Result<readonly PortConfig[]> {
   const taken = new Set<string>();
   const free = (key: string): boolean => {
     const owner = owners.get(key);

@@ -153,9 +153,9 @@ function withSample(
 
 function withVerdict(view: StateView, service: Service, { kind, reason }: Verdict, nowMs: number): Service {
   if (kind === 'rollback') {
- const rejected = rejectCanaries(service, reason, nowMs);
- return rejected === null ? service : withRestorableRoutes(view, service, rejected);
- }
+    const rejected = rejectCanaries(service, reason, nowMs);
+    return rejected === null ? service : withRestorableRoutes(view, service, rejected);
+  }
   if (kind === 'promote') {
     const promoted = startPromotion(service, reason);
     return promoted.ok ? promoted.value : service;

@@ -44,7 +44,8 @@ const keptOf = {
   stack: whole,
   secret: ({ id, meta, spec }) => ({ id, meta, spec: withoutPayload(spec) }),
   config: ({ id, meta, spec }) => ({ id, meta, spec: withoutPayload(spec) }),
-  certificate: ({ issued, ...rest }) => issued === undefined ? rest : { ...rest, issued: { ...issued, chainPem: '', keyPem: '' } },
+  certificate: ({ issued, ...rest }) =>
+    issued === undefined ? rest : { ...rest, issued: { ...issued, chainPem: '', keyPem: '' } },
   revision: ({ credentials: _secret, ...rest }) => rest,
   part: ({ id, meta, spec }) => ({ id, meta, spec: publicPart(spec) }),
 } satisfies { readonly [T in TableName]?: (object: Tables[T]) => Tables[T] };

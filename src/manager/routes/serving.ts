@@ -10,9 +10,9 @@ import { routerConfigOf } from '../dispatcher/core/router-records.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
 import { type RouteClaim, routeIndex, routesOf } from '../state/route-index.ts';
 import type { StateView } from '../state/view.ts';
-import type { NodeApiContext } from '../api/context.ts';
+import type { ApiContext, NodeApiContext } from '../api/context.ts';
 
-export type ServingContext = Pick<NodeApiContext, 'view' | 'nowMs' | 'isPast'>;
+export type ServingContext = Pick<ApiContext, 'view' | 'nowMs'> & Pick<NodeApiContext, 'isPast'>;
 
 /** The nodes that should serve the routes of one scheme. */
 interface Routers {

@@ -155,7 +155,14 @@ function afterFailures(
   );
   const config = { ...service.spec.update, delayMs: 0, monitorMs: Infinity };
   const progress = readProgress(builder, service, update, config, [...marked, ...failed], new Set(), false);
-  return failureAction(builder, view, service, { ...update, slots: canaryCount(service.spec) }, config, progress);
+  return failureAction(
+    builder,
+    view,
+    service,
+    { ...update, slots: canaryCount(service.spec) },
+    config,
+    progress,
+  );
 }
 
 /** Replaces canaries as the orchestrator does other tasks, and starts the missing ones in the lowest slots. */

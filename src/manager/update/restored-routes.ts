@@ -22,11 +22,15 @@ export function withRestorableRoutes(view: StateView, current: Service, rolledBa
     const claims = exact.length > 0 ? exact : index.onHost(wildcardOver(host) ?? '');
     return claims.length > 0 && claims.every((claim) => claim.stack !== stack);
   };
-  const lostHosts = new Set([...new Set(wanted.map(({ host }) => host)).difference(heldHosts)].filter(isForeign));
+  const lostHosts = new Set(
+    [...new Set(wanted.map(({ host }) => host)).difference(heldHosts)].filter(isForeign),
+  );
   const routes = wanted.flatMap((route): RouteConfig | [] => {
     const own = held.get(routeKey(route));
     if (own === undefined && (index.at(route).length > 0 || lostHosts.has(route.host))) return [];
-    return filesOfRoute(route).every(({ kind, id }) => view.get(kind, id) !== undefined) ? route : (own ?? []);
+    return filesOfRoute(route).every(({ kind, id }) => view.get(kind, id) !== undefined)
+      ? route
+      : (own ?? []);
   });
   return { ...rolledBack, spec: routes.length === 0 ? spec : { ...spec, routes } };
 }

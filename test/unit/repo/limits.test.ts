@@ -255,7 +255,9 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'a duration of a route': time(routeLimits.ROUTE_DURATION_MS_MAX),
     'allowed ranges of a route, and trusted proxies': count(routeLimits.ADDRESS_RANGES_MAX),
     'a maintenance page': size(routeLimits.MAINTENANCE_PAGE_BYTES_MAX),
-    'maintenance pages and password files of a service, counted for each route': size(routeLimits.ROUTE_FILES_BYTES_MAX),
+    'maintenance pages and password files of a service, counted for each route': size(
+      routeLimits.ROUTE_FILES_BYTES_MAX,
+    ),
     'roots of an ACME directory': size(routeLimits.DIRECTORY_ROOTS_LENGTH_MAX),
     'ACME hosts without a grant': `${routeLimits.ACME_HOSTS_MAX.scoped} in a caller's stacks; ${routeLimits.ACME_HOSTS_MAX.unscoped} in the cluster for an operator`,
     'ACME certificates of removed hosts without a grant': count(routeLimits.ABANDONED_ORDERS_MAX),

@@ -1,6 +1,7 @@
 /** Names what differs between two specs of a service. Of all values it shows only the image. */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { STACK_IMAGE_LABEL } from '../../../model/objects.ts';
+import { routeKey } from '../../../model/routes/route.ts';
 import type { Labels, ServiceSpec } from '../../../model/spec.ts';
 
 /** The keys that were added (`+KEY`), removed (`-KEY`) or given another value, sorted by key. */
@@ -15,6 +16,19 @@ export function changedKeys(before: Labels, after: Labels): string[] {
 
 function variablesOf({ task }: ServiceSpec): Labels {
   return Object.fromEntries(task.container.env.map((line) => [line.split('=', 1)[0] ?? '', line]));
+}
+
+const ROUTES_SHOWN_MAX = 5;
+
+/** `routes +shop.example.com/ -old.example.com/`; nothing if they are the same. */
+function routeChanges({ routes: before = [] }: ServiceSpec, { routes: after = [] }: ServiceSpec): string[] {
+  if (deepEqual(before, after)) return [];
+  const [was, now] = [before, after].map((routes) =>
+    Object.fromEntries(routes.map((route) => [routeKey(route), JSON.stringify(route)])),
+  );
+  const keys = changedKeys(was ?? {}, now ?? {});
+  const rest = keys.length > ROUTES_SHOWN_MAX ? [`and ${keys.length - ROUTES_SHOWN_MAX} more`] : [];
+  return [['routes', ...keys.slice(0, ROUTES_SHOWN_MAX), ...rest].join(' ')];
 }
 
 /** Names for the fields whose own would not be clear. */
@@ -58,8 +72,10 @@ export function specChanges(before: ServiceSpec, after: ServiceSpec): string[] {
       'task',
       'dockerEcho',
       'labels',
+      'routes',
       ...(after.mode.kind === 'replicated' ? ['mode' as const] : []),
     ]),
+    ...routeChanges(before, after),
     ...(changedKeys(before.labels, after.labels).some((key) => key !== STACK_IMAGE_LABEL) ? ['labels'] : []),
   ];
   return [...new Set(changes)];

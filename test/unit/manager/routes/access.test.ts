@@ -8,7 +8,8 @@ import { ABANDONED_ORDERS_MAX, ACME_HOSTS_MAX } from '../../../../src/model/rout
 import { ACME, RoutedCluster, routes } from '../../../support/fixtures/routed-cluster.ts';
 import { aSpec, DEPLOYER, OPERATOR, suggestedGrants } from '../../../support/fixtures/ways-out.ts';
 
-const hosts = (count: number): string[] => Array.from({ length: count }, (_, at) => `https://h${at}.example.com=80`);
+const hosts = (count: number): string[] =>
+  Array.from({ length: count }, (_, at) => `https://h${at}.example.com=80`);
 
 describe('a deployer', () => {
   test("needs no grant for a free host, and one for a neighbour's or a wildcard", async () => {
@@ -43,7 +44,10 @@ describe('a deployer', () => {
     const cluster = new RoutedCluster();
     await cluster.create('blog_web', ['https://blog.test=80']);
     await cluster.grant('host=*.test');
-    await assert.rejects(cluster.create('shop_web', ['https://blog.test=80'], DEPLOYER), /route of service \[hidden\];/);
+    await assert.rejects(
+      cluster.create('shop_web', ['https://blog.test=80'], DEPLOYER),
+      /route of service \[hidden\];/,
+    );
   });
 
   test('needs a grant for a host name on the ingress network, which a route joins', async () => {
@@ -59,9 +63,14 @@ describe('a deployer', () => {
     await cluster.create('blog_web', ['https://blog.example.com=80']);
     await cluster.denies(() => cluster.create('shop_web', hosts(scoped + 1), DEPLOYER), /at most 25 hosts/);
     await cluster.create('shop_web', hosts(scoped), DEPLOYER);
-    const free = ['https://h0.example.com/a=80', 'http://a.example.com=80', 'https://b.example.com=80,issuer=cluster'];
+    const free = [
+      'https://h0.example.com/a=80',
+      'http://a.example.com=80',
+      'https://b.example.com=80,issuer=cluster',
+    ];
     await cluster.create('shop_api', free, DEPLOYER);
-    const more = (): Promise<unknown> => cluster.setRoutes('shop_api', ['https://b.example.com=80'], DEPLOYER);
+    const more = (): Promise<unknown> =>
+      cluster.setRoutes('shop_api', ['https://b.example.com=80'], DEPLOYER);
     await cluster.denies(more, /at most 25 hosts/);
     await cluster.grant('host=h*.example.com');
     await more();
@@ -89,7 +98,8 @@ describe('the list of routes', () => {
     await cluster.create('blog_web', ['http://blog.test=80']);
     await cluster.create('loose', ['http://loose.test=80']);
     const viewer = { ...DEPLOYER, role: 'viewer' } as const;
-    const list = async (params = {}): Promise<RouteView[]> => (await cluster.as(viewer, 'route.list', params)) as RouteView[];
+    const list = async (params = {}): Promise<RouteView[]> =>
+      (await cluster.as(viewer, 'route.list', params)) as RouteView[];
     assert.deepEqual((await list())[0]?.tasks, { ready: 0, desired: 1 });
     await cluster.run(2);
     assert.deepEqual(await list(), [
@@ -112,16 +122,31 @@ describe('the list of routes', () => {
   test('and the conditions of a service say why a route is not served', async () => {
     const cluster = new RoutedCluster();
     const reasons = async (): Promise<unknown> =>
-      (await cluster.call('service.inspect', { ref: 'web' })).conditions?.slice(1).map(({ reason }) => reason);
-    const route = async (): Promise<RouteView | undefined> => (await cluster.call('route.list', { stack: null, service: null }))[0];
+      (await cluster.call('service.inspect', { ref: 'web' })).conditions
+        ?.slice(1)
+        .map(({ reason }) => reason);
+    const route = async (): Promise<RouteView | undefined> =>
+      (await cluster.call('route.list', { stack: null, service: null }))[0];
     await cluster.create('web', ['https://shop.test=80', 'https://shop.test/a=80']);
     await cluster.configure({ router: { constraints: ['node.labels.edge==true'] } });
     assert.deepEqual(await reasons(), ['NoRouter', 'NoCertificate']);
-    assert.equal((await route())?.problem, "no node satisfies the router's constraints: node.labels.edge==true");
+    assert.equal(
+      (await route())?.problem,
+      "no node satisfies the router's constraints: node.labels.edge==true",
+    );
 
     await cluster.configure({ router: {} });
-    const issued = { by: 'cluster', chainPem: '', keyPem: '', notBefore: 0, notAfter: 9e9, renewAt: 8e9 } as const;
-    cluster.log.apply([{ kind: 'create', table: 'certificate', object: { id: 'shop.test', meta: NEW_META, issued } }]);
+    const issued = {
+      by: 'cluster',
+      chainPem: '',
+      keyPem: '',
+      notBefore: 0,
+      notAfter: 9e9,
+      renewAt: 8e9,
+    } as const;
+    cluster.log.apply([
+      { kind: 'create', table: 'certificate', object: { id: 'shop.test', meta: NEW_META, issued } },
+    ]);
     assert.deepEqual(await reasons(), []);
     assert.deepEqual((await route())?.tls, { source: 'cluster', issuedBy: 'cluster', expiresAt: 9e9 });
   });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MAINTENANCE_PAGE_BYTES_MAX } from '../../../../src/model/routes/limits.ts';
 import { createRouteAuthority, issueHostCertificate } from '../../../../src/pki/route-authority.ts';
-import { PASSWORDS, RoutedCluster } from '../../../support/fixtures/routed-cluster.ts';
+import { PASSWORDS, RoutedCluster, routes } from '../../../support/fixtures/routed-cluster.ts';
 import { changed, target } from '../../../support/fixtures/stack-cluster.ts';
 import { DEPLOYER } from '../../../support/fixtures/ways-out.ts';
 
@@ -18,7 +18,8 @@ test('they must exist, be readable by routers, and stay while a route uses them'
   await cluster.file('config', 'page', 'x'.repeat(MAINTENANCE_PAGE_BYTES_MAX));
   for (const [option, message] of Object.entries({
     'basic-auth=none': /secret not found: none/,
-    'basic-auth=plain': /routes\[0\].basicAuth: secret plain is not a valid password file: line 1: (?!.*hunter2)/,
+    'basic-auth=plain':
+      /routes\[0\].basicAuth: secret plain is not a valid password file: line 1: (?!.*hunter2)/,
     'basic-auth=template': /is a template/,
     'maintenance=huge': /over the limit of 262144 for a maintenance page/,
   }))
@@ -27,8 +28,14 @@ test('they must exist, be readable by routers, and stay while a route uses them'
   await assert.rejects(cluster.create('web', many), /counted for each route/);
 
   await cluster.create('web', [`${SHOP},basic-auth=users,maintenance=page`]);
-  await assert.rejects(cluster.call('secret.remove', { ref: 'users' }), /in use by the following service: web/);
-  await assert.rejects(cluster.call('config.remove', { ref: 'page' }), /in use by the following service: web/);
+  await assert.rejects(
+    cluster.call('secret.remove', { ref: 'users' }),
+    /in use by the following service: web/,
+  );
+  await assert.rejects(
+    cluster.call('config.remove', { ref: 'page' }),
+    /in use by the following service: web/,
+  );
   await cluster.setRoutes('web', [SHOP]);
   await cluster.call('secret.remove', { ref: 'users' });
   const { version } = cluster.service('web').meta;
@@ -43,7 +50,10 @@ test('an own certificate must fit its key and cover the host', async () => {
   await cluster.file('secret', 'chain', own.certificatePem);
   await cluster.file('secret', 'key', own.privateKeyPem);
   await cluster.file('secret', 'wrong', authority.privateKeyPem);
-  await assert.rejects(cluster.create('web', [`${SHOP},cert=chain,key=wrong`]), /certificate: secrets chain and wrong: .*key/);
+  await assert.rejects(
+    cluster.create('web', [`${SHOP},cert=chain,key=wrong`]),
+    /certificate: secrets chain and wrong: .*key/,
+  );
   await assert.rejects(cluster.create('web', ['https://blog.test=80,cert=chain,key=key']), /blog\.test/);
   await cluster.create('web', [`${SHOP},cert=chain,key=key`]);
   const list = () => cluster.call('route.list', { stack: null, service: 'web' });
@@ -56,8 +66,10 @@ test('an own certificate must fit its key and cover the host', async () => {
 test("a stack's new version of a secret reaches its route, restarts no task, and is not pruned", async () => {
   const cluster = new RoutedCluster();
   const text = `services: {web: {image: web:1, x-routes: ['${SHOP},basic-auth=users']}}\nsecrets: {users: {environment: USERS}}`;
-  const deploy = (user: string) => cluster.apply({ ...target(text, { USERS: user + PASSWORDS }), prune: true });
-  const used = (): unknown => cluster.store.get('secret', cluster.service('shop_web').spec.routes?.[0]?.basicAuth?.id ?? '')?.spec.name;
+  const deploy = (user: string) =>
+    cluster.apply({ ...target(text, { USERS: user + PASSWORDS }), prune: true });
+  const used = (): unknown =>
+    cluster.store.get('secret', cluster.service('shop_web').spec.routes?.[0]?.basicAuth?.id ?? '')?.spec.name;
   await deploy('a');
   await cluster.run(2);
   const tasks = cluster.store.all('task');
@@ -65,7 +77,11 @@ test("a stack's new version of a secret reaches its route, restarts no task, and
   const second = await deploy('b');
   assert.deepEqual(changed(second), ['create shop_users.v2', 'update shop_web']);
   assert.deepEqual(second.changes.at(-1)?.fields, [
-    { path: ['routes', 'shop.test/', 'basicAuth', 'name'], old: 'shop_users', new: 'shop_users.v2' },
+    {
+      path: ['routes', 'shop.test/'],
+      old: routes(`${SHOP},basic-auth=shop_users`)[0],
+      new: routes(`${SHOP},basic-auth=shop_users.v2`)[0],
+    },
   ]);
   await cluster.run(10);
   assert.deepEqual(cluster.store.all('task'), tasks);
@@ -83,7 +99,10 @@ test("a neighbour's secret needs a grant, and its content is not described befor
   const cluster = new RoutedCluster();
   await cluster.file('secret', 'blog_users', PASSWORDS);
   for (const option of ['basic-auth', 'cert'])
-    await cluster.denies(() => cluster.create('shop_web', [`${SHOP},${option}=blog_users`], DEPLOYER), /grant add shop secret=blog_users$/);
+    await cluster.denies(
+      () => cluster.create('shop_web', [`${SHOP},${option}=blog_users`], DEPLOYER),
+      /grant add shop secret=blog_users$/,
+    );
   await cluster.grant('secret=blog_users');
   await cluster.create('shop_web', [`${SHOP},basic-auth=blog_users`], DEPLOYER);
 });

@@ -1,6 +1,7 @@
 /** The spelling of hosts and paths, and the rules of routes and of the router's settings that need no state. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { specChanges } from '../../../../src/manager/events/core/spec-changes.ts';
 import { parseGrant } from '../../../../src/model/access/grant.ts';
 import { SERVICE_ROUTES_MAX } from '../../../../src/model/routes/limits.ts';
 import { normalizeHost, normalizePath } from '../../../../src/model/routes/normalize.ts';
@@ -22,7 +23,21 @@ test('a host has one spelling', () => {
     assert.deepEqual(normalizeHost(text), { ok: true, value });
     assert.deepEqual(normalizeHost(value), { ok: true, value });
   }
-  const invalid = ['', '.', '*', '*.', 'a.*.b', '*a.b', 'a..b', '-a.b', 'a_b.c', 'a b', 'a:80', 'a/b', 'ü@a.b'];
+  const invalid = [
+    '',
+    '.',
+    '*',
+    '*.',
+    'a.*.b',
+    '*a.b',
+    'a..b',
+    '-a.b',
+    'a_b.c',
+    'a b',
+    'a:80',
+    'a/b',
+    'ü@a.b',
+  ];
   const numeric = ['1.2.3', '*.1.2.3.4', '0x7f', '300.1.1.1'];
   for (const text of [...invalid, ...numeric, 'a'.repeat(64), 'a.'.repeat(127) + 'a'])
     assert.equal(normalizeHost(text).ok, false, text);
@@ -40,8 +55,30 @@ test('a path has one spelling, and none that servers read in different ways', ()
     assert.deepEqual(normalizePath(text), { ok: true, value });
     assert.deepEqual(normalizePath(value), { ok: true, value });
   }
-  const segments = ['..', '.', '%2e%2E', 'a%2Fb', 'a\\b', 'a%5c', 'a;b', '%252e', '%', '%ff', '%00', '*', '\ud800'];
-  for (const text of ['api', '//', '/a//b', '/a?b', '/a#b', `/${'a'.repeat(1_024)}`, ...segments.map((one) => `/a/${one}`)])
+  const segments = [
+    '..',
+    '.',
+    '%2e%2E',
+    'a%2Fb',
+    'a\\b',
+    'a%5c',
+    'a;b',
+    '%252e',
+    '%',
+    '%ff',
+    '%00',
+    '*',
+    '\ud800',
+  ];
+  for (const text of [
+    'api',
+    '//',
+    '/a//b',
+    '/a?b',
+    '/a#b',
+    `/${'a'.repeat(1_024)}`,
+    ...segments.map((one) => `/a/${one}`),
+  ])
     assert.equal(normalizePath(text).ok, false, text);
 });
 
@@ -79,8 +116,12 @@ test('an invalid route is refused with its field', () => {
   );
 });
 
-test("invalid settings of the router and ACME are refused with their field", () => {
-  const router = { httpPort: 8080, constraints: ['node.labels.edge==true'], trustedProxies: ['::1', '10.0.0.0/8'] };
+test('invalid settings of the router and ACME are refused with their field', () => {
+  const router = {
+    httpPort: 8080,
+    constraints: ['node.labels.edge==true'],
+    trustedProxies: ['::1', '10.0.0.0/8'],
+  };
   assert.equal(parseClusterSpec({ router, acme: ACME }).ok, true);
   for (const [spec, message] of [
     [{ router: { httpPort: 443 } }, /^router.httpsPort: 443 is also/],
@@ -99,17 +140,23 @@ test("invalid settings of the router and ACME are refused with their field", () 
 });
 
 test('a grant of a host is spelled like the host', () => {
-  assert.deepEqual(parseGrant('host=Shop.Example.com.'), { ok: true, value: { kind: 'host', value: 'shop.example.com' } });
-  assert.deepEqual(parseGrant('host=PR-*.example.com'), { ok: true, value: { kind: 'host', value: 'pr-*.example.com' } });
+  assert.deepEqual(parseGrant('host=Shop.Example.com.'), {
+    ok: true,
+    value: { kind: 'host', value: 'shop.example.com' },
+  });
+  assert.deepEqual(parseGrant('host=PR-*.example.com'), {
+    ok: true,
+    value: { kind: 'host', value: 'pr-*.example.com' },
+  });
   assert.equal(parseGrant('host=https://shop.example.com').ok, false);
 });
 
-test('a difference names the route and the option, not the whole list', () => {
+test('a difference names the route, not the whole list', () => {
   const before = aSpec({ routes: routes('https://a.test=80', 'https://b.test/api=80') });
   const after = aSpec({ routes: routes('https://b.test/api=81') });
+  assert.deepEqual(specChanges(before, after), ['routes -a.test/ b.test/api']);
   assert.deepEqual(serviceFields(before, after), [
-    { path: ['routes', 'a.test/', 'scheme'], old: 'https' },
-    { path: ['routes', 'a.test/', 'targetPort'], old: 80 },
-    { path: ['routes', 'b.test/api', 'targetPort'], old: 80, new: 81 },
+    { path: ['routes', 'a.test/'], old: before.routes?.[0] },
+    { path: ['routes', 'b.test/api'], old: before.routes?.[1], new: after.routes?.[0] },
   ]);
 });
