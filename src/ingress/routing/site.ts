@@ -97,7 +97,7 @@ export class Site<R extends SiteRoute> {
     return this.#acmeRoutes > 0;
   }
 
-  /** The managers give all `https` routes of a host the same certificate. */
+  /** The routes of a host differ in it only while their services change it in turn, and then either is valid. */
   get certificateId(): string | undefined {
     return this.#certified.values().next().value?.record.certificateId;
   }
