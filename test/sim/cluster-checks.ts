@@ -17,9 +17,10 @@ import {
   takeClaim,
 } from '../../src/model/placement/resource-claims.ts';
 import { taskStateRank } from '../../src/model/task-state.ts';
-import { isCreatedByUpdate, isUp } from '../../src/manager/orchestrator/slots.ts';
+import { isCreatedByUpdate, isUp, slotKey } from '../../src/manager/orchestrator/slots.ts';
 import type { Change } from '../../src/manager/state/actions.ts';
 import type { Store } from '../../src/manager/state/store.ts';
+import { isCanary } from '../../src/model/canary/status.ts';
 
 /** The last known state of a task. */
 interface TaskPast {
@@ -228,12 +229,12 @@ export class ClusterChecks {
     const { update, rollback, mode } = service.spec;
     if (update.order === 'start-first' || rollback.order === 'start-first') this.#startFirst.add(id);
     if (mode.kind !== 'replicated' || this.#startFirst.has(id)) return;
-    const taken = new Set<number>();
+    const taken = new Set<string>();
     for (const task of store.tasksOfService(service.id)) {
       if (task.desiredState !== 'running') continue;
-      if (taken.has(task.slot))
+      if (taken.has(slotKey(service, task)))
         this.#violation(`service ${service.spec.name}: two tasks are wanted running in slot ${task.slot}`);
-      taken.add(task.slot);
+      taken.add(slotKey(service, task));
     }
   }
 
@@ -249,7 +250,8 @@ export class ClusterChecks {
     const created = [...store.tasksOfService(service.id)].filter(
       (task) => updateStatus !== undefined && isCreatedByUpdate(service, updateStatus, task),
     );
-    const down = slotsInChange(created);
+    // Canaries replace no task, and all start at once.
+    const down = slotsInChange(created.filter((task) => !isCanary(service, task)));
     if (parallelism > 0 && state === 'updating' && down > parallelism)
       this.#violation(`service ${service.spec.name}: ${down} slots in change, parallelism is ${parallelism}`);
   }

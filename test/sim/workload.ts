@@ -39,6 +39,8 @@ const REGISTERS = 3;
 const JOB_EVERY = 5;
 /** Every nth service is autoscaled. */
 const AUTOSCALED_EVERY = 4;
+/** Every nth service is updated with canaries, if it is replicated. */
+const CANARIES_EVERY = 3;
 const FIRST_VALUE = 'first';
 const OPERATIONS_MAX = 400;
 const CALL_TIMEOUT_MS = 10_000;
@@ -232,7 +234,9 @@ export class Workload {
         ? ({ kind: 'global' } as const)
         : ({ kind: 'replicated', replicas: dice.below(7) } as const),
     };
-    this.#keep(await this.#call<ServiceView>('service.create', { spec }));
+    const hasCanaries = this.#name % CANARIES_EVERY === 0 && spec.mode.kind === 'replicated';
+    const canary = hasCanaries ? { canary: { replicas: this.#name % 2 === 0 ? 'all' : 2 } } : {};
+    this.#keep(await this.#call<ServiceView>('service.create', { spec: { ...spec, ...canary } }));
   }
 
   #keep({ id, meta }: ServiceView): void {
@@ -289,10 +293,15 @@ export class Workload {
     this.counts.acknowledged += 1;
   }
 
+  /** Rolls a service back, or promotes its canaries. */
   async #rollback(): Promise<void> {
     const service = await this.#some();
     if (service === undefined) return;
-    await this.#call('service.rollback', { ref: service.id, version: service.meta.version });
+    const promotes = service.canaryStatus?.state === 'ready' && this.#world.dice.chance(700);
+    await this.#call(promotes ? 'service.promote' : 'service.rollback', {
+      ref: service.id,
+      version: service.meta.version,
+    });
     this.counts.acknowledged += 1;
   }
 

@@ -123,7 +123,7 @@ export function taskName(task: Task): string {
 
 /** Tasks as rows of `service ps`: by name, newest first, older ones indented. */
 export function taskRows(
-  tasks: readonly Task[],
+  tasks: readonly TaskView[],
   nodes: readonly ClusterNode[],
   options: TaskRowOptions,
 ): Row[] {
@@ -145,7 +145,7 @@ export function taskRows(
       Name: name === previous ? ` \\_ ${name}` : name,
       Image: workOf(task.spec),
       Node: options.raw ? task.nodeId : (hostname ?? task.nodeId),
-      DesiredState: titled(task.desiredState),
+      DesiredState: titled(task.desiredState) + (task.canary === true ? ' (canary)' : ''),
       CurrentState: `${titled(task.status.state)} ${humanDuration(options.nowMs - task.status.at)} ago`,
       Error: taskError(task, options.full),
       Ports: taskPorts(task),

@@ -34,6 +34,7 @@ import { withVolumeWarnings } from './volume-views.ts';
 import { mapRouteFiles } from '../../model/routes/files.ts';
 import { startPromotion } from '../update/canary-changes.ts';
 import { Serving } from '../routes/serving.ts';
+import { isCanary } from '../../model/canary/status.ts';
 
 /** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
 export function required<T>(result: Parsed<T>): T {
@@ -249,9 +250,7 @@ export function listTasks(view: StateView, params: ApiParams<'task.list'>): Task
   // Few tasks are ever displaced, and finding them by their records is cheaper than examining every task's mounts.
   const displaced = new Set(Array.from(view.all('volume'), (record) => record.displaced?.taskId));
   return selectTasks(view, params).map((task) =>
-    displaced.has(task.id)
-      ? taskView(view, task)
-      : withHeldUpdate(withConditions(task), view.get('service', task.serviceId)),
+    taskView(view, displaced.has(task.id) ? withVolumeWarnings(view, task) : task),
   );
 }
 
@@ -267,11 +266,13 @@ function selectTasks(view: StateView, params: ApiParams<'task.list'>): Task[] {
 }
 
 export function inspectTask(view: StateView, ref: string): TaskView {
-  return taskView(view, findTask(view, ref));
+  return taskView(view, withVolumeWarnings(view, findTask(view, ref)));
 }
 
 function taskView(view: StateView, task: Task): TaskView {
-  return withHeldUpdate(withConditions(withVolumeWarnings(view, task)), view.get('service', task.serviceId));
+  const service = view.get('service', task.serviceId);
+  const shown = withHeldUpdate(withConditions(task), service);
+  return service !== undefined && isCanary(service, task) ? { ...shown, canary: true } : shown;
 }
 
 async function replace(

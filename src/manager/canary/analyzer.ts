@@ -32,7 +32,7 @@ export interface AnalyzerDependencies {
   readonly log: Logger;
 }
 
-export const ANALYSIS_INTERVAL_MS = 2_000;
+const ANALYSIS_INTERVAL_MS = 2_000;
 
 /** What was observed of one set of canaries since they became ready. */
 interface Trial extends Omit<Observation, 'elapsedMs'> {

@@ -18,15 +18,16 @@ function isSameProgram(a: TaskSpec, b: TaskSpec): boolean {
 
 /**
  * `after`, which has another spec than `before`, with the canaries that the change begins, keeps or ends.
- * @param mayBegin false for a return to an earlier spec, which must not wait for anyone.
+ * @param isReturn the spec is an earlier one. It needs no trial if it ran last; any other may never have been promoted.
  * @throws FAILED_PRECONDITION if the old tasks could not go on serving beside the canaries.
  */
-export function withCanaries(before: Service, after: Service, nowMs: number, mayBegin: boolean): Service {
-  if (awaitsPromotion(before)) return continued(before, after, nowMs, mayBegin);
+export function withCanaries(before: Service, after: Service, nowMs: number, isReturn: boolean): Service {
+  if (awaitsPromotion(before)) return continued(before, after, nowMs);
+  const isProven = isReturn && isSameProgram((before.previousSpec ?? before.spec).task, after.spec.task);
   const { mode } = before.spec;
   const { task, endpoint, specVersion } = releasedTemplate(withoutPromotion(before));
   const hasOldTasks = mode.kind === 'replicated' && mode.replicas > 0 && !holdsNewTasks(before);
-  if (!mayBegin || !hasOldTasks || canaryCount(after.spec) === 0 || isSameProgram(task, after.spec.task))
+  if (isProven || !hasOldTasks || canaryCount(after.spec) === 0 || isSameProgram(task, after.spec.task))
     return withoutPromotion(after);
   const { routedPorts: _ofTasks, ...ownEndpoint } = endpoint;
   const stable = { ...before.spec, task, endpoint: ownEndpoint };
@@ -41,7 +42,7 @@ function withoutPromotion(service: Service): Service {
   return canaryStatus?.state === 'promoted' ? rest : service;
 }
 
-function continued(before: Service, after: Service, nowMs: number, mayBegin: boolean): Service {
+function continued(before: Service, after: Service, nowMs: number): Service {
   const { spec } = after;
   const { previousSpec = before.spec, updateStatus } = before;
   const { specVersion: stableVersion } = stableService(before);
@@ -56,7 +57,7 @@ function continued(before: Service, after: Service, nowMs: number, mayBegin: boo
   const keepsCanaries = isSameProgram(before.spec.task, spec.task);
   if (spec.canary === undefined && keepsCanaries)
     return { ...next, canaryStatus: { state: 'promoted', stableVersion } };
-  if (spec.canary === undefined || !(mayBegin || keepsCanaries)) return abandoned(before, next);
+  if (spec.canary === undefined) return abandoned(before, next);
   requireSameReach(stable, spec);
   if (!keepsCanaries || updateStatus?.state !== 'updating')
     return withNewCanaries(next, stableVersion, startingStatus(before, nowMs));
@@ -92,7 +93,7 @@ function requireSameReach(stable: ServiceSpec, spec: ServiceSpec): void {
   if (change === undefined) return;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
-    `service ${spec.name} cannot try an update with canaries that ${change}, because that affects the old tasks too; make that change in an update of its own while no canaries run, or turn canaries off`,
+    `service ${spec.name} cannot have canaries in an update that ${change}, because that affects the old tasks too; make that change in an update of its own while no canaries run, or turn canaries off`,
   );
 }
 

@@ -60,7 +60,7 @@ function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: S
  * The service as updated to `spec`. If the spec is unchanged, a paused update or rollback resumes, a job runs again,
  * and anything else is left as it is, including an update in progress. A scheduled job runs now only if forced. The
  * caller must check that mode and name are unchanged.
- * @param isReturn the spec is that of an earlier revision of its stack, and gets no canaries.
+ * @param isReturn the spec is that of an earlier revision of its stack.
  */
 export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number, isReturn = false): Service {
   // The same settings, spelled differently by a Docker client, do not trigger an update.
@@ -69,7 +69,7 @@ export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number, 
   if (!deepEqual(service.spec, spec)) {
     const changed = holdChange(service, withSpec(service, spec, nowMs), 'update');
     const isScaled = deepEqual(service.spec, keepScaledReplicas(spec, service.spec));
-    const next = withCanaries(service, isScaled ? withFormerOf(service, changed) : changed, nowMs, !isReturn);
+    const next = withCanaries(service, isScaled ? withFormerOf(service, changed) : changed, nowMs, isReturn);
     const isForced = spec.task.forceUpdate > service.spec.task.forceUpdate;
     return isForced && next.scheduleStatus !== undefined ? withRun(next, nowMs) : next;
   }

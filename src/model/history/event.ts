@@ -16,6 +16,7 @@ export type CauseKind =
   | 'task-ended'
   | 'constraint'
   | 'update'
+  | 'canary'
   | 'rollback'
   | 'replicas'
   | 'global'

@@ -120,6 +120,8 @@ export type ServiceConditions = readonly [
 
 /** A task as the API returns it. */
 export interface TaskView extends Task {
+  /** It runs the spec of an update that is not promoted yet. */
+  readonly canary?: true;
   /** Absent if there are none, and in responses of 0.1.0: read it with {@link conditionsOf}. */
   readonly conditions?: readonly TaskCondition[];
 }

@@ -143,6 +143,7 @@ import { CHAIN_LENGTH_MAX } from '../../../src/manager/certificates/core/pem.ts'
 import { ORDERS_AT_ONCE } from '../../../src/manager/certificates/keeper.ts';
 import { QUOTAS_MAX } from '../../../src/model/access/quota.ts';
 import { WEBHOOKS_MAX } from '../../../src/model/history/webhook.ts';
+import { defaultCanaryAnalysis as analysis } from '../../../src/model/canary/config.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -177,6 +178,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     update: `${update.parallelism} at a time, \`${update.order}\`, monitored for ${time(update.monitorMs)}, \`${update.failureAction}\` on failure`,
     'stop grace period': time(defaultContainerSpec.stopGraceMs),
     probe: `every ${time(PROBE_INTERVAL_MS)}, timeout ${time(PROBE_TIMEOUT_MS)}`,
+    'canary analysis, if on': `${time(analysis.periodMs)}, ${analysis.requestsMin} requests, error margin ${analysis.errorMarginPercent}%, latency ratio ${analysis.latencyRatioMax}`,
     'tasks kept per slot, including the live one': count(defaultClusterSpec.taskHistoryLimit),
     'heartbeat period': time(heartbeatMs),
     'node certificate lifetime': time(nodeCertificateLifetimeMs),

@@ -19,18 +19,24 @@ const FOLLOWED_MAX = 100_000;
 /** The causes of tasks that each event of a service stands for, until the next such event. */
 const OPENS: Readonly<Record<string, readonly CauseKind[]>> = {
   created: ['replicas', 'run'],
-  scaled: ['replicas'],
-  updated: ['update'],
+  scaled: ['replicas', 'canary'],
+  updated: ['update', 'canary'],
   restarted: ['update'],
   'update-resumed': ['update'],
-  'update-started': ['update'],
+  'update-started': ['update', 'canary'],
   promoted: ['update'],
   'rollback-started': ['rollback'],
   'run-started': ['run'],
   removed: ['service-removed'],
 };
 
-const NEW_SLOTS: ReadonlySet<CauseKind | undefined> = new Set([undefined, 'replicas', 'global', 'run']);
+const NEW_SLOTS: ReadonlySet<CauseKind | undefined> = new Set([
+  undefined,
+  'replicas',
+  'global',
+  'run',
+  'canary',
+]);
 
 /** A task whose next events belong to a line. */
 interface Followed {
@@ -85,7 +91,9 @@ export class Story {
     for (const kind of OPENS[action] ?? []) this.#open.set(`${serviceId} ${kind}`, line);
     if (action === 'created' && event.attributes['mode'] === 'global')
       this.#open.set(`${serviceId}: global`, line);
-    if (action === 'update-completed') this.#open.delete(`${serviceId} update`);
+    // A blue-green update completes in the entry that stops its old tasks, whose events come after this one.
+    const stopsTasks = last?.first.action === 'promoted' && last.outcomes.size === 0;
+    if (action === 'update-completed' && !stopsTasks) this.#open.delete(`${serviceId} update`);
     if (action === 'updated' || action === 'rollback-started') this.#epoch++;
   }
 

@@ -73,7 +73,7 @@ function originCause(view: StateView, name: string, origin: TaskOrigin): EventCa
 
 const REBALANCE: EventCause = { kind: 'rebalance', message: 'rebalancing' };
 const UPDATE: EventCause = { kind: 'update', message: 'update' };
-const CANARY: EventCause = { kind: 'update', message: 'canary of an update' };
+const CANARY: EventCause = { kind: 'canary', message: 'canary of an update' };
 const ROLLBACK: EventCause = { kind: 'rollback', message: 'rollback' };
 
 function updateCause({ updateStatus }: Service): EventCause {

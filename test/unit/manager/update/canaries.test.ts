@@ -207,7 +207,7 @@ test('the failures of replacements count towards the ratio, and ignored ones lea
 test('an update that would change how the old tasks are reached is refused', () => {
   const cluster = withCanaries();
   const routes = [{ scheme: 'http', host: 'a.test', path: '/', targetPort: 80 }] as const;
-  assert.throws(() => cluster.update((spec) => ({ ...spec, routes })), /canaries that routes to a new port/);
+  assert.throws(() => cluster.update((spec) => ({ ...spec, routes })), /an update that routes to a new port/);
 });
 
 test('quotas count canaries, dependants need not wait for the promotion, and a dry run shows them', () => {
