@@ -7,6 +7,7 @@ import type { RoutingState } from '../../../worker/types.ts';
 import type { IngressView } from '../../table.ts';
 import type { RouterLimits } from '../limits.ts';
 import { Upstream, type UpstreamTask } from './upstream.ts';
+import { ownerOf } from '../../../model/canary/endpoints.ts';
 
 interface ServiceUpstreams {
   readonly routed: RoutedService;
@@ -67,16 +68,16 @@ export class Upstreams {
     this.#indexed = endpoints;
     for (const [id, endpoint] of before) {
       if (endpoints.has(id)) continue;
-      const own = this.#endpoints.get(endpoint.serviceId);
+      const own = this.#endpoints.get(ownerOf(endpoint));
       own?.delete(id);
-      if (own?.size === 0) this.#endpoints.delete(endpoint.serviceId);
-      changed.add(endpoint.serviceId);
+      if (own?.size === 0) this.#endpoints.delete(ownerOf(endpoint));
+      changed.add(ownerOf(endpoint));
     }
     for (const [id, endpoint] of endpoints) {
       if (before.get(id) === endpoint) continue;
-      const own = this.#endpoints.get(endpoint.serviceId) ?? new Map<string, EndpointRecord>();
-      this.#endpoints.set(endpoint.serviceId, own.set(id, endpoint));
-      changed.add(endpoint.serviceId);
+      const own = this.#endpoints.get(ownerOf(endpoint)) ?? new Map<string, EndpointRecord>();
+      this.#endpoints.set(ownerOf(endpoint), own.set(id, endpoint));
+      changed.add(ownerOf(endpoint));
     }
     return changed;
   }
@@ -89,12 +90,15 @@ export class Upstreams {
     const byPort = new Map<number, Upstream>();
     this.#services.set(routed.id, { routed, record, byPort });
     const endpoints = [...(this.#endpoints.get(routed.id)?.values() ?? [])];
+    // In a large cluster the weight can be gone before the endpoints of rolled-back canaries are.
+    const isSetApart = endpoints.some(({ serviceId }) => serviceId !== routed.id);
+    const weight = routed.canaryWeight ?? (isSetApart ? 0 : undefined);
     for (const port of new Set(routed.routes.map(({ targetPort }) => targetPort))) {
       const upstream = known?.byPort.get(port) ?? new Upstream(routed.id, this.#limits, this.#clock);
       byPort.set(port, upstream);
       upstream.set(
         endpoints.flatMap((endpoint) => this.#taskOf(record, endpoint, port) ?? []),
-        routed.canaryWeight,
+        weight,
       );
     }
     for (const [port, upstream] of known?.byPort ?? []) if (!byPort.has(port)) upstream.remove();
