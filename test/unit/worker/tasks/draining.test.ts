@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { ManualClock } from '../../../../src/base/clock.ts';
+import type { Task } from '../../../../src/model/objects.ts';
+import { noAssignments } from '../../../../src/worker/core/assignments.ts';
+import { operationConcurrencyMax, OperationRunner } from '../../../../src/worker/operations.ts';
+import { type OpenConnection, readConnections, RequestDrain, routerConnectionCheck } from '../../../../src/worker/tasks/draining.ts';
+import { FakeRuntime, noTaskNetworks } from '../../../support/fakes/runtime.ts';
+import { network, service } from '../../../support/fixtures/routing.ts';
+import { makeTask, plainDescription, plainSetup } from '../../../support/fixtures/worker.ts';
+import { waitFor } from '../../../support/wait.ts';
+
+for (const host of ['127.0.0.1', undefined]) {
+  test(`a connection to ${host ?? 'all addresses'} is seen with its peer until the peer closes it`, async (t) => {
+    const server = createServer({ allowHalfOpen: true }, (socket) => t.after(() => socket.destroy()));
+    t.after(() => server.close());
+    await once(server.listen({ port: 0, host }), 'listening');
+    const { port } = server.address() as AddressInfo;
+    const seen = async (): Promise<string> =>
+      (await readConnections(process.pid)).flatMap(({ localPort, peer }) => (localPort === port ? [peer] : [])).join();
+    const client = connect({ port, host: '127.0.0.1', localAddress: '127.0.0.2' });
+    await waitFor('the connection', async () => (await seen()) === '127.0.0.2');
+    client.end();
+    await waitFor('its end', async () => (await seen()) === '');
+  });
+}
+
+test('on the ingress network only nodes count as routers; behind a mapped port everybody does', () => {
+  const ingress = network('ingress', 4096, { ingress: true, peerList: [['192.0.2.2', '10.16.0.3/24']] });
+  const networks = new Map([[ingress.id, ingress]]);
+  const parts = { networks: [{ networkId: ingress.id, address: '10.16.0.9/24', aliases: [] }] };
+  const connections = [
+    { localPort: 80, peer: '10.16.0.3' },
+    { localPort: 80, peer: '10.16.1.7' },
+    { localPort: 81, peer: '10.16.0.3' },
+    { localPort: 20_001, peer: '127.0.0.1' },
+  ];
+  const mapped = { ports: [{ protocol: 'tcp', targetPort: 80, hostPort: 20_001 }] } as const;
+  const counted = (task: Task, state: Parameters<typeof routerConnectionCheck>[1]): boolean[] =>
+    connections.map(routerConnectionCheck(task, state, [80], networks));
+  const container = makeTask({ ...parts, spec: { runtime: 'docker' } });
+  assert.deepEqual(counted(container, { ports: [] }), [true, false, false, false]);
+  assert.deepEqual(counted(container, mapped), [true, true, false, false]);
+  assert.deepEqual(counted(makeTask({ spec: { runtime: 'process' } }), mapped), [false, false, false, true]);
+});
+
+test('a stop waits for requests to its own task only, and for the drain time at most', async () => {
+  const clock = new ManualClock();
+  const runtime = new FakeRuntime({ clock });
+  const stopping = (port: number): Task =>
+    makeTask({
+      desiredState: 'shutdown',
+      endpointPorts: [{ protocol: 'tcp', targetPort: port, publishedPort: 0, publishMode: 'ingress' }],
+      endpointSpec: { mode: 'vip', ports: [], routedPorts: [port] },
+    });
+  const hanging = Array.from({ length: operationConcurrencyMax.stop }, () => stopping(80));
+  const [slow, idle] = [stopping(81), stopping(82)];
+  const tasks = [...hanging, slow, idle];
+  // Longer than the timeout of a stop.
+  const record = { ...service('web'), draining: { ports: [], drainMs: 600_000 } };
+  let open: OpenConnection[] = [80, 81].map((localPort) => ({ localPort, peer: '' }));
+  const outcomes: string[] = [];
+  const runner = new OperationRunner({
+    runtimes: [runtime],
+    networks: noTaskNetworks,
+    clock,
+    nodeAddress: '',
+    hostname: '',
+    platform: () => plainDescription.platform,
+    drain: new RequestDrain(async () => open, clock),
+    assignments: () => ({ ...noAssignments().tables, service: new Map(tasks.map(({ serviceId }) => [serviceId, record])) }),
+    applyProbes: (_runtime, _id, seen) => seen,
+    dispatch: ({ kind }) => void outcomes.push(kind),
+  });
+  const { signal } = new AbortController();
+  for (const task of tasks) {
+    await runtime.create(task, plainSetup, signal);
+    await runtime.start(task.id, signal);
+    runner.run({ kind: 'run', operation: 'stop', taskId: task.id, task, runtime: runtime.kind });
+  }
+  const stoppedAfter = async (ms: number): Promise<string[]> => {
+    await clock.advance(ms);
+    await setImmediate();
+    return runtime.held('exited').toSorted();
+  };
+  assert.deepEqual(await stoppedAfter(0), [idle.id]);
+  open = open.slice(0, 1);
+  assert.deepEqual(await stoppedAfter(1_000), [idle.id, slow.id].toSorted());
+  assert.equal((await stoppedAfter(598_000)).length, 2);
+  assert.equal((await stoppedAfter(1_000)).length, tasks.length);
+  assert.deepEqual(new Set(outcomes), new Set(['done']));
+});
