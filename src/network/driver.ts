@@ -345,7 +345,8 @@ export class OverlayNetworks implements TaskNetworkProvider {
     // Nodes without service rules may share a kernel, and its INPUT chain.
     const services = this.#services === null ? [] : this.#routing.services.values();
     const needs = firewallNeeds(this.#assignedNetworks(), services, this.#deps.foreignPorts?.() ?? new Set());
-    await this.#firewall?.apply(needs, check, this.#closing.signal);
+    const routerPorts = this.#services === null ? [] : (this.#deps.routerPorts?.() ?? []);
+    await this.#firewall?.apply({ ...needs, routerPorts }, check, this.#closing.signal);
   }
 
   async #repairFirewall(): Promise<void> {

@@ -1,8 +1,9 @@
 /**
  * Keeps task networks working beside the other owners of the host's firewall: the engine, ufw and firewalld (ADR 38).
  *
- * Owns the iptables chains `SWARMD-*`, one rule in the engine's nftables table, and the bindings of our bridges to a firewalld
- * zone. Invariants: runs never overlap; a run waits for the engine only to restore the engine's rules; nothing rejects.
+ * Owns the iptables chains `SWARMD-*`, one rule in the engine's nftables table, the bindings of our bridges to a firewalld
+ * zone, and the rich rules for the router's ports.
+ * Invariants: runs never overlap; a run waits for the engine only to restore the engine's rules; nothing rejects.
  */
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
@@ -12,6 +13,7 @@ import type { KernelView } from './kernel/view.ts';
 import { engineRules, restoreEngineRules, translatedBridges } from './plan/engine-rules.ts';
 import { type FirewallBridge, type FirewallNeeds, planIptables } from './plan/iptables.ts';
 import { MESH_MARK, MESH_MASK } from './plan/mesh.ts';
+import { lateAcceptedPorts, planRichRules } from './plan/firewalld.ts';
 
 export interface HostFirewallDependencies {
   readonly engine: Pick<EngineNetworks, 'list'> | null;
@@ -44,6 +46,8 @@ export class HostFirewall {
    * them.
    */
   #engineFollowsReloads = false;
+  /** The router's ports and firewalld's rules when the two last agreed. */
+  #richRules = JSON.stringify([[], []]);
   #failures = 0;
   #error = '';
 
@@ -111,6 +115,7 @@ export class HostFirewall {
       }),
     );
     if (zones !== null) await attempt(this.#bindToZone(bridges, zones, signal));
+    if (zones !== null) await attempt(this.#openInZone(needs.routerPorts ?? [], zones, signal));
     if (!signal.aborted) this.#report(errors);
   }
 
@@ -204,6 +209,16 @@ export class HostFirewall {
     }
   }
 
+  /** `firewall-cmd` is slow, so it runs only after the ports or firewalld's table have changed. */
+  async #openInZone(ports: readonly number[], table: string, signal: AbortSignal): Promise<void> {
+    const state = JSON.stringify([ports, lateAcceptedPorts(table)]);
+    if (state === this.#richRules) return;
+    const listing = await this.#command(['firewall-cmd', '--list-rich-rules'], '', signal);
+    const calls = planRichRules(ports, listing.split('\n'));
+    this.#richRules = calls.length === 0 ? state : '';
+    for (const flags of calls) await this.#command(['firewall-cmd', ...flags], '', signal);
+  }
+
   async #firewalldRules(signal: AbortSignal): Promise<string | null> {
     const lines = await this.#list(signal, 'nft', '-s', '-t', 'list', 'table', 'inet', FIREWALLD_TABLE).catch(
       () => null,
@@ -225,8 +240,9 @@ export class HostFirewall {
     await this.#command([`${tool}-restore`, '-w', '5', '--noflush'], input, signal);
   }
 
-  async #command(argv: readonly string[], input: string, signal: AbortSignal): Promise<void> {
-    const { exitCode, stderr } = await this.#deps.commands(argv, { signal, input });
+  async #command(argv: readonly string[], input: string, signal: AbortSignal): Promise<string> {
+    const { exitCode, stdout, stderr } = await this.#deps.commands(argv, { signal, input });
     if (exitCode !== 0) throw new SwarmdError('RUNTIME', `"${argv.join(' ')}" failed: ${stderr}`);
+    return stdout;
   }
 }

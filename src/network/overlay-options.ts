@@ -47,6 +47,8 @@ export interface OverlayDependencies {
   readonly logger: Logger;
   /** Published ports, such as `tcp/80`, that another program has bound. Call `refresh` when they change. */
   readonly foreignPorts?: () => ReadonlySet<string>;
+  /** The ports on which the HTTP router listens. */
+  readonly routerPorts?: () => readonly number[];
   /** Called after a pass that may have changed the node's addresses or whether virtual IPs work. */
   readonly onChange?: () => void;
 }

@@ -14,6 +14,8 @@ export interface MemberFacts {
   /** Whether DNS queries of tasks go to a listener of the host, as on a node without nftables, and so pass its INPUT chain. */
   readonly servesDnsOnHost: boolean;
   readonly usesWireguard: boolean;
+  /** The ports on which the HTTP router listens. */
+  readonly routerPorts?: readonly number[];
   /** Whether the engine has responded since the daemon started. */
   readonly hadEngine: boolean;
   /** The device with the data path address and its subnet; empty if unknown. */

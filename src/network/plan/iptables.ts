@@ -25,6 +25,8 @@ export interface FirewallNeeds {
   readonly bridges: readonly FirewallBridge[];
   /** Ports on which the user-space proxy may accept connections. */
   readonly ports: readonly { readonly protocol: string; readonly port: number }[];
+  /** The TCP ports on which the HTTP router listens. */
+  readonly routerPorts?: readonly number[];
 }
 
 const USER_CHAIN = 'DOCKER-USER';
@@ -74,10 +76,12 @@ function rulesOf(listing: readonly string[], chain: string): string[] {
 export function planIptables(needs: FirewallNeeds, listing: readonly string[]): string[] {
   const parents = { FORWARD: rulesOf(listing, 'FORWARD'), INPUT: rulesOf(listing, 'INPUT') };
   const hasUserChain = listing.includes(`-N ${USER_CHAIN}`);
+  const { routerPorts = [] } = needs;
   const chains = [
     forwardChain(needs.bridges, hasUserChain && !parents.FORWARD.includes(`-j ${USER_CHAIN}`)),
     outboundChain(needs.bridges),
-    inputChain(hasUserChain ? needs.ports : []),
+    inputChain(hasUserChain ? [...needs.ports, ...routerPorts.map((port) => ({ protocol: 'tcp', port }))] : []),
+    routerChain(routerPorts),
   ];
   const lines: string[] = [];
   for (const chain of chains) {
@@ -144,7 +148,25 @@ function outboundChain(bridges: readonly FirewallBridge[]): OwnChain {
 }
 
 /**
- * Connections that the proxy accepts are not forwarded, so they are sent through DOCKER-USER here. This chain accepts
+ * Opens the router's ports, as forwarding opens published ones. It overrides only the policy for incoming traffic, so a
+ * rule that denies a port or a client holds. ufw logs and applies its policy in the chains that follow.
+ */
+function routerChain(ports: readonly number[]): OwnChain {
+  const place = (others: readonly string[]): number => {
+    const policy = others.findIndex((rule) => /^-j ufw6?-after-logging-input$/.test(rule));
+    return policy < 0 ? others.length : policy;
+  };
+  return {
+    name: 'SWARMD-ROUTER',
+    parent: 'INPUT',
+    rules: ports.map((port) => `-p tcp -m tcp --dport ${port} -j ACCEPT`),
+    place,
+    fits: (others, index) => index === place(others),
+  };
+}
+
+/**
+ * Connections that the proxy or the router accepts are not forwarded, so they are sent through DOCKER-USER here. This chain accepts
  * nothing.
  */
 function inputChain(ports: FirewallNeeds['ports']): OwnChain {

@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import { recordPorts } from '../../../src/model/network/port-addresses.ts';
 import type { PortConfig } from '../../../src/model/spec.ts';
 import { engineRules, restoreEngineRules } from '../../../src/network/plan/engine-rules.ts';
+import { lateAcceptedPorts, planRichRules } from '../../../src/network/plan/firewalld.ts';
 import { type FirewallNeeds, firewallNeeds, planIptables } from '../../../src/network/plan/iptables.ts';
 import type { NftTable } from '../../../src/network/plan/nft.ts';
 import { planRules } from '../../../src/network/plan/services.ts';
@@ -86,6 +87,18 @@ describe("swarmd's iptables chains", () => {
     assert.deepEqual(rulesOf(settled(listing, foreign), 'INPUT'), []);
   });
 
+  it("open the router's ports after the administrator's rules, and before ufw's policy", () => {
+    const routing = { bridges: [], ports: [], routerPorts: [80, 443] };
+    const ufw = ['ufw-before-input', 'ufw-after-logging-input', 'ufw-reject-input'].map((chain) => `-j ${chain}`);
+    const before = ['-N DOCKER-USER', ...ufw.map((rule) => `-A INPUT ${rule}`)];
+    const listing = settled(before, routing);
+    assert.deepEqual(rulesOf(listing, 'INPUT'), ['-j SWARMD-INPUT', ...ufw.toSpliced(1, 0, '-j SWARMD-ROUTER')]);
+    assert.equal(rulesOf(listing, 'SWARMD-ROUTER').at(-1), '-p tcp -m tcp --dport 443 -j ACCEPT');
+    assert.equal(rulesOf(listing, 'SWARMD-INPUT').at(-1), '-p tcp -m tcp --dport 443 -j DOCKER-USER');
+    assert.deepEqual(settled(listing, { bridges: [], ports: [] }), before);
+    assert.deepEqual(rulesOf(settled(['-A INPUT -j blocklist'], routing), 'INPUT'), ['-j blocklist', '-j SWARMD-ROUTER']);
+  });
+
   it('let no internal network out', () => {
     const outbound = rulesOf(settled([]), 'SWARMD-OUTBOUND').join();
     assert.deepEqual([outbound.includes('sw4096'), outbound.includes('sw4098')], [true, false]);
@@ -94,6 +107,23 @@ describe("swarmd's iptables chains", () => {
   it('leave nothing behind', () => {
     const before = withJumps('DOCKER-USER', 'DOCKER-FORWARD');
     assert.deepEqual(settled(settled(before), { bridges: [], ports: [] }), before);
+  });
+});
+
+describe("firewalld's rich rules", () => {
+  const rule = (port: number, priority = 32_093): string => `rule priority="${priority}" port port="${port}" protocol="tcp" accept`;
+
+  it("follow the router's ports, and leave those of the administrator alone", () => {
+    assert.deepEqual(planRichRules([80, 443], [rule(80), rule(8443), rule(22, 10), '']), [
+      [`--remove-rich-rule=${rule(8443)}`],
+      [`--add-rich-rule=${rule(443)}`],
+    ]);
+    assert.deepEqual(planRichRules([80], [rule(80)]), []);
+  });
+
+  it('are found in its table', () => {
+    const chain = (name: string, port: number): string => `chain filter_IN_public_${name} {\n\ttcp dport ${port} accept\n}\n`;
+    assert.deepEqual(lateAcceptedPorts(chain('allow', 22) + chain('post', 80)), [80]);
   });
 });
 
