@@ -89,7 +89,7 @@ async function measureMemory(tasks: number, taskPort: number): Promise<string[]>
       command: { argv: [program, ...args, 'data-plane'], env: {} },
       build: () => '',
     },
-    { clock: systemClock(), log: silentLogger, isPartitioned: () => false, onForeignPorts: () => {} },
+    { clock: systemClock(), log: silentLogger, isPartitioned: () => false, onPorts: () => {} },
   );
   try {
     const state = stateOf(tasks, port, taskPort);

@@ -108,7 +108,7 @@ const NO_SESSION = {
 } as const;
 
 function memberFacts({ identity, manager }: DoctorParts, worker: WorkerAssembly): MemberFacts {
-  const { capabilities, networks, hadEngine } = worker.diagnostics();
+  const { capabilities, networks, hadEngine, routerPorts } = worker.diagnostics();
   const address = identity.dataPathAddress;
   const [device = '', own] =
     Object.entries(networkInterfaces())
@@ -125,6 +125,7 @@ function memberFacts({ identity, manager }: DoctorParts, worker: WorkerAssembly)
     servesDnsOnHost: capabilities.mode === 'overlay' && !redirectsDns(capabilities),
     usesWireguard: networks.some(({ encrypted, peers }) => encrypted === true && peers.length > 0),
     hadEngine,
+    routerPorts,
     // The name of a secondary address has a label after the device.
     device: device.split(':')[0] ?? '',
     subnet: own !== undefined && isIPv4(address) ? subnetOf(address, own.netmask, own.cidr ?? '') : '',

@@ -52,6 +52,7 @@ import type { Identity } from './identity/identity.ts';
 import { Predecessors } from './recovery/predecessors.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
 import { readConnections, RequestDrain } from '../worker/tasks/draining.ts';
+import { unreachableTasksWarning } from '../ingress/unreachable.ts';
 
 export interface WorkerAssemblyDependencies {
   readonly clock: Clock;
@@ -197,6 +198,7 @@ export class WorkerAssembly {
         clock,
         logger: log.child({ part: 'network' }),
         foreignPorts: () => new Set(this.#dataPlane.status.foreignPorts),
+        routerPorts: () => this.#dataPlane.status.routerPorts,
         // DNS may have a new gateway address to listen on, and virtual IPs may have started working.
         onChange: () => void this.#configureDns(),
       },
@@ -224,7 +226,7 @@ export class WorkerAssembly {
         log: log.child({ part: 'data-plane' }),
         isPartitioned: () => !this.#agent.isLeaderResponsive,
         onWanted: (services) => wakes.add(services),
-        onForeignPorts: () => this.#networks.refresh(),
+        onPorts: () => this.#networks.refresh(),
       },
     );
     this.#resolvers = new TaskResolvers(capabilities, {
@@ -302,6 +304,7 @@ export class WorkerAssembly {
     readonly networks: readonly AssignedNetwork[];
     readonly hadEngine: boolean;
     readonly isConnected: boolean;
+    readonly routerPorts: readonly number[];
   } {
     const isConnected = this.#agent.connected || this.#agent.isLeaderResponsive;
     return {
@@ -309,6 +312,7 @@ export class WorkerAssembly {
       networks: this.#builtOverlays(),
       hadEngine: this.#hadEngine,
       isConnected,
+      routerPorts: this.#dataPlane.status.routerPorts,
     };
   }
 
@@ -375,6 +379,7 @@ export class WorkerAssembly {
         inKernel && protocol === 'sctp' ? '' : error,
       ),
       this.#dataPlane.problem,
+      this.#capabilities.mode === 'overlay' ? '' : unreachableTasksWarning(this.#routing),
       ...this.#networks.status().map(({ error }) => error),
       ...this.#networks.problems,
       ...this.#monitor.warnings,

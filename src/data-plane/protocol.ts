@@ -11,7 +11,7 @@ import type { ServiceId } from '../model/ids.ts';
 import type { RouteTraffic, ServiceTraffic } from '../model/routes/traffic.ts';
 import type { RoutingDiff } from './routing-diff.ts';
 
-export const PROTOCOL_VERSION = 1;
+export const PROTOCOL_VERSION = 2;
 
 /** What a process is configured with, once. A daemon with other settings replaces it. */
 export interface PlaneSettings {
@@ -49,6 +49,8 @@ export interface PlaneStatus {
   readonly connections: number;
   /** Published ports, such as `tcp/80`, that another program has bound. */
   readonly foreignPorts: readonly string[];
+  /** The ports on which the HTTP router listens. */
+  readonly routerPorts: readonly number[];
   /** Why listeners failed; `protocol` is that of a published port. */
   readonly failures: readonly { readonly error: string; readonly protocol?: string }[];
   readonly residentBytes: number;

@@ -1,5 +1,5 @@
 /**
- * What the data-plane process runs: the DNS server and the ingress proxy, with the state that they serve.
+ * What the data-plane process runs: the DNS server, the ingress proxy and the HTTP router, with the state that they serve.
  *
  * Invariant: the state changes only by a whole update; records of an update that never completes are dropped.
  */
@@ -14,6 +14,7 @@ import type { Traffic } from '../ingress/traffic/traffic.ts';
 import type { ListenerCounts, PlaneSettings, PlaneStatus, PlaneUpdate } from './protocol.ts';
 import { applyDiffs, NO_ROUTING, type RoutingDiff } from './routing-diff.ts';
 import { hasWork } from './demand.ts';
+import { LazyRouter } from './lazy-router.ts';
 
 /** Time without a connected daemon after which the data plane treats its records as possibly stale, milliseconds. */
 export const STALE_AFTER_MS = 10_000;
@@ -32,6 +33,7 @@ export class Servers {
   readonly #settings: PlaneSettings;
   readonly #dns: DnsServer;
   readonly #ingress: IngressProxy;
+  readonly #router: LazyRouter;
   readonly #traffic: Traffic;
   #routing = NO_ROUTING;
   /** Until the daemon knows whether virtual IPs work, names resolve to tasks. */
@@ -55,6 +57,11 @@ export class Servers {
       logger: log.child({ part: 'ingress' }),
       onForeignPort: onStatus,
     });
+    const { nodeId, overlay } = settings;
+    this.#router = new LazyRouter(
+      { nodeId, overlay },
+      { clock, logger: log.child({ part: 'router' }), traffic, onStatus },
+    );
   }
 
   /** Whether the process has anything to serve. */
@@ -68,6 +75,7 @@ export class Servers {
       this.#routing = applyDiffs(this.#routing, [...earlier, routing]);
       this.#traffic.update(this.#routing);
       this.#ingress.update(this.#routing);
+      await this.#router.update(this.#routing);
     }
     if (isPartitioned !== undefined) this.#reportedMs = this.#clock.monotonicMs();
     const isStale = this.#clock.monotonicMs() - this.#reportedMs >= STALE_AFTER_MS;
@@ -86,6 +94,7 @@ export class Servers {
 
   status(): PlaneStatus {
     const ports = this.#ingress.status();
+    const routerPorts = this.#router.status();
     const listeners = this.#dns.status();
     const host = listeners.find(({ networkId }) => networkId === null);
     return {
@@ -94,9 +103,10 @@ export class Servers {
       ports: countByState(ports),
       connections: ports.reduce((sum, { connections }) => sum + connections, 0),
       foreignPorts: [...this.#ingress.foreignPorts()],
+      routerPorts: routerPorts.flatMap(({ state, port }) => (state === 'listening' ? [port] : [])),
       failures: [
         ...ports.filter(hasFailed).map(({ error, protocol }) => ({ error, protocol })),
-        ...listeners.filter(hasFailed).map(({ error }) => ({ error })),
+        ...[...listeners, ...routerPorts].filter(hasFailed).map(({ error }) => ({ error })),
       ],
       residentBytes: process.memoryUsage.rss(),
     };
@@ -105,12 +115,13 @@ export class Servers {
   /** Stops opening listeners: a successor serves now. */
   retire(): void {
     this.#ingress.retire();
+    this.#router.retire();
     this.#dns.retire();
   }
 
-  /** Whether the proxy still carries a connection. */
+  /** Whether the proxy or the router still carries a connection. */
   get hasConnections(): boolean {
-    return this.#ingress.hasConnections;
+    return this.#ingress.hasConnections || this.#router.hasConnections;
   }
 }
 

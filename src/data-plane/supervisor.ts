@@ -42,6 +42,7 @@ const NO_STATUS: PlaneStatus = {
   ports: NO_LISTENERS,
   connections: 0,
   foreignPorts: [],
+  routerPorts: [],
   failures: [],
   residentBytes: 0,
 };
@@ -58,10 +59,10 @@ export interface DataPlaneDependencies {
   readonly clock: Clock;
   readonly log: Logger;
   isPartitioned(): boolean;
-  /** Called when the published ports that other programs hold have changed. */
-  onForeignPorts(): void;
   /** Called at once, and then every second, while requests wait for services that may be scaled to zero. */
   readonly onWanted?: LinkDependencies['onWanted'];
+  /** Called when the published ports that other programs hold, or the router's ports, have changed. */
+  onPorts(): void;
 }
 
 /** A connected process, and what it has been sent. */
@@ -274,9 +275,10 @@ export class DataPlane {
   #connect(socketName: string): Promise<PlaneLink | null> {
     const { clock, log, onWanted } = this.#deps;
     const onStatus = (status: PlaneStatus): void => {
-      const hasChanged = !deepEqual(status.foreignPorts, this.#status.foreignPorts);
+      const { foreignPorts, routerPorts } = this.#status;
+      const hasChanged = !deepEqual([status.foreignPorts, status.routerPorts], [foreignPorts, routerPorts]);
       this.#status = status;
-      if (hasChanged) this.#deps.onForeignPorts();
+      if (hasChanged) this.#deps.onPorts();
     };
     return PlaneLink.open(this.#options.dataDir, socketName, { clock, log, onStatus, onWanted });
   }
@@ -297,8 +299,8 @@ export class DataPlane {
     this.#attached = null;
     this.#restarts++;
     // The kernel's rules must keep sparing the ports of other programs.
-    const { dnsAddress, foreignPorts } = this.#status;
-    this.#status = { ...NO_STATUS, dnsAddress, foreignPorts };
+    const { dnsAddress, foreignPorts, routerPorts } = this.#status;
+    this.#status = { ...NO_STATUS, dnsAddress, foreignPorts, routerPorts };
     if (this.#deps.clock.monotonicMs() - sinceMs >= STABLE_MS) this.#failures = 0;
     this.#postpone(link.failure);
     await killPlane(this.#options.dataDir, link.hello.pid);

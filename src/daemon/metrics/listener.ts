@@ -10,7 +10,7 @@ import type { Logger } from '../../base/log.ts';
 import { MetricsServer } from '../../http/metrics-server.ts';
 import { formatAddress } from '../../rpc/address.ts';
 import { isExposed, EXPOSED_METRICS_WARNING } from './exposure-warning.ts';
-import { portOwner } from '../port-owner.ts';
+import { portOwner } from '../../system/port-owner.ts';
 import type { MetricsAddress } from '../types.ts';
 
 /** Delay before retrying an address that worked before. */

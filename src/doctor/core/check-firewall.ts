@@ -85,7 +85,9 @@ function neededPorts({ member, clusterPort, consensusPort }: HostFacts): NeededP
       status,
     },
     // Only a warning: the administrator may have closed a port on purpose.
-    ...(member?.routerPorts ?? []).map((port): NeededPort => ({ port, protocol: 'tcp', purpose: 'HTTP routes', status: 'warning' })),
+    ...(member?.routerPorts ?? []).map(
+      (port): NeededPort => ({ port, protocol: 'tcp', purpose: 'HTTP routes', status: 'warning' }),
+    ),
   ];
   return ports.filter((port) => port !== false);
 }

@@ -298,7 +298,9 @@ type ReadContext = Pick<ApiContext, 'view' | 'nowMs'>;
 function viewOf(
   context: ReadContext,
   service: Service,
-  nodes = service.endpoint.ports.length === 0 ? [] : nodesWithWarnings(context.view),
+  nodes = service.endpoint.ports.length === 0 && service.spec.routes === undefined
+    ? []
+    : nodesWithWarnings(context.view),
   serving = new Serving(context),
 ): ServiceView {
   const tasks = [...context.view.tasksOfService(service.id)];

@@ -12,7 +12,7 @@ import {
   waitingFor,
 } from './conditions.ts';
 import type { ClusterNode, Service, Task } from '../objects.ts';
-import { failedTaskIn, isPortWarning } from './texts.ts';
+import { failedTaskIn, isPortWarning, isRouterPortWarning } from './texts.ts';
 import { isUpToDate } from '../task-currency.ts';
 import { isTerminalState } from '../task-state.ts';
 import { dependencyHealth } from './dependency-conditions.ts';
@@ -341,13 +341,16 @@ function endOf({ id, status: { state, error } }: Task): string {
 }
 
 function portConditions({ endpoint, spec }: Service, nodes: readonly ClusterNode[]): PortCondition[] {
-  if (endpoint.ports.length === 0) return [];
+  const { routes = [] } = spec;
+  if (endpoint.ports.length + routes.length === 0) return [];
+  // An `https` route needs both ports: the plain one redirects, and answers the CA's challenges.
+  const isOwn = (text: string): boolean =>
+    endpoint.ports.some((port) => isPortWarning(text, port, spec.name)) ||
+    (routes.length > 0 && isRouterPortWarning(text, 'http')) ||
+    (routes.some(({ scheme }) => scheme === 'https') && isRouterPortWarning(text, 'https'));
   return nodes.flatMap(({ id, description: { hostname, warnings = [] }, status }) =>
     warnings
-      .filter(
-        (text) =>
-          status.state !== 'down' && endpoint.ports.some((port) => isPortWarning(text, port, spec.name)),
-      )
+      .filter((text) => status.state !== 'down' && isOwn(text))
       .map((text) => ({
         type: 'PortUnavailable',
         reason: 'ListenFailed',

@@ -6,7 +6,7 @@
  */
 import type { PortConfig } from '../spec.ts';
 import type { TaskState } from '../task-state.ts';
-import { publishedPortName } from '../validation/names.ts';
+import { publishedPortName, routerPortName } from '../validation/names.ts';
 
 /** The phrase that identifies each scheduler filter in the status of an unschedulable task. */
 export const filterPhrases = {
@@ -144,6 +144,11 @@ export function isPortWarning(
   service: string,
 ): boolean {
   return warning.startsWith(`${publishedPortName(protocol, publishedPort, service)} `);
+}
+
+/** Whether a node's warning is about the router's port for this scheme. */
+export function isRouterPortWarning(warning: string, scheme: 'http' | 'https'): boolean {
+  return warning.startsWith(routerPortName(scheme, 0).slice(0, -1));
 }
 
 const AWAITS_DEPENDENCY_PREFIX = 'waiting for dependenc';

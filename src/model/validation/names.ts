@@ -57,6 +57,11 @@ export function checkLabels(labels: Labels, path: string, problems: Problems): v
   if (Object.hasOwn(labels, '__proto__')) problems.push(`${path}: a label cannot be called __proto__`);
 }
 
+/** Names a port of the HTTP router in a node's warnings. */
+export function routerPortName(scheme: 'http' | 'https', port: number): string {
+  return `the router's ${scheme.toUpperCase()} port ${port}`;
+}
+
 /** Names a published port in a node's warnings. */
 export function publishedPortName(protocol: string, port: number, service: string): string {
   return `port ${protocol}/${port} of service ${service}`;

@@ -10,7 +10,9 @@ const OWN_RULE = new RegExp(`^rule priority="${PRIORITY}" port port="(\\d+)" pro
 
 /** The TCP ports that rich rules of a positive priority accept, whoever added them, in a listing of firewalld's table. */
 export function lateAcceptedPorts(table: string): number[] {
-  const chains = [...table.matchAll(/chain filter_IN_\S+_post \{([^}]*)\}/g)].map(([, rules]) => rules).join('\n');
+  const chains = [...table.matchAll(/chain filter_IN_\S+_post \{([^}]*)\}/g)]
+    .map(([, rules]) => rules)
+    .join('\n');
   return [...chains.matchAll(/tcp dport (\d+) .*accept/g)].map(([, port]) => Number(port));
 }
 
@@ -18,9 +20,17 @@ export function lateAcceptedPorts(table: string): number[] {
 export function planRichRules(ports: readonly number[], listing: readonly string[]): string[][] {
   const open = listing.flatMap((line) => OWN_RULE.exec(line.trim())?.[1] ?? []).map(Number);
   const flags = (verb: string, some: readonly number[]): string[] =>
-    some.map((port) => `--${verb}-rich-rule=rule priority="${PRIORITY}" port port="${port}" protocol="tcp" accept`);
+    some.map(
+      (port) => `--${verb}-rich-rule=rule priority="${PRIORITY}" port port="${port}" protocol="tcp" accept`,
+    );
   return [
-    flags('remove', open.filter((port) => !ports.includes(port))),
-    flags('add', ports.filter((port) => !open.includes(port))),
+    flags(
+      'remove',
+      open.filter((port) => !ports.includes(port)),
+    ),
+    flags(
+      'add',
+      ports.filter((port) => !open.includes(port)),
+    ),
   ].filter((call) => call.length > 0);
 }

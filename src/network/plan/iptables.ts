@@ -80,7 +80,9 @@ export function planIptables(needs: FirewallNeeds, listing: readonly string[]): 
   const chains = [
     forwardChain(needs.bridges, hasUserChain && !parents.FORWARD.includes(`-j ${USER_CHAIN}`)),
     outboundChain(needs.bridges),
-    inputChain(hasUserChain ? [...needs.ports, ...routerPorts.map((port) => ({ protocol: 'tcp', port }))] : []),
+    inputChain(
+      hasUserChain ? [...needs.ports, ...routerPorts.map((port) => ({ protocol: 'tcp', port }))] : [],
+    ),
     routerChain(routerPorts),
   ];
   const lines: string[] = [];

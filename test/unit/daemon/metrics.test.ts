@@ -7,7 +7,7 @@ import { ManualClock } from '../../../src/base/clock.ts';
 import type { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { MetricsListener } from '../../../src/daemon/metrics/listener.ts';
-import { listeningSockets } from '../../../src/daemon/port-owner.ts';
+import { listeningSockets } from '../../../src/system/port-owner.ts';
 import { SCRAPE_TTL_MS, ScrapeCache } from '../../../src/daemon/metrics/scrape-cache.ts';
 import { freePort } from '../../support/free-port.ts';
 import { readMetrics } from '../../support/metrics-text.ts';

@@ -62,7 +62,7 @@ function daemonSide(t: TestContext, dataDir: string, options: Partial<DataPlaneO
   });
   const plane = new DataPlane(
     { dataDir, settings: { ...WITH_DNS, dnsHost: null }, command: COMMAND, build: () => 'one', ...options },
-    { clock, log, isPartitioned: () => false, onForeignPorts: () => {} },
+    { clock, log, isPartitioned: () => false, onPorts: () => {} },
   );
   t.after(() => plane.detach());
   return { plane, clock, lines };

@@ -89,14 +89,22 @@ describe("swarmd's iptables chains", () => {
 
   it("open the router's ports after the administrator's rules, and before ufw's policy", () => {
     const routing = { bridges: [], ports: [], routerPorts: [80, 443] };
-    const ufw = ['ufw-before-input', 'ufw-after-logging-input', 'ufw-reject-input'].map((chain) => `-j ${chain}`);
+    const ufw = ['ufw-before-input', 'ufw-after-logging-input', 'ufw-reject-input'].map(
+      (chain) => `-j ${chain}`,
+    );
     const before = ['-N DOCKER-USER', ...ufw.map((rule) => `-A INPUT ${rule}`)];
     const listing = settled(before, routing);
-    assert.deepEqual(rulesOf(listing, 'INPUT'), ['-j SWARMD-INPUT', ...ufw.toSpliced(1, 0, '-j SWARMD-ROUTER')]);
+    assert.deepEqual(rulesOf(listing, 'INPUT'), [
+      '-j SWARMD-INPUT',
+      ...ufw.toSpliced(1, 0, '-j SWARMD-ROUTER'),
+    ]);
     assert.equal(rulesOf(listing, 'SWARMD-ROUTER').at(-1), '-p tcp -m tcp --dport 443 -j ACCEPT');
     assert.equal(rulesOf(listing, 'SWARMD-INPUT').at(-1), '-p tcp -m tcp --dport 443 -j DOCKER-USER');
     assert.deepEqual(settled(listing, { bridges: [], ports: [] }), before);
-    assert.deepEqual(rulesOf(settled(['-A INPUT -j blocklist'], routing), 'INPUT'), ['-j blocklist', '-j SWARMD-ROUTER']);
+    assert.deepEqual(rulesOf(settled(['-A INPUT -j blocklist'], routing), 'INPUT'), [
+      '-j blocklist',
+      '-j SWARMD-ROUTER',
+    ]);
   });
 
   it('let no internal network out', () => {
@@ -111,7 +119,8 @@ describe("swarmd's iptables chains", () => {
 });
 
 describe("firewalld's rich rules", () => {
-  const rule = (port: number, priority = 32_093): string => `rule priority="${priority}" port port="${port}" protocol="tcp" accept`;
+  const rule = (port: number, priority = 32_093): string =>
+    `rule priority="${priority}" port port="${port}" protocol="tcp" accept`;
 
   it("follow the router's ports, and leave those of the administrator alone", () => {
     assert.deepEqual(planRichRules([80, 443], [rule(80), rule(8443), rule(22, 10), '']), [
@@ -122,7 +131,8 @@ describe("firewalld's rich rules", () => {
   });
 
   it('are found in its table', () => {
-    const chain = (name: string, port: number): string => `chain filter_IN_public_${name} {\n\ttcp dport ${port} accept\n}\n`;
+    const chain = (name: string, port: number): string =>
+      `chain filter_IN_public_${name} {\n\ttcp dport ${port} accept\n}\n`;
     assert.deepEqual(lateAcceptedPorts(chain('allow', 22) + chain('post', 80)), [80]);
   });
 });

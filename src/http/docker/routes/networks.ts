@@ -339,8 +339,9 @@ export async function removeNetwork(
 
 async function requireUnused(swarm: SwarmCalls, signal: AbortSignal): Promise<void> {
   const services = await swarm.call('service.list', { stack: null }, signal);
-  const user = services.find(({ spec }) =>
-    spec.endpoint.ports.some((port) => port.publishMode === 'ingress'),
+  const user = services.find(
+    ({ spec }) =>
+      spec.endpoint.ports.some((port) => port.publishMode === 'ingress') || spec.routes !== undefined,
   );
   if (user === undefined) return;
   throw managerError(

@@ -12,28 +12,66 @@ import type { Service, Task } from '../../../../src/model/objects.ts';
 import { ROUTES_LEVEL } from '../../../../src/model/routes/route.ts';
 import type { PortConfig, TaskSpec } from '../../../../src/model/spec.ts';
 import { isUpToDate } from '../../../../src/model/task-currency.ts';
-import { applyAll, makeNetwork, makeNode, makeService, makeStore, makeTaskSpec, planContext } from '../../../support/fixtures/planner.ts';
+import {
+  applyAll,
+  makeNetwork,
+  makeNode,
+  makeService,
+  makeStore,
+  makeTaskSpec,
+  planContext,
+} from '../../../support/fixtures/planner.ts';
 
-const PUBLISHED: PortConfig = { protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'ingress' };
+const PUBLISHED: PortConfig = {
+  protocol: 'tcp',
+  targetPort: 80,
+  publishedPort: 8080,
+  publishMode: 'ingress',
+};
 
-function web(targets: readonly number[], ports: readonly PortConfig[] = [], task: TaskSpec = makeTaskSpec()): Service {
-  const routes = targets.map((targetPort, index) => ({ scheme: 'http', host: 'a.test', path: `/${index}`, targetPort }) as const);
-  return makeService('web', { spec: { task, endpoint: { mode: 'vip', ports }, ...(routes.length === 0 ? {} : { routes }) } });
+function web(
+  targets: readonly number[],
+  ports: readonly PortConfig[] = [],
+  task: TaskSpec = makeTaskSpec(),
+): Service {
+  const routes = targets.map(
+    (targetPort, index) => ({ scheme: 'http', host: 'a.test', path: `/${index}`, targetPort }) as const,
+  );
+  return makeService('web', {
+    spec: { task, endpoint: { mode: 'vip', ports }, ...(routes.length === 0 ? {} : { routes }) },
+  });
 }
 
 function allocated(service: Service): { store: Store; task: Task } {
   const created = newTask(service, { slot: 1, nodeId: '', desiredState: 'running' }, planContext());
   const networks = [makeNetwork('ingress', { ingress: true }), makeNetwork('host', { driver: 'host' })];
-  const store = makeStore({ nodes: [makeNode('n1', { description: { networkRung: 'overlay' } })], networks, services: [service], tasks: [created] });
+  const store = makeStore({
+    nodes: [makeNode('n1', { description: { networkRung: 'overlay' } })],
+    networks,
+    services: [service],
+    tasks: [created],
+  });
   for (let round = 0; round < 2; round++) applyAll(store, planAllocation(store, planContext()).actions);
   return { store, task: store.get('task', created.id) as Task };
 }
 
 test('a routed container and the nodes join the ingress network, and nothing is published', () => {
   const { store, task } = allocated(web([80, 81, 80]));
-  assert.deepEqual(task.networks.map(({ networkId }) => networkId), ['ingress']);
-  assert.deepEqual(store.get('node', 'n1')?.attachments.map(({ networkId }) => networkId), ['ingress']);
-  assert.deepEqual(task.endpointPorts.map(({ targetPort, publishedPort }) => [targetPort, publishedPort]), [[80, 0], [81, 0]]);
+  assert.deepEqual(
+    task.networks.map(({ networkId }) => networkId),
+    ['ingress'],
+  );
+  assert.deepEqual(
+    store.get('node', 'n1')?.attachments.map(({ networkId }) => networkId),
+    ['ingress'],
+  );
+  assert.deepEqual(
+    task.endpointPorts.map(({ targetPort, publishedPort }) => [targetPort, publishedPort]),
+    [
+      [80, 0],
+      [81, 0],
+    ],
+  );
   assert.deepEqual(store.get('service', 'web')?.endpoint, { ports: [], virtualIps: [] });
 });
 
@@ -43,7 +81,9 @@ test('a routed process without networks joins none, and its published ports come
 });
 
 test("a routed container on the node's network is reached at the node's address", () => {
-  const { store, task } = allocated(web([80], [], makeTaskSpec({ networks: [{ target: 'host' as NetworkId, aliases: [] }] })));
+  const { store, task } = allocated(
+    web([80], [], makeTaskSpec({ networks: [{ target: 'host' as NetworkId, aliases: [] }] })),
+  );
   assert.equal(task.status.state, 'pending');
   const running: Task = { ...task, nodeId: 'n1' as NodeId, status: { ...task.status, state: 'running' } };
   assert.deepEqual(endpointOf(store, running)?.ports, [{ protocol: 'tcp', targetPort: 80, hostPort: 80 }]);
@@ -63,13 +103,19 @@ test('a task is replaced only for a route to a port that it does not have', () =
   for (const [index, [before, after, isReplaced]] of cases.entries()) {
     const { store, task } = allocated(before);
     const next = { ...after, specVersion: 2 };
-    assert.deepEqual([dirtyCheck(store, next)(task), !isUpToDate(next, task)], [isReplaced, isReplaced], `case ${index}`);
+    assert.deepEqual(
+      [dirtyCheck(store, next)(task), !isUpToDate(next, task)],
+      [isReplaced, isReplaced],
+      `case ${index}`,
+    );
   }
 });
 
 test('a routed task is kept off a worker that would not drain it', () => {
   const { task } = allocated(web([80]));
-  const checks = filters.filter(({ name }) => name === 'settings').flatMap((filter) => filter.prepare(task) ?? []);
+  const checks = filters
+    .filter(({ name }) => name === 'settings')
+    .flatMap((filter) => filter.prepare(task) ?? []);
   const passes = (featureLevel: number): boolean =>
     checks.every((check) => check({ node: makeNode('n', { description: { featureLevel } }) } as NodeInfo));
   assert.deepEqual([passes(ROUTES_LEVEL - 1), passes(ROUTES_LEVEL)], [false, true]);

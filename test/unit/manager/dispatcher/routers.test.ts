@@ -17,8 +17,15 @@ const KINDS = ['router', 'routedService', 'certificate'];
 const USERS = { id: 'users' as SecretId, name: 'users' };
 const ACME = { email: 'a@example.com', directory: 'https://ca.test/dir' };
 
-const route = (host: string, more: Partial<RouteConfig> = {}): RouteConfig => ({ scheme: 'https', host, path: '/', targetPort: 80, ...more });
-const routed = (id: string, ...routes: RouteConfig[]): Service => makeService(id, { spec: routes.length === 0 ? {} : { routes } });
+const route = (host: string, more: Partial<RouteConfig> = {}): RouteConfig => ({
+  scheme: 'https',
+  host,
+  path: '/',
+  targetPort: 80,
+  ...more,
+});
+const routed = (id: string, ...routes: RouteConfig[]): Service =>
+  makeService(id, { spec: routes.length === 0 ? {} : { routes } });
 const labelled = (id: string, edge: boolean, featureLevel = ROUTES_LEVEL): ClusterNode =>
   makeNode(id, { spec: { labels: { edge: String(edge) } }, description: { featureLevel } });
 const certificate = (id: string, keyPem = 'key'): Tables['certificate'] => ({
@@ -48,7 +55,11 @@ class Bed {
   /** Creates or replaces an object, and returns the router's items that were sent, as `node kind/id`. */
   put<T extends keyof Tables>(table: T, object: Tables[T]): string[] {
     const expect = this.store.get(table, object.id)?.meta.version;
-    return this.#apply((expect === undefined ? { kind: 'create', table, object } : { kind: 'update', table, object, expect }) as Action);
+    return this.#apply(
+      (expect === undefined
+        ? { kind: 'create', table, object }
+        : { kind: 'update', table, object, expect }) as Action,
+    );
   }
 
   items(nodeId: string): AssignmentItem[] {
@@ -56,7 +67,9 @@ class Bed {
   }
 
   keys(nodeId: string): string[] {
-    return this.items(nodeId).map(({ kind, id }) => `${kind}/${id}`).sort();
+    return this.items(nodeId)
+      .map(({ kind, id }) => `${kind}/${id}`)
+      .sort();
   }
 
   #apply(action: Action): string[] {
@@ -64,18 +77,25 @@ class Bed {
     assert.ok(result.ok, JSON.stringify(result));
     this.#core.changed(this.store, changes);
     // Routes do not wait for the next broadcast.
-    return this.#core.flush(this.store, () => true, false).flatMap(({ nodeId, messages }) =>
-      messages.flatMap((message) => {
-        assert.ok(parseSessionMessage(message).ok);
-        this.#mirrors.get(nodeId)?.take(message);
-        return [...message.put, ...message.remove].map(({ kind, id }) => `${nodeId} ${kind}/${id}`);
-      }),
-    );
+    return this.#core
+      .flush(this.store, () => true, false)
+      .flatMap(({ nodeId, messages }) =>
+        messages.flatMap((message) => {
+          assert.ok(parseSessionMessage(message).ok);
+          this.#mirrors.get(nodeId)?.take(message);
+          return [...message.put, ...message.remove].map(({ kind, id }) => `${nodeId} ${kind}/${id}`);
+        }),
+      );
   }
 }
 
 const threeNodes = (): Bed =>
-  new Bed(makeStore({ clusters: [makeCluster(edgeOnly)], nodes: [labelled('edge', true), labelled('inner', false), labelled('old', true, ROUTES_LEVEL - 1)] }));
+  new Bed(
+    makeStore({
+      clusters: [makeCluster(edgeOnly)],
+      nodes: [labelled('edge', true), labelled('inner', false), labelled('old', true, ROUTES_LEVEL - 1)],
+    }),
+  );
 
 test('only selected nodes of a version with routes get routes and keys, and only while a route exists', () => {
   const bed = threeNodes();
@@ -93,7 +113,9 @@ test('only selected nodes of a version with routes get routes and keys, and only
 test('a change sends only the items that it affects', () => {
   const bed = threeNodes();
   for (const name of ['a', 'b', 'c']) bed.put('service', routed(name, route(`${name}.test`)));
-  assert.deepEqual(bed.put('service', routed('b', route('b.test', { sticky: true }))), ['edge routedService/b']);
+  assert.deepEqual(bed.put('service', routed('b', route('b.test', { sticky: true }))), [
+    'edge routedService/b',
+  ]);
   assert.deepEqual(bed.put('service', routed('a', route('a.test'))), []);
   assert.deepEqual(bed.put('certificate', certificate('c.test')), ['edge certificate/c.test']);
   const moved = makeCluster({ router: { ...edgeOnly.router, httpPort: 8080 } });
@@ -102,7 +124,8 @@ test('a change sends only the items that it affects', () => {
 
 test('a protected route has the text of its secret, and stays protected without it', () => {
   const bed = threeNodes();
-  const text = (): unknown => bed.items('edge').find((item) => item.kind === 'routedService')?.value.routes[0]?.basicAuth;
+  const text = (): unknown =>
+    bed.items('edge').find((item) => item.kind === 'routedService')?.value.routes[0]?.basicAuth;
   bed.put('service', routed('web', route('a.test', { basicAuth: USERS })));
   assert.equal(text(), '');
   bed.put('secret', users);
@@ -113,13 +136,40 @@ test('after any changes, each node has what a new leader would send it', () => {
   const host = fc.constantFrom('a.example.com', 'b.test', 'c.example.org');
   const routes = fc.array(fc.tuple(host, fc.boolean()), { maxLength: 2 });
   const step = fc.oneof(
-    fc.tuple(fc.constantFrom('x', 'y'), routes).map(([id, list]) => (bed: Bed) =>
-      bed.put('service', routed(id, ...list.map(([name, guarded]) => route(name, { path: `/${id}`, ...(guarded ? { basicAuth: USERS } : {}) }))))),
-    fc.tuple(host, fc.constantFrom('one', 'two')).map(([id, key]) => (bed: Bed) => bed.put('certificate', certificate(id, key))),
-    fc.tuple(fc.constantFrom('edge', 'inner'), fc.boolean()).map(([id, edge]) => (bed: Bed) => bed.put('node', labelled(id, edge))),
-    fc.tuple(fc.boolean(), fc.boolean()).map(([constrains, orders]) => (bed: Bed) =>
-      bed.put('cluster', makeCluster({ ...(constrains ? edgeOnly : {}), ...(orders ? { acme: ACME } : {}) }))),
-    fc.constant((bed: Bed) => bed.put('acmeAccount', { id: ACME.directory, meta: META, keyPem: 'key', thumbprint: 'print' })),
+    fc.tuple(fc.constantFrom('x', 'y'), routes).map(
+      ([id, list]) =>
+        (bed: Bed) =>
+          bed.put(
+            'service',
+            routed(
+              id,
+              ...list.map(([name, guarded]) =>
+                route(name, { path: `/${id}`, ...(guarded ? { basicAuth: USERS } : {}) }),
+              ),
+            ),
+          ),
+    ),
+    fc.tuple(host, fc.constantFrom('one', 'two')).map(
+      ([id, key]) =>
+        (bed: Bed) =>
+          bed.put('certificate', certificate(id, key)),
+    ),
+    fc.tuple(fc.constantFrom('edge', 'inner'), fc.boolean()).map(
+      ([id, edge]) =>
+        (bed: Bed) =>
+          bed.put('node', labelled(id, edge)),
+    ),
+    fc.tuple(fc.boolean(), fc.boolean()).map(
+      ([constrains, orders]) =>
+        (bed: Bed) =>
+          bed.put(
+            'cluster',
+            makeCluster({ ...(constrains ? edgeOnly : {}), ...(orders ? { acme: ACME } : {}) }),
+          ),
+    ),
+    fc.constant((bed: Bed) =>
+      bed.put('acmeAccount', { id: ACME.directory, meta: META, keyPem: 'key', thumbprint: 'print' }),
+    ),
     fc.constant((bed: Bed) => bed.put('secret', users)),
   );
   fc.assert(
@@ -127,7 +177,8 @@ test('after any changes, each node has what a new leader would send it', () => {
       const bed = threeNodes();
       for (const take of steps) take(bed);
       const fresh = new Bed(bed.store);
-      for (const id of ['edge', 'inner', 'old']) assert.deepEqual(normal(bed.items(id)), normal(fresh.items(id)));
+      for (const id of ['edge', 'inner', 'old'])
+        assert.deepEqual(normal(bed.items(id)), normal(fresh.items(id)));
     }),
   );
 });

@@ -7,7 +7,12 @@ import { ManualClock } from '../../../../src/base/clock.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import { noAssignments } from '../../../../src/worker/core/assignments.ts';
 import { operationConcurrencyMax, OperationRunner } from '../../../../src/worker/operations.ts';
-import { type OpenConnection, readConnections, RequestDrain, routerConnectionCheck } from '../../../../src/worker/tasks/draining.ts';
+import {
+  type OpenConnection,
+  readConnections,
+  RequestDrain,
+  routerConnectionCheck,
+} from '../../../../src/worker/tasks/draining.ts';
 import { FakeRuntime, noTaskNetworks } from '../../../support/fakes/runtime.ts';
 import { network, service } from '../../../support/fixtures/routing.ts';
 import { makeTask, plainDescription, plainSetup } from '../../../support/fixtures/worker.ts';
@@ -20,7 +25,9 @@ for (const host of ['127.0.0.1', undefined]) {
     await once(server.listen({ port: 0, host }), 'listening');
     const { port } = server.address() as AddressInfo;
     const seen = async (): Promise<string> =>
-      (await readConnections(process.pid)).flatMap(({ localPort, peer }) => (localPort === port ? [peer] : [])).join();
+      (await readConnections(process.pid))
+        .flatMap(({ localPort, peer }) => (localPort === port ? [peer] : []))
+        .join();
     const client = connect({ port, host: '127.0.0.1', localAddress: '127.0.0.2' });
     await waitFor('the connection', async () => (await seen()) === '127.0.0.2');
     client.end();
@@ -71,7 +78,10 @@ test('a stop waits for requests to its own task only, and for the drain time at 
     hostname: '',
     platform: () => plainDescription.platform,
     drain: new RequestDrain(async () => open, clock),
-    assignments: () => ({ ...noAssignments().tables, service: new Map(tasks.map(({ serviceId }) => [serviceId, record])) }),
+    assignments: () => ({
+      ...noAssignments().tables,
+      service: new Map(tasks.map(({ serviceId }) => [serviceId, record])),
+    }),
     applyProbes: (_runtime, _id, seen) => seen,
     dispatch: ({ kind }) => void outcomes.push(kind),
   });
@@ -82,7 +92,7 @@ test('a stop waits for requests to its own task only, and for the drain time at 
     runner.run({ kind: 'run', operation: 'stop', taskId: task.id, task, runtime: runtime.kind });
   }
   const stoppedAfter = async (ms: number): Promise<string[]> => {
-    await clock.advance(ms);
+    clock.advance(ms);
     await setImmediate();
     return runtime.held('exited').toSorted();
   };
