@@ -5,6 +5,7 @@ import { constraintsHold, parseConstraints } from '../../model/placement/constra
 import type { RouteCertificateView, RouteNodeProblem } from '../../model/routes/api.ts';
 import { type RouteConfig, ROUTES_LEVEL, routeKey } from '../../model/routes/route.ts';
 import type { RouteCondition } from '../../model/status/conditions.ts';
+import { isRouterPortWarning } from '../../model/status/texts.ts';
 import { certificateStatusOf } from '../certificates/core/sources.ts';
 import { routerConfigOf } from '../dispatcher/core/router-records.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
@@ -36,7 +37,7 @@ export class Serving {
   }
 
   routersOf({ scheme }: RouteConfig): Routers {
-    return this.#routers.getOrInsertComputed(scheme, () => routersOf(this.#view));
+    return this.#routers.getOrInsertComputed(scheme, () => routersOf(this.#view, scheme));
   }
 
   /** Why another service gets the route's requests; undefined if none does. */
@@ -97,7 +98,7 @@ export class Serving {
   }
 }
 
-function routersOf(view: StateView): Routers {
+function routersOf(view: StateView, scheme: RouteConfig['scheme']): Routers {
   const { constraints: texts = [] } = routerConfigOf(view);
   const constraints = parseConstraints(texts);
   const selected = [...view.all('node')].filter(
@@ -107,17 +108,19 @@ function routersOf(view: StateView): Routers {
     return { nodeProblems: [], problem: `no node satisfies the router's constraints: ${texts.join(', ')}` };
   const nodeProblems = selected
     .flatMap((node) => {
-      const message = nodeProblem(node);
+      // An `https` route is served without the plain port, but loses its redirect and the CA's challenges.
+      const message = nodeProblem(node, scheme) ?? nodeProblem(node, 'http');
       return message === undefined ? [] : [{ nodeId: node.id, hostname: node.description.hostname, message }];
     })
     .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
   const [first] = nodeProblems;
-  return first === undefined || nodeProblems.length < selected.length
+  return first === undefined || selected.some((node) => nodeProblem(node, scheme) === undefined)
     ? { nodeProblems }
     : { nodeProblems, problem: `no node serves it (${first.hostname}: ${first.message})` };
 }
 
-function nodeProblem(node: ClusterNode): string | undefined {
+function nodeProblem(node: ClusterNode, scheme: RouteConfig['scheme']): string | undefined {
   if (node.status.state === 'down') return 'the node is down';
-  return reportedLevel(node) < ROUTES_LEVEL ? 'its swarmd is too old to serve routes; upgrade it' : undefined;
+  if (reportedLevel(node) < ROUTES_LEVEL) return 'its swarmd is too old to serve routes; upgrade it';
+  return node.description.warnings?.find((warning) => isRouterPortWarning(warning, scheme));
 }

@@ -7,6 +7,8 @@ import type { RouteView } from '../../../../src/model/routes/api.ts';
 import { ABANDONED_ORDERS_MAX, ACME_HOSTS_MAX } from '../../../../src/model/routes/limits.ts';
 import { ACME, RoutedCluster, routes } from '../../../support/fixtures/routed-cluster.ts';
 import { aSpec, DEPLOYER, OPERATOR, suggestedGrants } from '../../../support/fixtures/ways-out.ts';
+import { routerPortName } from '../../../../src/model/validation/names.ts';
+import { aNode } from '../../../support/fixtures/builders.ts';
 
 const hosts = (count: number): string[] =>
   Array.from({ length: count }, (_, at) => `https://h${at}.example.com=80`);
@@ -117,6 +119,26 @@ describe('the list of routes', () => {
     for (const params of [{ stack: 'blog' }, { service: 'loose' }])
       await assert.rejects(list(params), { code: 'PERMISSION_DENIED' });
     assert.equal(((await cluster.as(LOCAL_ADMIN, 'route.list', { stack: 'blog' })) as unknown[]).length, 1);
+  });
+
+  test('names the nodes that cannot serve a route', async () => {
+    const cluster = new RoutedCluster();
+    await cluster.create('web', ['http://a.test=80', 'https://b.test=80']);
+    const node = cluster.store.get('node', 'n1') ?? assert.fail();
+    const warning = `${routerPortName('http', 80)} is in use`;
+    const object = { ...node, description: { ...node.description, warnings: [warning] } };
+    cluster.log.apply([
+      { kind: 'update', table: 'node', object, expect: node.meta.version },
+      { kind: 'create', table: 'node', object: aNode('n2', { spec: { ...node.spec, role: 'worker' } }) },
+    ]);
+    const [plain, secure] = await cluster.call('route.list', { stack: null, service: null });
+    for (const route of [plain, secure])
+      assert.deepEqual(
+        route?.nodeProblems.map(({ message }) => message),
+        [warning, 'its swarmd is too old to serve routes; upgrade it'],
+      );
+    assert.match(plain?.problem ?? '', /^no node serves it .*HTTP port 80 is in use/);
+    assert.equal(secure?.problem, undefined);
   });
 
   test('and the conditions of a service say why a route is not served', async () => {
