@@ -2,6 +2,7 @@
 import type { HttpRouter, RouterDependencies, RouterPortStatus } from '../ingress/http/router.ts';
 import type { IngressView } from '../ingress/table.ts';
 import { portOwner } from '../system/port-owner.ts';
+import { allowHeapGrowth } from '../system/trim-memory.ts';
 import type { RoutingState } from '../worker/types.ts';
 
 export class LazyRouter {
@@ -20,6 +21,7 @@ export class LazyRouter {
   /** Resolves when new requests follow the state, and inherited sockets are claimed. Calls must not overlap. */
   async update(routing: RoutingState): Promise<void> {
     if (this.#router === null && (routing.router?.size ?? 0) > 0) {
+      allowHeapGrowth();
       const { HttpRouter } = await import('../ingress/http/router.ts');
       if (this.#isRetired) return;
       this.#router = new HttpRouter(this.#view, { ...this.#deps, onStatus: () => this.#changed() });

@@ -1,7 +1,7 @@
 /** Entry point of `swarmd data-plane DIRECTORY`, which only the daemon runs. It loads nothing of the CLI or the daemon. */
 import { flushCompileCache } from 'node:module';
 import { errorMessage } from '../base/errors.ts';
-import { keepMemoryLow } from '../system/trim-memory.ts';
+import { keepMemoryLow, keepTicksFast } from '../system/trim-memory.ts';
 import { setInherited } from '../system/inherited-fds.ts';
 import { FIRST_INHERITED_FD, INHERITED_VARIABLE } from './launch.ts';
 import { PlaneProcess } from './process.ts';
@@ -18,6 +18,7 @@ export async function main(argv: readonly string[]): Promise<number> {
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {});
   // Signals that are meant for the daemon, but sent by process name, must not stop this process.
   for (const signal of ['SIGHUP', 'SIGUSR2']) process.on(signal, () => {});
+  keepTicksFast();
   setInherited(JSON.parse(inherited) as string[], FIRST_INHERITED_FD);
   try {
     await new PlaneProcess(dataDir).start();

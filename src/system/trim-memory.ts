@@ -4,6 +4,7 @@
  * glibc keeps freed memory for reuse: hundreds of megabytes on a manager that has written or removed a large state.
  * Lowering its mmap threshold would return each large block at once, but doubles the time of changes to large objects.
  */
+import { executionAsyncResource } from 'node:async_hooks';
 import { readFileSync } from 'node:fs';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -64,6 +65,21 @@ export function keepMemoryLow(): void {
     unmapProgramPages();
     settledBytes = null;
   }, GROWTH_CHECK_MS).unref();
+}
+
+/** Lets the young generation grow again with the load. A small one is collected so often that requests in flight outlive it. */
+export function allowHeapGrowth(): void {
+  setFlagsFromString('--semi-space-growth-factor=2');
+}
+
+const kept: object[] = [];
+
+/**
+ * Keeps one of the objects that `process.nextTick` queues. If a full collection finds none, V8 drops their hidden class,
+ * and from then on builds each of them on its slow path. Call it before the first such collection.
+ */
+export function keepTicksFast(): void {
+  process.nextTick(() => kept.push(executionAsyncResource()));
 }
 
 /** Collects garbage and shrinks this thread's heap. Loading code grows the young generation, which V8 keeps for minutes. */

@@ -34,6 +34,7 @@ export class Http1Server {
       // Node would set a timer after each response.
       keepAliveTimeout: 0,
       requireHostHeader: false,
+      optimizeEmptyRequests: true,
       shouldUpgradeCallback: isUpgrade,
     });
     // Node would silently drop headers beyond its count. Their size is limited anyway.
@@ -167,6 +168,8 @@ function closeSoon(socket: Socket): void {
 }
 
 class Http1Request implements ClientRequest {
+  /** The responses that have begun in this turn of the event loop. */
+  static readonly #begun: Http1Request[] = [];
   readonly method: string;
   readonly target: string;
   readonly authority = undefined;
@@ -219,7 +222,7 @@ class Http1Request implements ClientRequest {
   begin(status: number, headers: HeaderList): void {
     this.#writeHead(status, headers);
     // Usually the body has arrived with the head, and they leave together.
-    process.nextTick(Http1Request.#flush, this);
+    if (Http1Request.#begun.push(this) === 1) setImmediate(Http1Request.#flush);
   }
 
   write(chunk: Buffer): boolean {
@@ -257,7 +260,8 @@ class Http1Request implements ClientRequest {
     this.response.writeHead(status, headers);
   }
 
-  static #flush(request: Http1Request): void {
-    if (!request.#isHeadSent) request.response.flushHeaders();
+  static #flush(): void {
+    for (const request of Http1Request.#begun.splice(0))
+      if (!request.#isHeadSent) request.response.flushHeaders();
   }
 }

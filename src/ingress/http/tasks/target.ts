@@ -4,7 +4,7 @@
  * A target that fails a connect is ejected. Afterwards one request at a time probes it, until a connect succeeds.
  */
 import { hash } from 'node:crypto';
-import { connect, type Socket } from 'node:net';
+import { connect, type Socket, type TcpNetConnectOpts } from 'node:net';
 import type { Clock } from '../../../base/clock.ts';
 import { systemErrorCode } from '../../../base/errors.ts';
 import { KEEP_ALIVE_S, outcomeOf, type Target as Address } from '../../tcp-sockets.ts';
@@ -51,8 +51,8 @@ export class Target {
   pool(isHttp2: boolean): Pool {
     const { clock, connectMs } = this.#deps;
     if (this.ejectedUntilMs !== 0) this.ejectedUntilMs = clock.monotonicMs() + connectMs;
-    if (isHttp2) return (this.#http2 ??= new Http2Pool((done) => this.#dial(done), clock));
-    return (this.#http1 ??= new Http1Pool((done) => this.#dial(done)));
+    if (isHttp2) return (this.#http2 ??= new Http2Pool((done) => this.#dial(connect, done), clock));
+    return (this.#http1 ??= new Http1Pool((done) => this.#dial(connectBuffered, done)));
   }
 
   /** The task has accepted a connection, or has answered on an older one. */
@@ -78,9 +78,9 @@ export class Target {
     this.#ejectMs = Math.min(EJECT_MAX_MS, Math.max(EJECT_MIN_MS, (nowMs - this.failingSinceMs) / 2));
   }
 
-  #dial(done: (error: Error | null) => void): Socket {
+  #dial(open: (options: TcpNetConnectOpts) => Socket, done: (error: Error | null) => void): Socket {
     const { host, port } = this.address;
-    const socket = connect({ host, port, noDelay: true }).setKeepAlive(true, KEEP_ALIVE_S * 1_000);
+    const socket = open({ host, port, noDelay: true }).setKeepAlive(true, KEEP_ALIVE_S * 1_000);
     const timer = this.#deps.clock.setTimer(this.#deps.connectMs, () =>
       socket.destroy(new Error('the task did not accept the connection in time')),
     );
@@ -98,4 +98,17 @@ export class Target {
       done(null);
     });
   }
+}
+
+const READ_BUFFER = Buffer.allocUnsafeSlow(64 * 1_024);
+
+/** Node allocates memory outside the heap for each read. A small response is cheaper to copy into the pool of `Buffer`. */
+function connectBuffered(options: TcpNetConnectOpts): Socket {
+  const callback = (length: number): boolean => {
+    const chunk = Buffer.allocUnsafe(length);
+    READ_BUFFER.copy(chunk, 0, 0, length);
+    return socket.push(chunk);
+  };
+  const socket = connect({ ...options, onread: { buffer: READ_BUFFER, callback } });
+  return socket;
 }
