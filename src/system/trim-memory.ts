@@ -6,7 +6,8 @@
  */
 import { executionAsyncResource } from 'node:async_hooks';
 import { readFileSync } from 'node:fs';
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { foreignFunctions, loadLibc } from './libc.ts';
 
@@ -67,9 +68,20 @@ export function keepMemoryLow(): void {
   }, GROWTH_CHECK_MS).unref();
 }
 
-/** Lets the young generation grow again with the load. A small one is collected so often that requests in flight outlive it. */
+/** Both halves of the young generation. V8's own limit is several times higher, and cannot be set after the start. */
+const YOUNG_BYTES_MAX = 16 * 1024 * 1024;
+
+/** Lets the young generation grow with the load, up to a limit. A small one is collected so often that requests outlive it. */
 export function allowHeapGrowth(): void {
-  setFlagsFromString('--semi-space-growth-factor=2');
+  let factor = 1;
+  const adjust = (): void => {
+    const young = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space');
+    const wanted = (young?.space_size ?? 0) < YOUNG_BYTES_MAX ? 2 : 1;
+    if (wanted !== factor) setFlagsFromString(`--semi-space-growth-factor=${wanted}`);
+    factor = wanted;
+  };
+  adjust();
+  new PerformanceObserver(adjust).observe({ type: 'gc' });
 }
 
 const kept: object[] = [];

@@ -16,7 +16,7 @@ export const routerLimits = {
   /** Time for the head of an HTTP/1 request; then it gets 408. */
   headMs: 30_000,
   /** Longer than the 60 s of common load balancers, so that one in front of the router closes first. */
-  keepAliveMs: 75_000,
+  keepAliveMs: 120_000,
   /** `keepAliveMs` once the connection's port is closed or a successor has taken over. */
   closingKeepAliveMs: 5_000,
   /** Time for which the rest of a request is read after its response, since closing could destroy that response. */

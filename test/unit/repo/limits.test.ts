@@ -21,6 +21,7 @@ import {
 } from '../../../src/http/access/anonymous-connections.ts';
 import { EXPIRED_KEPT_MS } from '../../../src/manager/access/identity-reaper.ts';
 import { IDENTITIES_MAX, PATTERNS_MAX as IDENTITY_PATTERNS_MAX } from '../../../src/model/access/identity.ts';
+import { routerLimits as router } from '../../../src/ingress/http/limits.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admission/refusal.ts';
 import { NODE_PROBLEMS_MAX } from '../../../src/manager/routes/list.ts';
@@ -294,6 +295,20 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'a file read from a commit': size(FILE_BYTES_MAX),
     'loading a commit': `${time(git.loadMs)}, ${size(git.loadHeapBytes)} of heap, a stack of ${size(git.definitionBytes)}`,
     'rolled-back digests of a service': count(REJECTED_DIGESTS_MAX),
+    'client connections on a node': count(router.connectionsMax),
+    'routed requests in progress on a node': count(router.requestsMax),
+    'requests that wait for a task, per service and port on a node': count(router.heldMax),
+    'head of a routed request': size(router.headBytesMax),
+    "head of a task's response": size(router.responseHeadBytesMax),
+    'first bytes or TLS handshake of a client': time(router.handshakeMs),
+    'time for the head of an HTTP/1 request': time(router.headMs),
+    'an idle connection of a client': time(router.keepAliveMs),
+    'the rest of a body after its response': time(router.lingerMs),
+    'streams of an HTTP/2 connection': count(router.streamsMax),
+    'pipelined requests of a connection': count(router.pipelinedMax),
+    'connecting to a task': time(router.connectMs),
+    'times that a request is sent': count(router.sendsMax),
+    'body that is kept for a retry': size(router.replayBytesMax),
     'bcrypt cost in a password file': count(BCRYPT_COST_MAX),
     'passwords that wait to be hashed on a node': `${WAITING_PER_ROUTE_MAX} for a route, ${WAITING_PER_CLIENT_MAX} of one client`,
     'clients that a rate limit remembers on a node': `${count(RATE_CLIENTS_MAX)} to ${count(2 * RATE_CLIENTS_MAX)}`,

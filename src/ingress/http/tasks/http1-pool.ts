@@ -19,6 +19,7 @@ import type { Call, CallFailure, CallObserver, Dial, Pool, TaskRequest } from '.
  */
 const IDLE_MS = 1_000;
 const CANCELLED = new Error('the request was cancelled');
+const USUALLY_WITHOUT_BODY = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE']);
 const INVALID_REQUEST = new Set(['UND_ERR_INVALID_ARG', 'UND_ERR_NOT_SUPPORTED']);
 
 export class Http1Pool implements Pool {
@@ -83,8 +84,10 @@ class Connection implements Call, Dispatcher.DispatchHandler {
   send({ method, path, headers, body, upgrade }: TaskRequest, observer: CallObserver): void {
     this.#observer = observer;
     this.#controller = null;
-    // Otherwise undici closes the connection after each HEAD, and after a DELETE with a body.
-    const reset = upgrade === null && (body === null || method !== 'GET') ? false : undefined;
+    // A task that ignores such a body would read it as a further request, which no guard has seen.
+    const isLast = body !== null && USUALLY_WITHOUT_BODY.has(method);
+    // Left to itself, undici would also close the connection after each HEAD.
+    const reset = upgrade === null ? isLast : undefined;
     const options = { method, path, headers, body, upgrade, reset } as Dispatcher.DispatchOptions;
     this.#isDispatching = true;
     this.#client.dispatch(options, this);

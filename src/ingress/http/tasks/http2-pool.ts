@@ -8,7 +8,8 @@ import { routerLimits } from '../limits.ts';
 import type { HeaderTable } from '../response-headers.ts';
 import type { Call, CallFailure, CallObserver, Dial, Pool, TaskRequest } from './call.ts';
 
-const IDLE_MS = 30_000;
+/** Short, because a retired router learns of no withdrawal, and its connections would delay a task's stop. */
+const IDLE_MS = 5_000;
 const STREAM_WINDOW_BYTES = 256 * 1_024;
 const SESSION_WINDOW_BYTES = 4 * 1_024 * 1_024;
 /** Stream ids have 31 bits, and a client uses every other one. */

@@ -7,7 +7,10 @@ import { describe, test } from 'node:test';
 import { HOST, listen, refusingPort, replyTo, Rig, startTask, until } from '../../../support/router/rig.ts';
 
 const echo: RequestListener = (request, response) => void request.pipe(response);
-const named = (name: string): RequestListener => (_, response) => void response.end(name);
+const named =
+  (name: string): RequestListener =>
+  (_, response) =>
+    void response.end(name);
 
 describe('retries', { timeout: 60_000 }, () => {
   test('a POST of any size goes to another task if one refuses the connection', async (t) => {
@@ -43,7 +46,9 @@ describe('retries', { timeout: 60_000 }, () => {
 
   test('a body that is still arriving is repeated from its start', async (t) => {
     let seen = 0;
-    const task = await startTask(t, (request, response) => (seen++ === 0 ? response.destroy() : echo(request, response)));
+    const task = await startTask(t, (request, response) =>
+      seen++ === 0 ? response.destroy() : echo(request, response),
+    );
     const sent = (await Rig.start(t, { tasks: [task] })).open({ method: 'PUT' });
     const reply = replyTo(sent);
     sent.write('one ');
@@ -96,7 +101,10 @@ describe('holding', { timeout: 60_000 }, () => {
     release();
     await startTask(t, echo, port);
     starting.clock.advance(100);
-    assert.deepEqual((await replies).map(({ body }) => body), ['order', 'order', 'order']);
+    assert.deepEqual(
+      (await replies).map(({ body }) => body),
+      ['order', 'order', 'order'],
+    );
   });
 });
 
@@ -104,7 +112,9 @@ describe('timeouts', { timeout: 60_000 }, () => {
   test('the response timeout begins at the end of the upload, and a pause in that is 408', async (t) => {
     let received = '';
     let ends = 0;
-    const task = await startTask(t, (request) => request.on('data', (chunk) => (received += chunk)).on('end', () => ends++));
+    const task = await startTask(t, (request) =>
+      request.on('data', (chunk) => (received += chunk)).on('end', () => ends++),
+    );
     const rig = await Rig.start(t, { tasks: [task], routes: [{ timeoutMs: 1_000, idleTimeoutMs: 400_000 }] });
     const upload = rig.open({ method: 'POST' });
     const reply = replyTo(upload);
@@ -137,7 +147,9 @@ describe('timeouts', { timeout: 60_000 }, () => {
 describe('changes', { timeout: 60_000 }, () => {
   test('a withdrawn task finishes its request, gets no other, and has its connection closed', async (t) => {
     const arrived = Promise.withResolvers<ServerResponse>();
-    const rig = await Rig.start(t, { tasks: [await startTask(t, (_, response) => arrived.resolve(response))] });
+    const rig = await Rig.start(t, {
+      tasks: [await startTask(t, (_, response) => arrived.resolve(response))],
+    });
     const slow = rig.fetch();
     const response = await arrived.promise;
     const closed = once(response.req.socket, 'close');
@@ -168,7 +180,9 @@ describe('changes', { timeout: 60_000 }, () => {
 
   test('a retired router serves the next request of each connection, and then closes it', async (t) => {
     const pending: ServerResponse[] = [];
-    const task = await startTask(t, ({ url }, response) => (url === '/slow' ? pending.push(response) : response.end()));
+    const task = await startTask(t, ({ url }, response) =>
+      url === '/slow' ? pending.push(response) : response.end(),
+    );
     const rig = await Rig.start(t, { tasks: [task] });
     const agent = new Agent({ keepAlive: true });
     await rig.fetch({ agent });

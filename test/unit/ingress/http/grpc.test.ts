@@ -9,7 +9,12 @@ const encode = (message: string): Buffer => Buffer.from(message);
 const decode = (bytes: Buffer): string => bytes.toString();
 
 function method(path: string, isStreaming: boolean): grpc.MethodDefinition<string, string> {
-  const codecs = { requestSerialize: encode, requestDeserialize: decode, responseSerialize: encode, responseDeserialize: decode };
+  const codecs = {
+    requestSerialize: encode,
+    requestDeserialize: decode,
+    responseSerialize: encode,
+    responseDeserialize: decode,
+  };
   return { path, requestStream: isStreaming, responseStream: isStreaming, ...codecs };
 }
 
@@ -27,7 +32,10 @@ async function start(t: TestContext, setup: Setup = {}) {
     call.on('end', () => call.end()).on('cancelled', cancelled.resolve);
   };
   server.addService({ say: method('/Test/Say', false), chat: method('/Test/Chat', true) }, { say, chat });
-  const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', grpc.ServerCredentials.createInsecure());
+  const port = await promisify(server.bindAsync.bind(server))(
+    '127.0.0.1:0',
+    grpc.ServerCredentials.createInsecure(),
+  );
   const rig = await Rig.start(t, { tasks: [port], ...setup });
   const options = { 'grpc.default_authority': HOST, 'grpc.enable_http_proxy': 0 };
   const client = new grpc.Client(`127.0.0.1:${rig.port}`, grpc.credentials.createInsecure(), options);

@@ -92,6 +92,14 @@ describe('the router over HTTP/1', { timeout: 60_000 }, () => {
     await once(source, 'close');
   });
 
+  test('ends the connection to the task after a body that it may ignore', async (t) => {
+    const task = await startTask(t, ({ headers }, response) => response.end(headers.connection));
+    const rig = await Rig.start(t, { tasks: [task] });
+    const headers = { 'content-length': 1 };
+    assert.equal((await rig.fetch({ method: 'OPTIONS', headers }, 'x')).body, 'close');
+    assert.equal((await rig.fetch({ method: 'POST', headers }, 'x')).body, 'keep-alive');
+  });
+
   test('streams a large body both ways', async (t) => {
     const rig = await Rig.start(t, { tasks: [await startTask(t, echo)] });
     const body = Array.from({ length: 500_000 }, (_, index) => index).join();

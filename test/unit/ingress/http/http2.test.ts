@@ -32,17 +32,35 @@ async function handshake(t: TestContext, rig: Rig, options: ConnectionOptions = 
   return socket;
 }
 
-async function responseOf(stream: ClientHttp2Stream): Promise<{ headers: IncomingHttpHeaders; body: string }> {
+async function responseOf(
+  stream: ClientHttp2Stream,
+): Promise<{ headers: IncomingHttpHeaders; body: string }> {
   const [headers] = (await once(stream, 'response')) as [IncomingHttpHeaders];
   return { headers, body: await text(stream) };
 }
 
-function http2Task(t: TestContext, handler: (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void) {
-  return listen(t, createServer().on('stream', (stream, headers) => handler(stream.on('error', () => {}), headers)));
+function http2Task(
+  t: TestContext,
+  handler: (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void,
+) {
+  return listen(
+    t,
+    createServer().on('stream', (stream, headers) =>
+      handler(
+        stream.on('error', () => {}),
+        headers,
+      ),
+    ),
+  );
 }
 
 function closeOf(stream: ClientHttp2Stream | ServerHttp2Stream): Promise<number> {
-  return new Promise((resolve) => stream.on('error', () => {}).on('close', () => resolve(stream.rstCode)).resume());
+  return new Promise((resolve) =>
+    stream
+      .on('error', () => {})
+      .on('close', () => resolve(stream.rstCode))
+      .resume(),
+  );
 }
 
 describe('the router over TLS', { timeout: 60_000 }, () => {
@@ -50,7 +68,11 @@ describe('the router over TLS', { timeout: 60_000 }, () => {
 
   test('serves HTTP/1.1 and HTTP/2 by ALPN, and resumes sessions', async (t) => {
     const task = await startTask(t, ({ headers }, response) => response.end(headers['x-forwarded-proto']));
-    const rig = await Rig.start(t, { tasks: [task], routes: [secure], certificates: { shop: await certificateOf(HOST) } });
+    const rig = await Rig.start(t, {
+      tasks: [task],
+      routes: [secure],
+      certificates: { shop: await certificateOf(HOST) },
+    });
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
       const first = await handshake(t, rig, { maxVersion });
       const ticket = once(first, 'session');
@@ -99,12 +121,19 @@ describe('the router over HTTP/2', { timeout: 60_000 }, () => {
     assert.equal((await responseOf(session.request({ ':method': 'HEAD' }))).headers[':status'], 200);
     assert.equal((await responseOf(session.request({ ':method': 'POST' }).end())).headers[':status'], 200);
     assert.equal((await responseOf(session.request({ x: 'x'.repeat(33_000) }))).headers[':status'], 431);
-    assert.equal((await responseOf(session.request({ ':method': 'CONNECT', ':authority': HOST }).end())).headers[':status'], 501);
+    assert.equal(
+      (await responseOf(session.request({ ':method': 'CONNECT', ':authority': HOST }).end())).headers[
+        ':status'
+      ],
+      501,
+    );
   });
 
   test('resets the stream if the task dies in the response', async (t) => {
     const arrived = Promise.withResolvers<ServerResponse>();
-    const rig = await Rig.start(t, { tasks: [await startTask(t, (_, response) => arrived.resolve(response))] });
+    const rig = await Rig.start(t, {
+      tasks: [await startTask(t, (_, response) => arrived.resolve(response))],
+    });
     const stream = rig.session().request();
     (await arrived.promise).write('part');
     await once(stream, 'data');
@@ -116,7 +145,10 @@ describe('the router over HTTP/2', { timeout: 60_000 }, () => {
     const arrived = Promise.withResolvers<IncomingMessage>();
     const rig = await Rig.start(t, { tasks: [await startTask(t, arrived.resolve)] });
     const session = rig.session();
-    session.request({ ':method': 'POST' }).on('error', () => {}).write('part');
+    session
+      .request({ ':method': 'POST' })
+      .on('error', () => {})
+      .write('part');
     const body = text(await arrived.promise);
     session.destroy();
     await assert.rejects(body);
@@ -147,7 +179,10 @@ describe('the router over HTTP/2', { timeout: 60_000 }, () => {
       stream.respond();
       stream.write('part');
     });
-    const rig = await Rig.start(t, { tasks: [await listen(t, server)], routes: [{ backendProtocol: 'h2c' }] });
+    const rig = await Rig.start(t, {
+      tasks: [await listen(t, server)],
+      routes: [{ backendProtocol: 'h2c' }],
+    });
     for (const kill of [() => streams[0]?.destroy(new Error('reset')), () => sockets[0]?.destroy()]) {
       const [response] = (await once(rig.open().end(), 'response')) as [IncomingMessage];
       kill();

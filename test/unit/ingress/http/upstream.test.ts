@@ -11,7 +11,10 @@ import { routingOf } from '../../../support/router/rig.ts';
 
 /** Tasks whose names start with `c` are canaries. */
 function set(upstream: Upstream, names: readonly string[], weight?: number): Upstream {
-  upstream.set(names.map((taskId) => ({ taskId, host: '127.0.0.1', port: 1, isCanary: taskId.startsWith('c') })), weight);
+  upstream.set(
+    names.map((taskId) => ({ taskId, host: '127.0.0.1', port: 1, isCanary: taskId.startsWith('c') })),
+    weight,
+  );
   return upstream;
 }
 
@@ -77,7 +80,11 @@ describe('the choice of a task', () => {
     const networks = new Map([['in', { id: 'in', ingress: true } as AssignedNetwork]]);
     const addressOf = (overlay: boolean, change: object): string => {
       const upstreams = new Upstreams({ nodeId: 'node', overlay }, routerLimits, new ManualClock());
-      upstreams.update({ ...routing, networks, endpoints: new Map([['t', { ...base, ...change } as EndpointRecord]]) });
+      upstreams.update({
+        ...routing,
+        networks,
+        endpoints: new Map([['t', { ...base, ...change } as EndpointRecord]]),
+      });
       const address = upstreams.get('shop', 80)?.choose(0, '', null)?.address;
       return address === undefined ? 'none' : `${address.host}:${address.port}`;
     };
