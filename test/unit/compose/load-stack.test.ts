@@ -89,6 +89,14 @@ networks:
     );
   });
 
+  it('reads traffic targets, and starts a service that may scale to zero', () => {
+    const [{ mode, autoscale }] = load(
+      'services: {a: {image: x, x-routes: ["http://a.test=80"], deploy: {x-autoscale: {min: 0, max: 9, rps: 50, concurrency: 0.5, idle_after: 1m}}}}',
+    ).plan.services;
+    assert.deepEqual(mode, { kind: 'replicated', replicas: 1 });
+    assert.deepEqual(autoscale, { min: 0, max: 9, rps: 50, concurrency: 0.5, idleAfterMs: 60_000, shrinkAfterMs: 300_000 });
+  });
+
   it('reads autoscaling limits, and starts with the minimum', () => {
     const plan = load(
       'services: {a: {image: x, deploy: {resources: {reservations: {cpus: 1}}, x-autoscale: {min: 2, max: 9, cpu: 70%, memory: 300M, grow_max: 4, shrink_max: 1, shrink_after: 10m}}}, b: {image: x, deploy: {replicas: 4, x-autoscale: {max: 5, cpu: 0.5}}}}',

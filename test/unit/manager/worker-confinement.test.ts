@@ -101,6 +101,7 @@ async function aLeader() {
     api: () => api,
     call: (caller, method, params) => runMethod({ ...api, caller }, method, params, signal),
     dispatcher: () => dispatcher,
+    autoscaler: () => ({ wake: async (ids) => frames.push(`wake ${ids.join()}`) }),
   });
   const connections = { me: aConnection(peerOf('me')), other: aConnection(peerOf('other')) };
   const open = async (id: string, over = {}) => {
@@ -167,6 +168,18 @@ const rules = {
     'dispatcher.heartbeat': needsOwnSession('dispatcher.heartbeat'),
     'dispatcher.leave': needsOwnSession('dispatcher.leave'),
     'dispatcher.restart': needsOwnSession('dispatcher.restart'),
+    // The autoscaler then starts only services that are at zero until a request.
+    async 'dispatcher.wake'() {
+      const { handlers, connections, store, log, frames } = leader;
+      const wake = (ids) => handlers.calls['dispatcher.wake'](ids, aContext(connections.me));
+      await assert.rejects(wake(['theirs']), /only nodes that serve routes/);
+      const me = store.get('node', 'me');
+      const object = { ...me, description: { ...me.description, featureLevel: 5 } };
+      log.apply([{ kind: 'update', table: 'node', object, expect: me.meta.version }]);
+      await assert.rejects(wake({ length: 1e9 }), { code: 'INVALID_ARGUMENT' });
+      await wake(['theirs']);
+      assert.deepEqual(frames, ['wake theirs']);
+    },
     'dispatcher.alive': needsOwnSession('dispatcher.alive'),
     async 'dispatcher.status'() {
       await needsOwnSession('dispatcher.status')();

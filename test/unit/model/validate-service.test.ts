@@ -53,7 +53,11 @@ test('autoscaling needs valid bounds and reachable targets', () => {
   const refusals: [Json, RegExp][] = [
     [withAutoscale({ min: 6 }), /^autoscale\.min: 6 is more than max, which is 5/],
     [withAutoscale({ max: 0 }), /autoscale\.max: expected a whole number from 1/],
-    [withAutoscale({ min: 0 }), /autoscale\.min: expected a whole number from 1/],
+    [withAutoscale({ min: -1 }), /autoscale\.min: expected a whole number from 0/],
+    [withAutoscale({ min: 0 }), /autoscale\.min: 0 needs a route/],
+    [withAutoscale({ rps: 100 }), /autoscale\.rps: only requests on routes are counted/],
+    [withAutoscale({ concurrency: 0 }), /autoscale\.concurrency: expected/],
+    [withAutoscale({ idleAfterMs: 1 }), /autoscale\.idleAfterMs: expected/],
     [withAutoscale({ shrinkAfterMs: 1 }), /autoscale\.shrinkAfterMs/],
     [withAutoscale({}, 1), /mode\.replicas: 1 is outside the autoscaling range of 2 to 5/],
     [

@@ -38,6 +38,9 @@ import {
 import { HISTORY_AGE_MS, HISTORY_BYTES } from '../../../src/model/history/retention.ts';
 import { PAST_CALLS_MAX } from '../../../src/manager/history/past-views.ts';
 import { recorderLimits } from '../../../src/manager/history/recorder.ts';
+import { MEASURED_ROUTES_MAX } from '../../../src/data-plane/metrics.ts';
+import { ACCESS_LOG_BUFFER_BYTES, ACCESS_LOG_FILE_BYTES, ACCESS_LOG_OLD_FILES, ACCESS_LOG_TEXT_MAX } from '../../../src/ingress/traffic/access-log.ts';
+import { IDLE_AFTER_MS_MAX, IDLE_AFTER_MS_MIN, TRAFFIC_TARGET_MAX, TRAFFIC_TARGET_MIN } from '../../../src/model/validation/service-schema.ts';
 import { MEASURED_SERVICES_MAX } from '../../../src/manager/cluster-metrics.ts';
 import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../../src/daemon/follow/git.ts';
@@ -237,6 +240,12 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     "interval between a worker's heartbeats": `${HEARTBEAT_PERIODS_MAX} periods`,
     'services with their own metrics': count(MEASURED_SERVICES_MAX),
     'tasks of a node with their own metrics': count(MEASURED_TASKS_MAX),
+    'routes of a node with their own metrics': count(MEASURED_ROUTES_MAX),
+    'autoscaling target for `rps` or `concurrency`': `${TRAFFIC_TARGET_MIN} to ${count(TRAFFIC_TARGET_MAX)}`,
+    'idle time before scaling to zero': `${time(IDLE_AFTER_MS_MIN)} to ${time(IDLE_AFTER_MS_MAX)}`,
+    'the access log': `${ACCESS_LOG_OLD_FILES + 1} files of ${size(ACCESS_LOG_FILE_BYTES)}`,
+    'lines of the access log that wait for the disk': size(ACCESS_LOG_BUFFER_BYTES),
+    'a path in the access log': `${count(ACCESS_LOG_TEXT_MAX)} characters`,
     'nodes in one `swarmd doctor` run': count(DOCTOR_NODES_MAX),
     'a silent node': time(HEARTBEATS_MISSED_MAX * heartbeatMs),
     'a silent daemon on a responsive machine': time(

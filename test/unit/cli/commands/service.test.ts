@@ -92,6 +92,10 @@ describe('service create', () => {
     const off = 'max=5,cpu=off,grow-max=off,shrink-max=off';
     assert.deepEqual(await updated('--autoscale', off), [{ ...left, max: 5 }, 5]);
     assert.deepEqual(await updated('--autoscale', 'off', '--replicas', '0'), [undefined, 0]);
+    const traffic = 'min=0,max=3,rps=9,concurrency=0.5,rps=off,idle-after=1m';
+    const idle = { min: 0, max: 3, concurrency: 0.5, idleAfterMs: 60_000, shrinkAfterMs: 300_000 };
+    assert.deepEqual(await updated('--route-add', 'http://a.test=80', '--autoscale', traffic), [idle, 0]);
+    assert.deepEqual(await updated('--autoscale', 'off'), [undefined, 1]);
   });
 
   it('gives a job a schedule, and update changes it, suspends it and takes it away', async () => {
