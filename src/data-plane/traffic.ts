@@ -34,7 +34,7 @@ export class TrafficReporter {
     this.#isPlanned = true;
     setImmediate(() => {
       this.#isPlanned = false;
-      const services = this.traffic.wanted();
+      const services = this.traffic.takeWanted();
       if (services.length > 0) this.#dependencies.send({ kind: 'wanted', services });
     });
   }

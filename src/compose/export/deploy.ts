@@ -27,7 +27,10 @@ import { type CanaryConfig, defaultCanaryAnalysis } from '../../model/canary/con
 /** @param isProvider other services use its volumes, which changes the default of its restart condition. */
 export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undefined {
   const { task, mode, endpoint, autoscale, autoUpdate } = spec;
-  const replicas = mode.kind === 'replicated' && !isAsleep(spec) ? unless(mode.replicas, initialReplicas(autoscale)) : undefined;
+  const replicas =
+    mode.kind === 'replicated' && !isAsleep(spec)
+      ? unless(mode.replicas, initialReplicas(autoscale))
+      : undefined;
   return section({
     mode: unless(mode.kind, 'replicated'),
     replicas: mode.kind === 'replicated-job' ? unless(mode.totalCompletions, 1) : replicas,

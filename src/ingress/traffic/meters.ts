@@ -28,6 +28,8 @@ export class ServiceMeter {
   name = '';
   /** Requests that wait for a task. */
   waiting = 0;
+  /** Set when a request begins to wait, so that one that gives up at once is noticed too. */
+  hasWaited = false;
   readonly stable = new ResponseCounts();
   readonly canary = new ResponseCounts();
   readonly #epoch: string;
@@ -59,7 +61,9 @@ export class ServiceMeter {
 
   changeWaiting(by: 1 | -1): void {
     this.waiting += by;
-    if (by === 1 && this.waiting === 1) this.#onWaiting();
+    if (by === -1 || this.waiting > 1) return;
+    this.hasWaited = true;
+    this.#onWaiting();
   }
 
   read(withResponses: boolean): ServiceTraffic {

@@ -34,7 +34,7 @@ export interface AccessEntry {
 export interface TrafficDependencies {
   readonly clock: Clock;
   readonly accessLog?: { write(entry: AccessEntry): void };
-  /** Called when a service may have joined {@link Traffic.wanted}. */
+  /** Called when a service may have joined {@link Traffic.takeWanted}. */
   onWanted?(): void;
 }
 
@@ -75,11 +75,13 @@ export class Traffic {
     this.#dependencies.accessLog?.write(entry);
   }
 
-  /** The services that may be scaled to zero, and for which a request waits. */
-  wanted(): ServiceId[] {
+  /** The services that may be scaled to zero, and for which a request waits or has waited since the last call. */
+  takeWanted(): ServiceId[] {
     const ids: ServiceId[] = [];
-    for (const { record, meter } of this.#services.values())
-      if (record.wakes === true && meter.waiting > 0) ids.push(record.id);
+    for (const { record, meter } of this.#services.values()) {
+      if (record.wakes === true && (meter.waiting > 0 || meter.hasWaited)) ids.push(record.id);
+      meter.hasWaited = false;
+    }
     return ids;
   }
 

@@ -146,7 +146,8 @@ export function decideScale(
   const next = update === null ? nextReplicas(config, evaluations, sinceMs) : replicas;
   const lowForMs = nowMs - lowSince(evaluations, replicas, sinceMs);
   const used = demand.texts.join(', ');
-  const isServing = traffic?.isServing === true && update === null;
+  // Canaries that wait do not block scaling, but they need old tasks to be compared with.
+  const isServing = traffic?.isServing === true && update === null && service.canaryStatus?.state !== 'ready';
   const servingSinceMs = (continues ? before.servingSinceMs : undefined) ?? nowMs;
   const { idleAfterMs = IDLE_AFTER_MS } = config;
   // A service that starts slowly must get the whole idle time too, or it might never serve a request.

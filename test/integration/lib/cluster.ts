@@ -71,10 +71,15 @@ export class LocalCluster {
   }
 
   /** A node joined through `manager`, ready for tasks. */
-  async join(name: string, manager: Daemon, role: 'worker' | 'manager'): Promise<Daemon> {
+  async join(
+    name: string,
+    manager: Daemon,
+    role: 'worker' | 'manager',
+    ...flags: readonly string[]
+  ): Promise<Daemon> {
     const daemon = this.daemon(name);
     const tokens = await manager.call('cluster.tokens', { rotate: null });
-    await daemon.start('join', ...NODE_FLAGS, '--token', tokens[role], await addressOf(manager));
+    await daemon.start('join', ...NODE_FLAGS, ...flags, '--token', tokens[role], await addressOf(manager));
     await waitUntilReady(daemon, manager);
     return daemon;
   }

@@ -92,9 +92,16 @@ networks:
   it('reads traffic targets, and starts a service that may scale to zero', () => {
     const [{ mode, autoscale }] = load(
       'services: {a: {image: x, x-routes: ["http://a.test=80"], deploy: {x-autoscale: {min: 0, max: 9, rps: 50, concurrency: 0.5, idle_after: 1m}}}}',
-    ).plan.services;
+    ).services;
     assert.deepEqual(mode, { kind: 'replicated', replicas: 1 });
-    assert.deepEqual(autoscale, { min: 0, max: 9, rps: 50, concurrency: 0.5, idleAfterMs: 60_000, shrinkAfterMs: 300_000 });
+    assert.deepEqual(autoscale, {
+      min: 0,
+      max: 9,
+      rps: 50,
+      concurrency: 0.5,
+      idleAfterMs: 60_000,
+      shrinkAfterMs: 300_000,
+    });
   });
 
   it('reads autoscaling limits, and starts with the minimum', () => {

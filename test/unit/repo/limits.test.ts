@@ -39,8 +39,18 @@ import { HISTORY_AGE_MS, HISTORY_BYTES } from '../../../src/model/history/retent
 import { PAST_CALLS_MAX } from '../../../src/manager/history/past-views.ts';
 import { recorderLimits } from '../../../src/manager/history/recorder.ts';
 import { MEASURED_ROUTES_MAX } from '../../../src/data-plane/metrics.ts';
-import { ACCESS_LOG_BUFFER_BYTES, ACCESS_LOG_FILE_BYTES, ACCESS_LOG_OLD_FILES, ACCESS_LOG_TEXT_MAX } from '../../../src/ingress/traffic/access-log.ts';
-import { IDLE_AFTER_MS_MAX, IDLE_AFTER_MS_MIN, TRAFFIC_TARGET_MAX, TRAFFIC_TARGET_MIN } from '../../../src/model/validation/service-schema.ts';
+import {
+  ACCESS_LOG_BUFFER_BYTES,
+  ACCESS_LOG_FILE_BYTES,
+  ACCESS_LOG_OLD_FILES,
+  ACCESS_LOG_TEXT_MAX,
+} from '../../../src/ingress/traffic/access-log.ts';
+import {
+  IDLE_AFTER_MS_MAX,
+  IDLE_AFTER_MS_MIN,
+  TRAFFIC_TARGET_MAX,
+  TRAFFIC_TARGET_MIN,
+} from '../../../src/model/validation/service-schema.ts';
 import { MEASURED_SERVICES_MAX } from '../../../src/manager/cluster-metrics.ts';
 import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../../src/daemon/follow/git.ts';

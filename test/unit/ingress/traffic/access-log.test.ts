@@ -6,9 +6,22 @@ import { join } from 'node:path';
 import { it, type TestContext } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { ACCESS_LOG_BUFFER_BYTES, ACCESS_LOG_TEXT_MAX, AccessLog } from '../../../../src/ingress/traffic/access-log.ts';
+import {
+  ACCESS_LOG_BUFFER_BYTES,
+  ACCESS_LOG_TEXT_MAX,
+  AccessLog,
+} from '../../../../src/ingress/traffic/access-log.ts';
 
-const common = { requestId: 'r', client: '::1', host: 'a.test', method: 'GET', status: 200, bytes: 3, service: 'web', task: 't' };
+const common = {
+  requestId: 'r',
+  client: '::1',
+  host: 'a.test',
+  method: 'GET',
+  status: 200,
+  bytes: 3,
+  service: 'web',
+  task: 't',
+};
 const entry = (target: string) => ({ ...common, target, durationMs: 1.234 });
 
 function setUp(t: TestContext, options = {}) {
@@ -18,7 +31,11 @@ function setUp(t: TestContext, options = {}) {
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (message: string) => warnings.push(message) };
   const log = new AccessLog({ path, ...options }, { clock: new ManualClock(), log: logger });
-  const lines = (suffix = '') => readFileSync(path + suffix, 'utf8').trimEnd().split('\n').map((line) => JSON.parse(line));
+  const lines = (suffix = '') =>
+    readFileSync(path + suffix, 'utf8')
+      .trimEnd()
+      .split('\n')
+      .map((line) => JSON.parse(line));
   return { directory, path, log, lines, warnings };
 }
 
@@ -30,7 +47,10 @@ it('writes private lines of printable ASCII, without queries or passwords', asyn
     log.write(entry(target));
   await log.flush();
   assert.deepEqual(lines()[0], { ...common, time: '1970-01-01T00:00:00.000Z', path: '/a', durationMs: 1.2 });
-  assert.deepEqual(lines().map((line) => line.path), ['/a', '/b', '/', odd, long.slice(0, ACCESS_LOG_TEXT_MAX)]);
+  assert.deepEqual(
+    lines().map((line) => line.path),
+    ['/a', '/b', '/', odd, long.slice(0, ACCESS_LOG_TEXT_MAX)],
+  );
   assert.doesNotMatch(readFileSync(path, 'utf8'), /secret|[^\n -~]/);
   assert.equal(statSync(path).mode & 0o777, 0o600);
 });
@@ -42,7 +62,11 @@ it('rotates by size, and keeps three older files', async (t) => {
     await log.flush();
   }
   assert.equal(readdirSync(directory).length, 4);
-  const paths = ['.3', '.2', '.1', ''].map((suffix) => lines(suffix).map(({ path }) => path).join(''));
+  const paths = ['.3', '.2', '.1', ''].map((suffix) =>
+    lines(suffix)
+      .map(({ path }) => path)
+      .join(''),
+  );
   assert.deepEqual(paths, ['/2/3', '/4/5', '/6/7', '/8/9']);
 });
 

@@ -22,7 +22,8 @@ function setUp(first = aRouted(['/'])) {
     return traffic.meterOf(record.routes[0]);
   };
   const read = () => traffic.services(['web', 'unknown'])[0];
-  const metrics = () => metricsText(trafficMetrics({ services: [], routes: traffic.routes(), droppedLines: 0 }));
+  const metrics = () =>
+    metricsText(trafficMetrics({ services: [], routes: traffic.routes(), droppedLines: 0 }));
   return { clock, calls, traffic, serve, read, metrics, meter: serve(first) };
 }
 
@@ -76,24 +77,29 @@ it('keeps counters through a change of the record, and drops them with the route
   assert.notEqual(read().epoch, epoch);
 });
 
-it('wants a service that wakes once for many held requests, and only while one is held', () => {
+it('wants a service that wakes once for many held requests, and for one that gives up at once', () => {
   const { meter, serve, calls, traffic } = setUp();
   meter.wait();
-  assert.deepEqual([calls.wanted, traffic.wanted()], [0, []]);
+  assert.deepEqual([calls.wanted, traffic.takeWanted()], [0, []]);
   serve(aRouted(['/'], { wakes: true }));
   meter.wait();
-  assert.deepEqual([calls.wanted, traffic.wanted()], [1, ['web']]);
+  assert.deepEqual([calls.wanted, traffic.takeWanted()], [1, ['web']]);
   meter.endWait();
   meter.endWait();
-  assert.deepEqual(traffic.wanted(), []);
+  assert.deepEqual(traffic.takeWanted(), []);
   meter.wait();
-  assert.equal(calls.wanted, 2);
+  meter.endWait();
+  assert.deepEqual([calls.wanted, traffic.takeWanted(), traffic.takeWanted()], [2, ['web'], []]);
 });
 
 it('exports a route with escaped labels, and unknown hosts under one', () => {
   const { meter, traffic, metrics } = setUp(aRouted(['/"x']));
   assert.equal(metrics(), '');
-  for (const [one, status, ms] of [[meter, 200, 5], [meter, 503, 20_000], [traffic.unrouted, 404, 0]]) {
+  for (const [one, status, ms] of [
+    [meter, 200, 5],
+    [meter, 503, 20_000],
+    [traffic.unrouted, 404, 0],
+  ]) {
     one.begin();
     one.end(status, ms, false);
   }

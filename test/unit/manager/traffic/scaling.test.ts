@@ -46,10 +46,19 @@ function setUp(t: TestContext, config: Partial<AutoscaleConfig>, replicas: numbe
     call: async (method: string, ids: string[]) => {
       if (method === 'worker.stats') return [];
       state.calls++;
-      return id === 'n2' && state.answer !== null ? state.answer() : routers[id].services(ids, method === 'worker.traffic');
+      return id === 'n2' && state.answer !== null
+        ? state.answer()
+        : routers[id].services(ids, method === 'worker.traffic');
     },
   });
-  const dependencies = { view: log.store, proposer: log, clock, random: seededRandom(1), log: silentLogger, connectionOf };
+  const dependencies = {
+    view: log.store,
+    proposer: log,
+    clock,
+    random: seededRandom(1),
+    log: silentLogger,
+    connectionOf,
+  };
   const scaler = new Autoscaler(dependencies);
   log.onApplied = (changes) => scaler.changed(changes);
   t.after(() => scaler.stop());
@@ -84,7 +93,10 @@ it('scales up by the sum of the routers within one poll, and down after the wind
 });
 
 it('scales by open requests, but not while no task runs', async (t) => {
-  for (const [taskState, expected] of [['running', 4], ['starting', 1]]) {
+  for (const [taskState, expected] of [
+    ['running', 4],
+    ['starting', 1],
+  ]) {
     const { run, meter, count } = setUp(t, { concurrency: 5 }, 1, taskState);
     for (let i = 0; i < 20; i++) meter('n1').admit();
     await run(1 + POLL);
@@ -134,7 +146,7 @@ it('goes to zero only after the idle time without an open request, and then poll
   assert.equal(state.calls, calls);
 });
 
-it('stays above zero while its task starts, and during an update', async (t) => {
+it('stays above zero while its task starts, during an update, and while canaries wait', async (t) => {
   const config = { min: 0, max: 1, idleAfterMs: 9_000 };
   const starting = setUp(t, config, 1, 'starting');
   await starting.run(60);
@@ -142,7 +154,9 @@ it('stays above zero while its task starts, and during an update', async (t) => 
   const { run, change, count } = setUp(t, config, 1);
   change('service', 'web', { updateStatus: { state: 'updating', startedAt: 1, message: '' } });
   await run(60);
-  change('service', 'web', { updateStatus: undefined });
+  change('service', 'web', { canaryStatus: { state: 'ready' } });
+  await run(60);
+  change('service', 'web', { updateStatus: undefined, canaryStatus: undefined });
   await run(8);
   assert.equal(count(), 1);
   await run(2 * POLL);
@@ -189,11 +203,23 @@ it('samples each response once, across a missed poll and a restart', async (t) =
     const { canary, isComplete } = (await sampler.sample(['web'], t.signal)).get('web');
     return [canary.errors, isComplete];
   };
-  assert.deepEqual([await next(), await next()], [[0, false], [1, true]]);
+  assert.deepEqual(
+    [await next(), await next()],
+    [
+      [0, false],
+      [1, true],
+    ],
+  );
   state.answer = () => null;
   assert.deepEqual(await next(), [0, false]);
   state.answer = null;
   assert.deepEqual(await next(), [2, true]);
   restart('n2');
-  assert.deepEqual([await next(), await next()], [[1, false], [1, true]]);
+  assert.deepEqual(
+    [await next(), await next()],
+    [
+      [1, false],
+      [1, true],
+    ],
+  );
 });
