@@ -96,7 +96,7 @@ export class RouterPort {
 
 function describe({ scheme, port }: RouterPortOptions, cause: unknown): string {
   const where = `the router's ${scheme.toUpperCase()} port ${port}`;
-  const change = `"swarmd cluster update --${scheme}-port"`;
+  const change = `"swarmd swarm update --${scheme}-port"`;
   switch (systemErrorCode(cause)) {
     case 'EADDRINUSE':
       return `${where} is in use on this node by another process; stop it, or choose another port with ${change}`;
