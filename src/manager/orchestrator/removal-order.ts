@@ -10,6 +10,7 @@ import { isDue } from './deadline.ts';
 import { isLost } from './node-fit.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { isStopped } from './slots.ts';
+import { drainingOf } from '../../model/routes/task-ports.ts';
 
 /** Whether a removed service must keep its tasks for now. */
 export function awaitsDependants(builder: PlanBuilder, view: StateView, { spec, meta }: Service): boolean {
@@ -18,7 +19,10 @@ export function awaitsDependants(builder: PlanBuilder, view: StateView, { spec, 
   for (const id of view.derived(dependencyIndex).removedDependants.get(spec.name)) {
     const dependant = view.get('service', id);
     if (dependant === undefined || isStranded(view, dependant)) continue;
-    const waitMs = REMOVAL_WAIT_MS + dependant.spec.task.container.stopGraceMs;
+    const waitMs =
+      REMOVAL_WAIT_MS +
+      (drainingOf(dependant.spec)?.drainMs ?? 0) +
+      dependant.spec.task.container.stopGraceMs;
     if (isDue(meta.updatedAt, waitMs, builder.context.nowMs)) continue;
     wakeBy(builder, meta.updatedAt + waitMs);
     return true;

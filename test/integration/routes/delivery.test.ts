@@ -72,10 +72,10 @@ after(() => cluster.remove());
 test('only a labelled node serves the route, from the tasks of both nodes, with no port published', async () => {
   assert.ok(await isClosed());
   await label(worker, true);
-  const seen = new Set<number>();
-  await waitFor('both tasks to answer', async () => seen.add((await ask()).pid).size === 2);
+  const seen = new Set<unknown>();
+  await waitFor('both tasks to answer', async () => seen.add((await ask()).env['SWARMD_SLOT']).size === 2);
   assert.equal(manager.dataPlanePid(), null);
-  assert.doesNotMatch(await manager.run('service', 'ls'), /->/);
+  assert.doesNotMatch(await manager.run('service', 'ls'), /\/tcp/);
 });
 
 test('an update stops a task only after its request in flight', async () => {

@@ -3,9 +3,11 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { createServer as createHttpServer, get, type IncomingMessage } from 'node:http';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { createLogger } from '../../../src/base/log.ts';
@@ -18,6 +20,7 @@ import {
   RESTART_DELAY_MAX_MS,
 } from '../../../src/data-plane/supervisor.ts';
 import { NO_DNS_SETTINGS } from '../../../src/dns/settings.ts';
+import { ROUTER_ID } from '../../../src/model/routes/records.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { askTcp, askUdp } from '../../integration/lib/dns-query.ts';
 import { freePort } from '../../support/free-port.ts';
@@ -155,6 +158,43 @@ test('a process that dies or hangs is restarted with the whole state', async (t)
   await confirmed;
   assert.deepEqual([plane.restarts, isPlaneOf(dataDir, hung)], [2, false]);
   await echoOnce(port);
+});
+
+test("another build takes over the router's ports without losing a request", async (t) => {
+  const backend = createHttpServer((_, response) => response.end('ok')).listen(0, '127.0.0.1');
+  await once(backend, 'listening');
+  t.after(() => backend.close());
+  const [httpPort, httpsPort] = [await freePort(), await freePort()];
+  const web = service('web');
+  const hostPort = (backend.address() as AddressInfo).port;
+  const task = endpoint('web', 1, { ports: [{ protocol: 'tcp', targetPort: 80, hostPort }] });
+  const routes = [{ scheme: 'http', host: 'web.test', path: '/', targetPort: 80 }] as const;
+  const state: RoutingState = {
+    ...routing({ services: [web], endpoints: [task] }),
+    router: new Map([[ROUTER_ID, { httpPort, httpsPort, trustedProxies: [] }]]),
+    routedServices: new Map([[web.id, { id: web.id, name: 'web', stack: '', routes }]]),
+  };
+  const ask = async (): Promise<void> => {
+    const sent = get({ host: '127.0.0.1', port: httpPort, headers: { host: 'web.test' }, agent: false });
+    const [response] = (await once(sent, 'response')) as [IncomingMessage];
+    assert.equal(await text(response), 'ok');
+  };
+  const dataDir = dataDirectory(t);
+  const before = daemonSide(t, dataDir);
+  await serve(before, state);
+  await before.plane.detach();
+  const oldPid = pidOf(dataDir);
+
+  const done = new AbortController();
+  const load = async (): Promise<void> => {
+    while (!done.signal.aborted) await ask();
+  };
+  const after = daemonSide(t, dataDir, { build: () => 'two' });
+  await Promise.all([load(), serve(after, state).finally(() => done.abort())]);
+  assert.notEqual(pidOf(dataDir), oldPid);
+  assert.deepEqual(after.plane.status.routerPorts, [httpPort, httpsPort]);
+  process.kill(oldPid, 'SIGKILL');
+  await ask();
 });
 
 test('another build takes over without losing a lookup or a connection', async (t) => {
