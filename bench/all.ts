@@ -25,6 +25,7 @@ const benchmarks: readonly string[] = [
   'history/run',
   'idle',
   'ingress',
+  'http/run',
   'network',
   'dns',
   'data-plane',

@@ -47,7 +47,7 @@ export function canRunEngine(consequence: string): boolean {
 }
 
 /** Exits on a signal through the exit handlers, which remove the environment. */
-function endOnSignals(): void {
+export function endOnSignals(): void {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.once(signal, () => process.exit(130));
 }

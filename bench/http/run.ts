@@ -1,0 +1,48 @@
+/**
+ * The HTTP router: `node bench/http/run.ts [PART...] [--runs 3] [--seconds 5] [--concurrency 64]`.
+ *
+ * Needs root, wrk, h2load and haproxy; Traefik and Caddy are measured if they are on the PATH. Everything runs in network
+ * namespaces. SWARMD_TEST_BINARY names an executable to measure instead of the checkout.
+ * Targets: ahead of Traefik and Caddy; 1,000 routes within 10 % of one; a change within 100 ms; no lost request; flat memory.
+ */
+import { parseArgs } from 'node:util';
+import { thisMachine } from '../../test/support/needs.ts';
+import { canRunEngine, endOnSignals } from '../lib/bed.ts';
+import { print, printHeading } from '../lib/results.ts';
+import { withCluster } from './cluster.ts';
+import { measureChanges, measureLosses, measureMemory } from './operation.ts';
+import { compareRouteCounts, compareRouters } from './throughput.ts';
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    runs: { type: 'string', default: '3' },
+    seconds: { type: 'string', default: '5' },
+    concurrency: { type: 'string', default: '64' },
+  },
+});
+const settings = {
+  runs: Number(values.runs),
+  seconds: Number(values.seconds),
+  concurrency: Number(values.concurrency),
+};
+
+const parts: Readonly<Record<string, () => Promise<void>>> = {
+  routers: () => withCluster(1, (cluster) => compareRouters(cluster, settings)),
+  routes: () => withCluster(1, (cluster) => compareRouteCounts(cluster, settings)),
+  changes: () => withCluster(3, measureChanges),
+  losses: () => withCluster(3, measureLosses),
+  memory: () => withCluster(1, measureMemory),
+};
+
+const wanted = positionals.length > 0 ? positionals : Object.keys(parts);
+const unknown = wanted.find((name) => !Object.hasOwn(parts, name));
+if (unknown !== undefined) throw new Error(`no part ${unknown}; there are: ${Object.keys(parts).join(', ')}`);
+
+printHeading('the HTTP router; medians (least..most)');
+const missing = ['wrk', 'h2load', 'haproxy'].filter((name) => !thisMachine.hasCommand(name));
+if (missing.length > 0) print(`NEEDS ${missing.join(', ')} (Debian: wrk, nghttp2-client, haproxy)`);
+else if (canRunEngine('nothing is measured')) {
+  endOnSignals();
+  for (const name of wanted) await parts[name]?.();
+}
