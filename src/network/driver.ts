@@ -52,6 +52,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   readonly #deps: OverlayDependencies;
   readonly #closing = new AbortController();
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
+  #hasRouting = false;
   readonly #services: ServiceRules | null;
   readonly containers: AttachedContainers | null;
   #monitor: KernelMonitor | null = null;
@@ -133,6 +134,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       if (this.#routing.networks.has(id) && !routing.networks.has(id)) this.#prepared.delete(id);
     }
     this.#routing = routing;
+    this.#hasRouting = true;
     this.#idleChecks = 0;
     if (this.#settings.overlay && (routing.networks.size > 0 || this.#services !== null)) {
       this.#monitor ??= this.#deps.monitor?.((event) => this.#onKernelEvent(event)) ?? null;
@@ -180,9 +182,9 @@ export class OverlayNetworks implements TaskNetworkProvider {
     return networking;
   }
 
-  /** Requests a pass, to pick up a change in the dependencies. */
+  /** Requests a pass, to pick up a change in the dependencies. Before the first `update` it would remove what is in use. */
   refresh(): void {
-    void this.#request();
+    if (this.#hasRouting) void this.#request();
   }
 
   /** Runs a full pass that observes everything and repairs drift, as needed after an engine restart. Never rejects. */

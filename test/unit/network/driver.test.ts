@@ -525,3 +525,15 @@ test('commands: output, exit code, input, absence, cancellation', async () => {
   controller.abort();
   await assert.rejects(waiting, { code: 'CANCELLED' });
 });
+
+test('a refresh before the first routing state leaves the networks of the previous daemon alone', async (t) => {
+  const previous = start(t);
+  previous.networks.update(routing({ networks: [ingress] }));
+  await previous.networks.synced;
+  const { networks, engine } = start(t);
+  for (const [name, built] of previous.engine.networks) engine.networks.set(name, built);
+  networks.refresh();
+  networks.update(routing({ networks: [ingress] }));
+  await networks.synced;
+  assert.deepEqual([engine.calls.remove, engine.calls.create, engine.networks.size], [0, 0, 1]);
+});
