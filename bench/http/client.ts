@@ -59,7 +59,9 @@ async function changes(socket: string, count: number, addresses: readonly string
 
 async function idle(count: number, url: string): Promise<number> {
   // An agent of its own gives each request a connection of its own.
-  const Agent: new (options: https.AgentOptions) => http.Agent = url.startsWith('https:') ? https.Agent : http.Agent;
+  const Agent: new (options: https.AgentOptions) => http.Agent = url.startsWith('https:')
+    ? https.Agent
+    : http.Agent;
   for (let opened = 0; opened < count; opened += 50) {
     const agents = Array.from(
       { length: 50 },

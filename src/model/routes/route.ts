@@ -62,7 +62,8 @@ export interface RouteConfig {
 export const routeDefaults = {
   timeoutMs: 60_000,
   idleTimeoutMs: 300_000,
-  holdMs: 30_000,
+  /** Longer than the drain, which a WebSocket uses up before a single replica's replacement can start. */
+  holdMs: 60_000,
   drainMs: 30_000,
 } as const;
 

@@ -21,7 +21,7 @@ export function startRequestLoad(
 ): () => Promise<LoadOutcome> {
   const load = client.spawn([process.execPath, import.meta.filename, host, ...addresses], 'request-load');
   return async () => {
-    await load.stop(60_000);
+    await load.stop(80_000);
     return JSON.parse(load.output().trim().split('\n').at(-1) ?? '') as LoadOutcome;
   };
 }
@@ -37,7 +37,7 @@ interface Client {
 function send(host: string, { address, body, waitMs, agent }: Client): Promise<string> {
   return new Promise((resolve, reject) => {
     const method = body === '' ? 'GET' : 'POST';
-    const options = { method, agent, headers: { host }, signal: AbortSignal.timeout(50_000) };
+    const options = { method, agent, headers: { host }, signal: AbortSignal.timeout(70_000) };
     const sent = request(`http://${address}/?wait=${waitMs}`, options, (response) => {
       text(response).then((answer) => {
         const [version = '', bytes] = answer.split(' ');

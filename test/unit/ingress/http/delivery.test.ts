@@ -91,7 +91,7 @@ describe('holding', { timeout: 60_000 }, () => {
     const rig = await Rig.start(t, { tasks: [port] });
     const lost = rig.fetch();
     await until(t, () => rig.held === 1);
-    rig.clock.stall(30_000);
+    rig.clock.stall(60_000);
     assert.equal((await rig.advanceUntil(lost, 100)).status, 502);
     assert.equal((await rig.advanceUntil(rig.fetch(), 1)).status, 502);
 
