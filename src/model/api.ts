@@ -317,8 +317,8 @@ export interface ApiMethods
     result: ServiceView;
   };
   'service.rollback': { params: { ref: string; version: number } & Keyed; result: ServiceView };
-  /** Starts a run of a job now. `replace` stops a run that is still in progress. */
   'service.promote': { params: { ref: string; version: number } & Keyed; result: ServiceView };
+  /** Starts a run of a job now. `replace` stops a run that is still in progress. */
   'service.run': { params: { ref: string; replace: boolean } & Keyed; result: ServiceView };
   'service.remove': { params: { ref: string } & Keyed; result: null };
   /** Removes, creates and updates services atomically. */

@@ -3,7 +3,9 @@
  * Each step is validated against the state that the previous steps produce.
  */
 import { SwarmdError } from '../../base/errors.ts';
+import { isObject } from '../../base/is-object.ts';
 import type { ApiParams, DeployedService } from '../../model/api.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import { deployedServiceSchema } from '../../model/validation/rpc-schema.ts';
 import type { Action } from '../state/actions.ts';
 import { commitLatest, rejectionError } from './commit.ts';
@@ -48,12 +50,28 @@ function change(context: NodeApiContext, { spec, specVersion, registryAuth }: De
     );
   }
   const object =
-    current === undefined ? newService(context, { spec }) : updatedService(context, current, spec, true);
+    current === undefined
+      ? newService(context, { spec })
+      : updatedService(context, current, withUnknownSettings(spec, current.spec), true);
   const action: Action =
     current === undefined
       ? { kind: 'create', table: 'service', object }
       : { kind: 'update', table: 'service', object, expect: current.meta.version };
   return [action, ...credentialActions(view, object, registryAuth ?? null)];
+}
+
+/**
+ * This method serves the `stack deploy` of 0.1.0, which drops the keys that it does not know. Losing `canary` would
+ * promote an untried version, and losing a target would shrink the service under load.
+ */
+function withUnknownSettings(requested: ServiceSpec, { canary, autoscale }: ServiceSpec): ServiceSpec {
+  const spec = canary === undefined ? requested : { canary, ...requested };
+  if (autoscale === undefined || !isObject(spec.autoscale)) return spec;
+  const { rps, concurrency, idleAfterMs } = autoscale;
+  const unknown = Object.entries({ rps, concurrency, idleAfterMs }).filter(
+    ([, value]) => value !== undefined,
+  );
+  return { ...spec, autoscale: { ...Object.fromEntries(unknown), ...spec.autoscale } };
 }
 
 function parseDeployedService(value: unknown, index: number): DeployedService {

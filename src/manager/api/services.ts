@@ -46,7 +46,9 @@ export function required<T>(result: Parsed<T>): T {
 /** Resolves the names of pushed images for clients that do not know them, such as Docker's. */
 function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
   if (view.count('image') === 0) return spec;
-  return withExactImages(required(parseServiceSpec(spec)), [...view.all('image')], current);
+  const parsed = required(parseServiceSpec(current === undefined ? spec : withKeptRoutes(spec, current)));
+  // Parsing drops an empty list, without which the routes would be kept.
+  return { routes: [], ...withExactImages(parsed, [...view.all('image')], current) };
 }
 
 export async function createService(

@@ -219,7 +219,8 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   },
   'service.remove': { summary: 'Removes a service and its tasks.', parameters: { ref, once } },
   'service.deploy': {
-    summary: 'Removes, creates and updates services atomically.',
+    summary:
+      'Removes, creates and updates services atomically. Routes, canary settings and targets for traffic that a spec omits are kept.',
     parameters: {
       services: array(
         'Objects with a `spec`, the expected `specVersion` of the service of that name (null to create it) and an optional `registryAuth`.',
