@@ -78,10 +78,13 @@ export function printServices(
     .sort((a, b) => naturalCompare(a.spec.name, b.spec.name))
     .map((service) => serviceRow(service, cli.clock.nowMs()));
   // Omit columns that are empty for every service.
-  const extras = [serviceRouteColumns, autoscaleColumns, scheduleColumns].filter((columns) =>
+  const extras = [autoscaleColumns, scheduleColumns, serviceRouteColumns].filter((columns) =>
     rows.some((row) => columns.some(([, field]) => row[field] !== '')),
   );
-  printList(cli, rows, [...serviceColumns, ...extras.flat()], options);
+  // Scripts get the JSON of 0.1.0 until a route exists.
+  const omitsRoutes = options.format === 'json' && !extras.includes(serviceRouteColumns);
+  const shown = omitsRoutes ? rows.map(({ Routes: _empty, ...row }) => row) : rows;
+  printList(cli, shown, [...serviceColumns, ...extras.flat()], options);
 }
 
 interface TaskFlags extends ListFlags {

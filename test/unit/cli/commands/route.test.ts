@@ -158,6 +158,18 @@ describe('--route', () => {
     assert.deepEqual([updated.exitCode, updated.stderr], [0, 'warning: cannot list the routes: no leader\n']);
     assert.match((await cli.run('service', 'ls')).stdout, /ROUTES\n.*shop\.example\.com->80, a\.test->80\n$/);
   });
+
+  it('moves no column of service ls, whose JSON has routes only once there are some', async () => {
+    const cli = new TestCli();
+    const listed = async (): Promise<unknown> =>
+      JSON.parse((await cli.run('service', 'ls', '--format', 'json')).stdout);
+    await create(cli);
+    const fields = 'ID Name Mode Replicas Image Ports Autoscale LastRun NextRun';
+    assert.equal(Object.keys((await listed()) as object).join(' '), fields);
+    await update(cli, '--route-add', 'a.test=80', '--autoscale', 'max=2,rps=10');
+    assert.partialDeepStrictEqual(await listed(), { Routes: 'a.test->80' });
+    assert.match((await cli.run('service', 'ls')).stdout, /PORTS +AUTOSCALE +ROUTES\n/);
+  });
 });
 
 describe('service update', () => {
