@@ -4,6 +4,8 @@
  */
 import { SwarmdError } from '../../base/errors.ts';
 import { amountText, type Quota, type QuotaResource, quotaResources } from '../../model/access/quota.ts';
+import type { Service } from '../../model/objects.ts';
+import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import {
@@ -58,6 +60,13 @@ function demandUnder({ id }: Quota, { quotas, demand }: Charge): Demand {
   return quotas.some((quota) => quota.id === id) ? demand : NO_DEMAND;
 }
 
+/** While an update is held or has canaries, new tasks get the previous spec. */
+function unlimitedContainers(service: Service, resource: LimitedResource): string[] {
+  return taskSpecsInUse(service)
+    .map((task) => containersWithoutLimit(task, resource))
+    .reduce((most, names) => (names.length > most.length ? names : most));
+}
+
 /** A service that predates the quota may stay without limits, as long as it gets no more such containers. */
 function missingLimit(quota: Quota, steps: readonly Step[]): SwarmdError | null {
   for (const resource of limitedResources) {
@@ -65,16 +74,18 @@ function missingLimit(quota: Quota, steps: readonly Step[]): SwarmdError | null 
     const unlimited = (charge: Charge): number => {
       const demand = demandUnder(quota, charge);
       if (charge.service === null || demand === NO_DEMAND) return 0;
-      return containersWithoutLimit(charge.service.spec.task, resource).length * demand.requested.tasks;
+      return unlimitedContainers(charge.service, resource).length * demand.requested.tasks;
     };
     const service = steps.find(({ before, after }) => unlimited(after) > unlimited(before))?.after.service;
     if (service === undefined || service === null) continue;
     const { name, flag, key } = LIMITS[resource];
-    const [container] = containersWithoutLimit(service.spec.task, resource);
+    const [container] = unlimitedContainers(service, resource);
     const advice =
-      container === ''
-        ? `set one with ${flag}, or deploy.resources.limits.${key} in a compose file`
-        : `give its container ${container} one`;
+      containersWithoutLimit(service.spec.task, resource).length === 0
+        ? 'new tasks get its previous spec until its update proceeds, so scale it afterwards'
+        : container === ''
+          ? `set one with ${flag}, or deploy.resources.limits.${key} in a compose file`
+          : `give its container ${container} one`;
     return new SwarmdError(
       'FAILED_PRECONDITION',
       `quota ${quota.id} requires a ${name} limit for service ${service.spec.name}; ${advice}`,

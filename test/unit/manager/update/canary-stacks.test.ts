@@ -129,3 +129,20 @@ test('settings that cannot work are refused', async () => {
     /only a replicated service can have canaries/,
   );
 });
+
+test('a quota counts canaries, and old tasks without the limit that it requires do not multiply', async () => {
+  const cluster = await deployed();
+  const limited = (replicas: number): ReturnType<typeof target> =>
+    target(
+      `services: {web: {image: v2, deploy: {replicas: ${replicas}, update_config: {x-canary: 1}, resources: {limits: {memory: 64M}}}}}`,
+    );
+  await cluster.call('quota.set', { pattern: 'shop', tasks: 2, memoryBytes: 2 ** 30 });
+  await assert.rejects(cluster.apply(limited(2)), /exceeded for tasks: used 2, wanted 3/);
+  await cluster.call('quota.set', { pattern: 'shop', tasks: 10, memoryBytes: 2 ** 30 });
+  await cluster.apply(limited(2));
+  await cluster.run(40);
+  await assert.rejects(cluster.apply(limited(5)), /requires a memory limit .* scale it afterwards/);
+  await promote(cluster);
+  await cluster.run(8);
+  await cluster.apply(limited(5));
+});
