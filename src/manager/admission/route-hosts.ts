@@ -9,7 +9,9 @@ import type { HostCertificate } from '../../model/routes/certificate.ts';
 import { ABANDONED_ORDERS_MAX, ACME_HOSTS_MAX } from '../../model/routes/limits.ts';
 import { wildcardOver } from '../../model/routes/normalize.ts';
 import type { RouteConfig } from '../../model/routes/route.ts';
+import { routerDefaults } from '../../model/routes/settings.ts';
 import { usesAcme } from '../certificates/core/sources.ts';
+import { routerConfigOf } from '../dispatcher/core/router-records.ts';
 import type { Change } from '../state/actions.ts';
 import type { RouteClaim } from '../state/route-index.ts';
 import { need, type Need } from './needs.ts';
@@ -45,12 +47,38 @@ export class HostNeeds {
   /** The grants that the change of a service lacks for its routes. */
   ofChange(before: Service | null, after: Service): Need[] {
     const stack = stackOf(after.spec);
-    return writtenRoutes(before, after).flatMap((written) => {
+    const hosts = writtenRoutes(before, after).flatMap((written) => {
       const { route, at } = written;
       if (this.#isGranted(stack, route.host)) return [];
       const why = (this.#caller.stacks === null ? null : this.#capture(stack, written)) ?? this.#order(route);
       return why === null ? [] : [{ ...need('host', route.host), setting: `${at}.host`, why }];
     });
+    return [...hosts, ...this.#state.ungranted(stack, this.#routerPorts(before, after))];
+  }
+
+  /**
+   * A task that gets a router's port on its node gets the requests for every host. Without constraints all nodes are
+   * routers, and `checkRoutes` refuses the port.
+   */
+  #routerPorts(before: Service | null, after: Service): Need[] {
+    const {
+      httpPort,
+      httpsPort,
+      constraints = [],
+    } = { ...routerDefaults, ...routerConfigOf(this.#state.view) };
+    if (constraints.length === 0) return [];
+    const publishes = (service: Service | null, port: number): boolean =>
+      service?.spec.endpoint.ports.some(
+        ({ protocol, publishMode, publishedPort }) =>
+          protocol === 'tcp' && publishMode === 'host' && publishedPort === port,
+      ) === true;
+    return [httpPort, httpsPort]
+      .filter((port) => publishes(after, port) && !publishes(before, port))
+      .map((port) => ({
+        ...need('port', String(port)),
+        setting: 'endpoint.ports',
+        why: 'the HTTP router uses this port',
+      }));
   }
 
   #isGranted(stack: string, host: string): boolean {

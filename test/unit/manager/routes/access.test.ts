@@ -58,6 +58,42 @@ describe('a deployer', () => {
     await cluster.denies(() => cluster.as(DEPLOYER, 'service.create', { spec }), /needs name=db/);
   });
 
+  test("cannot take a neighbour's host by a deployment, or by a rollback to a host that it gave up", async () => {
+    const cluster = new RoutedCluster();
+    const deploy = (url: string): Promise<unknown> =>
+      cluster.deployAs(DEPLOYER, `services: {web: {image: v1, x-routes: ["http://${url}=80"]}}`);
+    await deploy('old.test/login');
+    await deploy('shop.test');
+    await cluster.create('blog_web', ['http://old.test=80']);
+    const { version } = cluster.service('shop_web').meta;
+    for (const claim of [
+      () => deploy('old.test/login'),
+      () =>
+        cluster.as(DEPLOYER, 'stack.apply', { stack: 'shop', definition: null, revision: 1, prune: false }),
+      () => cluster.as(DEPLOYER, 'service.rollback', { ref: 'shop_web', version }),
+    ])
+      await cluster.denies(claim, /needs host=old.test/);
+  });
+
+  test("needs a grant for a router's port in host mode, unless it had the port before", async () => {
+    const cluster = new RoutedCluster();
+    const publish = (name: string, publishedPort: number): Promise<unknown> =>
+      cluster.create(name, [], DEPLOYER, {
+        endpoint: { ports: [{ targetPort: 80, publishedPort, publishMode: 'host' }] },
+      });
+    await publish('shop_old', 80);
+    await cluster.configure({ router: { httpsPort: 8443, constraints: ['node.labels.edge==true'] } });
+    await cluster.create('blog_web', ['https://blog.test=80']);
+    await cluster.updateAs(DEPLOYER, 'shop_old', (spec) => ({
+      ...spec,
+      task: { ...spec.task, forceUpdate: 1 },
+    }));
+    await publish('shop_free', 443);
+    await cluster.denies(() => publish('shop_web', 8443), /needs port=8443/);
+    await cluster.grant('port=8443');
+    await publish('shop_web', 8443);
+  });
+
   test('gets a limited number of ACME certificates without a grant', async () => {
     const cluster = new RoutedCluster();
     const { scoped } = ACME_HOSTS_MAX;
