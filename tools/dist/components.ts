@@ -1,5 +1,5 @@
 /** What is inside an executable, found from the files that went into it: the source of the SBOM and the licence file. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { addons } from './addons.ts';
 import type { Bundle } from './bundle.ts';
@@ -15,12 +15,19 @@ export interface Component {
   readonly purl: string;
   /** SPDX expression. */
   readonly license: string;
-  /** The licence and notice files that it ships; empty if it has none. */
+  /** The licence and notice files that it ships, or else the licence in its README; empty if it has neither. */
   readonly licenseText: string;
 }
 
 const PACKAGE_DIRECTORY = /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/;
 const LICENSE_FILE = /^(licen[cs]e|copying|notice)/i;
+const README_LICENSE = /^(?:#+ Licen[cs]e|Licen[cs]e\n[-=]+)\n([^]*?Permission is hereby granted[^]*?SOFTWARE\.)$/m;
+
+/** Some packages have the text of the MIT licence only in their README. */
+function licenseInReadme(directory: string): string {
+  const path = join(directory, 'README.md');
+  return existsSync(path) ? (README_LICENSE.exec(readFileSync(path, 'utf8'))?.[1]?.trim() ?? '') : '';
+}
 
 function licenseTextOf(directory: string): string {
   return readdirSync(directory)
@@ -34,7 +41,7 @@ function npmComponent(directory: string): Component {
   const { name, version, license = readManifest(directory).licenses?.[0]?.type } = readManifest(directory);
   if (license === undefined) throw new Error(`${name}@${version} states no licence`);
   const purl = `pkg:npm/${name.replace('@', '%40')}@${version}`;
-  return { name, version, purl, license, licenseText: licenseTextOf(directory) };
+  return { name, version, purl, license, licenseText: licenseTextOf(directory) || licenseInReadme(directory) };
 }
 
 /** Node's licence file covers the libraries that are linked into it. */
