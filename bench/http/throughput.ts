@@ -53,7 +53,7 @@ async function startPeers(cluster: HttpCluster, pem: string): Promise<Router[]> 
   const routers: Router[] = [];
   for (const [index, [name, configure]] of Object.entries(peers).entries()) {
     if (!thisMachine.hasCommand(name)) {
-      print(`NEEDS ${name} on the PATH: it is left out`);
+      print(`NEEDS ${name} on the PATH: it is skipped`);
       continue;
     }
     const [httpPort, httpsPort] = [8_080 + index, 8_440 + index];

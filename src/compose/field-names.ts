@@ -179,7 +179,7 @@ function podKeyOf(field: string, task: TaskSpec | undefined): string | undefined
   return `${keyOf(field)}.${name}${own}`;
 }
 
-/** The options of a route whose errors would not say which of them is meant. */
+/** The options of a route whose errors would not show which of them is meant. */
 const ROUTE_OPTIONS: ReadonlyMap<string, string> = new Map([
   ['timeoutMs', 'timeout'],
   ['idleTimeoutMs', 'idle-timeout'],

@@ -6,7 +6,7 @@ import { AccessLog } from '../ingress/traffic/access-log.ts';
 import { Traffic } from '../ingress/traffic/traffic.ts';
 import type { PlaneMessage, TrafficQuery, TrafficReport } from './protocol.ts';
 
-export const ACCESS_LOG_FILE = 'access.log';
+const ACCESS_LOG_FILE = 'access.log';
 
 export interface TrafficReporterDependencies {
   readonly clock: Clock;

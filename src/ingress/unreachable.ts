@@ -12,5 +12,5 @@ export function unreachableTasksWarning({ routedServices, endpoints }: RoutingSt
   const [first] = [...names].sort();
   if (first === undefined) return '';
   const others = names.size > 1 ? ' and of other services' : '';
-  return `the HTTP router cannot reach tasks of service ${first}${others}, because this node has no overlay networks; leave it out with the router's constraints`;
+  return `the HTTP router cannot reach tasks of service ${first}${others}, because this node has no overlay networks; exclude it with the router's constraints`;
 }

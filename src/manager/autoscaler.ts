@@ -59,7 +59,7 @@ interface ServiceState {
   readonly view: AutoscaleView;
 }
 
-/** For this long after a request that could not start a service, polls try again, and its view tells the obstacle. */
+/** For this long after a request that could not start a service, polls try again, and its view shows the obstacle. */
 const WANTED_MS = 60_000;
 
 /** Scales services for one term of leadership. */

@@ -299,7 +299,7 @@ export class Agent {
     this.#routingTimer ??= clock.setTimer(ROUTING_WRITE_INTERVAL_MS, () => this.#storeRouting());
   }
 
-  /** Routes and certificates are left out: they hold keys and password hashes. */
+  /** Routes and certificates are omitted: they hold keys and password hashes. */
   #storeRouting(): void {
     this.#routingTimer?.cancel();
     this.#routingTimer = null;

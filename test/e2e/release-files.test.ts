@@ -56,7 +56,11 @@ for (const arch of ['x64', 'arm64'])
     for (const name of ['ssh2', 'typescript', 'fast-check']) assert.ok(!names.includes(name), name);
     const licenses = readFileSync(join(dist, 'LICENSES.txt'), 'utf8');
     assert.match(licenses, /etcd Authors/, 'the NOTICE is missing');
-    assert.match(licenses, /\nagent-base .*\n=+\n\n\(The MIT License\)\n\nCopyright/, 'a licence in a README');
+    assert.match(
+      licenses,
+      /\nagent-base .*\n=+\n\n\(The MIT License\)\n\nCopyright/,
+      'a licence in a README',
+    );
     for (const { name, version } of sbom.components)
       assert.ok(licenses.includes(`\n${name} ${version} (`), `${name} has no licence`);
   });

@@ -21,7 +21,8 @@ export interface Component {
 
 const PACKAGE_DIRECTORY = /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/;
 const LICENSE_FILE = /^(licen[cs]e|copying|notice)/i;
-const README_LICENSE = /^(?:#+ Licen[cs]e|Licen[cs]e\n[-=]+)\n([^]*?Permission is hereby granted[^]*?SOFTWARE\.)$/m;
+const README_LICENSE =
+  /^(?:#+ Licen[cs]e|Licen[cs]e\n[-=]+)\n([^]*?Permission is hereby granted[^]*?SOFTWARE\.)$/m;
 
 /** Some packages have the text of the MIT licence only in their README. */
 function licenseInReadme(directory: string): string {
@@ -41,7 +42,13 @@ function npmComponent(directory: string): Component {
   const { name, version, license = readManifest(directory).licenses?.[0]?.type } = readManifest(directory);
   if (license === undefined) throw new Error(`${name}@${version} states no licence`);
   const purl = `pkg:npm/${name.replace('@', '%40')}@${version}`;
-  return { name, version, purl, license, licenseText: licenseTextOf(directory) || licenseInReadme(directory) };
+  return {
+    name,
+    version,
+    purl,
+    license,
+    licenseText: licenseTextOf(directory) || licenseInReadme(directory),
+  };
 }
 
 /** Node's licence file covers the libraries that are linked into it. */

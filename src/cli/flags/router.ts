@@ -27,7 +27,7 @@ export function addRouterFlags(command: SwarmdCommand): void {
       'serve routes only on nodes that match, such as node.labels.edge==true',
     )
     .list('--router-constraint-rm <expression>', 'remove such a constraint')
-    .list('--trusted-proxy-add <cidr>', 'believe the forwarding headers from this address or range')
+    .list('--trusted-proxy-add <cidr>', 'accept the forwarding headers from this address or range')
     .list('--trusted-proxy-rm <cidr>', 'remove a trusted proxy')
     .value('--acme-email <address>', 'order certificates through ACME, with this contact address')
     .flag('--acme-accept-terms', "accept the CA's terms of service; required to turn ACME on")
@@ -52,7 +52,7 @@ export function routerOf(flags: FlagReader, before: RouterConfig | undefined): R
   return Object.keys(router).length === 0 ? undefined : router;
 }
 
-/** A removal that matches nothing is an error: the user would believe that a proxy is no longer trusted. */
+/** A removal that matches nothing is an error: otherwise a mistyped proxy would stay trusted unnoticed. */
 function changedList(flags: FlagReader, name: string, before: readonly string[] = []): string[] | undefined {
   const removed = flags.list(`${name}-rm`);
   const absent = removed.find((entry) => !before.includes(entry));

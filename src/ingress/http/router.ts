@@ -1,7 +1,7 @@
 /**
  * The HTTP router: serves the routes of the routing state on two ports, and forwards each request to a task.
  *
- * `routing/` decides what becomes of a request; this folder does the I/O. `clients/` speaks to clients, `tasks/` to tasks,
+ * `routing/` decides what becomes of a request; this directory does the I/O. `clients/` speaks to clients, `tasks/` to tasks,
  * and an `Exchange` joins the two for one request. Requests in progress survive every update.
  */
 import type { Clock, Timer } from '../../base/clock.ts';

@@ -14,7 +14,7 @@ export interface ClientAddress {
 }
 
 /** RFC 7239 has this name for a client that cannot be identified. */
-export const UNKNOWN_ADDRESS: ClientAddress = { text: 'unknown', ip: null };
+const UNKNOWN_ADDRESS: ClientAddress = { text: 'unknown', ip: null };
 
 /** Reads an address as sockets and proxies write it, with or without brackets, zone and port. */
 export function readAddress(text: string): ClientAddress {

@@ -19,7 +19,7 @@ export class BasicAuth {
   /** By user. Empty if the file is unusable. */
   readonly #hashes: ReadonlyMap<string, string>;
   readonly #decoys: readonly string[];
-  /** Clients cannot know it, so the time of a comparison of digests tells them nothing. */
+  /** Clients cannot know it, so the time of a comparison of digests reveals nothing. */
   readonly #secret: string;
   /** By user: the digest of the credentials that last matched. */
   readonly #verified = new Map<string, string>();

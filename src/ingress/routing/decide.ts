@@ -111,7 +111,7 @@ function framingRefusal({ contentLength, transferEncoding }: RequestHeaders): Pa
     return transferEncoding === undefined && LENGTH.test(contentLength) ? undefined : pages.badLength;
   }
   if (transferEncoding === undefined || transferEncoding === 'chunked') return undefined;
-  // The task would get the body still encoded, without the header that says so.
+  // The task would get the body still encoded, without the header that names the coding.
   return transferEncoding.endsWith('chunked') ? pages.unknownCoding : pages.badLength;
 }
 

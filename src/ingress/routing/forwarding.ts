@@ -1,4 +1,4 @@
-/** Who the client is, and the headers that tell a task so. */
+/** Finds the client's address, and builds the forwarding headers for the task. */
 import { type Random, randomBase36 } from '../../base/random.ts';
 import { type AddressSet, type ClientAddress, readAddress } from './addresses.ts';
 import { hostOf, portOf } from './authority.ts';

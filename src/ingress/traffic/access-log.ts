@@ -4,7 +4,7 @@
  * Invariants:
  * - A request never waits for the disk. Lines beyond {@link ACCESS_LOG_BUFFER_BYTES} are dropped and counted.
  * - Lines are printable ASCII, and hold neither a query nor credentials.
- * - Each batch opens the file anew and appends, so a retired process and its successor can both write, and anyone may
+ * - Each batch opens the file again and appends, so a retired process and its successor can both write, and anyone may
  *   move or delete the file.
  */
 import { appendFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ export const ACCESS_LOG_OLD_FILES = 3;
 export const ACCESS_LOG_BUFFER_BYTES = 4 * 2 ** 20;
 /** Characters that are logged of a text from the client. */
 export const ACCESS_LOG_TEXT_MAX = 2_048;
-export const FLUSH_DELAY_MS = 100;
+const FLUSH_DELAY_MS = 100;
 const FILE_OPTIONS = { mode: 0o600 };
 
 export class AccessLog {
@@ -69,7 +69,7 @@ export class AccessLog {
     try {
       if (this.#buffer !== '') appendFileSync(this.#path, this.#buffer, FILE_OPTIONS);
     } catch {
-      // No one is left to tell.
+      // The process is exiting, so the error cannot be reported.
     }
     this.#buffer = '';
   }

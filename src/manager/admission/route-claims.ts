@@ -1,6 +1,6 @@
 /**
  * Refuses routes that conflict with each other or with published ports, or whose files cannot be used (ADR 63).
- * Invariant: only what a change adds is judged, so a conflict that exists already blocks nothing else.
+ * Invariant: only what a change adds is checked, so a conflict that exists already blocks nothing else.
  */
 import { escapeValue } from '../../base/control-characters.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
@@ -18,7 +18,7 @@ import { RouteFiles } from './route-files.ts';
 
 const PROBLEMS_SHOWN_MAX = 5;
 
-/** `details.service` lets a deployment say where its files declare the service. */
+/** `details.service` lets a deployment report where its files declare the service. */
 function refusal({ spec: { name } }: Service, problems: readonly string[]): SwarmdError {
   const rest = problems.length - PROBLEMS_SHOWN_MAX;
   const shown = [...problems.slice(0, PROBLEMS_SHOWN_MAX), ...(rest > 0 ? [`and ${rest} more`] : [])];
@@ -27,7 +27,7 @@ function refusal({ spec: { name } }: Service, problems: readonly string[]): Swar
   });
 }
 
-/** It runs after confinement, because its errors tell what is in a secret. */
+/** It runs after confinement, because its errors reveal what is in a secret. */
 export function checkRoutes({ view, changes }: Proposal): SwarmdError | null {
   if (!changes.some(({ table }) => table === 'service' || table === 'cluster')) return null;
   const routes = new ProposedRoutes(view, changes);

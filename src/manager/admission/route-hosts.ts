@@ -1,6 +1,6 @@
 /**
  * Which hosts a non-admin may route (ADR 63). A host belongs to the stack that has routes on it, or on the wildcard
- * over it. Only what a change adds is judged, so a later neighbour does not lock a service.
+ * over it. Only what a change adds is checked, so a later neighbour does not lock a service.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import { type Caller, isInScope, matchesPattern } from '../../model/access/caller.ts';
@@ -156,7 +156,7 @@ export class HostNeeds {
         !granted.some((pattern) => matchesPattern(pattern, one.id)),
     );
     return abandoned.length >= ABANDONED_ORDERS_MAX
-      ? `${abandoned.length} ACME certificates were ordered for hosts that have no route any more`
+      ? `${abandoned.length} ACME certificates were ordered for hosts whose routes were removed`
       : null;
   }
 }

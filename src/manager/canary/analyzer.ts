@@ -2,7 +2,7 @@
  * The driver of canary analysis: the leader polls the routers' counters, and promotes or rolls back.
  *
  * Observations are kept in memory for one term only, so a new leader observes a full period.
- * Invariant: without ready canaries that ask for analysis, there is no timer and no request.
+ * Invariant: without ready canaries with an analysis, there is no timer and no request.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
@@ -20,7 +20,7 @@ import type { TrafficSampler } from '../traffic/sampler.ts';
 import type { TrafficSample } from '../traffic/samples.ts';
 import { startPromotion } from '../update/canary-changes.ts';
 import { rejectCanaries } from '../update/start.ts';
-import { judgeCanaries, type Observation, type Verdict } from './verdict.ts';
+import { analyzeCanaries, type Observation, type Verdict } from './verdict.ts';
 import { withRestorableRoutes } from '../update/restored-routes.ts';
 
 export interface AnalyzerDependencies {
@@ -107,7 +107,7 @@ export class CanaryAnalyzer {
     const { view, proposer, random, clock, log } = this.#dependencies;
     const { spec } = view.get('service', id) ?? {};
     if (spec?.canary?.analysis === undefined) return;
-    const verdict = judgeCanaries(spec.canary.analysis, observation);
+    const verdict = analyzeCanaries(spec.canary.analysis, observation);
     const build = (): readonly Action[] => {
       const service = view.get('service', id);
       if (service === undefined || analyzedSince(service) !== readyAt) return [];
@@ -121,7 +121,7 @@ export class CanaryAnalyzer {
     const audited = verdict.kind === 'wait' ? context : withAudit(context, `service.${verdict.kind}`);
     try {
       await commitLatest(audited, build, this.#abort.signal);
-      if (verdict.kind !== 'wait') log.info('canaries judged', { service: spec.name, ...verdict });
+      if (verdict.kind !== 'wait') log.info('canary analysis ended', { service: spec.name, ...verdict });
     } catch (error) {
       if (this.#abort.signal.aborted) return;
       log.warn('failed to act on canary analysis', { service: spec.name, error: errorMessage(error) });
@@ -135,7 +135,7 @@ function analyzedSince(service: Service | null): number | null {
   return service.canaryStatus?.state === 'ready' ? service.canaryStatus.readyAt : null;
 }
 
-/** The first sample is left out, because it may have requests of earlier canaries. */
+/** The first sample is skipped, because it may have requests of earlier canaries. */
 function withSample(
   trial: Trial,
   sample: TrafficSample,

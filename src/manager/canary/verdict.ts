@@ -1,9 +1,9 @@
 /**
- * Judges canaries by their errors and latency against those of the old tasks in the same time.
+ * Compares the errors and latency of canaries with those of the old tasks in the same time.
  * Invariants:
  * 1. There is no verdict before both groups have answered the minimum number of requests.
- * 2. Canaries are promoted only after the whole period, and only if their figures are within the limits.
- * 3. They are rolled back as soon as a figure is beyond its limit by more than chance explains. One that is beyond it
+ * 2. Canaries are promoted only after the whole period, and only if both are within the limits.
+ * 3. They are rolled back as soon as either is beyond its limit by more than chance explains. One that is beyond it
  *    by less means waiting for more requests.
  */
 import type { CanaryAnalysis } from '../../model/canary/config.ts';
@@ -16,35 +16,35 @@ export interface Observation {
   readonly elapsedMs: number;
 }
 
-/** The reason of a wait has no running figures, because each change of it is stored. */
+/** The reason of a wait has no running counts, because each change of it is stored. */
 export interface Verdict {
   readonly kind: 'promote' | 'rollback' | 'wait';
   readonly reason: string;
 }
 
 const QUANTILE = 0.95;
-/** A smaller increase is no reason for a rollback, however fast the old tasks are. */
+/** A smaller increase does not cause a rollback, however fast the old tasks are. */
 const LATENCY_SLACK_MS = 10;
 /** Standard deviations of the confidence intervals. They are wide because the test is repeated at every poll. */
 const Z = 3;
 
 type Finding = 'within' | 'unclear' | 'beyond';
 
-export function judgeCanaries(config: CanaryAnalysis, observation: Observation): Verdict {
+export function analyzeCanaries(config: CanaryAnalysis, observation: Observation): Verdict {
   const { stable, canary, elapsedMs } = observation;
   const wait = (reason: string): Verdict => ({ kind: 'wait', reason });
   if (canary.requests === 0) return wait('no request has reached the canaries yet');
   if (Math.min(canary.requests, stable.requests) < config.requestsMin)
     return wait(`the canaries and the old tasks must each answer ${config.requestsMin} requests`);
   const [errors, latency] = [errorFinding(config, observation), latencyFinding(config, observation)];
-  const figures = `canaries: ${figuresOf(canary)}; old tasks: ${figuresOf(stable)}`;
-  if (errors === 'beyond') return { kind: 'rollback', reason: `too many errors (${figures})` };
-  if (latency === 'beyond') return { kind: 'rollback', reason: `too slow (${figures})` };
+  const summary = `canaries: ${summaryOf(canary)}; old tasks: ${summaryOf(stable)}`;
+  if (errors === 'beyond') return { kind: 'rollback', reason: `too many errors (${summary})` };
+  if (latency === 'beyond') return { kind: 'rollback', reason: `too slow (${summary})` };
   if (elapsedMs < config.periodMs)
     return wait(`the period of ${formatDuration(config.periodMs)} has not passed`);
   if (errors === 'unclear' || latency === 'unclear')
     return wait('the canaries do worse than allowed, but more requests must show that this is not chance');
-  return { kind: 'promote', reason: `within the limits (${figures})` };
+  return { kind: 'promote', reason: `within the limits (${summary})` };
 }
 
 function errorFinding({ errorMarginPercent }: CanaryAnalysis, { stable, canary }: Observation): Finding {
@@ -78,7 +78,7 @@ function shareBound(count: number, total: number, side: 1 | -1): number {
   return (count + Z ** 2 / 2 + side * spread) / (total + Z ** 2);
 }
 
-function figuresOf(responses: Responses): string {
+function summaryOf(responses: Responses): string {
   const { requests, errors } = responses;
   const percent = Number(((100 * errors) / requests).toFixed(1));
   const latencyMs = Number((latencyQuantileMs(responses, QUANTILE) ?? 0).toPrecision(2));

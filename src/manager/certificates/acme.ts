@@ -73,7 +73,7 @@ function parseRetryAfter(value: unknown, nowMs: number): number | undefined {
   return waitMs > 0 ? waitMs : undefined;
 }
 
-/** Reads an object again until its status is none of `pending`. */
+/** Reads an object again while its status is one of `pending`. */
 async function poll<T extends { readonly status: string }>(
   exchange: Exchange,
   pending: readonly string[],

@@ -199,7 +199,7 @@ export class CertificateKeeper {
     );
   }
 
-  /** Created for the first host that needs it, and kept for good: clients have been told to trust it. */
+  /** Created for the first host that needs it, and never replaced, because clients trust it. */
   async #authority(): Promise<CertificateAuthority> {
     const { view, clock } = this.#dependencies;
     const root = view.get('certificate', ROUTE_ROOT_ID)?.issued;

@@ -81,7 +81,7 @@ export class Serving {
     return Array.from(found, ([reason, message]) => ({ type: 'RouteUnavailable', reason, message }));
   }
 
-  /** A failed renewal is no problem while the certificate in use is valid. */
+  /** A failed renewal is not a problem while the certificate in use is valid. */
   #certificateProblem(route: RouteConfig): string | undefined {
     const tls = this.certificateOf(route);
     if (tls === undefined || (tls.issuedBy === tls.source && (tls.expiresAt ?? Infinity) > this.#nowMs))

@@ -126,7 +126,7 @@ function failureOf(service: Service, all: readonly Task[], since: number): strin
 function isReady(view: StateView, service: Service, tasks: readonly Task[], nowMs: number): boolean {
   const { mode, schedule } = service.spec;
   if (schedule !== undefined) return true;
-  // A promotion may take days, and is no part of the deployment.
+  // A promotion may take days, and is not part of the deployment.
   if (awaitsPromotion(service)) return service.canaryStatus?.state === 'ready';
   if (owesRestart(view, service)) return false;
   if (runsOnce(view, service)) return readinessOf(view, service, 'completed', nowMs).state === 'ready';

@@ -48,7 +48,7 @@ export class TrafficSampler {
     return samples;
   }
 
-  /** A node that is down is left out, or it would prevent scaling down until someone removes it. */
+  /** A node that is down is skipped, or it would prevent scaling down until someone removes it. */
   #routers(): NodeId[] {
     const { view } = this.#dependencies;
     const isRouter = routerCheck(view);

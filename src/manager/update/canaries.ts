@@ -220,7 +220,7 @@ function haveSettled(
   return isSettled;
 }
 
-/** Each canary that is up takes over its slot. The updater then rolls the other slots, and counts failures anew. */
+/** Each canary that is up takes over its slot. The updater then rolls the other slots, and counts failures from zero. */
 function promote(builder: PlanBuilder, view: StateView, service: Service): void {
   const taken = new Set<number>();
   for (const { number, active } of canarySlotsOf(view, service)) {

@@ -47,7 +47,7 @@ function continued(before: Service, after: Service, nowMs: number): Service {
   const { previousSpec = before.spec, updateStatus } = before;
   const { specVersion: stableVersion } = stableService(before);
   if (isSameProgram(previousSpec.task, spec.task)) return abandoned(before, after);
-  // Scaling is no part of what is on trial, so a rollback keeps it.
+  // Scaling is not part of what is on trial, so a rollback keeps it.
   const isScaled = deepEqual(
     { ...before.spec, mode: spec.mode, dockerEcho: '' },
     { ...spec, dockerEcho: '' },
@@ -105,7 +105,7 @@ export function abandoned(before: Service, after: Service, reason?: string): Ser
   return { ...after, canaryStatus: { state: 'abandoned', ...versions, ...(reason && { reason }) } };
 }
 
-/** The service with its canaries promoted. `reason` has the figures of an analysis. */
+/** The service with its canaries promoted. `reason` has the results of an analysis. */
 export function startPromotion(service: Service, reason?: string): Result<Service> {
   const { spec, canaryStatus: status, updateStatus } = service;
   if (status === undefined || updateStatus === undefined || !awaitsPromotion(service))

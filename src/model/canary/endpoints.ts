@@ -1,8 +1,8 @@
 /**
- * How the endpoints of canaries are told apart.
+ * How the endpoints of canaries are marked.
  *
  * A canary with a weight must get routed requests only. Its record therefore names a service that does not exist, so
- * nodes of every version leave it out of virtual IPs, DNS and published ports, yet still forward packets to it.
+ * nodes of every version omit it from virtual IPs, DNS and published ports, yet still forward packets to it.
  */
 import type { ServiceId } from '../ids.ts';
 import type { Service, Task } from '../objects.ts';

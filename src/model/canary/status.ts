@@ -16,7 +16,7 @@ export type CanaryStatus = {
   /** All canaries have been up for the monitor period. `waitsFor` is why the analysis has no verdict yet. */
   | { readonly state: 'ready'; readonly readyAt: number; readonly waitsFor?: string }
   // The last two states last until the next plan, which stops the losing tasks and drops the status in one change.
-  /** `reason` has the figures of an analysis. */
+  /** `reason` has the results of an analysis. */
   | { readonly state: 'promoted'; readonly reason?: string }
   /** Tasks of a later version than `lastVersion` are no canaries. */
   | { readonly state: 'abandoned'; readonly lastVersion: number; readonly reason?: string }

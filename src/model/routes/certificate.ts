@@ -2,7 +2,7 @@
 import type { ServiceId } from '../ids.ts';
 import type { Meta } from '../meta.ts';
 
-/** The id under which the table of certificates holds the root of the cluster's CA for routes. It is no host name. */
+/** The id under which the table of certificates holds the root of the cluster's CA for routes. It is not a valid host name. */
 export const ROUTE_ROOT_ID = '(root)';
 
 export interface IssuedCertificate {
@@ -41,7 +41,7 @@ export interface HostCertificate {
   readonly unusedSince?: number;
   /** The expiry of the certificate in use, once it is near. Setting it raises an alert. */
   readonly expiringAt?: number;
-  /** The service whose events tell of `failure` and `expiringAt`. */
+  /** The service whose events report `failure` and `expiringAt`. */
   readonly serviceId?: ServiceId;
 }
 

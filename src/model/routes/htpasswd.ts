@@ -7,7 +7,7 @@ export const BCRYPT_COST_MAX = 14;
 const BCRYPT_COST_MIN = 4;
 const BCRYPT = /^\$2[aby]\$\d\d\$[./A-Za-z0-9]{53}$/;
 
-export function bcryptCost(hash: string): number {
+function bcryptCost(hash: string): number {
   return Number(hash.slice(4, 6));
 }
 

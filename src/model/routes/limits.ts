@@ -13,5 +13,5 @@ export const DIRECTORY_ROOTS_LENGTH_MAX = 64 * 1024;
 
 /** The ACME hosts without a grant in the stacks of a caller with stack patterns, and in the cluster for other non-admins. */
 export const ACME_HOSTS_MAX = { scoped: 25, unscoped: 100 } as const;
-/** With this many ACME orders whose host has no route any more, a non-admin needs a grant for the next one. */
+/** With this many ACME orders for hosts whose routes were removed, a non-admin needs a grant for the next one. */
 export const ABANDONED_ORDERS_MAX = 25;

@@ -5,7 +5,7 @@ export interface RouterConfig {
   readonly httpsPort?: number;
   /** Placement constraints that select the nodes which serve routes. Absent: all nodes. */
   readonly constraints?: readonly string[];
-  /** The addresses and CIDR ranges of proxies whose forwarding headers and request ids are believed. */
+  /** The addresses and CIDR ranges of proxies whose forwarding headers and request ids are accepted. */
   readonly trustedProxies?: readonly string[];
 }
 

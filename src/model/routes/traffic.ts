@@ -7,7 +7,7 @@ export const DURATION_BOUNDS_MS: readonly number[] = [5, 25, 100, 250, 1_000, 2_
 /** Upper bounds of the buckets of {@link Responses}: 0.25 ms to 65 s, each 19% above the last. One more takes the rest. */
 export const LATENCY_BOUNDS_MS: readonly number[] = Array.from({ length: 73 }, (_, i) => 2 ** (i / 4 - 2));
 
-/** The leader's calls that take service ids and return {@link ServiceTraffic}. The second leaves out the responses. */
+/** The leader's calls that take service ids and return {@link ServiceTraffic}. The second omits the responses. */
 export type TrafficMethod = 'worker.traffic' | 'worker.demand';
 
 /** A router's call to the leader, with the ids of services that requests wait for. */

@@ -29,7 +29,7 @@ const POLL_MIN_MS = 10;
 const POLL_MAX_MS = 250;
 
 /** Parses /proc/PID/net/tcp or tcp6. */
-export function parseConnections(text: string): OpenConnection[] {
+function parseConnections(text: string): OpenConnection[] {
   return text.split('\n').flatMap((line) => {
     const [, local = '', remote = '', state = ''] = line.trim().split(/\s+/, 4);
     if (!OPEN_STATES.has(state)) return [];
@@ -54,7 +54,7 @@ export const readConnections: ReadConnections = async (pid) => {
 
 /**
  * Recognizes the connections that routers may have opened. On the ingress network they come from the nodes' gateways, so
- * the idle connections of other tasks delay nothing. Behind a mapped port, the source tells nothing.
+ * the idle connections of other tasks delay nothing. Behind a mapped port, the source does not identify a router.
  */
 export function routerConnectionCheck(
   task: Task,

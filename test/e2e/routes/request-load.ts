@@ -69,7 +69,7 @@ async function main(host: string, addresses: readonly string[]): Promise<void> {
         } catch (error) {
           failures[String(error)] = (failures[String(error)] ?? 0) + 1;
         }
-        // Leaves processor time to the cluster.
+        // Leaves CPU time to the cluster.
         await sleep(10);
       }
     }),

@@ -55,10 +55,10 @@ export class Pebbles {
 
   /** @param httpPort where it looks for the answers to its challenges. */
   async start(httpPort: number, lifetimeSeconds: number): Promise<Pebble> {
-    const folder = mkdtempSync(join(this.#directory, 'pebble-'));
+    const files = mkdtempSync(join(this.#directory, 'pebble-'));
     const file = (name: string, content: string): string => {
-      writeFileSync(join(folder, name), content);
-      return join(folder, name);
+      writeFileSync(join(files, name), content);
+      return join(files, name);
     };
     const authority = await createRouteAuthority('pebble', Date.now());
     const tls = await issueHostCertificate(authority, '127.0.0.1', Date.now());

@@ -17,7 +17,7 @@ export interface ClientRequest extends RequestHead, BodySource {
   readonly hasOpenStream: boolean;
   readonly isGrpc: boolean;
   readonly canUpgrade: boolean;
-  /** Tells a client that has sent `Expect: 100-continue` to go on. */
+  /** Sends `100 Continue` to a client that expects it. */
   invite(): void;
   inform(status: number, headers: HeaderList): void;
   /** Sends a whole response of the router's own. */

@@ -33,7 +33,7 @@ export class Connection {
     this.#protocol = protocol;
   }
 
-  /** An idle connection is not closed at once, since its next request may be on its way. */
+  /** An idle connection is not closed at once, since its next request may be in flight. */
   dismiss(nowMs: number): void {
     if (this.#isDismissed) return;
     this.#isDismissed = true;

@@ -67,7 +67,7 @@ export class Frontend {
     for (const { socket } of this.#connections.all()) socket.destroy();
   }
 
-  /** Tells HTTP/2 with prior knowledge from HTTP/1 by the first bytes, which are then put back. */
+  /** Distinguishes HTTP/2 with prior knowledge from HTTP/1 by the first bytes, which are then put back. */
   #sniff(connection: Connection, earlier: Buffer | null): void {
     const { socket } = connection;
     socket.once('data', (chunk: Buffer) => {

@@ -14,7 +14,7 @@ import type { HeaderTable } from '../response-headers.ts';
 import type { Call, CallFailure, CallObserver, Dial, Pool, TaskRequest } from './call.ts';
 
 /**
- * A request that crosses the task's closing of an idle connection cannot be told from one that crashed the task, so a POST
+ * A request that crosses the task's closing of an idle connection looks like one that crashed the task, so a POST
  * would be lost. The router therefore closes first: the shortest common default of servers is Gunicorn's 2 s.
  */
 const IDLE_MS = 1_000;

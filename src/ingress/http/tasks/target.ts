@@ -72,7 +72,7 @@ export class Target {
   #eject(isOwnFailure: boolean): void {
     const nowMs = this.#deps.clock.monotonicMs();
     this.ejectedUntilMs = nowMs + this.#ejectMs;
-    // A shortage on this node says nothing about the task, but an immediate retry would fail as well.
+    // A shortage on this node is not the task's fault, but an immediate retry would fail as well.
     if (isOwnFailure) return;
     this.failingSinceMs = Math.min(this.failingSinceMs, nowMs);
     this.#ejectMs = Math.min(EJECT_MAX_MS, Math.max(EJECT_MIN_MS, (nowMs - this.failingSinceMs) / 2));

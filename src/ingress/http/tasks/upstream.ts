@@ -10,7 +10,7 @@ import type { RouterLimits } from '../limits.ts';
 import { LeastRequest } from './least-request.ts';
 import { Target, type TargetDependencies } from './target.ts';
 
-/** How often held requests look for a target whose ejection has ended. */
+/** How often held requests check for a target whose ejection has ended. */
 const PROBE_INTERVAL_MS = 50;
 
 export interface UpstreamTask extends Address {
@@ -26,7 +26,7 @@ export interface HeldRequest {
 export class Upstream {
   /** Services that share a host must not overwrite each other's cookie. */
   readonly cookieName: string;
-  /** No route leads here any more. */
+  /** Whether the last route to it has been removed. */
   isRemoved = false;
   readonly #clock: Clock;
   readonly #heldMax: number;

@@ -1,7 +1,7 @@
 /**
  * The pace of ACME orders, and what their outcomes write to the state.
  *
- * The figures stay below the limits of Let's Encrypt: 5 failed validations for a host in an hour, and 300 orders for an
+ * The constants stay below the limits of Let's Encrypt: 5 failed validations for a host in an hour, and 300 orders for an
  * account in 3 hours, of which one returns every 36 s.
  */
 import type { Result } from '../../../base/result.ts';

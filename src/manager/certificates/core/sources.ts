@@ -29,7 +29,7 @@ export function acmeConfigOf(view: StateView): AcmeConfig | undefined {
 }
 
 /** Whether any CA could validate the host by HTTP-01. */
-export function canValidate(host: string): boolean {
+function canValidate(host: string): boolean {
   return !host.startsWith('*') && !host.includes(':') && isIP(host) === 0;
 }
 

@@ -105,7 +105,7 @@ export class Routers {
         for (const node of view.all('node')) nodes.add(node.id);
       }
     }
-    // First, so that a node which is no longer selected learns nothing of this batch.
+    // First, so that a node which this batch deselects learns nothing of it.
     for (const id of nodes) this.#select(id, view.get('node', id));
     if (hasNewSettings || services.size + certificates.size > 0) this.#refresh(view, services, certificates);
   }

@@ -3,7 +3,7 @@ import { counted, roughDuration } from '../../../model/history/event.ts';
 import type { HostCertificate } from '../../../model/routes/certificate.ts';
 import { emit, type Entry, stackOf, type Subject } from './entry.ts';
 
-/** A single failure often passes by itself, and a lasting one should be told only once. */
+/** A single failure often passes by itself, and a lasting one should be reported only once. */
 const FAILURES_FOR_ALERT = 2;
 const DAY_MS = 86_400_000;
 

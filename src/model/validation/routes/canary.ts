@@ -30,7 +30,7 @@ export function checkCanary({ canary, mode, task, routes = [] }: ServiceSpec, pr
     problems.push('canary.weight: only routed requests can be split; add a route, or use weight 0 or none');
   if (canary.analysis === undefined) return;
   if (routes.length === 0)
-    problems.push('canary.analysis: it judges routed requests, and the service has no route; add one');
+    problems.push('canary.analysis: it compares routed requests, and the service has no route; add one');
   else if (weight === 0 || weight === 100)
     problems.push('canary.analysis: both canaries and old tasks need requests; use a weight from 1 to 99');
 }

@@ -192,7 +192,7 @@ describe('service update', () => {
     );
   });
 
-  it('removes a route by any form of its URL, and names the routes if there is no such one', async () => {
+  it('removes a route by any form of its URL, and names the routes if none matches', async () => {
     const cli = new TestCli();
     await create(cli, 'a.test=80', 'a.test/b=80', 'a.test/c=80', '[::1]=80');
     for (const flag of ['--route-rm', '--route-update']) {

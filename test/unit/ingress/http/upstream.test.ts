@@ -43,7 +43,7 @@ describe('the choice of a task', () => {
     assert.deepEqual([[busy.taskId, ejected.taskId, last].toSorted(), others], [['a', 'b', 'd'], []]);
   });
 
-  test('among a thousand tasks it looks at two, and still finds the only one that is not ejected', () => {
+  test('among a thousand tasks it compares two, and still finds the only one that is not ejected', () => {
     let reads = 0;
     const group = new LeastRequest<{ load: number; ejectedUntilMs: number }>();
     group.members = Array.from({ length: 1_000 }, (_, index) => ({

@@ -26,7 +26,7 @@ const direct = {
   forwarded: 'for=192.0.2.1;host=a.test;proto=http',
 };
 
-test('what a client says of itself is replaced', () => {
+test('the forwarding headers of a client are replaced', () => {
   const names = `Forwarded X-Forwarded-For X-Forwarded-Proto X-Forwarded-Host X-Forwarded-Port X-Forwarded-Ssl X-Real-IP
     X-Forwarded-User X_Forwarded_For X-Forwarded_User x_real_ip X.Real.IP X_Request_Id X-Original-URL Proxy Content_Length`;
   assert.deepEqual(

@@ -17,7 +17,7 @@ test('only allowed addresses pass', () => {
   assert.equal(outcome(tableOf([route('http://a.test', { allow: [] })]), '/'), 403);
 });
 
-test('a client gets its burst, then its rate, and is told how long to wait', () => {
+test('a client gets its burst, then its rate, and then the time to wait', () => {
   const clock = new ManualClock();
   const table = tableOf(
     [route('http://a.test', { rateLimit: { requests: 6, perMs: 60_000, burst: 2 } })],

@@ -241,7 +241,7 @@ describe('ACME', () => {
     await assert.rejects(call('certificate.retry', { host: HOST }), /no failed order/);
   });
 
-  it('starts again with another address, and orders anew from another directory', async (t) => {
+  it('starts again with another address, and orders again from another directory', async (t) => {
     const { store, ca, route, pass, configure, orders, status } = setUp(t);
     ca.error = { message: 'invalid contact' };
     route([HOST]);

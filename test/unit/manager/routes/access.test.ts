@@ -42,7 +42,7 @@ describe('a deployer', () => {
     await cluster.denies(() => set('https://shop.test=80,issuer=cluster'), /uses this host's certificate/);
   });
 
-  test("is not told the name of a route's owner", async () => {
+  test("does not see the name of a route's owner", async () => {
     const cluster = new RoutedCluster();
     await cluster.create('blog_web', ['https://blog.test=80']);
     await cluster.grant('host=*.test');
@@ -121,7 +121,7 @@ describe('a deployer', () => {
       const object = { id: `old${at}.example.com`, meta: NEW_META, orderedAt: 1 };
       cluster.log.apply([{ kind: 'create', table: 'certificate', object }]);
     }
-    await cluster.denies(() => cluster.create('shop_web', hosts(1), DEPLOYER), /have no route any more/);
+    await cluster.denies(() => cluster.create('shop_web', hosts(1), DEPLOYER), /whose routes were removed/);
     await cluster.create('shop_web', ['https://old0.example.com=80'], DEPLOYER);
     await cluster.setRoutes('shop_web', [], DEPLOYER);
     await cluster.call('grant.add', { stack: 'previews', allows: ['host=old*.example.com'] });
@@ -177,7 +177,7 @@ describe('the list of routes', () => {
     assert.equal(secure?.problem, undefined);
   });
 
-  test('and the conditions of a service say why a route is not served', async () => {
+  test('and the conditions of a service show why a route is not served', async () => {
     const cluster = new RoutedCluster();
     const reasons = async (): Promise<unknown> =>
       (await cluster.call('service.inspect', { ref: 'web' })).conditions
