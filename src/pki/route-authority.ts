@@ -5,8 +5,6 @@
  * whatever host name a user chooses (ADR 67).
  */
 import { createHash, createPublicKey } from 'node:crypto';
-import { isIP } from 'node:net';
-import type { IssuedCertificate } from './api-certificate.ts';
 import {
   backdateMs,
   type CertificateAuthority,
@@ -15,7 +13,8 @@ import {
   rootLifetimeMs,
 } from './certificate-authority.ts';
 import { generatePrivateKey, importKeyPair, signatureAlgorithm } from './key-pair.ts';
-import { loadX509, type X509 } from './x509-library.ts';
+import { alternativeNamesOf, type IssuedCertificate, issueLeafCertificate } from './leaf-certificate.ts';
+import { loadX509 } from './x509-library.ts';
 
 const HOST_LIFETIME_MS = 90 * 86_400_000;
 /** @see RFC 5280, appendix A.1 */
@@ -23,10 +22,6 @@ const COMMON_NAME_MAX = 64;
 
 function commonNameOf(host: string): { CN: string[] }[] {
   return host.length > COMMON_NAME_MAX ? [] : [{ CN: [host] }];
-}
-
-function alternativeNameOf(x509: X509, host: string): InstanceType<X509['Extension']> {
-  return new x509.SubjectAlternativeNameExtension([{ type: isIP(host) === 0 ? 'dns' : 'ip', value: host }]);
 }
 
 export async function createRouteAuthority(clusterId: string, nowMs: number): Promise<CertificateAuthority> {
@@ -50,35 +45,13 @@ export async function createRouteAuthority(clusterId: string, nowMs: number): Pr
 }
 
 /** Generates a key, and a server certificate for it that is valid for 90 days. */
-export async function issueHostCertificate(
+export function issueHostCertificate(
   authority: CertificateAuthority,
   host: string,
   nowMs: number,
 ): Promise<IssuedCertificate> {
-  const x509 = await loadX509();
-  const root = new x509.X509Certificate(authority.certificatePem);
-  const signingKeys = await importKeyPair(authority.privateKeyPem);
-  const privateKeyPem = await generatePrivateKey();
-  const { publicKey } = await importKeyPair(privateKeyPem);
-  const certificate = await x509.X509CertificateGenerator.create({
-    serialNumber: createSerialNumber(),
-    subject: [{ O: ['swarmd routes'] }, ...commonNameOf(host)],
-    issuer: root.subjectName,
-    notBefore: new Date(nowMs - backdateMs),
-    notAfter: new Date(nowMs + HOST_LIFETIME_MS),
-    signingAlgorithm: signatureAlgorithm,
-    publicKey: publicKey as CryptoKey,
-    signingKey: signingKeys.privateKey as CryptoKey,
-    extensions: [
-      new x509.BasicConstraintsExtension(false, undefined, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
-      alternativeNameOf(x509, host),
-      await x509.SubjectKeyIdentifierExtension.create(publicKey as CryptoKey),
-      await x509.AuthorityKeyIdentifierExtension.create(root.publicKey),
-    ],
-  });
-  return { certificatePem: pemOf(certificate), privateKeyPem };
+  const subject = [{ O: ['swarmd routes'] }, ...commonNameOf(host)];
+  return issueLeafCertificate(authority, { subject, hosts: [host], nowMs, ttlMs: HOST_LIFETIME_MS });
 }
 
 /** A CSR (PEM) that asks another CA for the host's certificate. */
@@ -88,7 +61,7 @@ export async function createHostRequest(privateKeyPem: string, host: string): Pr
     name: commonNameOf(host),
     keys: await importKeyPair(privateKeyPem),
     signingAlgorithm: signatureAlgorithm,
-    extensions: [alternativeNameOf(x509, host)],
+    extensions: [alternativeNamesOf(x509, [host])],
   });
   return request.toString('pem');
 }

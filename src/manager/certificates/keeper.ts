@@ -15,7 +15,7 @@ import type { AcmeConfig } from '../../model/routes/settings.ts';
 import type { CertificateAuthority } from '../../pki/certificate-authority.ts';
 import { generatePrivateKey } from '../../pki/key-pair.ts';
 import { createRouteAuthority, issueHostCertificate, keyThumbprint } from '../../pki/route-authority.ts';
-import type { IssuedCertificate } from '../../pki/api-certificate.ts';
+import type { IssuedCertificate } from '../../pki/leaf-certificate.ts';
 import { theCluster } from '../api/nodes.ts';
 import type { Action, Change, Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';

@@ -4,7 +4,6 @@
  * After a withdrawal a router closes each connection to the task as soon as it is idle. The task's own node can therefore
  * see the end of the requests in /proc, without a message from any router (ADR 64).
  */
-import { readFile } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { backoffMs } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
@@ -12,6 +11,7 @@ import type { Task } from '../../model/objects.ts';
 import type { Draining } from '../../model/routes/task-ports.ts';
 import type { AssignedNetwork } from '../../model/session/messages.ts';
 import type { RuntimeTaskState } from '../types.ts';
+import { readTcpTables } from './listening-sockets.ts';
 
 /** A TCP connection that may still carry a response. */
 export interface OpenConnection {
@@ -46,11 +46,8 @@ function ipv4Of(hex: string): string {
   return isIpv4 ? bytes.subarray(-4).join('.') : '';
 }
 
-export const readConnections: ReadConnections = async (pid) => {
-  const read = (file: string): Promise<string> =>
-    readFile(`/proc/${pid}/net/${file}`, 'utf8').catch((): string => '');
-  return (await Promise.all([read('tcp'), read('tcp6')])).flatMap(parseConnections);
-};
+export const readConnections: ReadConnections = async (pid) =>
+  (await readTcpTables(pid)).flatMap(parseConnections);
 
 /**
  * Recognizes the connections that routers may have opened. On the ingress network they come from the nodes' gateways, so

@@ -33,10 +33,15 @@ export function parseListeners(text: string): Map<number, number> {
   return found;
 }
 
-export const readListeners: ReadListeners = async (pid) => {
+/** The texts of /proc/PID/net/tcp and tcp6; '' for one that cannot be read. */
+export function readTcpTables(pid: number): Promise<[string, string]> {
   const read = (file: string): Promise<string> =>
     readFile(`/proc/${pid}/net/${file}`, 'utf8').catch((): string => '');
-  const [four, six] = await Promise.all([read('tcp'), read('tcp6')]);
+  return Promise.all([read('tcp'), read('tcp6')]);
+}
+
+export const readListeners: ReadListeners = async (pid) => {
+  const [four, six] = await readTcpTables(pid);
   return four === '' && six === '' ? null : parseListeners(`${four}\n${six}`);
 };
 
