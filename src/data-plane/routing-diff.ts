@@ -4,6 +4,7 @@
  * Records are compared by identity, so only changed ones are serialised. Applying a difference keeps the identity of
  * every unchanged record and table, on which the name table's incremental indexes rely.
  */
+import { changedKeys, NO_ENTRIES, withChanges } from '../base/map-changes.ts';
 import type { RoutingState } from '../worker/types.ts';
 
 const TABLES = ['networks', 'services', 'endpoints', 'router', 'routedServices', 'certificates'] as const;
@@ -17,19 +18,15 @@ export interface RoutingDiff {
   readonly changes: readonly Change[];
 }
 
-const NO_RECORDS: ReadonlyMap<string, unknown> = new Map();
-
 export const NO_ROUTING: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
 
 /** The difference from `before` to `after`; `before` is null if the receiver's state is unknown. */
 export function diffRouting(before: RoutingState | null, after: RoutingState): RoutingDiff {
   const changes: Change[] = [];
   for (const table of TABLES) {
-    const old = before?.[table] ?? NO_RECORDS;
-    const next = after[table] ?? NO_RECORDS;
-    if (old === next) continue;
-    for (const id of old.keys()) if (!next.has(id)) changes.push([table, id, null]);
-    for (const [id, record] of next) if (old.get(id) !== record) changes.push([table, id, record]);
+    const next = after[table] ?? NO_ENTRIES;
+    for (const id of changedKeys<unknown>(before?.[table] ?? NO_ENTRIES, next))
+      changes.push([table, id, next.get(id) ?? null]);
   }
   return { isComplete: before === null, changes };
 }
@@ -45,14 +42,13 @@ export function splitDiff({ isComplete, changes }: RoutingDiff, size: number): R
 /** The state after the parts of a difference; `before` is left as it is. */
 export function applyDiffs(before: RoutingState, diffs: readonly RoutingDiff[]): RoutingState {
   const base = diffs[0]?.isComplete === true ? NO_ROUTING : before;
-  const copies: Partial<Record<Change[0], Map<string, unknown>>> = {};
-  for (const { changes } of diffs) {
-    for (const [table, id, record] of changes) {
-      const copy = copies[table] ?? new Map<string, unknown>(base[table]);
-      copies[table] = copy;
-      if (record === null) copy.delete(id);
-      else copy.set(id, record);
-    }
-  }
-  return { ...base, ...copies } as RoutingState;
+  const byTable = Map.groupBy(
+    diffs.flatMap(({ changes }) => changes),
+    ([table]) => table,
+  );
+  const copies = Array.from(byTable, ([table, changes]) => {
+    const records = changes.map(([, id, record]) => [id, record] as const);
+    return [table, withChanges(base[table] ?? NO_ENTRIES, records)] as const;
+  });
+  return { ...base, ...Object.fromEntries(copies) };
 }

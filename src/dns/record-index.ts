@@ -1,4 +1,5 @@
 /** An incrementally updated multi-key index. A record's keys must depend only on the record. */
+import { changedKeys } from '../base/map-changes.ts';
 
 const NONE: ReadonlySet<never> = new Set();
 
@@ -38,11 +39,11 @@ export function updateIndexes<Value>(
   after: ReadonlyMap<string, Value>,
   indexes: readonly RecordIndex<Value>[],
 ): void {
-  if (before === after) return;
-  for (const [id, value] of before) {
-    if (after.get(id) !== value) for (const index of indexes) index.remove(value);
-  }
-  for (const [id, value] of after) {
-    if (before.get(id) !== value) for (const index of indexes) index.add(value);
+  for (const id of changedKeys(before, after)) {
+    const [old, value] = [before.get(id), after.get(id)];
+    for (const index of indexes) {
+      if (old !== undefined) index.remove(old);
+      if (value !== undefined) index.add(value);
+    }
   }
 }

@@ -6,6 +6,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/log.ts';
+import { changedKeys, NO_ENTRIES } from '../../base/map-changes.ts';
 import { type Random, systemRandom } from '../../base/random.ts';
 import { ROUTER_ID, type RoutedService, type RouterRecord } from '../../model/routes/records.ts';
 import { routeKey } from '../../model/routes/route.ts';
@@ -27,19 +28,12 @@ export interface RouteTableDependencies {
   readonly comparePassword?: ComparePassword;
 }
 
-interface ServiceRoutes {
-  readonly service: RoutedService;
-  readonly routes: readonly GuardedRoute[];
-}
-
-const NO_SERVICES: ReadonlyMap<string, RoutedService> = new Map();
-
 export class RouteTable {
   /** By host, or by `*.example.com`. */
   readonly #sites = new Map<string, Site<GuardedRoute>>();
-  readonly #services = new Map<string, ServiceRoutes>();
+  readonly #services = new Map<string, readonly GuardedRoute[]>();
   readonly #guards: GuardDependencies;
-  #records = NO_SERVICES;
+  #records: ReadonlyMap<string, RoutedService> = NO_ENTRIES;
   #context: DecisionContext;
 
   constructor(dependencies: RouteTableDependencies) {
@@ -57,24 +51,25 @@ export class RouteTable {
   /** Compiles the routes of the services whose records are not the same objects as before. */
   update(routing: Pick<RoutingState, 'router' | 'routedServices'>): void {
     this.#setRouter(routing.router?.get(ROUTER_ID));
-    const records = routing.routedServices ?? NO_SERVICES;
-    if (records === this.#records) return;
+    const records = routing.routedServices ?? NO_ENTRIES;
+    const changed = changedKeys(this.#records, records);
     this.#records = records;
     const removed = new Map<string, GuardedRoute>();
-    for (const [id, { service, routes }] of this.#services) {
-      if (records.get(id) === service) continue;
+    for (const id of changed) {
+      const routes = this.#services.get(id) ?? [];
       this.#services.delete(id);
       for (const route of routes) {
         this.#remove(route);
         removed.set(route.key, route);
       }
     }
-    for (const [id, service] of records) {
-      if (this.#services.has(id)) continue;
+    for (const id of changed) {
+      const service = records.get(id);
+      if (service === undefined) continue;
       const routes = service.routes.map((record) =>
         compileRoute(service, record, removed.get(routeKey(record)), this.#guards),
       );
-      this.#services.set(id, { service, routes });
+      this.#services.set(id, routes);
       for (const route of routes) this.#add(route);
     }
   }
@@ -91,7 +86,7 @@ export class RouteTable {
   }
 
   routesOf(serviceId: string): readonly Route[] {
-    return this.#services.get(serviceId)?.routes ?? [];
+    return this.#services.get(serviceId) ?? [];
   }
 
   #setRouter(router: RouterRecord | undefined): void {

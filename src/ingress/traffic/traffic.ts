@@ -5,6 +5,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Clock } from '../../base/clock.ts';
+import { changedKeys, NO_ENTRIES } from '../../base/map-changes.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { RoutedService, RouteRecord } from '../../model/routes/records.ts';
 import { routeKey } from '../../model/routes/route.ts';
@@ -50,19 +51,20 @@ export class Traffic {
   readonly #dependencies: TrafficDependencies;
   readonly #services = new Map<string, Metered>();
   readonly #byRecord = new WeakMap<RouteRecord, RouteMeter>();
-  #records: RoutingState['routedServices'];
+  #records: ReadonlyMap<string, RoutedService> = NO_ENTRIES;
 
   constructor(dependencies: TrafficDependencies) {
     this.#dependencies = dependencies;
   }
 
   /** Call with each routing state, before requests follow it. A repeated call costs nothing. */
-  update({ routedServices: records }: Pick<RoutingState, 'routedServices'>): void {
-    if (records === this.#records) return;
+  update({ routedServices: records = NO_ENTRIES }: Pick<RoutingState, 'routedServices'>): void {
+    for (const id of changedKeys(this.#records, records)) {
+      const record = records.get(id);
+      if (record === undefined) this.#services.delete(id);
+      else this.#track(record);
+    }
     this.#records = records;
-    for (const id of this.#services.keys()) if (records?.has(id) !== true) this.#services.delete(id);
-    for (const record of records?.values() ?? [])
-      if (this.#services.get(record.id)?.record !== record) this.#track(record);
   }
 
   /** The meter of a route of the routing state. A request keeps it until its end. */

@@ -9,6 +9,7 @@
  */
 import { ok, type Result, refuse } from '../../base/result.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
+import { NO_ENTRIES, withChanges } from '../../base/map-changes.ts';
 import type { TaskId } from '../../model/ids.ts';
 import { withPeers } from '../../model/network/peers.ts';
 import type { Credential, Task } from '../../model/objects.ts';
@@ -180,15 +181,18 @@ function changed<Value>(
   kinds: ReadonlySet<AssignmentKind>,
 ): ReadonlyMap<string, Value> {
   if (!kinds.has(kind)) return table;
-  const next = new Map(set.type === 'complete' ? [] : table);
-  for (const item of set.remove) if (item.kind === kind) next.delete(item.id);
+  const changes: [string, Value | null][] = [];
+  for (const item of set.remove) if (item.kind === kind) changes.push([item.id, null]);
   for (const item of set.put) {
     if (item.kind !== kind) continue;
     const known = table.get(item.id);
     // The cast is safe: an item's kind determines the type of its value.
-    next.set(item.id, known !== undefined && deepEqual(known, item.value) ? known : (item.value as Value));
+    changes.push([
+      item.id,
+      known !== undefined && deepEqual(known, item.value) ? known : (item.value as Value),
+    ]);
   }
-  return next;
+  return withChanges(set.type === 'complete' ? NO_ENTRIES : table, changes);
 }
 
 /** Joins networks with their peers. Reuses unchanged objects of `known`, or `known` itself if nothing changed. */

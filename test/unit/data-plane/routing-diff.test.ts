@@ -1,11 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ManualClock } from '../../../src/base/clock.ts';
+import { silentLogger } from '../../../src/base/log.ts';
 import {
   applyDiffs,
   diffRouting,
   type RoutingDiff,
   splitDiff,
 } from '../../../src/data-plane/routing-diff.ts';
+import { NameTable } from '../../../src/dns/table.ts';
+import { routerLimits } from '../../../src/ingress/http/limits.ts';
+import { Upstreams } from '../../../src/ingress/http/tasks/upstreams.ts';
+import { RouteTable } from '../../../src/ingress/routing/table.ts';
+import { Traffic } from '../../../src/ingress/traffic/traffic.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const tasks = Array.from({ length: 50 }, (_, index) => endpoint('web', index + 1));
@@ -39,4 +46,41 @@ test('a complete state replaces what the receiver had, however it is split', () 
       assert.deepEqual(applyDiffs(stale, overTheWire(parts)), state);
     }
   }
+});
+
+test('the router, the name table and the next difference follow a change without reading the other records', (t) => {
+  const clock = new ManualClock();
+  const routed = (host: string): unknown => {
+    const routes = [{ scheme: 'http', host, path: '/', targetPort: 80 }];
+    return { id: 'svc-web', name: 'web', stack: '', routes };
+  };
+  const first = applyDiffs(before, [
+    { isComplete: false, changes: [['routedServices', 'svc-web', routed('a.test')]] },
+  ]);
+  const table = new RouteTable({ clock, logger: silentLogger });
+  const upstreams = new Upstreams({ nodeId: 'node-a', overlay: true }, routerLimits, clock);
+  const followers = [table, upstreams, new Traffic({ clock }), new NameTable()];
+  for (const follower of followers) follower.update(first);
+  const changes: RoutingDiff['changes'] = [
+    ['endpoints', 'task-web-1', null],
+    ['routedServices', 'svc-web', routed('b.test')],
+  ];
+  const second = applyDiffs(first, [{ isComplete: false, changes }]);
+  for (const records of [first, second].flatMap((one) => [one.endpoints, one.routedServices ?? new Map()]))
+    for (const method of ['keys', 'values', 'entries', Symbol.iterator])
+      Object.defineProperty(records, method, { value: () => assert.fail('a whole table was read') });
+  t.after(() => upstreams.close());
+  for (const follower of followers) follower.update(second);
+  assert.deepEqual(diffRouting(first, second).changes, changes);
+  assert.equal(table.routesOf('svc-web')[0]?.record.host, 'b.test');
+});
+
+test('a difference across several versions has the changes of all of them', () => {
+  const without = (state: typeof before, id: string): typeof before =>
+    applyDiffs(state, [{ isComplete: false, changes: [['endpoints', id, null]] }]);
+  const after = without(without(without(before, 'task-web-1'), 'task-web-2'), 'unknown');
+  assert.deepEqual(
+    diffRouting(before, after).changes.map(([, id]) => id),
+    ['task-web-1', 'task-web-2'],
+  );
 });

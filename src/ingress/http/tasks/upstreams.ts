@@ -1,5 +1,6 @@
 /** Keeps an {@link Upstream} for each routed port of each service. An update rebuilds only those of changed services. */
 import type { Clock } from '../../../base/clock.ts';
+import { changedKeys, NO_ENTRIES } from '../../../base/map-changes.ts';
 import { mappingOf } from '../../../model/network/port-addresses.ts';
 import type { RoutedService } from '../../../model/routes/records.ts';
 import type { EndpointRecord, ServiceRecord } from '../../../model/session/messages.ts';
@@ -9,20 +10,15 @@ import type { RouterLimits } from '../limits.ts';
 import { Upstream, type UpstreamTask } from './upstream.ts';
 import { ownerOf } from '../../../model/canary/endpoints.ts';
 
-interface ServiceUpstreams {
-  readonly routed: RoutedService;
-  readonly record: ServiceRecord | undefined;
-  readonly byPort: ReadonlyMap<number, Upstream>;
-}
-
 export class Upstreams {
   readonly #view: IngressView;
   readonly #limits: RouterLimits;
   readonly #clock: Clock;
-  readonly #services = new Map<string, ServiceUpstreams>();
+  /** By service and port. */
+  readonly #services = new Map<string, ReadonlyMap<number, Upstream>>();
   /** The endpoints of each service, by their ids. */
   readonly #endpoints = new Map<string, Map<string, EndpointRecord>>();
-  #indexed: RoutingState['endpoints'] = new Map();
+  #routing: RoutingState = { networks: NO_ENTRIES, services: NO_ENTRIES, endpoints: NO_ENTRIES };
   #ingressIds: readonly string[] = [];
 
   constructor(view: IngressView, limits: RouterLimits, clock: Clock) {
@@ -32,76 +28,70 @@ export class Upstreams {
   }
 
   get(serviceId: string, port: number): Upstream | undefined {
-    return this.#services.get(serviceId)?.byPort.get(port);
+    return this.#services.get(serviceId)?.get(port);
   }
 
-  update({ networks, services, endpoints, routedServices }: RoutingState): void {
-    const changed = this.#index(endpoints);
+  update(routing: RoutingState): void {
+    const { networks, services, endpoints, routedServices = NO_ENTRIES } = routing;
+    const before = this.#routing;
+    this.#routing = routing;
     const ingressIds = [...networks.values()].filter(({ ingress }) => ingress).map(({ id }) => id);
     const hasMoved = ingressIds.join() !== this.#ingressIds.join();
     this.#ingressIds = ingressIds;
-    for (const [id, { byPort }] of this.#services) {
-      if (routedServices?.has(id) === true) continue;
-      this.#services.delete(id);
-      for (const upstream of byPort.values()) upstream.remove();
-    }
-    for (const [id, routed] of routedServices ?? []) {
-      const known = this.#services.get(id);
-      const record = services.get(id);
-      if (hasMoved || changed.has(id) || known?.routed !== routed || known.record !== record)
-        this.#rebuild(routed, record, known);
+    const changed = new Set([
+      ...this.#index(before.endpoints, endpoints),
+      ...changedKeys(before.services, services),
+      ...changedKeys(before.routedServices ?? NO_ENTRIES, routedServices),
+      ...(hasMoved ? routedServices.keys() : []),
+    ]);
+    for (const id of changed) {
+      const routed = routedServices.get(id);
+      if (routed === undefined) this.#remove(id);
+      else this.#rebuild(routed, services.get(id));
     }
   }
 
   /** Drains every connection to a task. */
   close(): void {
-    for (const { byPort } of this.#services.values())
-      for (const upstream of byPort.values()) upstream.remove();
-    this.#services.clear();
+    for (const id of this.#services.keys()) this.#remove(id);
+  }
+
+  #remove(serviceId: string): void {
+    const byPort = this.#services.get(serviceId);
+    this.#services.delete(serviceId);
+    for (const upstream of byPort?.values() ?? []) upstream.remove();
   }
 
   /** Returns the ids of the services whose endpoints have changed. */
-  #index(endpoints: RoutingState['endpoints']): Set<string> {
-    const before = this.#indexed;
-    const changed = new Set<string>();
-    if (endpoints === before) return changed;
-    this.#indexed = endpoints;
-    for (const [id, endpoint] of before) {
-      if (endpoints.has(id)) continue;
-      const own = this.#endpoints.get(ownerOf(endpoint));
-      own?.delete(id);
-      if (own?.size === 0) this.#endpoints.delete(ownerOf(endpoint));
-      changed.add(ownerOf(endpoint));
-    }
-    for (const [id, endpoint] of endpoints) {
-      if (before.get(id) === endpoint) continue;
-      const own = this.#endpoints.get(ownerOf(endpoint)) ?? new Map<string, EndpointRecord>();
-      this.#endpoints.set(ownerOf(endpoint), own.set(id, endpoint));
-      changed.add(ownerOf(endpoint));
-    }
-    return changed;
+  #index(before: RoutingState['endpoints'], after: RoutingState['endpoints']): string[] {
+    return Array.from(changedKeys(before, after), (id) => {
+      const endpoint = after.get(id);
+      const owner = ownerOf(endpoint ?? (before.get(id) as EndpointRecord));
+      const own = this.#endpoints.getOrInsertComputed(owner, () => new Map());
+      if (endpoint === undefined) own.delete(id);
+      else own.set(id, endpoint);
+      if (own.size === 0) this.#endpoints.delete(owner);
+      return owner;
+    });
   }
 
-  #rebuild(
-    routed: RoutedService,
-    record: ServiceRecord | undefined,
-    known: ServiceUpstreams | undefined,
-  ): void {
+  #rebuild(routed: RoutedService, record: ServiceRecord | undefined): void {
+    const known = this.#services.get(routed.id);
     const byPort = new Map<number, Upstream>();
-    this.#services.set(routed.id, { routed, record, byPort });
+    this.#services.set(routed.id, byPort);
     const endpoints = [...(this.#endpoints.get(routed.id)?.values() ?? [])];
     // In a large cluster the weight can be gone before the endpoints of rolled-back canaries are.
     const isSetApart = endpoints.some(({ serviceId }) => serviceId !== routed.id);
     const weight = routed.canaryWeight ?? (isSetApart ? 0 : undefined);
     for (const port of new Set(routed.routes.map(({ targetPort }) => targetPort))) {
-      const upstream = known?.byPort.get(port) ?? new Upstream(routed.id, this.#limits, this.#clock);
+      const upstream = known?.get(port) ?? new Upstream(routed.id, this.#limits, this.#clock);
       byPort.set(port, upstream);
       upstream.set(
         endpoints.flatMap((endpoint) => this.#taskOf(record, endpoint, port) ?? []),
         weight,
       );
     }
-    for (const [port, upstream] of known?.byPort ?? []) if (!byPort.has(port)) upstream.remove();
+    for (const [port, upstream] of known ?? []) if (!byPort.has(port)) upstream.remove();
   }
 
   /** The mapped port on the task's node if there is one, otherwise its address on the ingress network. */
