@@ -64,7 +64,7 @@ describe('holding', { timeout: 60_000 }, () => {
     const reply = rig.fetch({ method: 'POST' }, 'x'.repeat(500_000));
     const leaving = rig.open().end();
     await until(t, () => rig.held === 2);
-    assert.deepEqual(rig.traffic.wanted(), ['shop']);
+    assert.deepEqual(rig.traffic.takeWanted(), ['shop']);
     assert.equal((await rig.fetch()).status, 503);
     leaving.destroy();
     await until(t, () => rig.held === 1);
