@@ -18,7 +18,7 @@ import { splitPod } from './core/pod.ts';
 import { failureCode } from './core/rebuild.ts';
 import { expandTask, taskFiles } from './core/task-expansion.ts';
 import { awaitsUnrouting } from '../model/session/messages.ts';
-import type { TaskSockets } from './tasks/listening-sockets.ts';
+import { listenPortOf, type TaskSockets } from './tasks/listening-sockets.ts';
 import type { Runtime, RuntimeTaskState, TaskNetworking, TaskNetworkProvider } from './types.ts';
 import { type Borrowed, borrowed, withMounts } from './core/sharing.ts';
 import { Semaphore } from '../base/semaphore.ts';
@@ -195,7 +195,7 @@ export class OperationRunner {
         await runtime.start(taskId, signal);
         break;
       case 'listen':
-        return await this.#listen(runtime, required(task), signal);
+        return applyProbes(runtime, taskId, await this.#listen(runtime, required(task), signal));
       case 'stop':
         if (task !== null) await this.#accept(runtime, task, signal);
         await runtime.stop(taskId, signal);
@@ -216,7 +216,7 @@ export class OperationRunner {
     }
   }
 
-  /** Waits until the task listens on its ports. On a timeout the task proceeds, with a note in its status. */
+  /** Waits until the task listens on its ports. After a timeout, the result names those that are closed. */
   async #listen(runtime: Runtime, task: Task, signal: AbortSignal): Promise<Observation | null> {
     const { sockets } = this.#dependencies;
     const state = await runtime.inspect(task.id, signal);
@@ -225,7 +225,9 @@ export class OperationRunner {
     const after = await runtime.inspect(task.id, signal);
     if (missing.length === 0 || after === null) return after;
     const note = `nothing listens on port ${missing.join(', ')}`;
-    return { ...after, note: after.note === undefined ? note : `${note}; ${after.note}` };
+    const routed = (task.endpointSpec?.routedPorts ?? []).map((port) => listenPortOf(task, state, port));
+    const closedPorts = routed.filter((port) => missing.includes(port));
+    return { ...after, closedPorts, note: after.note === undefined ? note : `${note}; ${after.note}` };
   }
 
   /** Gives a task a moment to drain its accept queue: connections still in it are lost when it exits. */

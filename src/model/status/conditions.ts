@@ -7,7 +7,7 @@
  * @see docs/adr/0044-conditions.md
  */
 import type { Task } from '../objects.ts';
-import {
+import { AWAITS_PORT_MESSAGE,
   awaitsDependency,
   dependencyReasonOf,
   type FilterReason,
@@ -35,6 +35,7 @@ export type TaskCondition =
       | 'AwaitingVolume'
       | 'AwaitingProvider'
       | 'AwaitingDependency'
+      | 'AwaitingPort'
       | 'Preparing'
     >
   /** The task cannot advance; it is retried. */
@@ -166,7 +167,8 @@ function stateCondition({ state, message, error, container }: Task['status']): T
     case 'ready':
       return error === '' ? null : { type: 'Blocked', reason: 'Retrying', message: error };
     case 'starting':
-      return error === '' ? null : { type: 'Blocked', reason: 'NotReady', message: error };
+      if (error !== '') return { type: 'Blocked', reason: 'NotReady', message: error };
+      return message.startsWith(AWAITS_PORT_MESSAGE) ? { type: 'Waiting', reason: 'AwaitingPort', message } : null;
     case 'failed':
       return {
         type: 'Failed',

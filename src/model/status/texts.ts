@@ -64,6 +64,9 @@ export const AWAITS_VOLUME_MESSAGE = 'waiting for the previous user of its volum
 /** Prefix of the status of a pending task that shares with a service whose task has no node. */
 export const AWAITS_PROVIDER_MESSAGE = 'waiting for the service that it shares with';
 
+/** Prefix of the status of a starting task that has not opened its routed ports. */
+export const AWAITS_PORT_MESSAGE = 'waiting for it to listen on port';
+
 /** What a pending task without an error is waiting for. */
 export function pendingReasonOf(
   message: string,

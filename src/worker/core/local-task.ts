@@ -29,6 +29,8 @@ export interface Observation {
   readonly main?: 'created' | 'missing';
   readonly error: string;
   readonly note?: string;
+  /** From `listen` only: the routed ports on which nothing listens. */
+  readonly closedPorts?: readonly number[];
   readonly finishedAtMs?: number;
 }
 
@@ -58,8 +60,9 @@ export interface LocalTask {
   /** The current step of a rebuild; null if none is in progress. */
   readonly rebuild: 'remove' | 'create' | null;
   readonly rebuilds: number;
-  /** It listens on its published ports, or the wait for that timed out. */
-  readonly listens: boolean;
+  /** The `listen` operations that have ended, and the routed ports that the last one found closed. */
+  readonly listenRounds: number;
+  readonly closedPorts: readonly number[];
   /** Set when the worker itself fails the task: the reason for its FAILED status. */
   readonly verdict: string | null;
   /** The error of the last failed stop or remove, until one succeeds. Runtime outages do not count. */

@@ -111,7 +111,8 @@ const RECORD_DEFAULTS = {
   prepared: false,
   rebuild: null,
   rebuilds: 0,
-  listens: false,
+  listenRounds: 0,
+  closedPorts: [],
   verdict: null,
   stuck: null,
   attempts: 0,
@@ -291,7 +292,9 @@ function applyDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>):
     observed: local.stale ? 'unknown' : event.operation === 'prepare' ? local.observed : event.observed,
     stale: false,
     prepared: local.prepared || event.operation === 'prepare',
-    listens: local.listens || event.operation === 'listen',
+    ...(event.operation === 'listen'
+      ? { listenRounds: local.listenRounds + 1, closedPorts: event.observed?.closedPorts ?? [] }
+      : {}),
     // The inspect after a failed stop or remove must not reset its failure count.
     ...(local.stuck !== null && event.operation === 'inspect' ? {} : { stuck: null, attempts: 0 }),
     outages: 0,

@@ -27,7 +27,7 @@ import { isSettled } from './pod.ts';
 import { beginRebuild, isIncomplete, rebuildOperation } from './rebuild.ts';
 import { awaitedProvider, lendsVolumes } from './sharing.ts';
 import type { TaskId } from '../../model/ids.ts';
-import { progressText } from '../../model/status/texts.ts';
+import { AWAITS_PORT_MESSAGE, progressText } from '../../model/status/texts.ts';
 
 /** The next step of a task. */
 export type Advance =
@@ -207,11 +207,10 @@ function running(local: LocalTask, observed: Observation, context: StepContext):
   }
   const isUp = observed.health !== 'starting' && observed.health !== 'unready';
   if (local.status.state === 'starting' && isUp) {
-    // Without a health check, a task counts as ready for routing and updates once it listens.
-    const hasPorts = local.task?.endpointPorts.some(({ protocol }) => protocol === 'tcp') ?? false;
-    if (observed.health === undefined && hasPorts && !local.listens)
-      return { kind: 'run', operation: 'listen' };
-    return withStatus(local, context, 'running', { message: 'started', error: '' });
+    return (
+      awaitPorts(local, observed, context) ??
+      withStatus(local, context, 'running', { message: 'started', error: '' })
+    );
   }
   const facts = withFacts(observed, local.status.state);
   // A task without health checks that was reported as exited returns to routing if it runs after all.
@@ -223,6 +222,27 @@ function running(local: LocalTask, observed: Observation, context: StepContext):
   };
   if (sameStatus(next, local.status)) return null;
   return { kind: 'status', local: { ...local, status: { ...next, at: context.nowMs } } };
+}
+
+/**
+ * The `listen` operations that a task gets to open its routed ports. Between them the worker sees its other changes.
+ * Together they end before an update gives up on the task.
+ */
+export const LISTEN_ROUNDS_MAX = 30;
+
+/** Without a health check, a task counts as ready for routing and updates once it listens. Null when the wait is over. */
+function awaitPorts(local: LocalTask, { health }: Observation, context: StepContext): Advance | null {
+  const { task, status, listenRounds, closedPorts } = local;
+  if (task === null || !task.endpointPorts.some(({ protocol }) => protocol === 'tcp')) return null;
+  const { liveness, readiness, startup } = task.spec.container.probes ?? {};
+  // A liveness probe passes until it has failed, so it does not show that the task can take requests.
+  const hasOnlyLiveness = liveness !== undefined && (readiness ?? startup) === undefined;
+  if (health !== undefined && !(hasOnlyLiveness && task.endpointSpec?.routedPorts !== undefined)) return null;
+  if (listenRounds === 0) return { kind: 'run', operation: 'listen' };
+  if (closedPorts.length === 0 || listenRounds >= LISTEN_ROUNDS_MAX) return null;
+  const message = `${AWAITS_PORT_MESSAGE} ${closedPorts.join(', ')}`;
+  if (status.message === message) return { kind: 'run', operation: 'listen' };
+  return { kind: 'status', local: { ...local, status: { ...status, message, at: context.nowMs } } };
 }
 
 /** Fails the task: REJECTED before STARTING, FAILED from then on. */

@@ -12,7 +12,7 @@ import type { RuntimeTaskState } from '../types.ts';
 /** The accept queue length of each listening port in a process's network namespace; null if unknown. */
 export type ReadListeners = (pid: number) => Promise<ReadonlyMap<number, number> | null>;
 
-/** How long to wait for a task to listen on its published TCP ports before it counts as running anyway. */
+/** How long to wait for a task to listen on its TCP ports. The wait is repeated only for routed ones. */
 export const LISTEN_WAIT_MS = 10_000;
 /** How long a stopping task gets to drain its accept queues. */
 export const ACCEPT_WAIT_MS = 5_000;
@@ -45,13 +45,16 @@ export const readListeners: ReadListeners = async (pid) => {
   return four === '' && six === '' ? null : parseListeners(`${four}\n${six}`);
 };
 
-/** The ports on which a task should listen. A process task uses the host ports allocated to it. */
+/** The port on which a task should listen for a target port. A process task uses the host port allocated to it. */
+export function listenPortOf(task: Task, { ports }: RuntimeTaskState, target: number): number {
+  if (task.spec.runtime !== 'process') return target;
+  return ports.find(({ protocol, targetPort }) => protocol === 'tcp' && targetPort === target)?.hostPort ?? target;
+}
+
 function portsOf(task: Task, state: RuntimeTaskState): number[] {
-  return task.endpointPorts.flatMap(({ protocol, targetPort }) => {
-    if (protocol !== 'tcp') return [];
-    const own = state.ports.find((port) => port.protocol === protocol && port.targetPort === targetPort);
-    return [task.spec.runtime === 'process' ? (own?.hostPort ?? targetPort) : targetPort];
-  });
+  return task.endpointPorts.flatMap(({ protocol, targetPort }) =>
+    protocol === 'tcp' ? [listenPortOf(task, state, targetPort)] : [],
+  );
 }
 
 /** Polls the sockets of running tasks. */

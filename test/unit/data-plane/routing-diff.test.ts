@@ -54,7 +54,7 @@ test('the router, the name table and the next difference follow a change without
     const routes = [{ scheme: 'http', host, path: '/', targetPort: 80 }];
     return { id: 'svc-web', name: 'web', stack: '', routes };
   };
-  const first = applyDiffs(before, [
+  const first = applyDiffs(routing({ services: [service('web')], endpoints: tasks }), [
     { isComplete: false, changes: [['routedServices', 'svc-web', routed('a.test')]] },
   ]);
   const table = new RouteTable({ clock, logger: silentLogger });

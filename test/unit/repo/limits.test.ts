@@ -134,6 +134,7 @@ import { PULL_SILENCE_MS } from '../../../src/worker/runtime/docker/image.ts';
 import { LOG_LINE_BYTES_MAX } from '../../../src/worker/runtime/log-lines.ts';
 import { PROCESS_LOG_BYTES_MAX } from '../../../src/worker/runtime/process/logs.ts';
 import { PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from '../../../src/worker/runtime/process/ports.ts';
+import { LISTEN_ROUNDS_MAX } from '../../../src/worker/core/task-step.ts';
 import { LISTEN_WAIT_MS } from '../../../src/worker/tasks/listening-sockets.ts';
 import { MEASURED_TASKS_MAX } from '../../../src/worker/tasks/stats.ts';
 import { SHARES_MAX } from '../../../src/model/placement/sharing.ts';
@@ -271,6 +272,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'the removed dependants of a removed service': `${time(REMOVAL_WAIT_MS)} plus their stop grace period`,
     'a new task in an update': time(UPDATE_START_DEADLINE_MS),
     "a task's published ports to open": time(LISTEN_WAIT_MS),
+    "a task's routed ports to open": time(LISTEN_ROUNDS_MAX * LISTEN_WAIT_MS),
     'routes of a service': count(routeLimits.SERVICE_ROUTES_MAX),
     'routes of a cluster': count(routeLimits.CLUSTER_ROUTES_MAX),
     'host and path of a route': `${HOST_LENGTH_MAX} and ${count(PATH_LENGTH_MAX)} characters`,

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { taskConditions, waitingFor } from '../../../src/model/status/conditions.ts';
+import { LISTEN_ROUNDS_MAX } from '../../../src/worker/core/task-step.ts';
 import fc from 'fast-check';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { Task, TaskStatus } from '../../../src/model/objects.ts';
@@ -307,6 +309,36 @@ test('a task without a health check is RUNNING once it listens on its published 
   assert.equal(bench.pending.get(task.id)?.operation, 'listen');
   bench.assign({ ...task, desiredState: 'shutdown' });
   assert.equal(bench.aborted.has(task.id), true);
+});
+
+test('a task is STARTING while a routed port is closed, for a bounded time, and its status names the port', () => {
+  const liveness = { action: { kind: 'tcp', port: 81 } } as const;
+  for (const [closedRounds, probes] of [[3], [3, { liveness }], [Infinity]] as const) {
+    const bench = new Bench();
+    const task = makeTask({
+      endpointPorts: [{ protocol: 'tcp', targetPort: 80, publishedPort: 0, publishMode: 'ingress' }],
+      endpointSpec: { mode: 'vip', ports: [], routedPorts: [80] },
+      container: { ...(probes && { probes }) },
+    });
+    bench.assign(task);
+    done(bench, task.id, 'prepare', 'create');
+    bench.perform(task.id, 'start');
+    const seen: Observation = { ...(bench.held.get(task.id) as Observation), ...(probes && { health: 'healthy' }) };
+    const end = (operation: 'start' | 'listen', closedPorts: number[]): void => {
+      bench.pending.delete(task.id);
+      bench.feed({ kind: 'done', taskId: task.id, operation, observed: { ...seen, closedPorts } });
+    };
+    end('start', []);
+    let rounds = 0;
+    for (; bench.pending.get(task.id)?.operation === 'listen'; rounds++) {
+      const status = bench.last(task.id) ?? assert.fail();
+      assert.equal(status.state, 'starting');
+      const conditions = taskConditions({ ...task, status });
+      assert.equal(waitingFor({ ...task, conditions }), rounds === 0 ? '' : 'waiting for it to listen on port 80');
+      end('listen', rounds < closedRounds ? [80] : []);
+    }
+    assert.deepEqual([rounds, bench.last(task.id)?.state], [Math.min(closedRounds + 1, LISTEN_ROUNDS_MAX), 'running']);
+  }
 });
 
 test('a task with a health check is RUNNING only when healthy, and is stopped when unhealthy', () => {

@@ -12,7 +12,11 @@ import {
 } from '../../../../src/worker/tasks/listening-sockets.ts';
 import type { RuntimeTaskState } from '../../../../src/worker/types.ts';
 import { waitFor } from '../../../support/wait.ts';
-import { makeTask } from '../../../support/fixtures/worker.ts';
+import { noAssignments } from '../../../../src/worker/core/assignments.ts';
+import type { WorkerEvent } from '../../../../src/worker/core/local-task.ts';
+import { OperationRunner } from '../../../../src/worker/operations.ts';
+import { FakeRuntime, noTaskNetworks } from '../../../support/fakes/runtime.ts';
+import { makeTask, plainDescription, plainSetup } from '../../../support/fixtures/worker.ts';
 
 const HEAD = '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid';
 
@@ -109,4 +113,38 @@ test('the waits end on a timeout, when the process exits, and if its sockets can
   const blind = new TaskSockets(() => Promise.resolve(null), clock);
   assert.deepEqual(await blind.listening(task, running(), signal), []);
   assert.deepEqual(await none.listening(task, { ...running(), phase: 'exited' }, signal), []);
+});
+
+test('of the ports that stay closed, only the routed ones are waited for again', async () => {
+  const clock = new ManualClock();
+  const runtime = new FakeRuntime({ clock });
+  const task = makeTask({
+    spec: { runtime: 'docker' },
+    endpointPorts: [tcp(80), tcp(81), tcp(82)],
+    endpointSpec: { mode: 'vip', ports: [], routedPorts: [81, 82] },
+  });
+  const result = Promise.withResolvers<WorkerEvent>();
+  const read = async (): Promise<Map<number, number>> => {
+    clock.stall(LISTEN_WAIT_MS);
+    return new Map([[82, 0]]);
+  };
+  const runner = new OperationRunner({
+    runtimes: [runtime],
+    networks: noTaskNetworks,
+    clock,
+    nodeAddress: '',
+    hostname: '',
+    platform: () => plainDescription.platform,
+    sockets: new TaskSockets(read, clock),
+    assignments: () => noAssignments().tables,
+    applyProbes: (_runtime, _id, seen) => seen,
+    dispatch: result.resolve,
+  });
+  const { signal } = new AbortController();
+  await runtime.create(task, plainSetup, signal);
+  await runtime.start(task.id, signal);
+  runner.run({ kind: 'run', operation: 'listen', taskId: task.id, task, runtime: runtime.kind });
+  assert.partialDeepStrictEqual(await result.promise, { observed: { note: 'nothing listens on port 80, 81' } });
+  const event = await result.promise;
+  assert.deepEqual(event.kind === 'done' && event.observed?.closedPorts, [81]);
 });
