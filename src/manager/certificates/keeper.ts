@@ -217,7 +217,8 @@ export class CertificateKeeper {
     const acme = acmeConfigOf(view);
     if (host === undefined || acme === undefined || this.#running.size >= ORDERS_AT_ONCE) return null;
     const account = view.get('acmeAccount', acme.directory);
-    const delayMs = account === undefined ? 0 : nextOrderAt(account) - clock.nowMs();
+    const nowMs = clock.nowMs();
+    const delayMs = account === undefined ? 0 : nextOrderAt(account, nowMs) - nowMs;
     if (delayMs <= 0) return { host, acme };
     this.#pacing = clock.setTimer(Math.min(delayMs, SLEEP_MAX_MS), () => this.#wake());
     return null;

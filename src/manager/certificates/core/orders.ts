@@ -5,7 +5,7 @@
  * account in 3 hours, of which one returns every 36 s.
  */
 import type { Result } from '../../../base/result.ts';
-import type { AcmeAccount, HostCertificate, IssuedCertificate } from '../../../model/routes/certificate.ts';
+import type { AcmeAccount, HostCertificate, IssuedCertificate, OrderFailure } from '../../../model/routes/certificate.ts';
 import type { AcmeConfig } from '../../../model/routes/settings.ts';
 import type { KeyedChain } from './pem.ts';
 import { currentFailure, settingsDigest } from './sources.ts';
@@ -16,6 +16,8 @@ export const ORDERS_BURST = 250;
 export const ORDER_INTERVAL_MS = 40_000;
 /** The longest `Retry-After` that is obeyed: the longest period of a limit of Let's Encrypt. */
 export const BLOCKED_MAX_MS = 7 * DAY_MS;
+/** A stored deadline that is this much later than any possible one came from a clock that was ahead. */
+const CLOCK_SLACK_MS = 60 * MINUTE_MS;
 const ERROR_LENGTH_MAX = 400;
 
 export interface OrderError {
@@ -36,13 +38,27 @@ export function backoffMs(failures: number): number {
   return failures <= 1 ? MINUTE_MS : Math.min(DAY_MS, 10 * MINUTE_MS * 2 ** (failures - 2));
 }
 
+/** The earliest time of the host's next order. */
+export function retryTime({ retryAt, count, blockedUntil }: OrderFailure, nowMs: number): number {
+  return plausible(retryAt, blockedUntil === undefined ? backoffMs(count) : BLOCKED_MAX_MS, nowMs);
+}
+
+/** `deadline`, or 0 if no wait of at most `waitMaxMs` can end that late. */
+function plausible(deadline: number, waitMaxMs: number, nowMs: number): number {
+  return deadline > nowMs + waitMaxMs + CLOCK_SLACK_MS ? 0 : deadline;
+}
+
+function restoredTime({ restoredAt = 0 }: AcmeAccount, nowMs: number): number {
+  return plausible(restoredAt, ORDERS_BURST * ORDER_INTERVAL_MS, nowMs);
+}
+
 /** The earliest time of the account's next order. */
-export function nextOrderAt({ restoredAt = 0 }: AcmeAccount): number {
-  return restoredAt - (ORDERS_BURST - 1) * ORDER_INTERVAL_MS;
+export function nextOrderAt(account: AcmeAccount, nowMs: number): number {
+  return restoredTime(account, nowMs) - (ORDERS_BURST - 1) * ORDER_INTERVAL_MS;
 }
 
 export function withOrderCounted(account: AcmeAccount, nowMs: number): AcmeAccount {
-  return { ...account, restoredAt: Math.max(account.restoredAt ?? 0, nowMs) + ORDER_INTERVAL_MS };
+  return { ...account, restoredAt: Math.max(restoredTime(account, nowMs), nowMs) + ORDER_INTERVAL_MS };
 }
 
 /** @param directory null for the cluster's CA. */

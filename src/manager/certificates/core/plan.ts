@@ -3,14 +3,15 @@
  * Invariants:
  * 1. A host without its own certificate gets one of the cluster's CA before any order, so TLS works from the start.
  * 2. While ACME is wanted, its certificate gives way to one of the cluster's CA only once it has expired.
- * 3. Every deadline is in the state, so a new leader continues where the last one stopped.
+ * 3. Every deadline is in the state, so a new leader continues where the last one stopped. Those of a clock that was
+ *    far ahead are void.
  */
 import { refuse } from '../../../base/result.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { HostCertificate, IssuedCertificate } from '../../../model/routes/certificate.ts';
 import type { StateView } from '../../state/view.ts';
 import type { HostClaim } from './claims.ts';
-import { DAY_MS, type OrderOutcome, withOutcome } from './orders.ts';
+import { DAY_MS, type OrderOutcome, retryTime, withOutcome } from './orders.ts';
 import { ownCertificate } from './own.ts';
 import { acmeConfigOf, currentFailure, usesAcme } from './sources.ts';
 
@@ -56,15 +57,21 @@ export function planHost(view: StateView, { host, claims, order }: HostFacts, no
     return planWithoutAcme(object, managed, nowMs);
 
   const { issued } = object;
-  const replaceAt = issued?.by === 'acme' ? issued.notAfter : (issued?.renewAt ?? 0);
+  const replaceAt = issued?.by === 'acme' ? issued.notAfter : renewalTime(issued, nowMs);
   if (issued === undefined || replaceAt <= nowMs) return { kind: 'issue', object };
   const warning = planWarning(object, issued.by === 'acme' ? issued : undefined, claims, nowMs);
   if (warning.kind !== 'wait') return warning;
   const wakeAt = Math.min(replaceAt, warning.wakeAt);
   if (order !== undefined) return { kind: 'wait', wakeAt };
   const dueAt = issued.directory === acme.directory ? issued.renewAt : 0;
-  const orderAt = Math.max(dueAt, currentFailure(object, acme)?.retryAt ?? 0);
+  const failure = currentFailure(object, acme);
+  const orderAt = Math.max(dueAt, failure === undefined ? 0 : retryTime(failure, nowMs));
   return orderAt <= nowMs ? { kind: 'order', wakeAt } : { kind: 'wait', wakeAt: Math.min(wakeAt, orderAt) };
+}
+
+/** The cluster's CA replaces at once what it has issued for the future. */
+function renewalTime(issued: IssuedCertificate | undefined, nowMs: number): number {
+  return issued === undefined || (issued.by === 'cluster' && issued.notBefore > nowMs) ? 0 : issued.renewAt;
 }
 
 function withService(object: HostCertificate, [first]: readonly HostClaim[]): HostCertificate {
@@ -90,7 +97,7 @@ function planWithoutAcme(object: HostCertificate, claims: readonly HostClaim[], 
   // Turning ACME off for a while must not cost the certificates that it has issued.
   const isUnwanted =
     issued?.by === 'acme' && claims.some(({ route }) => route.certificate?.kind === 'cluster');
-  if (issued === undefined || isUnwanted || issued.renewAt <= nowMs) return { kind: 'issue', object };
+  if (issued === undefined || isUnwanted || renewalTime(issued, nowMs) <= nowMs) return { kind: 'issue', object };
   const warning = planWarning(object, undefined, claims, nowMs);
   return warning.kind === 'wait' ? { kind: 'wait', wakeAt: issued.renewAt } : warning;
 }

@@ -42,9 +42,10 @@ function setUp(t: TestContext, acme: AcmeConfig | null = ACME) {
   const log = new MemoryLog();
   const { store } = log;
   const manual = new ManualClock(START);
+  const skew = { ms: 0 };
   const timers = new Set<object>();
   const clock: Clock = {
-    nowMs: () => manual.nowMs(),
+    nowMs: () => manual.nowMs() + skew.ms,
     monotonicMs: () => manual.monotonicMs(),
     setTimer(delayMs, callback) {
       const timer = manual.setTimer(delayMs, () => timers.delete(timer) && callback());
@@ -89,6 +90,7 @@ function setUp(t: TestContext, acme: AcmeConfig | null = ACME) {
     orders,
     timers,
     manual,
+    skew,
     alerts: () => events.filter(({ alert }) => alert === 'certificate').map(({ message }) => message),
     status: (host = HOST) => certificateStatusOf(store, { scheme: 'https', host }),
     /** Gives the service `web` a route for each host, or removes it. */
@@ -312,6 +314,21 @@ describe('ACME', () => {
     manual.advance(1_000);
     await pass();
     assert.deepEqual([orders.length, status()?.issuedBy], [1, 'acme']);
+  });
+
+  it('recovers within an hour after a clock that was a year ahead is corrected', async (t) => {
+    const { store, ca, skew, route, pass, status } = setUp(t);
+    route([HOST, 'wiki.internal']);
+    await pass();
+    skew.ms = 365 * DAY_MS;
+    ca.error = { message: 'certificate has expired' };
+    await pass(HOUR_MS);
+    assert.equal(status()?.issuedBy, 'cluster');
+    skew.ms = 0;
+    ca.error = null;
+    await pass(HOUR_MS);
+    assert.equal(status()?.issuedBy, 'acme');
+    assert.ok((store.get('certificate', 'wiki.internal')?.issued?.notBefore ?? Infinity) < START + DAY_MS);
   });
 
   it("keeps the pace of an account's orders", async (t) => {
