@@ -4,7 +4,7 @@
  * Observations are kept in memory for one term only, so a new leader observes a full period.
  * Invariant: without ready canaries with an analysis, there is no timer and no request.
  */
-import type { Clock, Timer } from '../../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
@@ -16,6 +16,7 @@ import { commitLatest } from '../api/commit.ts';
 import { withAudit } from '../audit/changes.ts';
 import type { Action, Change, Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
+import { Poll } from '../traffic/poll.ts';
 import type { TrafficSampler } from '../traffic/sampler.ts';
 import type { TrafficSample } from '../traffic/samples.ts';
 import { startPromotion } from '../update/canary-changes.ts';
@@ -46,28 +47,26 @@ export class CanaryAnalyzer {
   readonly #dependencies: AnalyzerDependencies;
   readonly #trials = new Map<ServiceId, Trial>();
   readonly #abort = new AbortController();
-  #timer: Timer | null = null;
-  #polling: Promise<void> | null = null;
+  readonly #poll: Poll;
 
   constructor(dependencies: AnalyzerDependencies) {
     this.#dependencies = dependencies;
+    this.#poll = new Poll(dependencies.clock, ANALYSIS_INTERVAL_MS, () => this.#observe());
     for (const service of dependencies.view.all('service')) this.#track(service.id, service);
-    this.#schedulePoll(0);
+    this.changed([]);
   }
 
   /** The change feed: call after each applied batch. */
   changed(changes: readonly Change[]): void {
-    const before = this.#trials.size;
+    if (this.#abort.signal.aborted) return;
     for (const change of changes)
       if (change.table === 'service') this.#track(change.id as ServiceId, change.after);
-    if (this.#trials.size === 0) this.#timer?.cancel();
-    else if (before === 0) this.#schedulePoll(0);
+    this.#poll.setActive(this.#trials.size > 0);
   }
 
   async stop(): Promise<void> {
     this.#abort.abort(new Error('no longer the leader'));
-    this.#timer?.cancel();
-    await this.#polling;
+    await this.#poll.stop();
   }
 
   #track(id: ServiceId, service: Service | null): void {
@@ -77,19 +76,8 @@ export class CanaryAnalyzer {
       this.#trials.set(id, { readyAt, sinceMs: null, stable: NO_RESPONSES, canary: NO_RESPONSES });
   }
 
-  #schedulePoll(delayMs: number): void {
-    if (this.#trials.size === 0 || this.#polling !== null || this.#abort.signal.aborted) return;
-    this.#timer?.cancel();
-    this.#timer = this.#dependencies.clock.setTimer(delayMs, () => {
-      this.#polling = this.#poll().finally(() => {
-        this.#polling = null;
-        this.#schedulePoll(ANALYSIS_INTERVAL_MS);
-      });
-    });
-  }
-
   /** Never rejects. */
-  async #poll(): Promise<void> {
+  async #observe(): Promise<void> {
     const { sampler, clock } = this.#dependencies;
     const polled = new Map(this.#trials);
     const samples = await sampler.sample([...polled.keys()], this.#abort.signal);

@@ -7,7 +7,8 @@
  * @see docs/adr/0044-conditions.md
  */
 import type { Task } from '../objects.ts';
-import { AWAITS_PORT_MESSAGE,
+import {
+  AWAITS_PORT_MESSAGE,
   awaitsDependency,
   dependencyReasonOf,
   type FilterReason,
@@ -168,7 +169,9 @@ function stateCondition({ state, message, error, container }: Task['status']): T
       return error === '' ? null : { type: 'Blocked', reason: 'Retrying', message: error };
     case 'starting':
       if (error !== '') return { type: 'Blocked', reason: 'NotReady', message: error };
-      return message.startsWith(AWAITS_PORT_MESSAGE) ? { type: 'Waiting', reason: 'AwaitingPort', message } : null;
+      return message.startsWith(AWAITS_PORT_MESSAGE)
+        ? { type: 'Waiting', reason: 'AwaitingPort', message }
+        : null;
     case 'failed':
       return {
         type: 'Failed',

@@ -48,7 +48,9 @@ export const readListeners: ReadListeners = async (pid) => {
 /** The port on which a task should listen for a target port. A process task uses the host port allocated to it. */
 export function listenPortOf(task: Task, { ports }: RuntimeTaskState, target: number): number {
   if (task.spec.runtime !== 'process') return target;
-  return ports.find(({ protocol, targetPort }) => protocol === 'tcp' && targetPort === target)?.hostPort ?? target;
+  return (
+    ports.find(({ protocol, targetPort }) => protocol === 'tcp' && targetPort === target)?.hostPort ?? target
+  );
 }
 
 function portsOf(task: Task, state: RuntimeTaskState): number[] {

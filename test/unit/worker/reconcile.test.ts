@@ -323,7 +323,10 @@ test('a task is STARTING while a routed port is closed, for a bounded time, and 
     bench.assign(task);
     done(bench, task.id, 'prepare', 'create');
     bench.perform(task.id, 'start');
-    const seen: Observation = { ...(bench.held.get(task.id) as Observation), ...(probes && { health: 'healthy' }) };
+    const seen: Observation = {
+      ...(bench.held.get(task.id) as Observation),
+      ...(probes && { health: 'healthy' }),
+    };
     const end = (operation: 'start' | 'listen', closedPorts: number[]): void => {
       bench.pending.delete(task.id);
       bench.feed({ kind: 'done', taskId: task.id, operation, observed: { ...seen, closedPorts } });
@@ -334,10 +337,16 @@ test('a task is STARTING while a routed port is closed, for a bounded time, and 
       const status = bench.last(task.id) ?? assert.fail();
       assert.equal(status.state, 'starting');
       const conditions = taskConditions({ ...task, status });
-      assert.equal(waitingFor({ ...task, conditions }), rounds === 0 ? '' : 'waiting for it to listen on port 80');
+      assert.equal(
+        waitingFor({ ...task, conditions }),
+        rounds === 0 ? '' : 'waiting for it to listen on port 80',
+      );
       end('listen', rounds < closedRounds ? [80] : []);
     }
-    assert.deepEqual([rounds, bench.last(task.id)?.state], [Math.min(closedRounds + 1, LISTEN_ROUNDS_MAX), 'running']);
+    assert.deepEqual(
+      [rounds, bench.last(task.id)?.state],
+      [Math.min(closedRounds + 1, LISTEN_ROUNDS_MAX), 'running'],
+    );
   }
 });
 

@@ -5,7 +5,12 @@
  * account in 3 hours, of which one returns every 36 s.
  */
 import type { Result } from '../../../base/result.ts';
-import type { AcmeAccount, HostCertificate, IssuedCertificate, OrderFailure } from '../../../model/routes/certificate.ts';
+import type {
+  AcmeAccount,
+  HostCertificate,
+  IssuedCertificate,
+  OrderFailure,
+} from '../../../model/routes/certificate.ts';
 import type { AcmeConfig } from '../../../model/routes/settings.ts';
 import type { KeyedChain } from './pem.ts';
 import { currentFailure, settingsDigest } from './sources.ts';

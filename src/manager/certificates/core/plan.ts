@@ -97,7 +97,8 @@ function planWithoutAcme(object: HostCertificate, claims: readonly HostClaim[], 
   // Turning ACME off for a while must not cost the certificates that it has issued.
   const isUnwanted =
     issued?.by === 'acme' && claims.some(({ route }) => route.certificate?.kind === 'cluster');
-  if (issued === undefined || isUnwanted || renewalTime(issued, nowMs) <= nowMs) return { kind: 'issue', object };
+  if (issued === undefined || isUnwanted || renewalTime(issued, nowMs) <= nowMs)
+    return { kind: 'issue', object };
   const warning = planWarning(object, undefined, claims, nowMs);
   return warning.kind === 'wait' ? { kind: 'wait', wakeAt: issued.renewAt } : warning;
 }

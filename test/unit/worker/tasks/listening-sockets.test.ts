@@ -144,7 +144,9 @@ test('of the ports that stay closed, only the routed ones are waited for again',
   await runtime.create(task, plainSetup, signal);
   await runtime.start(task.id, signal);
   runner.run({ kind: 'run', operation: 'listen', taskId: task.id, task, runtime: runtime.kind });
-  assert.partialDeepStrictEqual(await result.promise, { observed: { note: 'nothing listens on port 80, 81' } });
+  assert.partialDeepStrictEqual(await result.promise, {
+    observed: { note: 'nothing listens on port 80, 81' },
+  });
   const event = await result.promise;
   assert.deepEqual(event.kind === 'done' && event.observed?.closedPorts, [81]);
 });
