@@ -15,6 +15,8 @@ const DIGITS = Int8Array.from({ length: 256 }, (_, byte) =>
 );
 const NEEDS_DECODING = /[%\x80-\xff]/;
 const SEPARATORS = /[/\\;?#\0]+/;
+/** Normalization sorts a run of combining marks in quadratic time. No real text has more than 30. @see UAX #15 §13 */
+const LONG_RUN = /([\p{M}\uff9e\uff9f]{30})[\p{M}\uff9e\uff9f]+/gu;
 const PARENT = /(?:^|[/\\;?#\0]) *\.\.[. ]*(?:$|[/\\;?#\0])/;
 
 /** The value of the two hexadecimal digits at `index`; negative if there are none. */
@@ -57,7 +59,7 @@ export function decodeOnce(text: string): string {
 /** The text fully decoded and in one case. */
 export function fold(text: string): string {
   if (!NEEDS_DECODING.test(text)) return text.toLowerCase();
-  const characters = decode(text, true).toString().normalize('NFKC');
+  const characters = decode(text, true).toString().replaceAll(LONG_RUN, '$1').normalize('NFKC');
   // URL parsers drop some control characters, and `trim` others. By way of upper case, the dotless i becomes an i.
   return characters
     .replaceAll(/(?!\0)\p{Cc}/gu, '')

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { posix } from 'node:path';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { fold } from '../../../../src/ingress/routing/path-readings.ts';
 import { decided, forwarded, headersOf, outcome, route, tableOf } from './fixture.ts';
 
 const closed = { allow: ['10.0.0.1'] };
@@ -31,6 +32,11 @@ test('unusual paths pass unchanged where they cannot enter a guarded route', () 
     /compare/a...b /..a/b.. /.well-known/x /api/?next=/../admin /api/administrator /%C3%A9`;
   for (const target of targets.split(/\s+/)) assert.equal(forwarded(table, target).target, target);
   assert.equal(forwarded(tableOf([route('http://a.test')]), '/a/..%2f../b').target, '/a/..%2f../b');
+});
+
+test('a long run of combining marks is cut, since normalization would sort it in quadratic time', () => {
+  for (const marks of ['\u0301\u0316', '\u0301\uff9e'])
+    assert.equal(fold(encodeURI(`/1${marks.repeat(4_000)}/x`)), fold(encodeURI(`/1${marks.repeat(15)}/x`)));
 });
 
 test('a path cannot leave its prefix for one that has no route', () => {
