@@ -166,6 +166,13 @@ class Stream implements Call {
   #observe(stream: ClientHttp2Stream): void {
     let hasHead = false;
     let trailers: HeaderTable | null = null;
+    // Node also ends a stream that was reset, even without an error code. Only then is it closed before its end.
+    let isComplete = false;
+    const push = stream.push.bind(stream);
+    stream.push = (chunk: Buffer | null) => {
+      if (chunk === null && !stream.closed) isComplete = true;
+      return push(chunk);
+    };
     stream.on('headers', (headers) => this.#observer?.onInformation(headers[':status'] ?? 100, headers));
     stream.on('response', (headers, flags) => {
       hasHead = true;
@@ -177,8 +184,7 @@ class Stream implements Call {
     });
     stream.on('trailers', (headers) => (trailers = headers));
     stream.on('end', () => {
-      // Node also ends a stream that was reset, or whose connection was lost.
-      if (!hasHead || (stream.rstCode ?? 0) !== constants.NGHTTP2_NO_ERROR) return;
+      if (!hasHead || !isComplete) return;
       const observer = this.#observer;
       this.#observer = null;
       if (!stream.writableEnded) stream.destroy(CANCELLED);
