@@ -18,7 +18,7 @@ import type { Traffic } from '../traffic/traffic.ts';
 import { affinityCookie, affinityToken } from './affinity.ts';
 import type { ClientObserver, ClientRequest } from './clients/client.ts';
 import { failures } from './failures.ts';
-import type { RouterLimits } from './limits.ts';
+import { CLIENT_SHARE, isOverShare, type RouterLimits, SERVICE_SHARE } from './limits.ts';
 import { type BodyObserver, RequestBody } from './request-body.ts';
 import { endToEnd, type HeaderList, type HeaderTable } from './response-headers.ts';
 import type { Call, CallFailure, CallObserver } from './tasks/call.ts';
@@ -79,12 +79,15 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     this.#slot = context.open.add(this);
     this.#startMs = context.clock.monotonicMs();
     client.observer = this;
+    client.peer.usage.requests++;
   }
 
   start(): void {
     try {
       const decision = this.#context.decide(this.#client);
       if (!(decision instanceof Promise)) return this.#follow(decision);
+      // Any number of requests can wait for the hash of one password.
+      if (this.#isClientOverShare) return this.#answer(failures.busy);
       decision.then((later) => this.#follow(later)).catch((error: unknown) => this.#crash(error));
     } catch (error) {
       this.#crash(error);
@@ -127,6 +130,8 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
   }
 
   onInformation(status: number, headers: HeaderTable): void {
+    // A 101 that switches to no protocol, like a status below 100, is no interim response.
+    if (status < 100 || status === 101) return this.onHead(status, headers, false);
     if (status === 100 || ++this.#interim > INTERIM_MAX) return;
     try {
       this.#client.inform(status, endToEnd(headers));
@@ -137,7 +142,8 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
 
   onHead(status: number, headers: HeaderTable, isLast: boolean): void {
     const coding = headers['transfer-encoding'];
-    const isValid = status <= 599 && (coding === undefined || String(coding).toLowerCase() === 'chunked');
+    const isValid =
+      status >= 200 && status <= 599 && (coding === undefined || String(coding).toLowerCase() === 'chunked');
     const nowMs = this.#context.clock.monotonicMs();
     this.#count(isValid ? status : 502, nowMs);
     if (!isValid) return this.#fail(failures.broken);
@@ -234,6 +240,15 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     return this.#decision as Forward;
   }
 
+  /** What the other requests leave of the node's limit. */
+  get #free(): number {
+    return this.#context.limits.requestsMax - (this.#context.open.size - 1);
+  }
+
+  get #isClientOverShare(): boolean {
+    return isOverShare(this.#client.peer.usage.requests - 1, this.#free, CLIENT_SHARE);
+  }
+
   get #holdMs(): number {
     return this.#forward.route.record.holdMs ?? routeDefaults.holdMs;
   }
@@ -250,15 +265,17 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
 
   #follow(decision: Decision): void {
     if (this.#phase === 'finished') return;
-    const { traffic, limits, open, clock } = this.#context;
+    const { traffic, limits, clock } = this.#context;
     const client = this.#client;
     this.#decision = decision;
     this.#meter = decision.route === undefined ? traffic.unrouted : traffic.meterOf(decision.route.record);
     this.#meter.begin();
     if (decision.kind === 'answer') return this.#answer(decision);
-    if (open.size > limits.requestsMax) return this.#fail(failures.busy);
     const upstream = this.#context.upstreamOf(decision.route);
     if (upstream === undefined) return this.#fail(failures.noTask);
+    if (this.#isClientOverShare || isOverShare(upstream.requests, this.#free, SERVICE_SHARE))
+      return this.#fail(failures.busy);
+    upstream.requests++;
     this.#upstream = upstream;
     this.#meter.admit();
     this.#phase = 'choosing';
@@ -385,6 +402,8 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     this.#phase = 'finished';
     this.#deadlineMs = Infinity;
     open.remove(this.#slot);
+    this.#client.peer.usage.requests--;
+    if (this.#upstream !== null) this.#upstream.requests--;
     this.#call?.cancel();
     this.#endCall();
     this.#body?.discard();

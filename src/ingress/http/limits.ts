@@ -23,6 +23,8 @@ export const routerLimits = {
   lingerMs: 5_000,
   /** Concurrent streams of an HTTP/2 connection. */
   streamsMax: 250,
+  /** What one client's HTTP/2 streams may leave unread, which costs it almost nothing; then a stream is reset. */
+  unsentBytesMax: 128 * 1_024 * 1_024,
   /** HTTP/1.1 requests that wait behind another on their connection. */
   pipelinedMax: 128,
   /** Allows for one lost SYN. */
@@ -36,3 +38,12 @@ export const routerLimits = {
 } as const;
 
 export type RouterLimits = { readonly [Name in keyof typeof routerLimits]: number };
+
+/** The part that one client, and one port of a service, may take of the room that all others leave. */
+export const CLIENT_SHARE = 0.5;
+export const SERVICE_SHARE = 0.8;
+
+/** Whether one who holds `own` of a limit, of which `free` is left, must be refused more. */
+export function isOverShare(own: number, free: number, share: number): boolean {
+  return own >= (own + free) * share;
+}

@@ -27,17 +27,26 @@ export function endToEnd(headers: HeaderTable): HeaderList {
   const named =
     connection === undefined || connection === 'keep-alive'
       ? null
-      : String(connection)
-          .split(',')
-          .map((name) => name.trim().toLowerCase());
+      : new Set(
+          String(connection)
+            .split(',')
+            .map((name) => name.trim().toLowerCase()),
+        );
   const list: HeaderList = [];
   for (const name in headers) {
-    if (NOT_FORWARDED.has(name) || named?.includes(name) === true) continue;
+    if (NOT_FORWARDED.has(name) || named?.has(name) === true) continue;
     const value = headers[name];
-    if (typeof value === 'string') list.push(name, value);
-    else if (Array.isArray(value)) for (const one of value) list.push(name, one);
+    if (typeof value === 'string') list.push(name, trimmed(value));
+    else if (Array.isArray(value)) for (const one of value) list.push(name, trimmed(one));
   }
   return list;
+}
+
+/** undici keeps final blanks, which HTTP/2 forbids. `trimEnd` would also cut the byte A0 from a character of UTF-8. */
+function trimmed(value: string): string {
+  let end = value.length;
+  while (value[end - 1] === ' ' || value[end - 1] === '\t') end--;
+  return end === value.length ? value : value.slice(0, end);
 }
 
 /** The list as a table, for the functions of Node that take no list. */

@@ -36,10 +36,10 @@ function isFromProxies(name: string): boolean {
   return FROM_PROXIES.has(name) || name.startsWith('x-forwarded-');
 }
 
-/** CGI and its heirs read `X_Real_IP` as `X-Real-IP`, and PHP reads `X.Real.IP` so too. */
+/** CGI and its heirs read `X_Real_IP` as `X-Real-IP`, and some read any other punctuation so too. */
 function isLookAlike(name: string): boolean {
-  if (!name.includes('_') && !name.includes('.')) return false;
-  const read = name.replaceAll(/[_.]/g, '-');
+  const read = name.replaceAll(/[^a-z\d]/g, '-');
+  if (read === name) return false;
   return isFromProxies(read) || read === 'content-length' || read === 'transfer-encoding';
 }
 
@@ -55,6 +55,11 @@ function kindOf(name: string): Kind {
   const kind = classify(name.toLowerCase());
   kinds.set(name, kind);
   return kind;
+}
+
+/** After a switch to such a protocol the task would get requests that no guard has seen. */
+export function carriesRequests(upgrade: string): boolean {
+  return /h2|http\/|tls\//i.test(upgrade);
 }
 
 function joined(before: string | undefined, separator: string, value: string): string {
@@ -134,8 +139,7 @@ export class RequestHeaders {
 
   /** Applies `Connection`. The router adds its own headers later, so a client cannot name them here. */
   #dropNamed(names: ReadonlySet<string>): void {
-    // After a switch to HTTP/2 the task would get requests that no guard has seen.
-    if (!names.has('upgrade') || /h2|http\//i.test(this.upgrade ?? '')) this.upgrade = undefined;
+    if (!names.has('upgrade') || carriesRequests(this.upgrade ?? '')) this.upgrade = undefined;
     if (names.has('cookie')) this.cookie = undefined;
     if (names.has('authorization')) this.authorization = undefined;
     this.passed = this.passed.filter(

@@ -19,7 +19,12 @@ import type { RouterLimits } from '../../../src/ingress/http/limits.ts';
 import { HttpRouter } from '../../../src/ingress/http/router.ts';
 import { Traffic } from '../../../src/ingress/traffic/traffic.ts';
 import type { NodeId, ServiceId, TaskId } from '../../../src/model/ids.ts';
-import { type CertificateRecord, ROUTER_ID, type RouteRecord } from '../../../src/model/routes/records.ts';
+import {
+  type CertificateRecord,
+  ROUTER_ID,
+  type RouteRecord,
+  type RouterRecord,
+} from '../../../src/model/routes/records.ts';
 import type { EndpointRecord } from '../../../src/model/session/messages.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 
@@ -33,6 +38,9 @@ export interface Setup {
   readonly routes?: readonly Partial<RouteRecord>[];
   readonly certificates?: Readonly<Record<string, CertificateRecord>>;
   readonly httpPort?: number;
+  readonly router?: Partial<RouterRecord>;
+  /** Where the router listens. Default: 127.0.0.1. */
+  readonly address?: string;
 }
 
 export function routingOf({
@@ -40,6 +48,7 @@ export function routingOf({
   routes = [{}],
   certificates = {},
   httpPort = 0,
+  router,
 }: Setup): RoutingState {
   const endpoints = tasks.map(
     (hostPort, slot): EndpointRecord => ({
@@ -59,7 +68,7 @@ export function routingOf({
     networks: new Map(),
     services: new Map(),
     endpoints: new Map(endpoints.map((endpoint) => [endpoint.taskId, endpoint])),
-    router: new Map([[ROUTER_ID, { httpPort, httpsPort: 0, trustedProxies: [] }]]),
+    router: new Map([[ROUTER_ID, { httpPort, httpsPort: 0, trustedProxies: [], ...router }]]),
     routedServices: new Map([
       [SERVICE, { id: SERVICE, name: 'shop', stack: '', routes: records, wakes: true }],
     ]),
@@ -113,14 +122,14 @@ export class Rig {
   #setup: Setup = {};
 
   static async start(t: TestContext, setup: Setup, limits: Partial<RouterLimits> = {}): Promise<Rig> {
-    const rig = new Rig(t, limits);
+    const rig = new Rig(t, limits, setup.address);
     rig.update(setup);
     await until(t, () => rig.router.status().every(({ state }) => state !== 'starting'));
     [rig.port = 0, rig.tlsPort = 0] = rig.router.status().map(({ port }) => port);
     return rig;
   }
 
-  private constructor(t: TestContext, limits: Partial<RouterLimits>) {
+  private constructor(t: TestContext, limits: Partial<RouterLimits>, address = '127.0.0.1') {
     this.#t = t;
     const faults: unknown[] = [];
     const logger = {
@@ -128,7 +137,7 @@ export class Rig {
       warn: (message: string) => void this.warnings.push(message),
       error: (_: string, fields?: unknown) => void faults.push(fields),
     };
-    const options = { nodeId: NODE, overlay: false, address: '127.0.0.1', limits };
+    const options = { nodeId: NODE, overlay: false, address, limits };
     this.router = new HttpRouter(options, { clock: this.clock, logger, traffic: this.traffic });
     t.after(() => {
       this.router.close();

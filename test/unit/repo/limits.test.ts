@@ -21,7 +21,7 @@ import {
 } from '../../../src/http/access/anonymous-connections.ts';
 import { EXPIRED_KEPT_MS } from '../../../src/manager/access/identity-reaper.ts';
 import { IDENTITIES_MAX, PATTERNS_MAX as IDENTITY_PATTERNS_MAX } from '../../../src/model/access/identity.ts';
-import { routerLimits as router } from '../../../src/ingress/http/limits.ts';
+import { CLIENT_SHARE, routerLimits as router, SERVICE_SHARE } from '../../../src/ingress/http/limits.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admission/refusal.ts';
 import { NODE_PROBLEMS_MAX } from '../../../src/manager/routes/list.ts';
@@ -319,6 +319,9 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'client connections on a node': count(router.connectionsMax),
     'routed requests in progress on a node': count(router.requestsMax),
     'requests that wait for a task, per service and port on a node': count(router.heldMax),
+    "one client's connections, and its requests": `${CLIENT_SHARE * 100} % of what the others leave`,
+    'requests for one port of a service': `${SERVICE_SHARE * 100} % of what the others leave`,
+    'HTTP/2 responses that one client has not read': size(router.unsentBytesMax),
     'head of a routed request': size(router.headBytesMax),
     "head of a task's response": size(router.responseHeadBytesMax),
     'first bytes or TLS handshake of a client': time(router.handshakeMs),

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import type { Page, RequestHead } from '../../routing/types.ts';
 import type { BodySource } from '../request-body.ts';
 import type { HeaderList } from '../response-headers.ts';
+import type { CountedPeer } from './peers.ts';
 
 export interface ClientObserver {
   /** The client can take more of the response. */
@@ -12,6 +13,7 @@ export interface ClientObserver {
 
 /** `answer`, `end` and `abort` each finish it. */
 export interface ClientRequest extends RequestHead, BodySource {
+  readonly peer: CountedPeer;
   observer: ClientObserver | null;
   /** Whether a body follows that no header announces, as HTTP/2 allows. */
   readonly hasOpenStream: boolean;

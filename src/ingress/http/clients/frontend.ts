@@ -2,11 +2,12 @@
 import type { Socket } from 'node:net';
 import type { Timer } from '../../../base/clock.ts';
 import { Slab } from '../../../base/slab.ts';
-import { Peer } from '../../routing/peer.ts';
 import { ignore } from '../guard.ts';
+import { CLIENT_SHARE, isOverShare } from '../limits.ts';
 import { Connection, type Scheme } from './connection.ts';
 import { Http1Server } from './http1.ts';
 import { Http2Connection, type Http2Dependencies } from './http2.ts';
+import { CountedPeer, type Usage, Usages } from './peers.ts';
 import { type TlsDependencies, TlsTerminator } from './tls.ts';
 
 const CHECK_INTERVAL_MS = 1_000;
@@ -21,6 +22,7 @@ export class Frontend {
   readonly #deps: FrontendDependencies;
   readonly #connections = new Slab<Connection>();
   readonly #counts = { http: 0, https: 0 };
+  readonly #usages = new Usages();
   readonly #http1: Http1Server;
   #tls: TlsTerminator | null = null;
   #timer: Timer | null = null;
@@ -36,19 +38,25 @@ export class Frontend {
 
   accept(scheme: Scheme, socket: Socket): void {
     socket.on('error', ignore);
-    if (this.#connections.size >= this.#deps.limits.connectionsMax) return void socket.resetAndDestroy();
+    const usage = this.#usages.add(socket.remoteAddress);
+    const free = this.#deps.limits.connectionsMax - this.#connections.size;
+    if (isOverShare(usage.connections - 1, free, CLIENT_SHARE)) {
+      this.#usages.remove(usage);
+      return void socket.resetAndDestroy();
+    }
     const connection = new Connection(scheme, socket, this.#deps.clock.monotonicMs());
     const slot = this.#connections.add(connection);
     this.#counts[scheme]++;
     socket.on('close', () => {
       this.#connections.remove(slot);
+      this.#usages.remove(usage);
       this.#counts[scheme]--;
     });
     this.#scheduleCheck();
-    if (scheme === 'http') return this.#sniff(connection, null);
+    if (scheme === 'http') return this.#sniff(connection, usage, null);
     this.#tls ??= new TlsTerminator(this.#deps);
     this.#tls.accept(socket, (secure) => {
-      const peer = new Peer(secure.remoteAddress, true, secure.servername);
+      const peer = new CountedPeer(usage, secure.remoteAddress, true, secure.servername);
       this.#serve(connection, secure, peer, secure.alpnProtocol === 'h2');
     });
   }
@@ -68,19 +76,19 @@ export class Frontend {
   }
 
   /** Distinguishes HTTP/2 with prior knowledge from HTTP/1 by the first bytes, which are then put back. */
-  #sniff(connection: Connection, earlier: Buffer | null): void {
+  #sniff(connection: Connection, usage: Usage, earlier: Buffer | null): void {
     const { socket } = connection;
     socket.once('data', (chunk: Buffer) => {
       const bytes = earlier === null ? chunk : Buffer.concat([earlier, chunk]);
       const start = bytes.toString('latin1', 0, PREFACE.length);
-      if (start !== PREFACE && PREFACE.startsWith(start)) return this.#sniff(connection, bytes);
+      if (start !== PREFACE && PREFACE.startsWith(start)) return this.#sniff(connection, usage, bytes);
       socket.pause().unshift(bytes);
-      this.#serve(connection, socket, new Peer(socket.remoteAddress, false), start === PREFACE);
+      this.#serve(connection, socket, new CountedPeer(usage, socket.remoteAddress, false), start === PREFACE);
       if (start !== PREFACE) socket.resume();
     });
   }
 
-  #serve(connection: Connection, socket: Socket, peer: Peer, isHttp2: boolean): void {
+  #serve(connection: Connection, socket: Socket, peer: CountedPeer, isHttp2: boolean): void {
     try {
       if (isHttp2) connection.speak(new Http2Connection(socket, peer, this.#deps));
       else this.#http1.serve(connection, socket, peer);

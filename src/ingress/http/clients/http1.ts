@@ -5,13 +5,15 @@
  */
 import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Peer } from '../../routing/peer.ts';
+import { pages } from '../../routing/pages.ts';
+import { carriesRequests } from '../../routing/request-headers.ts';
 import type { Page } from '../../routing/types.ts';
 import { ignore } from '../guard.ts';
 import type { RouterLimits } from '../limits.ts';
 import { type HeaderList, tableOf } from '../response-headers.ts';
 import type { ClientObserver, ClientRequest, RequestHandler } from './client.ts';
 import type { Connection, Protocol } from './connection.ts';
+import type { CountedPeer } from './peers.ts';
 
 /** A body up to this size is copied behind its head, which is cheaper than a write of two parts. */
 const JOINED_BYTES_MAX = 2_048;
@@ -49,7 +51,7 @@ export class Http1Server {
   }
 
   /** `socket` is the connection's own, or the TLS socket on top of it. */
-  serve(connection: Connection, socket: Socket, peer: Peer): void {
+  serve(connection: Connection, socket: Socket, peer: CountedPeer): void {
     const protocol = new Http1Connection(connection.socket, socket, peer, this.#limits, this.#handle);
     this.#connections.set(socket, protocol);
     connection.speak(protocol);
@@ -87,7 +89,7 @@ export class Http1Server {
 /** Any other request with `Upgrade` is served as if it had none. */
 function isUpgrade({ headers, httpVersion }: IncomingMessage): boolean {
   const hasBody = headers['transfer-encoding'] !== undefined || (headers['content-length'] ?? '0') !== '0';
-  return httpVersion === '1.1' && !hasBody && headers.upgrade !== 'h2c';
+  return httpVersion === '1.1' && !hasBody && !carriesRequests(headers.upgrade ?? '');
 }
 
 type RequestKind = 'plain' | 'expecting' | 'detached';
@@ -95,7 +97,7 @@ type RequestKind = 'plain' | 'expecting' | 'detached';
 class Http1Connection implements Protocol {
   readonly tcp: Socket;
   readonly socket: Socket;
-  readonly peer: Peer;
+  readonly peer: CountedPeer;
   isDismissed = false;
   readonly #limits: RouterLimits;
   readonly #handle: RequestHandler;
@@ -106,7 +108,7 @@ class Http1Connection implements Protocol {
   #unread: IncomingMessage | null = null;
   #unreadSinceMs: number | null = null;
 
-  constructor(tcp: Socket, socket: Socket, peer: Peer, limits: RouterLimits, handle: RequestHandler) {
+  constructor(tcp: Socket, socket: Socket, peer: CountedPeer, limits: RouterLimits, handle: RequestHandler) {
     this.tcp = tcp;
     this.socket = socket;
     this.peer = peer;
@@ -159,7 +161,12 @@ class Http1Connection implements Protocol {
     // No response could be sent, so the task must not act on the request.
     if (!this.socket.writable) return;
     this.#current = request;
-    this.#handle(request);
+    const { body } = request;
+    if (body.httpVersion === '1.1' || body.headers['transfer-encoding'] === undefined)
+      return this.#handle(request);
+    // HTTP/1.0 has no chunks, so a proxy in front may have seen the request end elsewhere. @see RFC 9112 §6.1
+    this.dismiss();
+    request.answer(pages.badLength);
   }
 }
 
@@ -174,7 +181,7 @@ class Http1Request implements ClientRequest {
   readonly target: string;
   readonly authority = undefined;
   readonly headers: readonly string[];
-  readonly peer: Peer;
+  readonly peer: CountedPeer;
   readonly body: IncomingMessage;
   readonly response: ServerResponse;
   readonly isBodyCut = false;

@@ -8,7 +8,6 @@ import {
 } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../../base/clock.ts';
-import type { Peer } from '../../routing/peer.ts';
 import type { Page } from '../../routing/types.ts';
 import { grpcStatusOf, isGrpcType } from '../failures.ts';
 import { ignore } from '../guard.ts';
@@ -16,6 +15,7 @@ import type { RouterLimits } from '../limits.ts';
 import { type HeaderList, tableOf } from '../response-headers.ts';
 import type { ClientObserver, ClientRequest, RequestHandler } from './client.ts';
 import type { Protocol } from './connection.ts';
+import type { CountedPeer } from './peers.ts';
 
 const STREAM_WINDOW_BYTES = 256 * 1_024;
 const SESSION_WINDOW_BYTES = 1_024 * 1_024;
@@ -30,14 +30,14 @@ export interface Http2Dependencies {
 }
 
 export class Http2Connection implements Protocol {
-  readonly peer: Peer;
+  readonly peer: CountedPeer;
   readonly deps: Http2Dependencies;
   /** Requests whose response has not been written completely. */
   open = 0;
   readonly #session: ServerHttp2Session;
   #hadRequest = true;
 
-  constructor(socket: Socket, peer: Peer, deps: Http2Dependencies) {
+  constructor(socket: Socket, peer: CountedPeer, deps: Http2Dependencies) {
     this.peer = peer;
     this.deps = deps;
     const { streamsMax, headBytesMax } = deps.limits;
@@ -94,7 +94,7 @@ class Http2Request implements ClientRequest {
   readonly target: string;
   readonly authority: string | undefined;
   readonly headers: readonly string[];
-  readonly peer: Peer;
+  readonly peer: CountedPeer;
   readonly body: ServerHttp2Stream;
   readonly hasOpenStream: boolean;
   readonly isGrpc: boolean;
@@ -104,6 +104,8 @@ class Http2Request implements ClientRequest {
   readonly #isExpecting: boolean;
   #trailers: HeaderList | null = null;
   #awaitsDrain = false;
+  /** Its part of the client's `unsentBytes`. */
+  #unsentBytes = 0;
   #isFinished = false;
 
   constructor(
@@ -124,6 +126,7 @@ class Http2Request implements ClientRequest {
     this.#isExpecting = headers.expect?.toLowerCase() === '100-continue';
     connection.open++;
     const onGone = (): void => {
+      this.#countUnsent();
       if (this.#finish()) this.observer?.onClientGone();
     };
     // After a reset without an error code, `close` waits until the request's body has been read.
@@ -170,8 +173,16 @@ class Http2Request implements ClientRequest {
   }
 
   write(chunk: Buffer): boolean {
-    if (!this.body.writable || this.body.write(chunk)) return true;
-    if (!this.#awaitsDrain) this.body.on('drain', () => this.observer?.onDrain());
+    if (!this.body.writable) return true;
+    const hasRoom = this.body.write(chunk);
+    this.#countUnsent();
+    if (hasRoom) return true;
+    if (!this.#awaitsDrain) {
+      this.body.on('drain', () => {
+        this.#countUnsent();
+        this.observer?.onDrain();
+      });
+    }
     this.#awaitsDrain = true;
     return false;
   }
@@ -182,6 +193,7 @@ class Http2Request implements ClientRequest {
     this.#trailers = trailers;
     // Node itself ends the responses that can have no body.
     if (stream.writable) stream.end(last ?? undefined);
+    this.#countUnsent();
     if (!this.hasOpenStream || stream.readableEnded || !this.#isOpen) return;
     const { clock, limits } = this.#connection.deps;
     const timer = clock.setTimer(limits.lingerMs, () => stream.close(constants.NGHTTP2_NO_ERROR));
@@ -201,6 +213,16 @@ class Http2Request implements ClientRequest {
 
   get #isOpen(): boolean {
     return !this.body.closed && !this.body.destroyed;
+  }
+
+  #countUnsent(): void {
+    const { usage } = this.peer;
+    const bytes = this.body.destroyed ? 0 : this.body.writableLength;
+    const growth = bytes - this.#unsentBytes;
+    this.#unsentBytes = bytes;
+    usage.unsentBytes += growth;
+    if (growth > 0 && usage.unsentBytes > this.#connection.deps.limits.unsentBytesMax)
+      this.body.destroy(ABORTED);
   }
 
   /** Returns false if it was finished before. */

@@ -28,6 +28,8 @@ export class Upstream {
   readonly cookieName: string;
   /** Whether the last route to it has been removed. */
   isRemoved = false;
+  /** Admitted requests that have not finished. */
+  requests = 0;
   readonly #clock: Clock;
   readonly #heldMax: number;
   readonly #targetDeps: TargetDependencies;

@@ -185,6 +185,8 @@ describe('the router over HTTP/1', { timeout: 60_000 }, () => {
     for (const bytes of [
       'hello\r\n\r\n',
       'HTTP/1.1 999 X\r\n\r\n',
+      'HTTP/1.1 099 X\r\n\r\n',
+      'HTTP/1.1 101 X\r\n\r\n',
       'HTTP/1.1 200 OK\r\ntransfer-encoding: gzip\r\n\r\n',
     ]) {
       const rig = await Rig.start(t, { tasks: [await rawTask(t, (socket) => socket.end(bytes))] });
@@ -207,8 +209,15 @@ describe('the router over HTTP/1', { timeout: 60_000 }, () => {
       assert.match(await patient.raw(bytes).closed, new RegExp(`^HTTP/1.1 ${status} `));
   });
 
+  test('refuses chunks in HTTP/1.0, and reads no request after them', async (t) => {
+    const rig = await Rig.start(t, { tasks: [await startTask(t, echo)] });
+    const head = `POST / HTTP/1.0\r\nHost: ${HOST}\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n`;
+    const received = await rig.raw(`${head}0\r\n\r\n${GET}Connection: close\r\n\r\n`).closed;
+    assert.deepEqual(received.match(/HTTP\/1.1 \d+/g), ['HTTP/1.1 400']);
+  });
+
   test('closes connections that stay silent, and refuses those over the limit', async (t) => {
-    const rig = await Rig.start(t, {}, { connectionsMax: 2 });
+    const rig = await Rig.start(t, {}, { connectionsMax: 4 });
     const silent = [rig.raw(''), rig.raw('\x16', rig.tlsPort)];
     await until(t, () => rig.router.status().every(({ connections }) => connections === 1));
     assert.equal(await rig.raw(`${GET}\r\n`).closed, '');

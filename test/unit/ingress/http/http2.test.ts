@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import { createServer as createHttp1Server, type IncomingMessage, type ServerResponse } from 'node:http';
 import {
   type ClientHttp2Stream,
   connect as connectHttp2,
@@ -13,6 +13,7 @@ import type { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { describe, test, type TestContext } from 'node:test';
 import { type ConnectionOptions, connect as connectTls, type TLSSocket } from 'node:tls';
+import { WebSocket, WebSocketServer } from 'ws';
 import type { CertificateRecord } from '../../../../src/model/routes/records.ts';
 import { createRouteAuthority, issueHostCertificate } from '../../../../src/pki/route-authority.ts';
 import { HOST, listen, replyTo, Rig, startTask, until } from '../../../support/router/rig.ts';
@@ -91,6 +92,38 @@ describe('the router over TLS', { timeout: 60_000 }, () => {
     await until(t, () => rig.router.status().every(({ connections }) => connections === 0));
   });
 
+  test('carries a WebSocket, and server-sent events over HTTP/2', async (t) => {
+    const events = Promise.withResolvers<ServerResponse>();
+    const server = createHttp1Server((_, response) => {
+      response.writeHead(200, { 'content-type': 'text/event-stream' }).flushHeaders();
+      events.resolve(response);
+    });
+    new WebSocketServer({ server }).on('connection', (peer) => peer.on('message', (data) => peer.send(data)));
+    const certificates = { shop: await certificateOf(HOST) };
+    const rig = await Rig.start(t, { tasks: [await listen(t, server)], routes: [secure], certificates });
+
+    const first = await handshake(t, rig);
+    const client = new WebSocket(`wss://${HOST}`, 'chat', { createConnection: () => first });
+    await once(client, 'open');
+    const message = Buffer.alloc(3_000_000, 'abc');
+    client.send(message);
+    assert.ok(message.equals((await once(client, 'message'))[0] as Buffer));
+    client.close(4_000);
+    assert.deepEqual([client.protocol, (await once(client, 'close'))[0]], ['chat', 4_000]);
+
+    const second = await handshake(t, rig, { ALPNProtocols: ['h2'] });
+    const stream = connectHttp2(`https://${HOST}`, { createConnection: () => second })
+      .on('error', () => {})
+      .request();
+    await once(stream, 'response');
+    const source = await events.promise;
+    source.write('data: 1\n\n');
+    assert.equal(String(await once(stream, 'data')), 'data: 1\n\n');
+    stream.close(constants.NGHTTP2_CANCEL);
+    await once(source, 'close');
+    await until(t, () => rig.inFlight === 0);
+  });
+
   test('refuses unknown names, and a key that does not fit harms only its own host', async (t) => {
     const [shop, other] = await Promise.all([certificateOf(HOST), certificateOf('other.test')]);
     const rig = await Rig.start(t, {
@@ -127,6 +160,12 @@ describe('the router over HTTP/2', { timeout: 60_000 }, () => {
       ],
       501,
     );
+  });
+
+  test('drops the final blanks of a header, which would make it invalid', async (t) => {
+    const task = await startTask(t, (_, response) => response.setHeader('x-word', 'voil\xc3\xa0 \t').end());
+    const session = (await Rig.start(t, { tasks: [task] })).session();
+    assert.equal((await responseOf(session.request())).headers['x-word'], 'voil\xc3\xa0');
   });
 
   test('resets the stream if the task dies in the response', async (t) => {
@@ -183,7 +222,11 @@ describe('the router over HTTP/2', { timeout: 60_000 }, () => {
       tasks: [await listen(t, server)],
       routes: [{ backendProtocol: 'h2c' }],
     });
-    for (const kill of [() => streams[0]?.destroy(new Error('reset')), () => sockets[0]?.destroy()]) {
+    for (const kill of [
+      () => streams[0]?.destroy(new Error('reset')),
+      () => streams[1]?.destroy(),
+      () => sockets[0]?.destroy(),
+    ]) {
       const [response] = (await once(rig.open().end(), 'response')) as [IncomingMessage];
       kill();
       await assert.rejects(text(response), { code: 'ECONNRESET' });

@@ -28,7 +28,7 @@ const direct = {
 
 test('the forwarding headers of a client are replaced', () => {
   const names = `Forwarded X-Forwarded-For X-Forwarded-Proto X-Forwarded-Host X-Forwarded-Port X-Forwarded-Ssl X-Real-IP
-    X-Forwarded-User X_Forwarded_For X-Forwarded_User x_real_ip X.Real.IP X_Request_Id X-Original-URL Proxy Content_Length`;
+    X-Forwarded-User X_Forwarded_For X-Forwarded_User x_real_ip X.Real.IP X~Real~IP X_Request_Id X-Original-URL Proxy Content_Length`;
   assert.deepEqual(
     sent(
       names.split(/\s+/).map((name) => `${name}: 10.0.0.2`),
@@ -73,11 +73,12 @@ test('cookies are joined, and gRPC keeps TE', () => {
   });
 });
 
-test('an upgrade needs Connection, and is never to HTTP/2', () => {
+test('an upgrade needs Connection, and is never to HTTP/2 or TLS', () => {
   const upgrade = (...headers: string[]): string | undefined => forwarded(table, '/', { headers }).upgrade;
   assert.equal(upgrade('Connection: keep-alive, Upgrade', 'Upgrade: websocket'), 'websocket');
   assert.equal(upgrade('Upgrade: websocket'), undefined);
   assert.equal(upgrade('Connection: Upgrade', 'Upgrade: websocket, H2C'), undefined);
+  assert.equal(upgrade('Connection: Upgrade', 'Upgrade: TLS/1.2'), undefined);
 });
 
 test('a body must have one clear length', () => {

@@ -128,6 +128,42 @@ describe('the router', { timeout: 60_000 }, () => {
     assert.equal(seen[0]?.headers.authorization, undefined);
   });
 
+  test('guards the client that a trusted proxy names, and believes no other peer', async (t) => {
+    const { rig, seen } = await start(t, { routes: guarded, router: { trustedProxies: ['127.0.0.2'] } });
+    const statusOf = async (localAddress: string, list: string): Promise<number> =>
+      (await rig.fetch({ path: '/admin', localAddress, headers: { 'x-forwarded-for': list } })).status;
+    assert.equal(await statusOf('127.0.0.1', '192.0.2.1'), 403);
+    assert.equal(await statusOf('127.0.0.2', '192.0.2.1, 192.0.2.2'), 403);
+    assert.equal(await statusOf('127.0.0.2', '192.0.2.1'), 200);
+    assert.equal(seen[0]?.headers['x-forwarded-for'], '192.0.2.1, 127.0.0.2');
+  });
+
+  test('knows clients on an IPv6 socket by their own kind of address', async (t) => {
+    const routes = [{ allow: ['127.0.0.1'] }, { path: '/six', allow: ['::1'] }];
+    const mapped = await start(t, { routes, address: '::ffff:127.0.0.1' });
+    if (mapped.rig.port === 0) return t.skip('this machine has no IPv6');
+    assert.equal((await mapped.rig.fetch()).status, 200);
+    assert.equal((await mapped.rig.fetch({ path: '/six' })).status, 403);
+    const { rig, seen } = await start(t, { routes, address: '::1' });
+    if (rig.port === 0) return t.skip('this machine has no IPv6 on loopback');
+    assert.equal((await rig.fetch({ host: '::1' })).status, 403);
+    assert.equal((await rig.fetch({ host: '::1', path: '/six' })).status, 200);
+    assert.equal(seen[0]?.headers.forwarded, `for="[::1]";host=${HOST};proto=http`);
+  });
+
+  test('answers a challenge on a closed route, and lets nothing else through beside it', async (t) => {
+    const { rig, seen } = await start(t, {
+      routes: [{ scheme: 'https', usesAcme: true, allow: ['192.0.2.1'] }],
+      router: { acmeThumbprint: 'print' },
+    });
+    const token = 'a'.repeat(43);
+    const path = `/.well-known/acme-challenge/${token}`;
+    assert.equal((await rig.fetch({ path })).body, `${token}.print`);
+    assert.equal(await http1Status(rig, `GET ${path}/../../../admin`), 404);
+    assert.equal(await http1Status(rig, `GET ${path}`, ['Host: other.test']), 404);
+    assert.deepEqual(seen, []);
+  });
+
   test('serves the hosts of a wildcard on one connection, but not one with its own certificate', async (t) => {
     const authority = await createRouteAuthority('test', Date.now());
     const issued = await issueHostCertificate(authority, `*.${HOST}`, Date.now());
