@@ -2,6 +2,7 @@
  * One port of one task, as this router sees it: its load, whether it accepts connections, and its pools.
  *
  * A target that fails a connect is ejected. Afterwards one request at a time probes it, until a connect succeeds.
+ * A withdrawn target finishes its requests, unless its host has gone silent: nothing else would end them before their timeout.
  */
 import { hash } from 'node:crypto';
 import { connect, type Socket, type TcpNetConnectOpts } from 'node:net';
@@ -15,6 +16,11 @@ import { Http2Pool } from './http2-pool.ts';
 
 const EJECT_MIN_MS = 50;
 const EJECT_MAX_MS = 1_000;
+/** Most drains are over by then, and need no check. */
+const CHECK_AFTER_MS = 1_000;
+/** Allows for two lost SYNs. */
+const CHECK_MS = 5_000;
+const NO_ROUTE = new Set(['EHOSTUNREACH', 'ENETUNREACH']);
 
 export interface TargetDependencies {
   readonly clock: Clock;
@@ -39,6 +45,7 @@ export class Target {
   readonly #deps: TargetDependencies;
   #http1: Pool | null = null;
   #http2: Pool | null = null;
+  readonly #connected = new Set<Socket>();
 
   constructor(taskId: string, address: Address, deps: TargetDependencies) {
     this.taskId = taskId;
@@ -67,6 +74,22 @@ export class Target {
   drain(): void {
     this.#http1?.drain();
     this.#http2?.drain();
+    if (this.load > 0) this.#deps.clock.setTimer(CHECK_AFTER_MS, () => this.#checkHost());
+  }
+
+  /** A refusal shows that the host is there. It is asked once, since a busy task's backlog would fill up with checks. */
+  #checkHost(): void {
+    if (this.load === 0) return;
+    const { host, port } = this.address;
+    const socket = connect({ host, port });
+    const finish = (isGone: boolean): void => {
+      timer.cancel();
+      socket.destroy();
+      if (isGone) for (const open of this.#connected) open.destroy(new Error('the host of the task is gone'));
+    };
+    const timer = this.#deps.clock.setTimer(CHECK_MS, () => finish(true));
+    socket.once('connect', () => finish(false));
+    socket.on('error', (error) => finish(NO_ROUTE.has(systemErrorCode(error) ?? '')));
   }
 
   #eject(isOwnFailure: boolean): void {
@@ -93,7 +116,8 @@ export class Target {
     socket.on('error', ignore).once('close', onClose);
     return socket.once('connect', () => {
       timer.cancel();
-      socket.off('close', onClose);
+      socket.off('close', onClose).once('close', () => this.#connected.delete(socket));
+      this.#connected.add(socket);
       this.restore();
       done(null);
     });

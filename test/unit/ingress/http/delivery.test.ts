@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { Agent, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
+import { Agent, createServer as createHttpServer, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import { createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { describe, test } from 'node:test';
@@ -158,6 +158,28 @@ describe('changes', { timeout: 60_000 }, () => {
     response.end('old');
     assert.equal((await slow).body, 'old');
     await closed;
+  });
+
+  test('requests to a withdrawn task end early only if its host is silent', async (t) => {
+    const next = await startTask(t, named('new'));
+    for (const [isSilent, expected] of [
+      [false, [200, 'old', 200]],
+      [true, [200, 'new', 502]],
+    ] as const) {
+      const open: ServerResponse[] = [];
+      const server = createHttpServer((_, response) => void open.push(response));
+      const rig = await Rig.start(t, { tasks: [await listen(t, server)] });
+      const replies = Promise.all([rig.fetch(), rig.fetch({ method: 'POST' })]);
+      await until(t, () => open.length === 2);
+      rig.update({ tasks: [next] });
+      rig.clock.advance(1_000);
+      // Without this wait, the check's time is over before its connect can succeed.
+      if (!isSilent) await once((await once(server, 'connection'))[0], 'close');
+      rig.clock.advance(5_000);
+      for (const response of open) response.end('old');
+      const [get, post] = await replies;
+      assert.deepEqual([get.status, get.body, post.status], expected);
+    }
   });
 
   test('a cookie keeps a client with its task on every router, until that task is gone', async (t) => {
