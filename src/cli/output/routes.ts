@@ -19,7 +19,9 @@ export const routeColumns: readonly Column[] = [
 const NODES_SHOWN_MAX = 3;
 
 export function routeRow(route: RouteView, nowMs: number): Row {
-  const expiresAt = route.tls?.expiresAt;
+  const { tls } = route;
+  // The expiry of a stand-in from the cluster's CA would make the order look successful.
+  const expiresAt = (tls?.issuedBy ?? tls?.source) === tls?.source ? tls?.expiresAt : undefined;
   return {
     URL: route.url,
     Scheme: route.scheme,
@@ -31,14 +33,14 @@ export function routeRow(route: RouteView, nowMs: number): Row {
     Ready: `${route.tasks.ready}/${route.tasks.desired}`,
     Maintenance: route.maintenance !== undefined,
     Options: routeOptionsText(route),
-    Certificate: route.tls?.source ?? '',
-    Expires: route.tls === undefined ? '' : expiryText(route.tls, nowMs),
+    Certificate: tls?.source ?? '',
+    Expires: tls === undefined ? '' : expiryText(expiresAt, tls.error, nowMs),
     ExpiresAt: expiresAt === undefined ? '' : new Date(expiresAt).toISOString(),
     Error: [...servingProblems(route), ...certificateProblems(route, nowMs)].join('; '),
   };
 }
 
-function expiryText({ expiresAt, error }: NonNullable<RouteView['tls']>, nowMs: number): string {
+function expiryText(expiresAt: number | undefined, error: string | undefined, nowMs: number): string {
   if (expiresAt === undefined) return error === undefined ? 'pending' : '';
   return expiresAt > nowMs ? `in ${humanDuration(expiresAt - nowMs)}` : 'expired';
 }

@@ -215,6 +215,7 @@ describe('route ls', () => {
       aView({ url: 'https://b.test', host: 'b.test', tls: { source: 'acme', error: 'refused\u001B[2J' } }),
       aView({ url: 'http://c.test', host: 'c.test', service: 's_c', stack: 's', maintenance: {} }),
       aView({ url: 'https://d.test', host: 'd.test', tls: { source: 'secret', expiresAt: nowMs - 1 } }),
+      aView({ url: 'https://e.test', tls: { source: 'acme', issuedBy: 'cluster', expiresAt: nowMs + DAY_MS } }),
     ];
     const { stdout } = await cli.run('route', 'ls');
     assert.equal(stdout.includes('\u001B'), false);
@@ -223,6 +224,7 @@ describe('route ls', () => {
     assert.match(stdout, /^https:\/\/b\.test .* acme +refused/m);
     assert.match(stdout, /^http:\/\/c\.test +s_c +80 +1\/2 \(maintenance\)$/m);
     assert.match(stdout, /^https:\/\/d\.test .* secret +expired$/m);
+    assert.match(stdout, /^https:\/\/e\.test .* acme +pending$/m);
     for (const filter of ['host=C.test.', 'service=s_c', 'stack=s', 'certificate=none'])
       assert.equal((await cli.run('route', 'ls', '-q', '-f', filter)).stdout, 'http://c.test\n');
   });
