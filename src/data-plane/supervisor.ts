@@ -176,6 +176,8 @@ export class DataPlane {
     await link?.finish('exit');
     await killPlane(this.#options.dataDir, link?.hello.pid ?? null);
     await stopDataPlane(this.#options.dataDir);
+    // The firewall opens the ports that the status names.
+    this.#status = NO_STATUS;
   }
 
   async #close(): Promise<void> {

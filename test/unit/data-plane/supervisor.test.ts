@@ -195,6 +195,8 @@ test("another build takes over the router's ports without losing a request", asy
   assert.deepEqual(after.plane.status.routerPorts, [httpPort, httpsPort]);
   process.kill(oldPid, 'SIGKILL');
   await ask();
+  await after.plane.stop();
+  assert.deepEqual(after.plane.status.routerPorts, [], 'a node that leaves would keep them open');
 });
 
 test('another build takes over without losing a lookup or a connection', async (t) => {

@@ -215,7 +215,10 @@ describe('route ls', () => {
       aView({ url: 'https://b.test', host: 'b.test', tls: { source: 'acme', error: 'refused\u001B[2J' } }),
       aView({ url: 'http://c.test', host: 'c.test', service: 's_c', stack: 's', maintenance: {} }),
       aView({ url: 'https://d.test', host: 'd.test', tls: { source: 'secret', expiresAt: nowMs - 1 } }),
-      aView({ url: 'https://e.test', tls: { source: 'acme', issuedBy: 'cluster', expiresAt: nowMs + DAY_MS } }),
+      aView({
+        url: 'https://e.test',
+        tls: { source: 'acme', issuedBy: 'cluster', expiresAt: nowMs + DAY_MS },
+      }),
     ];
     const { stdout } = await cli.run('route', 'ls');
     assert.equal(stdout.includes('\u001B'), false);
