@@ -254,7 +254,7 @@ describe('service ls, ps and inspect', () => {
     >;
     assert.deepEqual(Object.keys(json), [
       ...['ID', 'Name', 'Mode', 'Replicas', 'Image', 'Ports'],
-      ...['Autoscale', 'LastRun', 'NextRun', 'Routes'],
+      ...['Autoscale', 'LastRun', 'NextRun'],
     ]);
     const { exitCode, stderr } = await cli.run('service', 'ls', '--format', '{{.Nme}}');
     assert.equal(exitCode, 1);
