@@ -72,6 +72,11 @@ test('npm i into a project, whose lock file npm ci then accepts', async () => {
   const project = newProject('local');
   await npm(project, 'install', tarball);
   await npm(project, 'ci', '--dry-run');
+  // Overrides do not apply here, so the ACME library has other dependencies than in the checkout.
+  await execChecked([
+    process.execPath,
+    join(project, 'node_modules/swarmd/lib/manager/certificates/acme.js'),
+  ]);
   await checkWholeProduct(
     installedAt(join(project, 'node_modules/.bin/swarmd')),
     join(host.directory, 'local'),
