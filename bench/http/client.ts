@@ -43,11 +43,16 @@ async function changes(socket: string, count: number, addresses: readonly string
   const agent = new http.Agent({ keepAlive: true });
   const times: number[] = [];
   for (let change = 0; change < count; change++) {
-    const { meta, spec } = await api.call('service.inspect', { ref: 'web' }, {});
+    const signal = AbortSignal.timeout(30_000);
+    const { meta, spec } = await api.call('service.inspect', { ref: 'web' }, { signal });
     const path = `/change-${change}`;
     const routes = [{ scheme: 'http', host: HOST, path, targetPort: 80 } as const];
     const startedMs = performance.now();
-    await api.call('service.update', { ref: 'web', version: meta.version, spec: { ...spec, routes } }, {});
+    await api.call(
+      'service.update',
+      { ref: 'web', version: meta.version, spec: { ...spec, routes } },
+      { signal },
+    );
     await Promise.all(addresses.map((address) => pollUntilServed(`http://${address}${path}`, agent)));
     times.push(performance.now() - startedMs);
     await sleep(200);
