@@ -95,6 +95,28 @@ test('the rollback of a failed deployment does not promote the canaries of the o
   );
 });
 
+async function rollBackService(cluster: EventCluster): Promise<void> {
+  await cluster.call('service.rollback', { ref: 'shop_web', version: cluster.service('shop_web').meta.version });
+}
+
+test('an atomic deployment fails if its own canaries are rolled back, not because earlier ones were', async () => {
+  const cluster = await deployed();
+  const outcome = (): unknown[] => [cluster.store.get('stack', 'shop')?.atomic?.state, images(cluster)];
+  await cluster.apply(file('v2'), ATOMIC);
+  await cluster.run(1);
+  await rollBackService(cluster);
+  await cluster.run(15);
+  assert.deepEqual(outcome(), ['rolled-back', 'v1 v1']);
+
+  await cluster.apply(file('v3'), ATOMIC);
+  await cluster.run(15);
+  await rollBackService(cluster);
+  await cluster.run(2);
+  await cluster.apply(file('v1', 'other: {image: other}'), ATOMIC);
+  await cluster.run(15);
+  assert.deepEqual(outcome(), ['succeeded', 'v1 v1']);
+});
+
 for (const [what, setting] of [
   ['shares its network', 'network_mode: "service:web"'],
   ['restarts after it', 'depends_on: {web: {condition: service_started, restart: true}}'],
