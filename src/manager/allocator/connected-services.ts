@@ -36,7 +36,7 @@ function isConnected({ spec, endpoint }: Service): boolean {
 
 /** Obtain with `view.derived(connectedServices)`. */
 export class ConnectedServices implements Follower {
-  /** Services with allocated, requested or routed ports. */
+  /** Services with allocated or requested ports. */
   readonly withPorts = new Map<string, Service>();
   /** Services that changed, or whose networks may have. The allocator removes those that it finds fully allocated. */
   readonly dirty = new Map<string, Service>();
@@ -71,8 +71,7 @@ export class ConnectedServices implements Follower {
     const { id, spec, endpoint } = service;
     this.#services.set(id, service);
     this.dirty.set(id, service);
-    if (spec.endpoint.ports.length + endpoint.ports.length > 0 || hasRoutes(spec))
-      this.withPorts.set(id, service);
+    if (spec.endpoint.ports.length + endpoint.ports.length > 0) this.withPorts.set(id, service);
     if (usesIngressNetwork(service)) this.#onIngress.add(id);
   }
 }

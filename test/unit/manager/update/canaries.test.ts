@@ -244,13 +244,15 @@ test('under random changes and faults, only canaries run an unpromoted spec, and
       // A rollback of a rollback has no canaries.
       if (service.canaryStatus?.state === 'promoted' || service.updateStatus?.state === 'rollback_started')
         accept();
+      // Nor has an update at zero.
+      if (!awaitsPromotion(service) && service.spec.mode.kind === 'replicated' && service.spec.mode.replicas === 0) accept();
       for (const task of cluster.active())
         assert.ok(isCanary(service, task) || accepted.has(imageOf(task)), `seed ${seed}: ${imageOf(task)}`);
     };
     let version = 2;
     const steps: readonly (() => unknown)[] = [
       () => cluster.updateImage(`v${++version}`),
-      () => cluster.scale(1 + below(5)),
+      () => cluster.scale(below(5)),
       () => cluster.update((spec) => ({ ...spec, canary: { replicas: 1 + below(3), weight: below(100) } })),
       () => refusal(cluster) === '' && promote(cluster),
       () => cluster.service().previousSpec !== undefined && cluster.rollback(),
