@@ -129,6 +129,9 @@ export class OverlayNetworks implements TaskNetworkProvider {
 
   /** Sets the routing state and applies it in the background. */
   update(routing: RoutingState): void {
+    // Routes and certificates do not concern the kernel.
+    const tables = ['networks', 'services', 'endpoints'] as const;
+    if (tables.every((table) => routing[table] === this.#routing[table])) return;
     // A network that left the routing state is no longer needed here, and its subnet may be reallocated.
     for (const id of this.#prepared.keys()) {
       if (this.#routing.networks.has(id) && !routing.networks.has(id)) this.#prepared.delete(id);

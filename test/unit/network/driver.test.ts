@@ -537,3 +537,13 @@ test('a refresh before the first routing state leaves the networks of the previo
   await networks.synced;
   assert.deepEqual([engine.calls.remove, engine.calls.create, engine.networks.size], [0, 0, 1]);
 });
+
+test('a change of only routes or certificates starts no pass', async (t) => {
+  const { networks } = start(t);
+  const state = routing({ networks: [ingress] });
+  networks.update(state);
+  const { synced } = networks;
+  await synced;
+  networks.update({ ...state, certificates: new Map() });
+  assert.equal(networks.synced, synced);
+});

@@ -245,7 +245,12 @@ test('under random changes and faults, only canaries run an unpromoted spec, and
       if (service.canaryStatus?.state === 'promoted' || service.updateStatus?.state === 'rollback_started')
         accept();
       // Nor has an update at zero.
-      if (!awaitsPromotion(service) && service.spec.mode.kind === 'replicated' && service.spec.mode.replicas === 0) accept();
+      if (
+        !awaitsPromotion(service) &&
+        service.spec.mode.kind === 'replicated' &&
+        service.spec.mode.replicas === 0
+      )
+        accept();
       for (const task of cluster.active())
         assert.ok(isCanary(service, task) || accepted.has(imageOf(task)), `seed ${seed}: ${imageOf(task)}`);
     };

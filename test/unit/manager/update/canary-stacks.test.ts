@@ -96,7 +96,10 @@ test('the rollback of a failed deployment does not promote the canaries of the o
 });
 
 async function rollBackService(cluster: EventCluster): Promise<void> {
-  await cluster.call('service.rollback', { ref: 'shop_web', version: cluster.service('shop_web').meta.version });
+  await cluster.call('service.rollback', {
+    ref: 'shop_web',
+    version: cluster.service('shop_web').meta.version,
+  });
 }
 
 test('an atomic deployment fails if its own canaries are rolled back, not because earlier ones were', async () => {
