@@ -52,7 +52,10 @@ test('commands, flags, variables, metrics, compose keys, request fields, scripts
 });
 
 test('routes, methods, parameters and the fields of responses are kept, in both APIs', () => {
-  assert.deepEqual(missingFacts(served.released, served.current), []);
+  // The one bound that has changed allows more: a service may scale to zero.
+  const least = '.components.schemas.ServiceSpec.properties.autoscale.properties.min.minimum';
+  assert.deepEqual(missingFacts(served.released, served.current), [`description: ${least} 1`]);
+  assert.ok(served.current['description']?.includes(`${least} 0`));
 });
 
 test('each comparison finds what is missing', async () => {
