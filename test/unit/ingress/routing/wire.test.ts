@@ -128,7 +128,7 @@ describe('the router', { timeout: 60_000 }, () => {
     assert.equal(seen[0]?.headers.authorization, undefined);
   });
 
-  test('guards the client that a trusted proxy names, and believes no other peer', async (t) => {
+  test('guards the client that a trusted proxy names, and trusts no other peer', async (t) => {
     const { rig, seen } = await start(t, { routes: guarded, router: { trustedProxies: ['127.0.0.2'] } });
     const statusOf = async (localAddress: string, list: string): Promise<number> =>
       (await rig.fetch({ path: '/admin', localAddress, headers: { 'x-forwarded-for': list } })).status;
