@@ -7,7 +7,7 @@ import { type RouteConfig, ROUTES_LEVEL, routeKey } from '../../model/routes/rou
 import type { RouteCondition } from '../../model/status/conditions.ts';
 import { isRouterPortWarning } from '../../model/status/texts.ts';
 import { certificateStatusOf } from '../certificates/core/sources.ts';
-import { routerConfigOf } from '../dispatcher/core/router-records.ts';
+import { routerConfigOf } from '../state/router-config.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
 import { type RouteClaim, routeIndex, routesOf } from '../state/route-index.ts';
 import type { StateView } from '../state/view.ts';

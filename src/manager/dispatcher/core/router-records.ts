@@ -3,17 +3,13 @@ import { Buffer } from 'node:buffer';
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
 import type { RoutedService, RouteRecord, RouterRecord } from '../../../model/routes/records.ts';
 import type { RouteConfig } from '../../../model/routes/route.ts';
-import { type RouterConfig, routerDefaults } from '../../../model/routes/settings.ts';
+import { routerDefaults } from '../../../model/routes/settings.ts';
 import { hasRoutes } from '../../../model/routes/task-ports.ts';
 import { acmeThumbprintOf, certificateIdOf, usesAcme } from '../../certificates/core/sources.ts';
+import { routerConfigOf } from '../../state/router-config.ts';
 import type { StateView } from '../../state/view.ts';
 import { canaryWeightOf } from '../../../model/canary/status.ts';
 import { routeIndex } from '../../state/route-index.ts';
-
-export function routerConfigOf(view: StateView): RouterConfig {
-  const [cluster] = view.all('cluster');
-  return cluster?.spec.router ?? {};
-}
 
 export function routerRecordOf(view: StateView): RouterRecord {
   const { httpPort, httpsPort, trustedProxies = [] } = routerConfigOf(view);

@@ -17,7 +17,8 @@ import type { Change } from '../../state/actions.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import type { ChangeSink } from './changes.ts';
-import { rivalsOf, routedServiceOf, routerConfigOf, routerRecordOf } from './router-records.ts';
+import { routerConfigOf } from '../../state/router-config.ts';
+import { rivalsOf, routedServiceOf, routerRecordOf } from './router-records.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
 
 type RouterKind = 'router' | 'routedService' | 'certificate';
