@@ -191,6 +191,8 @@ class Http1Request implements ClientRequest {
   readonly #connection: Http1Connection;
   readonly #kind: RequestKind;
   #isHeadSent = false;
+  /** Set if the response ended before its head was sent. */
+  #wholeBody: string | Buffer | null = null;
 
   constructor(
     connection: Http1Connection,
@@ -239,11 +241,10 @@ class Http1Request implements ClientRequest {
   }
 
   end(last: Buffer | null, trailers: HeaderList | null): void {
-    this.#isHeadSent = true;
     if (trailers !== null) this.response.addTrailers(tableOf(trailers));
-    if (last === null) this.response.end();
-    else if (last.length <= JOINED_BYTES_MAX) this.response.end(last.toString('latin1'), 'latin1');
-    else this.response.end(last);
+    const rest = last === null ? '' : last.length <= JOINED_BYTES_MAX ? last.toString('latin1') : last;
+    if (this.#isHeadSent) this.response.end(rest, 'latin1');
+    else this.#wholeBody = rest;
     this.#connection.finish(this);
   }
 
@@ -267,8 +268,13 @@ class Http1Request implements ClientRequest {
     this.response.writeHead(status, headers);
   }
 
+  /** Writes that follow one another wake their readers less often than writes between other work. */
   static #flush(): void {
-    for (const request of Http1Request.#begun.splice(0))
-      if (!request.#isHeadSent) request.response.flushHeaders();
+    for (const request of Http1Request.#begun.splice(0)) {
+      if (request.#isHeadSent) continue;
+      request.#isHeadSent = true;
+      if (request.#wholeBody === null) request.response.flushHeaders();
+      else request.response.end(request.#wholeBody, 'latin1');
+    }
   }
 }

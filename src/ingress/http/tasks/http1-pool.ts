@@ -88,7 +88,8 @@ class Connection implements Call, Dispatcher.DispatchHandler {
     const isLast = body !== null && USUALLY_WITHOUT_BODY.has(method);
     // Left to itself, undici would also close the connection after each HEAD.
     const reset = upgrade === null ? isLast : undefined;
-    const options = { method, path, headers, body, upgrade, reset } as Dispatcher.DispatchOptions;
+    // Without a server name undici would derive one from the host, although there is no TLS.
+    const options = { method, path, headers, body, upgrade, reset, servername: 'task' } as Dispatcher.DispatchOptions;
     this.#isDispatching = true;
     this.#client.dispatch(options, this);
     this.#isDispatching = false;
