@@ -1,7 +1,7 @@
 /** Terminates TLS with the certificate of the name that the client asks for. Other names get no certificate at all. */
 import { randomBytes } from 'node:crypto';
-import type { Socket } from 'node:net';
-import { createSecureContext, createServer, type SecureContext, type Server, type TLSSocket } from 'node:tls';
+import { Socket } from 'node:net';
+import { createSecureContext, createServer, type SecureContext, type Server, TLSSocket } from 'node:tls';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
@@ -16,6 +16,9 @@ const CIPHERS = [
   'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256',
   'ECDHE+AES128+AESGCM:ECDHE+AESGCM:ECDHE+CHACHA20',
 ].join(':');
+/** Of equal rank, so that whichever key share the client has sent is used, without a further round trip. */
+const GROUPS = 'X25519MLKEM768:X25519:P-256:P-384:P-521';
+const PROTOCOLS = ['h2', 'http/1.1', 'http/1.0'];
 
 export interface TlsDependencies {
   readonly clock: Clock;
@@ -37,7 +40,8 @@ export class TlsTerminator {
     this.#server = createServer({
       minVersion: 'TLSv1.2',
       ciphers: CIPHERS,
-      ALPNProtocols: ['h2', 'http/1.1', 'http/1.0'],
+      ecdhCurve: GROUPS,
+      ALPNProtocols: PROTOCOLS,
       SNICallback: (serverName, done) => done(null, this.#contextFor(serverName) ?? undefined),
     });
     this.#server.on('tlsClientError', (_, secure) => secure.destroy());
@@ -67,7 +71,7 @@ export class TlsTerminator {
     let context = this.#contexts.get(record);
     if (context !== undefined) return context;
     try {
-      context = createSecureContext({ cert: record.chainPem, key: record.keyPem });
+      context = contextOf(record);
     } catch (error) {
       context = null;
       this.#deps.logger.warn('cannot use the certificate of a host', {
@@ -78,4 +82,11 @@ export class TlsTerminator {
     this.#contexts.set(record, context);
     return context;
   }
+}
+
+function contextOf({ chainPem, keyPem }: CertificateRecord): SecureContext {
+  const secureContext = createSecureContext({ cert: chainPem, key: keyPem });
+  // After a HelloRetryRequest OpenSSL asks this context for the protocol. Node sets that up only when a socket uses it.
+  new TLSSocket(new Socket(), { isServer: true, secureContext, ALPNProtocols: PROTOCOLS }).destroy();
+  return secureContext;
 }

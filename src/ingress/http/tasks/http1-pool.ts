@@ -89,7 +89,15 @@ class Connection implements Call, Dispatcher.DispatchHandler {
     // Left to itself, undici would also close the connection after each HEAD.
     const reset = upgrade === null ? isLast : undefined;
     // Without a server name undici would derive one from the host, although there is no TLS.
-    const options = { method, path, headers, body, upgrade, reset, servername: 'task' } as Dispatcher.DispatchOptions;
+    const options = {
+      method,
+      path,
+      headers,
+      body,
+      upgrade,
+      reset,
+      servername: 'task',
+    } as Dispatcher.DispatchOptions;
     this.#isDispatching = true;
     this.#client.dispatch(options, this);
     this.#isDispatching = false;

@@ -92,6 +92,15 @@ describe('the router over TLS', { timeout: 60_000 }, () => {
     await until(t, () => rig.router.status().every(({ connections }) => connections === 0));
   });
 
+  test("takes the client's first key share, and keeps HTTP/2 when it must ask for another", async (t) => {
+    const rig = await Rig.start(t, { routes: [secure], certificates: { shop: await certificateOf(HOST) } });
+    for (const ecdhCurve of ['X25519:P-256:P-384', 'X448:X25519']) {
+      const socket = await handshake(t, rig, { ecdhCurve, ALPNProtocols: ['h2'] });
+      assert.equal(socket.alpnProtocol, 'h2', ecdhCurve);
+      assert.partialDeepStrictEqual(socket.getEphemeralKeyInfo(), { name: 'X25519' });
+    }
+  });
+
   test('carries a WebSocket, and server-sent events over HTTP/2', async (t) => {
     const events = Promise.withResolvers<ServerResponse>();
     const server = createHttp1Server((_, response) => {
