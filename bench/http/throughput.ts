@@ -5,7 +5,7 @@ import type { RouteConfig } from '../../src/model/routes/route.ts';
 import { thisMachine } from '../../test/support/needs.ts';
 import { cpuSeconds, print, printTable, ratioText, spreadOf, spreadText } from '../lib/results.ts';
 import { HOST, type HttpCluster, waitForRoute } from './cluster.ts';
-import { h2load, type Load, type LoadResult, wrk } from './generators.ts';
+import { h2load, type LoadResult, wrk } from './generators.ts';
 import { backendCommand, peers } from './peers.ts';
 
 export interface ThroughputSettings {
@@ -24,7 +24,8 @@ interface Router {
 type Sample = LoadResult & { readonly cpuMicroseconds: number };
 
 const ROUTES = 1_000;
-const WARM_UP_SECONDS = 2;
+/** V8 takes this long to optimize the router on a busy machine. All routers get the same. */
+const WARM_UP_SECONDS = 10;
 
 /** Creates the tasks and swarmd's routes to them, and makes {@link HOST} resolve for the load generators. */
 async function createBackends(cluster: HttpCluster): Promise<{ router: Router; pem: string }> {
@@ -68,11 +69,9 @@ async function startPeers(cluster: HttpCluster, pem: string): Promise<Router[]> 
   return routers;
 }
 
-/** Warms the router up, and measures it. */
-async function sample(pid: number, run: (load: Load) => Promise<LoadResult>, load: Load): Promise<Sample> {
-  await run({ ...load, seconds: WARM_UP_SECONDS });
+async function sample(pid: number, run: () => Promise<LoadResult>): Promise<Sample> {
   const before = cpuSeconds(pid);
-  const result = await run(load);
+  const result = await run();
   return { ...result, cpuMicroseconds: ((cpuSeconds(pid) - before) / result.requests) * 1e6 };
 }
 
@@ -106,7 +105,8 @@ export async function compareRouters(cluster: HttpCluster, settings: ThroughputS
     for (let run = 0; run < settings.runs; run++) {
       for (const one of routers) {
         const load = { ...settings, url: one[url] };
-        rows.get(one.name)?.push(await sample(one.pid, (given) => generator(cluster.host, given), load));
+        if (run === 0) await generator(cluster.host, { ...load, seconds: WARM_UP_SECONDS });
+        rows.get(one.name)?.push(await sample(one.pid, () => generator(cluster.host, load)));
       }
     }
     printSamples(title, rows);
@@ -130,7 +130,8 @@ export async function compareRouteCounts(cluster: HttpCluster, settings: Through
       await manager.call('service.update', { ref: 'web', version: meta.version, spec: { ...spec, routes } });
       const load = { ...settings, url: `http://${HOST}${path}`, hosts: [...hosts, HOST] };
       await waitForRoute(cluster, load.url);
-      samples.push(await sample(router.pid, (given) => wrk(host, given), load));
+      await wrk(host, { ...load, seconds: run === 0 ? WARM_UP_SECONDS : 1 });
+      samples.push(await sample(router.pid, () => wrk(host, load)));
     }
   }
   printSamples('routes', rows);
