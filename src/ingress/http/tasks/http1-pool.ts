@@ -11,6 +11,7 @@ import { systemErrorCode } from '../../../base/errors.ts';
 import { ignore } from '../guard.ts';
 import { routerLimits } from '../limits.ts';
 import type { HeaderTable } from '../response-headers.ts';
+import { acceptBareLineFeeds } from './bare-line-feeds.ts';
 import type { Call, CallFailure, CallObserver, Dial, Pool, TaskRequest } from './call.ts';
 
 /**
@@ -75,6 +76,9 @@ class Connection implements Call, Dispatcher.DispatchHandler {
       headersTimeout: 0,
       bodyTimeout: 0,
       maxHeaderSize: routerLimits.responseHeadBytesMax,
+    });
+    this.#client.on('connect', () => {
+      if (this.#socket !== null) acceptBareLineFeeds(this.#socket);
     });
     this.#client.on('disconnect', () => {
       if (this.#observer === null) pool.forget(this);

@@ -56,6 +56,15 @@ describe('the router over HTTP/1', { timeout: 60_000 }, () => {
     assert.ok(received.includes(name) && received.endsWith('\r\n\r\n\xff\x00'), received);
   });
 
+  test('accepts the head of a CGI script, whose lines end without CR', async (t) => {
+    const task = await rawTask(t, (socket) =>
+      socket.end('HTTP/1.1 200 OK\r\nContent-Type: text/plain\n\nbody\n'),
+    );
+    const rig = await Rig.start(t, { tasks: [task] });
+    const received = await rig.raw(`${GET}Connection: close\r\n\r\n`).closed;
+    assert.match(received, /^HTTP\/1.1 200 OK\r\ncontent-type: text\/plain\r\n.*\r\nbody\n\r\n0\r\n\r\n$/s);
+  });
+
   test('answers pipelined requests in order, HEAD, 204 and 304 without a body, on one connection to the task', async (t) => {
     const sockets = new Set<Socket>();
     const task = await startTask(t, ({ url = '', socket }, response) => {
