@@ -1,5 +1,5 @@
 /**
- * The HTTP router: `node bench/http/run.ts [PART...] [--runs 7] [--seconds 2] [--concurrency 64]`.
+ * The HTTP router: `node bench/http/run.ts [PART...] [--runs 5] [--seconds 4] [--concurrency 64]`.
  *
  * Needs root, wrk, h2load and haproxy; Traefik and Caddy are measured if they are on the PATH. Everything runs in network
  * namespaces. SWARMD_TEST_BINARY names an executable to measure instead of the checkout.
@@ -16,8 +16,8 @@ import { compareRouteCounts, compareRouters } from './throughput.ts';
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    runs: { type: 'string', default: '7' },
-    seconds: { type: 'string', default: '2' },
+    runs: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '4' },
     concurrency: { type: 'string', default: '64' },
   },
 });
