@@ -74,7 +74,7 @@ function attempt<T>(
 }
 
 /** Combines errors in file and line order. A reason that repeats within a file is listed once, with its other lines. */
-function combineErrors(errors: readonly SwarmdError[], ...notes: readonly string[]): SwarmdError {
+export function combineErrors(errors: readonly SwarmdError[], ...notes: readonly string[]): SwarmdError {
   const [first] = errors as readonly [SwarmdError, ...SwarmdError[]];
   if (errors.length === 1 && notes.length === 0) return first;
   const files = errors.map(({ details }) => details['file']);

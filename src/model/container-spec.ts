@@ -26,6 +26,14 @@ export interface Mount {
     readonly driverOptions?: Labels;
     /** A directory inside the volume. Needs engine 26 or later. */
     readonly subpath?: string;
+    /** `task`: the volume `source` starts empty, is shared by the task's containers, and is removed with the task. */
+    readonly scope?: 'task';
+    /** Task volumes only: keeps the data in memory. */
+    readonly memory?: { readonly sizeBytes?: number };
+    /** The owner and permissions of the volume's directory, set before a container starts. */
+    readonly uid?: number;
+    readonly gid?: number;
+    readonly mode?: number;
   };
   readonly tmpfs?: { readonly sizeBytes?: number; readonly mode?: number };
 }
@@ -77,6 +85,16 @@ export interface Probes {
   readonly liveness?: Probe;
 }
 
+/** What a hook does. */
+export type HookAction = ProbeAction | { readonly kind: 'sleep'; readonly durationMs: number };
+
+export interface Hooks {
+  /** Runs once the container has started. The task is not ready before it ends, and fails if it fails. */
+  readonly postStart?: HookAction;
+  /** Runs before the stop signal, and counts against the stop grace period. */
+  readonly preStop?: HookAction;
+}
+
 /** Security settings of a container. Absent members: the engine's defaults. */
 export interface Privileges {
   readonly noNewPrivileges?: boolean;
@@ -123,6 +141,8 @@ export interface Artifact {
   readonly sha256?: string;
   /** Tar archives (also gz) are unpacked unless this is false. */
   readonly unpack?: boolean;
+  /** Makes the file executable, and leaves it packed. */
+  readonly executable?: boolean;
 }
 
 /** A secret or config delivered to a task as a file. */
@@ -130,6 +150,10 @@ export interface FileReference<Id extends SecretId | ConfigId> {
   readonly id: Id;
   readonly name: string;
   readonly file: { readonly name: string; readonly uid: string; readonly gid: string; readonly mode: number };
+  /** The content becomes the environment variable `file.name`, and no file is written. Only the node resolves it. */
+  readonly variable?: boolean;
+  /** `file.name` is relative to this directory, which holds only such files and hides what the image has there. */
+  readonly directory?: string;
 }
 
 export interface ContainerSpec {
@@ -184,6 +208,13 @@ export interface ContainerSpec {
   readonly ipc?: 'none' | 'private' | 'shareable' | 'host';
   readonly pid?: 'host';
   readonly probes?: Probes;
-  /** Process runtime only. */
   readonly artifacts?: readonly Artifact[];
+  /** Containers only: the target of the task volume that receives the artifacts. */
+  readonly artifactsDirectory?: string;
+  /**
+   * The node replaces `$(NAME)` in the command and arguments with that variable, and in `env` with one from a secret, a
+   * config or an earlier entry. Unknown names stay as they are, and `$$` is `$`.
+   */
+  readonly expandVariables?: boolean;
+  readonly hooks?: Hooks;
 }

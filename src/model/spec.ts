@@ -12,6 +12,11 @@ import type { RouteConfig } from './routes/route.ts';
 import type { AcmeConfig, RouterConfig } from './routes/settings.ts';
 import type { Share } from './placement/sharing.ts';
 import type { CanaryConfig } from './canary/config.ts';
+import type { NetworkPolicy } from './workload/network-policy.ts';
+import type { DisruptionBudget, IdentityConfig, RestartBackoff, TaskCount } from './workload/rollout.ts';
+import type { ExposedPort, Selector } from './workload/selector.ts';
+import type { ReplicaLimit, SpreadLimit } from './workload/spread.ts';
+import type { Taint, Toleration } from './workload/taints.ts';
 
 export type * from './container-spec.ts';
 export type { Labels } from './meta.ts';
@@ -60,6 +65,8 @@ export interface RestartPolicy {
   readonly maxAttempts: number;
   /** The window in which attempts are counted; 0 for no window. */
   readonly windowMs: number;
+  /** Absent: every restart waits `delayMs`. */
+  readonly backoff?: RestartBackoff;
 }
 
 export interface Placement {
@@ -81,6 +88,11 @@ export interface Placement {
    * Absent: `preferred`, but `required` for a volume whose name contains the slot.
    */
   readonly volumeAffinity?: 'preferred' | 'required';
+  /** Alternatives: all constraints of at least one list must hold, in addition to `constraints`. */
+  readonly anyOf?: readonly (readonly string[])[];
+  readonly tolerations?: readonly Toleration[];
+  readonly spreadLimits?: readonly SpreadLimit[];
+  readonly replicaLimits?: readonly ReplicaLimit[];
 }
 
 /**
@@ -96,6 +108,11 @@ export interface NetworkAttachmentConfig {
   /** Static addresses; only for a service with one replica. */
   readonly ipv4Address?: string;
   readonly ipv6Address?: string;
+  /**
+   * For a task on its node's network: it gets no interface here, but resolves this network's names, reaches its tasks
+   * and virtual IPs, and is known in it by its node's address.
+   */
+  readonly namesOnly?: boolean;
 }
 
 /**
@@ -124,6 +141,8 @@ export interface PodContainer {
   readonly limits?: ResourceAmount;
   /** Init containers only: it keeps running as a sidecar, and the next container starts once it is up. */
   readonly sidecar?: boolean;
+  /** Sidecars only: an exit with code 0 does not fail the task. */
+  readonly mayExit?: boolean;
 }
 
 /** Everything that defines a task; two tasks with equal specs are interchangeable. */
@@ -152,6 +171,8 @@ export interface TaskSpec {
   readonly apiAccess?: boolean;
   /** Namespaces and volumes of other services that the task uses. It runs on their node. */
   readonly shares?: readonly Share[];
+  /** The containers get `NAME_SERVICE_HOST` and its relatives for each selector service on the task's networks. */
+  readonly discoveryVariables?: boolean;
 }
 
 export interface UpdateConfig {
@@ -164,6 +185,12 @@ export interface UpdateConfig {
   /** 0 .. 1. */
   readonly maxFailureRatio: number;
   readonly order: 'stop-first' | 'start-first';
+  /**
+   * The most tasks above the replica count, and the most that may be missing from it. If either is set, they replace
+   * `parallelism` and `order`, and the other is 0. Percentages round up for the surge and down for unavailability.
+   */
+  readonly maxSurge?: TaskCount;
+  readonly maxUnavailable?: TaskCount;
 }
 
 export type PortProtocol = 'tcp' | 'udp' | 'sctp';
@@ -179,6 +206,11 @@ export interface PortConfig {
   readonly hostIps?: readonly string[];
   /** Sends the client's address to the task in a PROXY protocol header, through the user-space proxy. */
   readonly proxyProtocol?: 'v1' | 'v2';
+  /**
+   * Mode `host` only: the task listens at the node's port itself, and learns it from `{{port TARGET}}`. `targetPort` then
+   * only identifies the port, for probes, routes, selector services and ingress ports with the same target.
+   */
+  readonly dynamic?: boolean;
 }
 
 export interface EndpointSpec {
@@ -186,6 +218,7 @@ export interface EndpointSpec {
   readonly ports: readonly PortConfig[];
   /** `client-ip`: connections of one client address go to the same task while it runs. Default none. */
   readonly sessionAffinity?: 'none' | 'client-ip';
+  readonly exposed?: readonly ExposedPort[];
 }
 
 export type ServiceMode =
@@ -267,6 +300,13 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   readonly dependsOn?: readonly ServiceDependency[];
   /** Absent if there are none. `service.update` keeps them if it is absent, and removes them if it is empty. */
   readonly routes?: readonly RouteConfig[];
+  /** Makes it a selector service, which has no image and 0 replicas. Its networks' aliases are its DNS names. */
+  readonly selector?: Selector;
+  /** Replicated services only. */
+  readonly identity?: IdentityConfig;
+  readonly disruptionBudget?: DisruptionBudget;
+  /** Changing it restarts no task. */
+  readonly networkPolicy?: NetworkPolicy;
 }
 
 export type NodeRole = 'manager' | 'worker';
@@ -276,6 +316,7 @@ export interface NodeSpec extends DockerEcho {
   readonly labels: Labels;
   readonly role: NodeRole;
   readonly availability: NodeAvailability;
+  readonly taints?: readonly Taint[];
 }
 
 export type NetworkDriver = 'overlay' | 'host' | 'bridge' | 'macvlan' | 'ipvlan' | 'null';

@@ -23,6 +23,8 @@ export interface StackWarning {
   readonly message: string;
   /** The variable that the warning reports as not set. */
   readonly unsetVariable?: string;
+  /** The setting has no meaning in swarmd, and nothing that it promises is missing. */
+  readonly isNotApplicable?: true;
 }
 
 /** Collects warnings while a file is read. */

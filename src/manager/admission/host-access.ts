@@ -115,6 +115,9 @@ const containerRules: Rules<ContainerSpec, Annotations> = {
   // They reach only the task's own address, or run inside it.
   probes: 'safe',
   artifacts: (artifacts) => when(artifacts.length > 0, need('process')),
+  artifactsDirectory: 'safe',
+  expandVariables: 'safe',
+  hooks: 'safe',
 };
 
 /** Quotas bound these. */
@@ -136,6 +139,7 @@ const podRules: Rules<PodContainer, Annotations> = {
   container: (container, _member, service) => classify(containerRules, container, service),
   limits: amountNeeds,
   sidecar: 'safe',
+  mayExit: 'safe',
 };
 
 const placementRules: Rules<Placement, null> = {
@@ -147,6 +151,10 @@ const placementRules: Rules<Placement, null> = {
   strategy: 'safe',
   preferredConstraints: 'safe',
   volumeAffinity: 'safe',
+  anyOf: 'safe',
+  tolerations: 'safe',
+  spreadLimits: 'safe',
+  replicaLimits: 'safe',
 };
 
 const attachmentRules: Rules<NetworkAttachmentConfig, null> = {
@@ -156,6 +164,7 @@ const attachmentRules: Rules<NetworkAttachmentConfig, null> = {
   // The allocator gives only a free address of the network.
   ipv4Address: 'safe',
   ipv6Address: 'safe',
+  namesOnly: 'safe',
 };
 
 const runtimeNeeds: Readonly<Record<RuntimeKind, Need[]>> = { docker: [], process: [need('process')] };
@@ -180,6 +189,7 @@ const taskRules: Rules<TaskSpec, Annotations> = {
   whenCutOff: 'safe',
   apiAccess: (hasAccess) => when(hasAccess, need('engine-socket')),
   shares: 'reference',
+  discoveryVariables: 'safe',
 };
 
 /** Whether a port is one of the nodes' own. */
@@ -194,12 +204,14 @@ const portRules: Rules<PortConfig, IsReserved> = {
   publishMode: 'safe',
   hostIps: (addresses) => addresses.flatMap((one) => when(!OWN_ADDRESSES.has(one), need('address', one))),
   proxyProtocol: 'safe',
+  dynamic: 'safe',
 };
 
 const endpointRules: Rules<EndpointSpec, IsReserved> = {
   mode: 'safe',
   ports: (ports, _endpoint, isReserved) => each(ports, (port) => classify(portRules, port, isReserved)),
   sessionAffinity: 'safe',
+  exposed: 'safe',
 };
 
 const serviceRules: Rules<ServiceSpec, IsReserved> = {
@@ -220,6 +232,10 @@ const serviceRules: Rules<ServiceSpec, IsReserved> = {
   autoscale: 'safe',
   dependsOn: 'reference',
   routes: 'reference',
+  selector: 'safe',
+  identity: 'safe',
+  disruptionBudget: 'safe',
+  networkPolicy: 'safe',
 };
 
 const driverNeeds: Readonly<Record<NetworkDriver, Need[]>> = {

@@ -100,6 +100,11 @@ const volumeRules: Rules<VolumeOptions, null> = {
   driverOptions: (options, volume) => (isLocal(volume) ? localVolumeNeeds(options) : []),
   // The engine keeps it inside the volume.
   subpath: 'safe',
+  scope: 'safe',
+  memory: 'safe',
+  uid: 'safe',
+  gid: 'safe',
+  mode: 'safe',
 };
 
 /** The host access that a volume gets when it is created with these options. */

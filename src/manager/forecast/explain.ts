@@ -215,7 +215,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
       };
     case 'settings':
       return {
-        reason: `has a swarmd that is too old for ${newerTaskSetting(task.spec)}`,
+        reason: `has a swarmd that is too old for ${newerTaskSetting(task.spec)?.name}`,
         help: 'upgrade swarmd there',
       };
     case 'engine-runtime':

@@ -9,11 +9,7 @@ import { engineRequirements, unmetRequirement } from '../../model/placement/engi
 import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../model/images/reference.ts';
 import type { Task } from '../../model/objects.ts';
 import { platformMatches } from '../../model/placement/platform.ts';
-import {
-  CONTAINER_SETTINGS_LEVEL,
-  hasEngineRuntime,
-  newerTaskSetting,
-} from '../../model/placement/worker-requirements.ts';
+import { hasEngineRuntime, newerTaskSetting } from '../../model/placement/worker-requirements.ts';
 import { containersOf, earlySidecars, isPod } from '../../model/pod.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../model/placement/resource-claims.ts';
@@ -87,11 +83,11 @@ const routesFilter: Filter = {
 /** An older worker would ignore the setting. */
 const settingsFilter: Filter = {
   name: 'settings',
-  prepare: ({ spec }) =>
-    newerTaskSetting(spec) === undefined
-      ? null
-      : ({ node }) => reportedLevel(node) >= CONTAINER_SETTINGS_LEVEL,
-  explain: (count, { spec }) => `${newerTaskSetting(spec)} ${phrases.settings} on ${nodesText(count)}`,
+  prepare: ({ spec }) => {
+    const setting = newerTaskSetting(spec);
+    return setting === undefined ? null : ({ node }) => reportedLevel(node) >= setting.level;
+  },
+  explain: (count, { spec }) => `${newerTaskSetting(spec)?.name} ${phrases.settings} on ${nodesText(count)}`,
 };
 
 const engineRuntimeFilter: Filter = {

@@ -7,6 +7,7 @@ import { DEPENDENCIES_LEVEL } from '../../model/stack/dependencies.ts';
 import { CONTAINER_SETTINGS_LEVEL, newerTaskSettings } from '../../model/placement/worker-requirements.ts';
 import { TASK_ORIGIN_LEVEL } from '../../model/status/task-origin.ts';
 import { ROUTES_LEVEL } from '../../model/routes/route.ts';
+import { managerSettings, workerSettings, WORKLOADS_LEVEL } from '../../model/workload/level.ts';
 import type { Action } from './actions.ts';
 import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 
@@ -48,6 +49,16 @@ export const features: readonly Feature[] = [
   ...newerTaskSettings.map(([name, isUsed]) =>
     serviceFeature(name, CONTAINER_SETTINGS_LEVEL, ({ task }) => isUsed(task)),
   ),
+  ...Object.entries(managerSettings).map(([name, isUsed]) => serviceFeature(name, WORKLOADS_LEVEL, isUsed)),
+  ...Object.entries(workerSettings).map(([name, isUsed]) =>
+    serviceFeature(name, WORKLOADS_LEVEL, ({ task }) => isUsed(task)),
+  ),
+  {
+    name: 'a taint',
+    level: WORKLOADS_LEVEL,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'node' && action.object.spec.taints !== undefined,
+  },
   {
     name: 'the origin of a task',
     level: TASK_ORIGIN_LEVEL,

@@ -1,7 +1,8 @@
-/** Container settings that a worker below feature level 3 would ignore or misread. */
+/** Settings of a task that older workers would ignore or misread. */
 import { containersOf } from '../pod.ts';
 import type { ContainerSpec, TaskSpec } from '../spec.ts';
 import { hasPlainBraces } from '../task-template.ts';
+import { workerSettings, WORKLOADS_LEVEL } from '../workload/level.ts';
 
 export const CONTAINER_SETTINGS_LEVEL = 3;
 
@@ -21,9 +22,16 @@ export const newerTaskSettings: readonly (readonly [name: string, isUsed: (spec:
   ),
 ];
 
-/** The name of the first such setting that the task uses. */
-export function newerTaskSetting(spec: TaskSpec): string | undefined {
-  return newerTaskSettings.find(([, isUsed]) => isUsed(spec))?.[0];
+const settingsByLevel = [
+  ...Object.entries(workerSettings).map(([name, isUsed]) => ({ name, isUsed, level: WORKLOADS_LEVEL })),
+  ...newerTaskSettings.map(([name, isUsed]) => ({ name, isUsed, level: CONTAINER_SETTINGS_LEVEL })),
+];
+
+/** The task's setting that needs the newest worker, and the feature level of that worker. */
+export function newerTaskSetting(
+  spec: TaskSpec,
+): { readonly name: string; readonly level: number } | undefined {
+  return settingsByLevel.find(({ isUsed }) => isUsed(spec));
 }
 
 /** Whether an engine with these runtimes has `name`. Engines run a containerd shim by its full name without listing it. */

@@ -25,6 +25,7 @@ import {
   resultOf,
   text,
 } from './schema.ts';
+import { taintSchema } from './workload/schema.ts';
 import { acmeSchema, routerSchema } from './routes/schema.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains, prefixStart } from '../network/ip-address.ts';
 import { checkDnsName, checkFileObjectName, checkLabels } from './names.ts';
@@ -61,6 +62,7 @@ export const nodeSpecSchema = object<NodeSpec>({
   role: z.enum(['worker', 'manager']).default('worker'),
   availability: z.enum(['active', 'pause', 'drain']).default('active'),
   dockerEcho: text.optional(),
+  taints: list(taintSchema).optional(),
 });
 
 function checkNodeSpec(spec: NodeSpec, problems: Problems): void {

@@ -5,7 +5,6 @@
 import * as z from 'zod';
 import {
   defaultAutoscaleConfig,
-  defaultContainerSpec,
   defaultEndpointSpec,
   defaultPlacement,
   defaultRebalanceConfig,
@@ -18,27 +17,16 @@ import {
 import { dependencySchema } from './dependencies.ts';
 import { routeSchema } from './routes/schema.ts';
 import { integer, list, nonEmptyText, number, object, record, text, variants } from './schema.ts';
-import type { ConfigId, NetworkId, SecretId } from '../ids.ts';
+import type { NetworkId } from '../ids.ts';
 import type {
   AffinityTerm,
-  Artifact,
   AutoscaleConfig,
-  ContainerSpec,
-  DeviceMapping,
-  DeviceRequest,
   EndpointSpec,
-  FileReference,
-  HealthCheck,
-  Mount,
   NetworkAttachmentConfig,
   Placement,
   PlacementStrategy,
   PodContainer,
   PortConfig,
-  Privileges,
-  Probe,
-  ProbeAction,
-  Probes,
   RebalanceConfig,
   ResourceAmount,
   ResourceRequirements,
@@ -55,6 +43,8 @@ import {
   POLL_INTERVAL_MS_MAX,
   POLL_INTERVAL_MS_MIN,
 } from '../follow/auto-update.ts';
+import { containerSchema as container } from './workload/container-schema.ts';
+import * as workload from './workload/schema.ts';
 import { shareSchema } from './sharing.ts';
 import { canarySchema } from './routes/canary.ts';
 
@@ -80,176 +70,6 @@ const texts = list(text);
 const labels = record(text);
 const durationMs = number(0);
 
-const mount = object<Mount>({
-  type: z.enum(['bind', 'volume', 'tmpfs', 'image']),
-  source: text.optional(),
-  target: nonEmptyText,
-  readOnly: z.boolean().default(false),
-  bindPropagation: z.enum(['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave']).optional(),
-  bind: object<NonNullable<Mount['bind']>>({
-    createMountpoint: z.boolean().optional(),
-    nonRecursive: z.boolean().optional(),
-    readOnlyNonRecursive: z.boolean().optional(),
-    readOnlyForceRecursive: z.boolean().optional(),
-  }).optional(),
-  consistency: text.optional(),
-  volume: object<NonNullable<Mount['volume']>>({
-    noCopy: z.boolean().optional(),
-    labels: labels.optional(),
-    driver: text.optional(),
-    driverOptions: labels.optional(),
-    subpath: text.optional(),
-  }).optional(),
-  tmpfs: object<NonNullable<Mount['tmpfs']>>({
-    sizeBytes: integer(0).optional(),
-    mode: integer(0, 0o7777).optional(),
-  }).optional(),
-});
-
-const healthCheck = object<HealthCheck>({
-  test: texts.default([]),
-  intervalMs: durationMs.optional(),
-  timeoutMs: durationMs.optional(),
-  startPeriodMs: durationMs.optional(),
-  startIntervalMs: durationMs.optional(),
-  retries: integer(0).optional(),
-});
-
-function fileReference<Id extends SecretId | ConfigId>(): z.ZodType<FileReference<Id>> {
-  return object<FileReference<Id>>({
-    // If empty, it is resolved from the name when the spec is stored.
-    id: text.default('') as z.ZodType<string> as z.ZodType<FileReference<Id>['id']>,
-    name: nonEmptyText,
-    file: object<FileReference<Id>['file']>({
-      name: nonEmptyText,
-      uid: text.default('0'),
-      gid: text.default('0'),
-      mode: integer(0, 0o7777).default(0o444),
-    }),
-  });
-}
-
-const dns = object<NonNullable<ContainerSpec['dns']>>({
-  nameservers: texts.default([]),
-  search: texts.default([]),
-  options: texts.default([]),
-});
-
-const ulimit = object<NonNullable<ContainerSpec['ulimits']>[number]>({
-  name: nonEmptyText,
-  soft: integer(-1),
-  hard: integer(-1),
-});
-
-const probeAction = variants<ProbeAction>({
-  http: {
-    port: integer(1, PORT_MAX),
-    path: nonEmptyText.optional(),
-    scheme: z.enum(['http', 'https']).optional(),
-    headers: labels.optional(),
-    statusMin: integer(100, 599).optional(),
-    statusMax: integer(100, 599).optional(),
-  },
-  tcp: { port: integer(1, PORT_MAX) },
-  exec: { command: texts },
-});
-
-const probe = object<Probe>({
-  action: probeAction,
-  initialDelayMs: durationMs.optional(),
-  intervalMs: durationMs.optional(),
-  timeoutMs: durationMs.optional(),
-  failureThreshold: integer(1).optional(),
-  successThreshold: integer(1).optional(),
-});
-
-const privileges = object<Privileges>({
-  noNewPrivileges: z.boolean().optional(),
-  seccomp: object<NonNullable<Privileges['seccomp']>>({
-    mode: z.enum(['default', 'unconfined', 'custom']),
-    profile: text.optional(),
-  }).optional(),
-  appArmor: z.enum(['default', 'disabled']).optional(),
-  seLinux: object<NonNullable<Privileges['seLinux']>>({
-    disable: z.boolean().optional(),
-    user: text.optional(),
-    role: text.optional(),
-    type: text.optional(),
-    level: text.optional(),
-  }).optional(),
-  credentialSpec: object<NonNullable<Privileges['credentialSpec']>>({
-    config: text.optional(),
-    file: text.optional(),
-    registry: text.optional(),
-  }).optional(),
-});
-
-const device = object<DeviceMapping>({
-  source: nonEmptyText,
-  target: nonEmptyText,
-  permissions: text.default('rwm'),
-});
-
-const deviceRequest = object<DeviceRequest>({
-  driver: text.default(''),
-  count: integer(-1).default(0),
-  deviceIds: texts.default([]),
-  capabilities: list(texts).default([]),
-  options: labels.default({}),
-});
-
-const artifact = object<Artifact>({
-  source: nonEmptyText,
-  target: text.optional(),
-  sha256: text.optional(),
-  unpack: z.boolean().optional(),
-});
-
-const container = object<ContainerSpec>({
-  image: text.default(defaultContainerSpec.image),
-  command: texts.optional(),
-  args: texts.optional(),
-  clearArgs: z.boolean().optional(),
-  pullPolicy: text.optional(),
-  env: texts.default(defaultContainerSpec.env),
-  labels: labels.default(defaultContainerSpec.labels),
-  hostname: text.optional(),
-  user: text.optional(),
-  groups: texts.optional(),
-  dir: text.optional(),
-  tty: z.boolean().optional(),
-  openStdin: z.boolean().optional(),
-  readOnly: z.boolean().optional(),
-  init: z.boolean().optional(),
-  stopSignal: text.optional(),
-  stopGraceMs: durationMs.default(defaultContainerSpec.stopGraceMs),
-  healthCheck: healthCheck.optional(),
-  hosts: texts.optional(),
-  dns: dns.optional(),
-  mounts: list(mount).default(defaultContainerSpec.mounts),
-  secrets: list(fileReference<SecretId>()).default(defaultContainerSpec.secrets),
-  configs: list(fileReference<ConfigId>()).default(defaultContainerSpec.configs),
-  capabilityAdd: texts.optional(),
-  capabilityDrop: texts.optional(),
-  sysctls: labels.optional(),
-  ulimits: list(ulimit).optional(),
-  privileged: z.boolean().optional(),
-  privileges: privileges.optional(),
-  isolation: z.enum(['default', 'process', 'hyperv']).optional(),
-  oomScoreAdj: integer(-1000, 1000).optional(),
-  shmSizeBytes: integer(0).optional(),
-  devices: list(device).optional(),
-  deviceRequests: list(deviceRequest).optional(),
-  ipc: z.enum(['none', 'private', 'shareable', 'host']).optional(),
-  pid: z.enum(['host']).optional(),
-  probes: object<Probes>({
-    startup: probe.optional(),
-    readiness: probe.optional(),
-    liveness: probe.optional(),
-  }).optional(),
-  artifacts: list(artifact).optional(),
-});
-
 const resourceAmount = object<ResourceAmount>({
   nanoCpus: integer(0).optional(),
   memoryBytes: integer(0).optional(),
@@ -269,6 +89,7 @@ const restart = object<RestartPolicy>({
   delayMs: durationMs.default(defaultRestartPolicy.delayMs),
   maxAttempts: integer(0).default(defaultRestartPolicy.maxAttempts),
   windowMs: durationMs.default(defaultRestartPolicy.windowMs),
+  backoff: workload.backoffSchema.optional(),
 });
 
 const affinity = object<AffinityTerm>({
@@ -304,6 +125,10 @@ const placement = object<Placement>({
   strategy: placementStrategy.optional(),
   volumeAffinity: z.enum(['preferred', 'required']).optional(),
   preferredConstraints: texts.optional(),
+  anyOf: list(texts).optional(),
+  tolerations: list(workload.tolerationSchema).optional(),
+  spreadLimits: list(workload.spreadLimitSchema).optional(),
+  replicaLimits: list(workload.replicaLimitSchema).optional(),
 });
 
 const attachment = object<NetworkAttachmentConfig>({
@@ -312,6 +137,7 @@ const attachment = object<NetworkAttachmentConfig>({
   driverOptions: labels.optional(),
   ipv4Address: text.optional(),
   ipv6Address: text.optional(),
+  namesOnly: z.boolean().optional(),
 });
 
 const podContainer = object<PodContainer>({
@@ -319,6 +145,7 @@ const podContainer = object<PodContainer>({
   container,
   limits: resourceAmount.optional(),
   sidecar: z.boolean().optional(),
+  mayExit: z.boolean().optional(),
 });
 
 const task = object<TaskSpec>({
@@ -336,6 +163,7 @@ const task = object<TaskSpec>({
   whenCutOff: z.enum(['keep', 'stop']).optional(),
   apiAccess: z.boolean().optional(),
   shares: list(shareSchema).optional(),
+  discoveryVariables: z.boolean().optional(),
 });
 
 const updateConfig = object<UpdateConfig>({
@@ -345,6 +173,8 @@ const updateConfig = object<UpdateConfig>({
   monitorMs: durationMs.default(defaultUpdateConfig.monitorMs),
   maxFailureRatio: number(0, 1).default(defaultUpdateConfig.maxFailureRatio),
   order: z.enum(['stop-first', 'start-first']).default(defaultUpdateConfig.order),
+  maxSurge: workload.taskCountSchema.optional(),
+  maxUnavailable: workload.taskCountSchema.optional(),
 });
 
 const rebalance = object<RebalanceConfig>({
@@ -389,12 +219,14 @@ const port = object<PortConfig>({
   publishMode: z.enum(['ingress', 'host']).default('ingress'),
   hostIps: list(text).optional(),
   proxyProtocol: z.enum(['v1', 'v2']).optional(),
+  dynamic: z.boolean().optional(),
 });
 
 const endpoint = object<EndpointSpec>({
   mode: z.enum(['vip', 'dnsrr']).default(defaultEndpointSpec.mode),
   ports: list(port).default(defaultEndpointSpec.ports),
   sessionAffinity: z.enum(['none', 'client-ip']).optional(),
+  exposed: list(workload.exposedPortSchema).optional(),
 });
 
 const mode = variants<ServiceMode>({
@@ -426,4 +258,8 @@ export const serviceSpecSchema = object<ServiceSpec>({
   dependsOn: list(dependencySchema).optional(),
   routes: list(routeSchema).optional(),
   dockerEcho: text.optional(),
+  selector: workload.selectorSchema.optional(),
+  identity: workload.identitySchema.optional(),
+  disruptionBudget: workload.disruptionBudgetSchema.optional(),
+  networkPolicy: workload.networkPolicySchema.optional(),
 });

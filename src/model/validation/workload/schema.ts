@@ -1,0 +1,94 @@
+/** The schemas of the settings in `model/workload/`. */
+import * as z from 'zod';
+import type { NetworkPolicy, PolicyPeer, PolicyPort, PolicyRule } from '../../workload/network-policy.ts';
+import type { DisruptionBudget, IdentityConfig, RestartBackoff, TaskCount } from '../../workload/rollout.ts';
+import type { ExposedPort, Selector, SelectorPort } from '../../workload/selector.ts';
+import type { ReplicaLimit, SpreadLimit } from '../../workload/spread.ts';
+import type { Taint, Toleration } from '../../workload/taints.ts';
+import { integer, list, nonEmptyText, number, object, record, text } from '../schema.ts';
+
+const port = integer(1, 65_535);
+const protocol = z.enum(['tcp', 'udp', 'sctp']).default('tcp');
+
+export const selectorSchema = object<Selector>({
+  labels: record(text).default({}),
+  ordinal: integer(0).optional(),
+  ports: list(
+    object<SelectorPort>({
+      name: nonEmptyText.optional(),
+      protocol,
+      port,
+      target: z.union([port, nonEmptyText]),
+    }),
+  ).default([]),
+  includeUnready: z.boolean().optional(),
+  externalName: nonEmptyText.optional(),
+  addresses: list(nonEmptyText).optional(),
+});
+
+export const exposedPortSchema = object<ExposedPort>({
+  name: nonEmptyText.optional(),
+  protocol,
+  port,
+  ingress: z.boolean().optional(),
+});
+
+const policyRule = object<PolicyRule>({
+  peers: list(
+    object<PolicyPeer>({
+      service: nonEmptyText.optional(),
+      cidr: nonEmptyText.optional(),
+      except: list(nonEmptyText).optional(),
+    }),
+  ).optional(),
+  ports: list(object<PolicyPort>({ protocol, port: port.optional(), endPort: port.optional() })).optional(),
+});
+
+export const networkPolicySchema = object<NetworkPolicy>({
+  ingress: list(policyRule).optional(),
+  egress: list(policyRule).optional(),
+});
+
+const percentage = text.regex(/^\d{1,4}(\.\d{1,4})?%$/, 'must be a whole number or a percentage such as 25%');
+export const taskCountSchema = z.union([integer(0), percentage]) as z.ZodType<TaskCount>;
+
+export const identitySchema = object<IdentityConfig>({
+  start: z.enum(['ordered', 'parallel']).default('ordered'),
+  firstOrdinal: integer(0).optional(),
+  partition: integer(0).optional(),
+});
+
+export const disruptionBudgetSchema = object<DisruptionBudget>({
+  minAvailable: taskCountSchema.optional(),
+  maxUnavailable: taskCountSchema.optional(),
+  group: nonEmptyText.optional(),
+});
+
+export const backoffSchema = object<RestartBackoff>({
+  factor: number(1, 1_000),
+  maxDelayMs: number(0),
+  resetAfterMs: number(0).optional(),
+});
+
+const effect = z.enum(['no-schedule', 'prefer-no-schedule', 'no-execute']);
+
+export const taintSchema = object<Taint>({
+  key: nonEmptyText,
+  value: text.default(''),
+  effect: effect.default('no-schedule'),
+});
+
+export const tolerationSchema = object<Toleration>({
+  key: nonEmptyText.optional(),
+  value: text.optional(),
+  effect: effect.optional(),
+  exclusive: z.boolean().optional(),
+});
+
+export const spreadLimitSchema = object<SpreadLimit>({
+  key: nonEmptyText,
+  maxSkew: integer(1).default(1),
+  minDomains: integer(1).optional(),
+});
+
+export const replicaLimitSchema = object<ReplicaLimit>({ key: nonEmptyText, max: integer(1) });

@@ -1,0 +1,64 @@
+/** The settings of a service that need feature level 6. */
+import { containersOf, podContainers } from '../pod.ts';
+import type { ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../spec.ts';
+
+export const WORKLOADS_LEVEL = 6;
+
+/** Tests of whether something uses a setting, by the setting's name in messages. */
+type Settings<T> = Readonly<Record<string, (subject: T) => boolean>>;
+
+const hasMount = (
+  { mounts }: ContainerSpec,
+  test: (volume: NonNullable<Mount['volume']>) => boolean,
+): boolean => mounts.some(({ volume }) => volume !== undefined && test(volume));
+
+const containerSettings: Settings<ContainerSpec> = {
+  'a variable from a secret or config': ({ secrets, configs }) =>
+    [...secrets, ...configs].some(({ variable }) => variable !== undefined),
+  'expanding variables': ({ expandVariables }) => expandVariables !== undefined,
+
+  'a start or stop hook': ({ hooks }) => hooks !== undefined,
+
+  'a directory of secrets or configs': ({ secrets, configs }) =>
+    [...secrets, ...configs].some(({ directory }) => directory !== undefined),
+  'a task volume': (container) => hasMount(container, ({ scope }) => scope !== undefined),
+  "a volume's owner or mode": (container) =>
+    hasMount(container, ({ uid, gid, mode }) => (uid ?? gid ?? mode) !== undefined),
+  'artifacts in a container': ({ artifactsDirectory }) => artifactsDirectory !== undefined,
+};
+
+/** What a worker below the level would ignore. The scheduler keeps such tasks off it. */
+export const workerSettings: Settings<TaskSpec> = {
+  ...Object.fromEntries(
+    Object.entries(containerSettings).map(([name, isUsed]) => [
+      name,
+      (spec: TaskSpec) => containersOf(spec).some(isUsed),
+    ]),
+  ),
+  'discovery variables': ({ discoveryVariables }) => discoveryVariables !== undefined,
+
+  'a sidecar that may exit': (spec) => podContainers(spec).some(({ mayExit }) => mayExit !== undefined),
+
+  'a network for names only': ({ networks }) => networks.some(({ namesOnly }) => namesOnly !== undefined),
+};
+
+/** What managers below the level would mishandle, in addition to {@link workerSettings}. */
+export const managerSettings: Settings<ServiceSpec> = {
+  'a selector': ({ selector }) => selector !== undefined,
+  'an exposed port': ({ endpoint }) => endpoint.exposed !== undefined,
+
+  'a dynamic port': ({ endpoint }) => endpoint.ports.some(({ dynamic }) => dynamic !== undefined),
+
+  'a network policy': ({ networkPolicy }) => networkPolicy !== undefined,
+
+  'stable identity': ({ identity }) => identity !== undefined,
+  'a limit of surge or unavailability': ({ update, rollback }) =>
+    [update, rollback].some(({ maxSurge, maxUnavailable }) => (maxSurge ?? maxUnavailable) !== undefined),
+  'a disruption budget': ({ disruptionBudget }) => disruptionBudget !== undefined,
+  'a growing restart delay': ({ task }) => task.restart.backoff !== undefined,
+
+  'a toleration': ({ task }) => task.placement.tolerations !== undefined,
+  'a hard spread': ({ task }) => task.placement.spreadLimits !== undefined,
+  'a replica limit by attribute': ({ task }) => task.placement.replicaLimits !== undefined,
+  'alternative constraints': ({ task }) => task.placement.anyOf !== undefined,
+};

@@ -1,0 +1,33 @@
+/** How a service's tasks are ordered, and how many of them may be missing or extra. */
+
+/** A number of tasks, or a percentage of the service's replicas. */
+export type TaskCount = number | `${number}%`;
+
+/**
+ * Stable identity. The slots are 1 to the replica count, and never have two tasks at once. Scaling removes the highest
+ * slots, and an update goes from the highest down. A task's ordinal is its slot less one, plus `firstOrdinal`.
+ */
+export interface IdentityConfig {
+  /** `ordered`: a slot starts once all lower ones are ready, and is removed once all higher ones are gone. */
+  readonly start: 'ordered' | 'parallel';
+  /** Absent: 0. */
+  readonly firstOrdinal?: number;
+  /** Updates leave this many of the lowest slots as they are. */
+  readonly partition?: number;
+}
+
+/** Limits the tasks that drains and rebalancing stop. Exactly one of the counts is set; percentages round up. */
+export interface DisruptionBudget {
+  readonly minAvailable?: TaskCount;
+  readonly maxUnavailable?: TaskCount;
+  /** The services of a stack with the same group count their tasks together. */
+  readonly group?: string;
+}
+
+/** Multiplies the restart delay by `factor` for each failure in a row. */
+export interface RestartBackoff {
+  readonly factor: number;
+  readonly maxDelayMs: number;
+  /** A task that has run this long resets the delay. Absent: 10 minutes. */
+  readonly resetAfterMs?: number;
+}
