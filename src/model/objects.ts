@@ -302,6 +302,8 @@ export interface Task {
   readonly update?: TaskUpdateMark;
   /** Set on a replacement whose cause no other field shows. */
   readonly origin?: TaskOrigin;
+  /** The ordinal of slot 1. Set if the service had stable identity when the task was created. */
+  readonly firstOrdinal?: number;
 }
 
 export interface Network {

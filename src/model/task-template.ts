@@ -10,6 +10,7 @@ import { parseTemplate } from '../base/template-parse.ts';
 import { runTemplate, STEP_COST, type TemplateFunction } from '../base/template.ts';
 import type { Task } from './objects.ts';
 import type { Labels } from './spec.ts';
+import { taskOrdinal } from './workload/identity.ts';
 
 /** The data available to templates, with Docker's field names. */
 export interface TaskTemplateData {
@@ -19,7 +20,12 @@ export interface TaskTemplateData {
     readonly Hostname: string;
     readonly Platform: { readonly OS: string; readonly Architecture: string };
   };
-  readonly Task: { readonly ID: string; readonly Name: string; readonly Slot: string };
+  readonly Task: {
+    readonly ID: string;
+    readonly Name: string;
+    readonly Slot: string;
+    readonly Ordinal: string;
+  };
 }
 
 /** The valid placeholders. */
@@ -34,6 +40,7 @@ const PLACEHOLDERS = [
   '.Task.ID',
   '.Task.Name',
   '.Task.Slot',
+  '.Task.Ordinal',
 ];
 
 const ROOTS = ['Service', 'Node', 'Task'];
@@ -50,7 +57,7 @@ const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
 const ANY_TASK: TaskTemplateData = {
   Service: { ID: 'id', Name: 'name', Labels: {} },
   Node: { ID: 'id', Hostname: 'host', Platform: { OS: 'linux', Architecture: 'x86_64' } },
-  Task: { ID: 'id', Name: 'name', Slot: '1' },
+  Task: { ID: 'id', Name: 'name', Slot: '1', Ordinal: '0' },
 };
 
 /** Whether the text holds a placeholder. */
@@ -80,7 +87,7 @@ export function taskTemplateData(
   return {
     Service: { ID: task.serviceId, Name: name, Labels: labels },
     Node: { ID: task.nodeId, Hostname: node.hostname, Platform: { OS: os, Architecture: architecture } },
-    Task: { ID: task.id, Name: taskName(task), Slot: slotName(task) },
+    Task: { ID: task.id, Name: taskName(task), Slot: slotName(task), Ordinal: String(taskOrdinal(task)) },
   };
 }
 

@@ -6,7 +6,7 @@ import type { Annotations } from '../../model/spec.ts';
 import { isTemplate } from '../../model/task-template.ts';
 
 /** The placeholders that a service cannot choose. None expands to a slash or to nothing. */
-const VARYING = new Set(['Service.ID', 'Node.ID', 'Node.Hostname', 'Task.ID', 'Task.Slot']);
+const VARYING = new Set(['Service.ID', 'Node.ID', 'Node.Hostname', 'Task.ID', 'Task.Slot', 'Task.Ordinal']);
 
 /** The stack of an object; '' for none. */
 export function stackOf({ labels }: Pick<Annotations, 'labels'>): string {

@@ -37,6 +37,7 @@ export function newTask(service: Service, request: TaskRequest, context: PlanCon
     networks: [],
     endpointPorts: [],
     ...(service.jobIteration === undefined ? {} : { jobIteration: service.jobIteration }),
+    ...(spec.identity === undefined ? {} : { firstOrdinal: spec.identity.firstOrdinal ?? 0 }),
     ...request,
   };
 }

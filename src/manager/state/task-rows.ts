@@ -34,6 +34,7 @@ const taskMembers = [
   'update',
   'providers',
   'origin',
+  'firstOrdinal',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

@@ -1,8 +1,8 @@
 /**
  * The named volumes of a task whose data is stored on one node.
  *
- * A name that contains the slot (`data-{{.Task.Slot}}`) identifies one volume in the cluster. Any other name identifies
- * one volume per node, so its location is recorded for each slot of each service.
+ * A name that contains the slot (`data-{{.Task.Slot}}`) or the ordinal identifies one volume in the cluster. Any other
+ * name identifies one volume per node, so its location is recorded for each slot of each service.
  */
 import { parseConstraints } from './constraint.ts';
 import type { VolumeId } from '../ids.ts';
@@ -49,7 +49,7 @@ export function localVolumeSources(spec: TaskSpec): readonly string[] {
 }
 
 function containsSlot(source: string): boolean {
-  return source.includes('.Task.Slot');
+  return source.includes('.Task.Slot') || source.includes('.Task.Ordinal');
 }
 
 /** The local volumes of a task of a replicated service or job. */
@@ -63,7 +63,7 @@ export function localVolumes(task: Task): readonly LocalVolume[] {
     const isPerSlot = containsSlot(source);
     const expanded = expandTemplate(source, data, {}, budget);
     // In slot 0 the template expands to the node's id.
-    if (!expanded.ok || (isPerSlot && task.slot === 0)) continue;
+    if (!expanded.ok || (task.slot === 0 && source.includes('.Task.Slot'))) continue;
     const name = expanded.value;
     const id = isPerSlot ? (name as VolumeId) : locationId(name, task.serviceAnnotations.name, task.slot);
     volumes.set(name, { name, id, isPerSlot });

@@ -13,6 +13,11 @@ const hasMount = (
 ): boolean => mounts.some(({ volume }) => volume !== undefined && test(volume));
 
 const containerSettings: Settings<ContainerSpec> = {
+  'the placeholder .Task.Ordinal': ({ env, hostname = '', mounts }) =>
+    [hostname, ...env, ...mounts.flatMap(({ source = '', target }) => [source, target])].some((text) =>
+      text.includes('.Task.Ordinal'),
+    ),
+
   'a variable from a secret or config': ({ secrets, configs }) =>
     [...secrets, ...configs].some(({ variable }) => variable !== undefined),
   'expanding variables': ({ expandVariables }) => expandVariables !== undefined,
