@@ -22,6 +22,7 @@ import type {
 import { taskStateRank } from '../task-state.ts';
 import type { CertificateRecord, RoutedService, RouterRecord } from '../routes/records.ts';
 import type { Draining } from '../routes/task-ports.ts';
+import type { Selection, SelectorRecord } from '../network/selected-endpoints.ts';
 
 export interface SessionRequest {
   readonly description: NodeDescription;
@@ -108,9 +109,14 @@ export interface ServiceRecord {
   readonly images?: readonly string[];
   /** Set if it has routes. */
   readonly draining?: Draining;
+  /** Set for a selector service. Its endpoints are those that name it in `selectedBy`. */
+  readonly selector?: SelectorRecord;
 }
 
-/** A running, healthy task that should receive traffic. The record exists exactly as long as that is true. */
+/**
+ * A running, healthy task that should receive traffic. The record exists exactly as long as that is true, or as a
+ * selector service includes the task although it is not ready (`isUnready`).
+ */
 export interface EndpointRecord {
   readonly taskId: TaskId;
   /** Of a canary with a weight, it names no service; `ownerOf` does. */
@@ -126,6 +132,8 @@ export interface EndpointRecord {
   readonly names?: readonly string[];
   /** The task runs the new version of an update that is not promoted yet. */
   readonly canary?: true;
+  /** The selector services that it is an endpoint of; read them with `selectedEndpoints`. */
+  readonly selectedBy?: readonly Selection[];
 }
 
 /** A secret or config with its payload in base64. */

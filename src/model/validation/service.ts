@@ -9,10 +9,11 @@ import type { EndpointSpec, Placement, ServiceSpec, UpdateConfig } from '../spec
 import { checkAutoscale } from './autoscale.ts';
 import { checkDependencies } from './dependencies.ts';
 import { checkSchedule } from './schedule.ts';
-import { checkTaskSpec } from './task.ts';
+import { checkNetworks, checkTaskSpec } from './task.ts';
 import { checkShares } from './sharing.ts';
 import { withCheckedRoutes } from './routes/rules.ts';
 import { checkCanary } from './routes/canary.ts';
+import { checkExposedPorts, checkSelectorService } from './workload/selector.ts';
 
 /** Parses and validates untrusted input as a service spec. Network targets and file IDs may still be names. */
 export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
@@ -25,7 +26,12 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   const problems: Problems = [];
   checkDnsName(spec.name, 'name', problems);
   checkLabels(spec.labels, 'labels', problems);
-  checkTaskSpec(spec.task, 'task', problems);
+  if (spec.selector === undefined) checkTaskSpec(spec.task, 'task', problems);
+  else {
+    checkNetworks(spec.task, 'task.networks', problems);
+    checkSelectorService(spec, spec.selector, problems);
+  }
+  checkExposedPorts(spec, problems);
   checkMode(spec, problems);
   checkCanary(spec, problems);
   checkDependencies(spec, problems);

@@ -282,7 +282,7 @@ function checkPlacement(placement: Placement, path: string, problems: Problems):
   }
 }
 
-function checkNetworks(spec: TaskSpec, path: string, problems: Problems): void {
+export function checkNetworks(spec: TaskSpec, path: string, problems: Problems): void {
   const seen = new Set<string>();
   for (const [index, { target, aliases, ipv4Address, ipv6Address }] of spec.networks.entries()) {
     if (seen.has(target)) problems.push(`${path}[${index}].target: network ${target} is listed twice`);

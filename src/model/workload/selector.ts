@@ -40,3 +40,8 @@ export interface ExposedPort {
   /** The tasks join the ingress network, so that a selector service can publish the port or route to it. */
   readonly ingress?: boolean;
 }
+
+/** Whether the selector stands for a name or addresses outside the cluster. Such a service exists only in DNS. */
+export function isExternal({ externalName, addresses }: Selector): boolean {
+  return externalName !== undefined || addresses !== undefined;
+}
