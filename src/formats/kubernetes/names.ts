@@ -1,0 +1,19 @@
+/** Fits the names of Kubernetes objects, which may have 253 characters, into those that swarmd allows. */
+
+/** FNV-1a. It only keeps shortened names apart, and the stack builder refuses a collision. */
+function digestOf(text: string): string {
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
+  return (hash >>> 0).toString(36).padStart(7, '0');
+}
+
+/** `name` if it is valid and short enough; otherwise its valid beginning, and a digest of `identity`. */
+export function fitName(name: string, lengthMax: number, identity = name): string {
+  const isValid = /^[A-Za-z0-9](?:[\w.-]*[A-Za-z0-9])?$/.test(name);
+  if (isValid && name.length <= lengthMax && identity === name) return name;
+  const stem = name
+    .replace(/[^\w.-]/g, '-')
+    .slice(0, Math.max(0, lengthMax - 8))
+    .replace(/^[_.-]+|[_.-]+$/g, '');
+  return stem === '' ? digestOf(identity) : `${stem}-${digestOf(identity)}`;
+}
