@@ -246,8 +246,18 @@ function readContent(node: MappingNode, path: string, context: LoadContext): Uin
   }
   const content = optional(node, path, 'content', text);
   if (content !== undefined) return new TextEncoder().encode(content);
+  const binary = optional(node, path, 'x-base64', readBase64);
+  if (binary !== undefined) return binary;
   throw composeError(
     node.mark,
-    `${path} needs a \`file\`, an \`environment\` variable, \`content\`, or \`external: true\``,
+    `${path} needs a \`file\`, an \`environment\` variable, \`content\`, \`x-base64\`, or \`external: true\``,
   );
+}
+
+/** Line breaks are allowed, as `base64` writes them. The error does not quote the text, which may be a secret. */
+function readBase64(node: YamlNode, path: string): Uint8Array {
+  const encoded = text(node, path).replace(/\s/g, '');
+  if (encoded.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(encoded))
+    return Buffer.from(encoded, 'base64');
+  throw composeError(node.mark, `${path} is not valid base64`);
 }

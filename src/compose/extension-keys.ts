@@ -11,6 +11,7 @@ import {
   rootKeys,
   serviceKeys,
   updateKeys,
+  volumeOptionKeys,
 } from './service/keys.ts';
 
 /** For each mapping with extensions: its key table, its path below the service, and its extension keys. */
@@ -18,7 +19,15 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
   [
     serviceKeys,
     '',
-    ['x-api-access', 'x-artifacts', 'x-init-containers', 'x-probes', 'x-routes', 'x-sidecars'],
+    [
+      'x-api-access',
+      'x-artifacts',
+      'x-artifacts-directory',
+      'x-init-containers',
+      'x-probes',
+      'x-routes',
+      'x-sidecars',
+    ],
   ],
   [
     deployKeys,
@@ -39,6 +48,7 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
     ['x-affinities', 'x-preferred-constraints', 'x-strategy', 'x-volume-affinity'],
   ],
   [updateKeys, 'deploy.update_config.', ['x-canary', 'x-canary-analysis', 'x-canary-weight']],
+  [volumeOptionKeys, 'volumes[].volume.', ['x-gid', 'x-memory', 'x-mode', 'x-scope', 'x-uid']],
   [portKeys, 'ports[].', ['x-proxy-protocol']],
 ];
 

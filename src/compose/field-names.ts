@@ -122,6 +122,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   'task.container.healthCheck.startPeriodMs': both('health-start-period', 'healthcheck.start_period'),
   'task.container.healthCheck.startIntervalMs': both('health-start-interval', 'healthcheck.start_interval'),
   'task.container.artifacts': both('artifact', 'x-artifacts'),
+  'task.container.artifactsDirectory': both('artifacts-dir', 'x-artifacts-directory'),
   'task.container.probes': { key: 'x-probes' },
   'task.container.probes.startup': both('startup-probe', 'x-probes.startup'),
   'task.container.probes.readiness': both('readiness-probe', 'x-probes.readiness'),

@@ -13,6 +13,7 @@ import type {
 } from '../model/stack/definition.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { predefinedNetwork } from '../model/network/predefined-networks.ts';
+import { containersOf } from '../model/pod.ts';
 import { parseConfigSpec, parseNetworkSpec, parseSecretSpec } from '../model/validation/objects.ts';
 import { parseServiceSpec } from '../model/validation/service.ts';
 import { checkSpec } from './check-specs.ts';
@@ -221,7 +222,7 @@ function unnamed(payloads: ReadonlyMap<string, DeclaredPayload>): ReadonlySet<st
 
 /** Configs used as artifacts are not versioned, because tasks look them up by name. */
 function artifactConfigs(services: readonly ServiceSpec[]): ReadonlySet<string> {
-  const artifacts = services.flatMap(({ task }) => task.container.artifacts ?? []);
+  const artifacts = services.flatMap(({ task }) => containersOf(task).flatMap((one) => one.artifacts ?? []));
   return new Set(artifacts.flatMap(({ source }) => /^config:(.*)$/.exec(source)?.[1] ?? []));
 }
 

@@ -205,7 +205,8 @@ function mountTarget(item: YamlNode): string | undefined {
 
 function fileTarget(item: YamlNode, directory: string): string | undefined {
   const target = member(item, 'target') ?? member(item, 'source') ?? textOf(item);
-  return target === undefined || target.startsWith('/') ? target : directory + target;
+  const base = member(item, 'x-directory')?.replace(/\/?$/, '/') ?? directory;
+  return target === undefined || target.startsWith('/') ? target : base + target;
 }
 
 /** `address:published:target/protocol`, in either syntax. */

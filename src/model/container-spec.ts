@@ -6,7 +6,7 @@ export interface Mount {
   readonly type: 'bind' | 'volume' | 'tmpfs' | 'image';
   /** Host path (bind), volume name (volume; absent: anonymous), image reference (image), absent for tmpfs. */
   readonly source?: string;
-  /** Absolute path inside the task. */
+  /** Absolute path inside the task. For a process, a relative one is in its working directory. */
   readonly target: string;
   readonly readOnly: boolean;
   readonly bindPropagation?: 'private' | 'rprivate' | 'shared' | 'rshared' | 'slave' | 'rslave';
@@ -24,7 +24,7 @@ export interface Mount {
     readonly labels?: Labels;
     readonly driver?: string;
     readonly driverOptions?: Labels;
-    /** A directory inside the volume. Needs engine 26 or later. */
+    /** A directory or file inside the volume. A missing one is created as a directory. */
     readonly subpath?: string;
     /** `task`: the volume `source` starts empty, is shared by the task's containers, and is removed with the task. */
     readonly scope?: 'task';
@@ -139,7 +139,7 @@ export interface Artifact {
   readonly target?: string;
   /** Hex digest the file must have. */
   readonly sha256?: string;
-  /** Tar archives (also gz) are unpacked unless this is false. */
+  /** Tar and gzip are unpacked unless this is false; files named .zip, .bz2 and .xz only if it is true. */
   readonly unpack?: boolean;
   /** Makes the file executable, and leaves it packed. */
   readonly executable?: boolean;

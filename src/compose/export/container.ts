@@ -12,6 +12,7 @@ import type {
   Probe,
 } from '../../model/spec.ts';
 import type { ConfigId, SecretId } from '../../model/ids.ts';
+import { isNamedVolume } from '../../model/workload/volumes.ts';
 import { splitVariable } from '../../stack/fields.ts';
 import type { Declarations } from './declarations.ts';
 import { bytes, duration, type Keys, section, some, unless, without } from './values.ts';
@@ -65,6 +66,7 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
       probes &&
       Object.fromEntries(Object.entries(probes).map(([kind, probe]) => [kind, probeKeys(probe as Probe)])),
     'x-artifacts': spec.artifacts?.map((artifact) => artifactKeys(artifact, declared)),
+    'x-artifacts-directory': spec.artifactsDirectory,
   };
 }
 
@@ -88,7 +90,7 @@ function healthKeys(check: HealthCheck): Keys {
 /** The short syntax where it says everything, else the long one. */
 function mountEntry(mount: Mount, declared: Declarations): string | Keys | undefined {
   const { type, target, bind = {}, volume = {}, tmpfs } = mount;
-  const source = type === 'volume' && mount.source ? declared.volume(mount) : mount.source || undefined;
+  const source = isNamedVolume(mount) ? declared.volume(mount) : mount.source || undefined;
   const recursion = [
     bind.nonRecursive && 'disabled',
     bind.readOnlyNonRecursive && 'writable',
@@ -105,19 +107,25 @@ function mountEntry(mount: Mount, declared: Declarations): string | Keys | undef
       nocopy: volume.noCopy,
       subpath: volume.subpath,
       labels: declared.isOwnVolume(mount) ? undefined : volume.labels,
+      'x-scope': volume.scope,
+      'x-memory': volume.memory && (bytes(volume.memory.sizeBytes) ?? true),
+      'x-uid': volume.uid,
+      'x-gid': volume.gid,
+      'x-mode': volume.mode === undefined ? undefined : `0${volume.mode.toString(8)}`,
     }),
     tmpfs: tmpfs && (section({ size: bytes(tmpfs.sizeBytes), mode: tmpfs.mode }) ?? {}),
   });
   // A source of one letter would read as a Windows drive, and a template as the name of a volume.
   const isPlain = type === 'volume' ? /^.{2}/.test(source ?? '') : type === 'bind' && source?.startsWith('/');
-  if (isPlain && options === undefined && !`${source}${target}`.includes(':'))
+  if (isPlain && options === undefined && target.startsWith('/') && !`${source}${target}`.includes(':'))
     return `${source}:${target}${mount.readOnly ? ':ro' : ''}`;
   return section({ type, source, target, read_only: mount.readOnly || undefined, ...options });
 }
 
-function fileEntry({ file }: FileReference<SecretId | ConfigId>, source: string): string | Keys {
+function fileEntry({ file, directory }: FileReference<SecretId | ConfigId>, source: string): string | Keys {
   const options = section({
     target: unless(file.name, source),
+    'x-directory': directory,
     uid: unless(file.uid, '0'),
     gid: unless(file.gid, '0'),
     mode: unless(`0${file.mode.toString(8)}`, '0444'),

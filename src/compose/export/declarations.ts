@@ -91,7 +91,7 @@ export class Declarations {
 
   /** Whether the mount's labels and driver come from a declaration of the stack. */
   isOwnVolume({ source = '', volume }: Mount): boolean {
-    return source !== '' && volume?.labels?.[STACK_LABEL] === this.stack;
+    return source !== '' && volume?.scope === undefined && volume?.labels?.[STACK_LABEL] === this.stack;
   }
 
   volume(mount: Mount): string {

@@ -147,7 +147,7 @@ function swapKeys({ memoryBytes = 0, swapBytes, swappiness }: ResourceAmount = {
 }
 
 function podKeys(members: readonly PodContainer[] | undefined, declared: Declarations): Keys | undefined {
-  const entries = (members ?? []).map(({ name, container, limits = {}, sidecar }) => {
+  const entries = (members ?? []).map(({ name, container, limits = {}, sidecar, mayExit }) => {
     const keys = section({
       ...containerKeys(container, declared),
       gpus: deviceRequests(container),
@@ -156,6 +156,7 @@ function podKeys(members: readonly PodContainer[] | undefined, declared: Declara
       pids_limit: limits.pids,
       ...swapKeys(limits),
       sidecar,
+      may_exit: mayExit,
     });
     return [name, keys] as const;
   });

@@ -76,6 +76,7 @@ export function readContainer(
       init: optional(service, path, 'init', bool),
       probes: readProbes(service, path, context),
       artifacts: readArtifacts(service, path, context, declared),
+      artifactsDirectory: optional(service, path, 'x-artifacts-directory', text),
     }),
   };
 }
@@ -233,6 +234,7 @@ function readReferences<Id extends SecretId | ConfigId>(
         gid: read('gid', text) ?? '0',
         mode: read('mode', fileMode) ?? FILE_MODE,
       },
+      ...compact({ directory: read('x-directory', text) }),
     };
   });
   return uses.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));

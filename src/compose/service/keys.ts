@@ -147,6 +147,7 @@ export const podContainerKeys: KeyTable = {
         !['deploy', 'build', 'container_name', 'links', 'profiles', 'volumes_from', ...OF_TASK].includes(key),
     ),
     'sidecar',
+    'may_exit',
   ],
   ignored: {
     ...serviceKeys.ignored,
@@ -234,7 +235,7 @@ export const healthKeys: KeyTable = {
 };
 
 /** Keys of an entry of the extension `x-artifacts`. */
-export const artifactKeys: KeyTable = { known: ['source', 'target', 'sha256', 'unpack'] };
+export const artifactKeys: KeyTable = { known: ['source', 'target', 'sha256', 'unpack', 'executable'] };
 /** Keys of the extension `x-probes`. */
 export const probesKeys: KeyTable = { known: ['startup', 'readiness', 'liveness'] };
 export const probeKeys: KeyTable = {

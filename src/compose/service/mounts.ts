@@ -14,6 +14,7 @@ import {
   compact,
   get,
   fileMode,
+  integer,
   mapping,
   optional,
   parsed,
@@ -113,13 +114,11 @@ function readShort(value: string, mark: Mark, path: string, context: LoadContext
   };
 }
 
-interface VolumeOptions {
+interface VolumeOptions extends Omit<NonNullable<Mount['volume']>, 'noCopy'> {
   readonly noCopy?: boolean | undefined;
-  readonly labels?: Record<string, string>;
-  readonly subpath?: string;
 }
 
-/** Source and options of a volume mount; a name must be declared at the top level. */
+/** Source and options of a volume mount; a name must be declared at the top level, unless it is a task volume's. */
 function volumePart(
   source: string | undefined,
   own: VolumeOptions,
@@ -132,6 +131,7 @@ function volumePart(
     const volume = compact(own);
     return Object.keys(volume).length === 0 ? {} : { volume };
   }
+  if (own.scope === 'task') return { source, volume: compact(own) };
   const found = declared.volumes.get(source);
   if (found === undefined) {
     const near = didYouMean(source, declared.volumes.keys());
@@ -145,10 +145,9 @@ function volumePart(
     return { source: found.name, ...(Object.keys(volume).length === 0 ? {} : { volume }) };
   }
   const volume = compact({
-    noCopy: own.noCopy,
+    ...own,
     labels: { ...found.labels, ...own.labels, [STACK_LABEL]: context.stack },
     driver: found.driver,
-    subpath: own.subpath,
     driverOptions: Object.keys(found.driverOptions).length === 0 ? undefined : found.driverOptions,
   });
   return { source: found.name, volume };
@@ -259,6 +258,12 @@ function readTmpfs(node: MappingNode, path: string, context: LoadContext): Mount
   });
 }
 
+/** `true`, or the most that the volume may hold. */
+function readMemory(node: YamlNode, path: string): VolumeOptions['memory'] {
+  if (/^(?:true|false)$/i.test(text(node, path))) return bool(node, path) ? {} : undefined;
+  return { sizeBytes: bytes(node, path) };
+}
+
 function readVolumeOptions(node: MappingNode, path: string, context: LoadContext): VolumeOptions {
   return (
     optional(node, path, 'volume', (value: YamlNode, at: string) => {
@@ -268,6 +273,11 @@ function readVolumeOptions(node: MappingNode, path: string, context: LoadContext
         noCopy: optional(volume, at, 'nocopy', bool),
         labels: optional(volume, at, 'labels', textMap),
         subpath: optional(volume, at, 'subpath', text),
+        scope: optional(volume, at, 'x-scope', choice(['task'])),
+        memory: optional(volume, at, 'x-memory', readMemory),
+        uid: optional(volume, at, 'x-uid', integer(0)),
+        gid: optional(volume, at, 'x-gid', integer(0)),
+        mode: optional(volume, at, 'x-mode', fileMode),
       });
     }) ?? {}
   );

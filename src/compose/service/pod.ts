@@ -1,8 +1,8 @@
 /** Reads `x-init-containers` and `x-sidecars`: mappings from a container's name to service-style container keys. */
-import type { PodContainer, TaskSpec } from '../../model/spec.ts';
+import type { PodContainer, RuntimeKind, TaskSpec } from '../../model/spec.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import { bool, checkKeys, compact, mapping, optional } from '../yaml/reader.ts';
-import { readContainer } from './container.ts';
+import { readContainer, warnOfProcessLimits } from './container.ts';
 import { deploySection, readResources } from './deploy.ts';
 import { readEngineSettings } from './engine.ts';
 import { podContainerKeys, podKeys } from './keys.ts';
@@ -12,6 +12,7 @@ import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 export function readPod(
   service: MappingNode,
   path: string,
+  runtime: RuntimeKind,
   context: LoadContext,
   declared: Declared,
 ): Pick<TaskSpec, 'initContainers' | 'sidecars'> {
@@ -20,14 +21,16 @@ export function readPod(
       const at = `${listPath}.${name}`;
       const own = { ...mapping(value, at), mark };
       checkKeys(own, at, podContainerKeys, context.warnings);
+      if (runtime === 'process') warnOfProcessLimits(own, at, context);
       const deploy = deploySection(own, at, context);
       const container = {
-        ...readContainer(own, at, 'docker', context, declared),
+        ...readContainer(own, at, runtime, context, declared),
         ...readEngineSettings(own, deploy, at, context, declared),
       };
       const { limits } = readResources(own, deploy, at, context);
       const sidecar = optional(own, at, 'sidecar', bool) === true ? true : undefined;
-      return { name, container, ...compact({ limits, sidecar }) };
+      const mayExit = optional(own, at, 'may_exit', bool) || undefined;
+      return { name, container, ...compact({ limits, sidecar, mayExit }) };
     });
     return list.length === 0 ? undefined : list;
   };

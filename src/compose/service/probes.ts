@@ -88,7 +88,7 @@ function readStatus(
   return { statusMin: Number(match[1]), statusMax: Number(match[2] ?? match[1]) };
 }
 
-/** The files that a process task needs, each a source or a mapping. Relative paths start at the compose file. */
+/** The files that a task needs, each a source or a mapping. Relative paths start at the compose file. */
 export function readArtifacts(
   service: MappingNode,
   path: string,
@@ -111,6 +111,7 @@ export function readArtifacts(
         target: optional(artifact, itemPath, 'target', text),
         sha256: optional(artifact, itemPath, 'sha256', text),
         unpack: optional(artifact, itemPath, 'unpack', bool),
+        executable: optional(artifact, itemPath, 'executable', bool),
       }),
     };
   });

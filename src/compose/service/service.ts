@@ -88,7 +88,7 @@ export function readService(
       ...readContainer(service, path, runtime, context, declared),
       ...readEngineSettings(withoutSharedModes(service), deploy, path, context, declared),
     },
-    ...readPod(service, path, context, declared),
+    ...readPod(service, path, runtime, context, declared),
     resources: readResources(service, deploy, path, context),
     restart: readRestartPolicy(service, deploy, path, context),
     placement: readPlacement(service, deploy, path, context),

@@ -3,6 +3,7 @@ import { cleanPath, covers, type Grant } from '../../model/access/grant.ts';
 import { barePath, podContainers } from '../../model/pod.ts';
 import type { Annotations, ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { isTemplate } from '../../model/task-template.ts';
+import { setsOwner } from '../../model/workload/volumes.ts';
 import { below, classify, each, need, type Need, type Rules } from './needs.ts';
 import { literalPath, pathPattern } from './patterns.ts';
 
@@ -39,8 +40,10 @@ function bindNeeds(path: string, readOnly: boolean): Need[] {
 /** Where the container gets files from the worker. */
 export function filePaths({ secrets, configs, dns }: ContainerSpec): string[] {
   return [
-    ...secrets.map(({ file: { name } }) => (name.startsWith('/') ? name : `/run/secrets/${name}`)),
-    ...configs.map(({ file: { name } }) => `/${name}`),
+    ...secrets.map(
+      ({ file: { name }, directory }) => directory ?? (name.startsWith('/') ? name : `/run/secrets/${name}`),
+    ),
+    ...configs.map(({ file: { name }, directory }) => directory ?? `/${name}`),
     ...(dns === undefined ? [] : ['/etc/resolv.conf']),
   ].map(cleanPath);
 }
@@ -76,6 +79,11 @@ export function lentMountNeeds(service: ServiceSpec, borrowers: readonly Contain
   return below('task.container.mounts', needs).map((one) => ({ why, ...one }));
 }
 
+/** Whether a task can change its volume. The worker sets an owner and creates a subpath even for a read-only mount. */
+export function writesVolume(mount: Mount): boolean {
+  return !mount.readOnly || setsOwner(mount) || mount.volume?.subpath !== undefined;
+}
+
 type VolumeOptions = NonNullable<Mount['volume']>;
 
 function isLocal({ driver = '' }: VolumeOptions): boolean {
@@ -98,10 +106,11 @@ const volumeRules: Rules<VolumeOptions, null> = {
   labels: 'reference',
   driver: (driver, volume) => (isLocal(volume) ? [] : [need('volume-driver', driver)]),
   driverOptions: (options, volume) => (isLocal(volume) ? localVolumeNeeds(options) : []),
-  // The engine keeps it inside the volume.
+  // The engine or the worker keeps it inside the volume.
   subpath: 'safe',
   scope: 'safe',
   memory: 'safe',
+  // The worker changes only plain local volumes, never one that is backed by a path of the host.
   uid: 'safe',
   gid: 'safe',
   mode: 'safe',

@@ -11,7 +11,8 @@ import type { StateView } from '../state/view.ts';
 import type { Need } from './needs.ts';
 import { mayOverlap, namePattern, stackOf } from './patterns.ts';
 import { providersOf, stackIndex } from './stack-index.ts';
-import { isNamedVolume, type Origin, originsOf } from './volume-origins.ts';
+import { isNamedVolume } from '../../model/workload/volumes.ts';
+import { type Origin, originsOf } from './volume-origins.ts';
 
 /** ssh, DNS, the engine's API, swarmd's API and cluster port, VXLAN of Docker and of swarmd, Raft, metrics, WireGuard. */
 const NODE_PORTS = [22, 53, 2375, 2376, 2377, 4789, DATA_PATH_PORT, CONSENSUS_PORT, 9323, WIREGUARD_PORT];

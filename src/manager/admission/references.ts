@@ -9,7 +9,7 @@ import { foreignName, foreignVolume } from './names.ts';
 import { below, each, need, type Need } from './needs.ts';
 import { namePattern, stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
-import { isNamedVolume } from './volume-origins.ts';
+import { isNamedVolume } from '../../model/workload/volumes.ts';
 import { filesOfRoute } from '../../model/routes/files.ts';
 
 function inContainers({ task }: ServiceSpec, needsOf: (container: ContainerSpec) => Need[]): Need[] {

@@ -10,7 +10,7 @@ import { defaultServiceSpec } from '../../model/defaults.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { serviceAccess } from './host-access.ts';
-import { lentMountNeeds, podBorrowers } from './mounts.ts';
+import { lentMountNeeds, podBorrowers, writesVolume } from './mounts.ts';
 import { hostnameNeeds, shadowingNeeds } from './names.ts';
 import { below, each, need, type Need } from './needs.ts';
 import { stackOf } from './patterns.ts';
@@ -87,9 +87,9 @@ export class ServiceNeeds {
       const users = state.networkUsers().get(target) ?? [];
       return beside('network', network.name, users, users);
     });
-    const volumes = inVolumes(spec, (volume, { readOnly }) => {
+    const volumes = inVolumes(spec, (volume, mount) => {
       const uses = state.volumeUses()(volume);
-      const ways = uses.filter((use) => use.volume === volume && (readOnly || !use.readOnly));
+      const ways = uses.filter((use) => use.volume === volume && (!writesVolume(mount) || !use.readOnly));
       return beside(
         'volume',
         volume,

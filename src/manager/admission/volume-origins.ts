@@ -7,7 +7,8 @@ import { ACCESS_LEVEL } from '../../model/access/caller.ts';
 import { grantText, type VolumeOrigin } from '../../model/access/grant.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { containersOf } from '../../model/pod.ts';
-import type { Mount, ServiceSpec } from '../../model/spec.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { isNamedVolume } from '../../model/workload/volumes.ts';
 import type { Action } from '../state/actions.ts';
 import { clusterLevel } from '../state/feature-levels.ts';
 import { emptyPlan, type Plan, type PlanContext, servicesOf } from '../state/planner.ts';
@@ -16,10 +17,6 @@ import { volumeNeeds } from './mounts.ts';
 import { namePattern, stackOf } from './patterns.ts';
 
 export type Origin = Pick<VolumeOrigin, 'volume' | 'stack' | 'access'>;
-
-export function isNamedVolume({ type, source = '' }: Mount): boolean {
-  return type === 'volume' && source !== '';
-}
 
 export function originsOf(spec: ServiceSpec): Origin[] {
   const stack = stackOf(spec);

@@ -60,6 +60,14 @@ export const features: readonly Feature[] = [
       'object' in action && action.table === 'node' && action.object.spec.taints !== undefined,
   },
   {
+    name: 'an empty secret or config',
+    level: WORKLOADS_LEVEL,
+    isUsedBy: (action) =>
+      action.kind === 'create' &&
+      (action.table === 'secret' || action.table === 'config') &&
+      action.object.spec.data === '',
+  },
+  {
     name: 'the origin of a task',
     level: TASK_ORIGIN_LEVEL,
     isUsedBy: (action) =>

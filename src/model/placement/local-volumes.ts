@@ -37,7 +37,7 @@ export function isLocalStorage({ driver = '', driverOptions = {} }: NonNullable<
 
 /** A name that depends on the task or node is a new volume wherever the task goes, so it has no affinity. */
 function isLocalMount({ type, source = '', volume = {} }: Mount): boolean {
-  if (type !== 'volume' || source === '' || !isLocalStorage(volume)) return false;
+  if (type !== 'volume' || source === '' || volume.scope === 'task' || !isLocalStorage(volume)) return false;
   return !/\.Node\.|\.Task\.(ID|Name)/.test(source);
 }
 

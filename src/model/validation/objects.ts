@@ -266,8 +266,8 @@ function checkPayload(spec: SecretSpec | ConfigSpec, bytesMax: number, problems:
   checkLabels(spec.labels, 'labels', problems);
   const bytes = base64Bytes(spec.data);
   if (bytes === null) problems.push('data: invalid base64');
-  else if (bytes === 0 || bytes >= bytesMax) {
-    problems.push(`data: has ${bytes} bytes; must have more than 0 and fewer than ${bytesMax}`);
+  else if (bytes >= bytesMax) {
+    problems.push(`data: has ${bytes} bytes; must have fewer than ${bytesMax}`);
   } else if (spec.templating !== undefined) {
     const problem = payloadTemplateProblem(Buffer.from(spec.data, 'base64').toString('utf8'));
     // The problem may quote the payload.

@@ -1,6 +1,6 @@
 /** Rejects settings that the process runtime does not support. */
 import type { Problems } from './schema.ts';
-import type { ContainerSpec, TaskSpec } from '../spec.ts';
+import type { ContainerSpec, Mount, TaskSpec } from '../spec.ts';
 
 const USE_DOCKER = 'use runtime docker for that';
 
@@ -13,23 +13,27 @@ export function checkProcessSpec(spec: TaskSpec, path: string, problems: Problem
   for (const [field, isSet, why] of unsupportedSettings(container)) {
     if (isSet) problems.push(`${at}.${field}: a process task ${why}; ${USE_DOCKER}`);
   }
-  for (const [index, { type, bindPropagation }] of container.mounts.entries()) {
-    if (type === 'volume' || type === 'image') {
-      problems.push(`${at}.mounts[${index}]: a process task has no ${type}s; bind a directory of its node`);
-    }
-    if (bindPropagation !== undefined && !bindPropagation.endsWith('private'))
-      problems.push(`${at}.mounts[${index}].bindPropagation: mounts of a process task are private`);
-  }
-  for (const [index, { source }] of (container.artifacts ?? []).entries()) {
-    const config = source.startsWith('config:') ? source.slice('config:'.length) : null;
-    if (config !== null && !container.configs.some(({ name }) => name === config))
-      problems.push(
-        `${at}.artifacts[${index}].source: the service uses no config ${config}; add it to its configs`,
-      );
-  }
+  for (const [index, mount] of container.mounts.entries())
+    checkMount(mount, `${at}.mounts[${index}]`, problems);
   checkLogDriver(logDriver, `${path}.logDriver`, problems);
   if (spec.resources.limits?.swappiness !== undefined)
     problems.push(`${path}.resources.limits.swappiness: not supported for process tasks; ${USE_DOCKER}`);
+}
+
+function checkMount(
+  { type, source = '', bindPropagation, volume = {} }: Mount,
+  path: string,
+  problems: Problems,
+): void {
+  if (type === 'image') problems.push(`${path}: a process task has no images; bind a directory of its node`);
+  if (type === 'volume' && source === '')
+    problems.push(`${path}: a process task has no anonymous volumes; name it, or use a task volume`);
+  for (const name of ['driver', 'driverOptions', 'subpath', 'memory'] as const) {
+    if (volume[name] !== undefined && !(name === 'driver' && volume.driver === 'local'))
+      problems.push(`${path}.volume.${name}: a volume of a process task is a plain directory; ${USE_DOCKER}`);
+  }
+  if (bindPropagation !== undefined && !bindPropagation.endsWith('private'))
+    problems.push(`${path}.bindPropagation: mounts of a process task are private`);
 }
 
 function unsupportedSettings(spec: ContainerSpec): readonly [field: string, isSet: boolean, why: string][] {

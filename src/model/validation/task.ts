@@ -8,6 +8,7 @@ import type { Problems } from './schema.ts';
 import { imageReferenceProblem } from '../image-reference.ts';
 import { parseIpAddress } from '../network/ip-address.ts';
 import { checkDnsLabel, checkLabels } from './names.ts';
+import { isTaskVolume } from '../workload/volumes.ts';
 import { isPod, POD_CONTAINERS_MAX, podLists, sharedMount } from '../pod.ts';
 import type {
   ContainerSpec,
@@ -16,18 +17,20 @@ import type {
   Mount,
   Placement,
   ResourceAmount,
+  RuntimeKind,
   TaskSpec,
 } from '../spec.ts';
 import type { ConfigId, SecretId } from '../ids.ts';
 import { checkProbes } from './probes.ts';
 import { checkProcessSpec } from './process.ts';
+import { checkStorage, isPathBelow } from './workload/volumes.ts';
 import { hasPlainBraces, isTemplate, templateProblem } from '../task-template.ts';
 import { checkEngineRuntime, checkEngineSettings, checkMountDetails, checkSwap } from './engine-settings.ts';
 
 /** Appends the problems of a task spec, each prefixed with `path`. */
 export function checkTaskSpec(spec: TaskSpec, path: string, problems: Problems): void {
   checkRuntime(spec, path, problems);
-  checkContainer(spec.container, `${path}.container`, problems);
+  checkContainer(spec.container, spec.runtime, `${path}.container`, problems);
   checkEngineSettings(spec.container, spec.runtime, `${path}.container`, problems);
   checkEngineRuntime(spec, `${path}.engineRuntime`, problems);
   const { limits = {}, reservations = {} } = spec.resources;
@@ -37,6 +40,7 @@ export function checkTaskSpec(spec: TaskSpec, path: string, problems: Problems):
   }
   checkPlacement(spec.placement, `${path}.placement`, problems);
   checkNetworks(spec, `${path}.networks`, problems);
+  checkStorage(spec, path, problems);
   if (isPod(spec)) checkPod(spec, path, problems);
 }
 
@@ -59,17 +63,20 @@ const MAIN_CONTAINER_ONLY = ['hostname', 'hosts', 'dns', 'probes'] as const;
 function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
   const names = new Set<string>();
   for (const list of podLists) {
-    for (const [index, { name, container, limits = {}, sidecar = false }] of (spec[list] ?? []).entries()) {
+    for (const [index, { name, container, limits = {}, sidecar = false, mayExit }] of (
+      spec[list] ?? []
+    ).entries()) {
       const at = `${path}.${list}[${index}]`;
-      if (spec.runtime !== 'docker') problems.push(`${at}: only containers form pods; use runtime docker`);
+      if (mayExit === true && list === 'initContainers')
+        problems.push(`${at}.mayExit: only for a sidecar that starts with the main container`);
       if (names.size === POD_CONTAINERS_MAX)
         problems.push(`${at}: a task has ${POD_CONTAINERS_MAX} init containers and sidecars at most`);
       checkDnsLabel(name, `${at}.name`, problems);
       if (names.has(name)) problems.push(`${at}.name: another container of the task is called '${name}'`);
       names.add(name);
-      checkRuntime({ ...spec, runtime: 'docker', container }, at, problems);
-      checkContainer(container, `${at}.container`, problems);
-      checkEngineSettings(container, 'docker', `${at}.container`, problems);
+      checkRuntime({ ...spec, container }, at, problems);
+      checkContainer(container, spec.runtime, `${at}.container`, problems);
+      checkEngineSettings(container, spec.runtime, `${at}.container`, problems);
       checkAmounts(limits, {}, at, problems);
       for (const field of MAIN_CONTAINER_ONLY.filter((one) => container[one] !== undefined))
         problems.push(
@@ -116,7 +123,7 @@ function checkRuntime(spec: TaskSpec, path: string, problems: Problems): void {
     problems.push(`${path}.container.image: invalid image reference '${image}': ${problem}`);
 }
 
-function checkContainer(spec: ContainerSpec, path: string, problems: Problems): void {
+function checkContainer(spec: ContainerSpec, runtime: RuntimeKind, path: string, problems: Problems): void {
   checkLabels(spec.labels, `${path}.labels`, problems);
   for (const [index, entry] of spec.env.entries()) {
     if (entry === '' || entry.startsWith('=')) {
@@ -137,7 +144,7 @@ function checkContainer(spec: ContainerSpec, path: string, problems: Problems): 
   if (spec.healthCheck !== undefined) checkHealthCheck(spec.healthCheck, `${path}.healthCheck`, problems);
   if (spec.probes !== undefined) checkProbes(spec.probes, `${path}.probes`, problems);
   checkAddresses(spec, path, problems);
-  checkMounts(spec.mounts, `${path}.mounts`, problems);
+  checkMounts(spec.mounts, runtime, `${path}.mounts`, problems);
   checkFiles(spec.secrets, `${path}.secrets`, problems);
   checkFiles(spec.configs, `${path}.configs`, problems);
   for (const [index, { name, soft, hard }] of (spec.ulimits ?? []).entries()) {
@@ -183,11 +190,11 @@ function checkAddresses(spec: ContainerSpec, path: string, problems: Problems): 
   }
 }
 
-function checkMounts(mounts: readonly Mount[], path: string, problems: Problems): void {
+function checkMounts(mounts: readonly Mount[], runtime: RuntimeKind, path: string, problems: Problems): void {
   const targets = new Map<string, number>();
   for (const [index, mount] of mounts.entries()) {
     const at = `${path}[${index}]`;
-    checkMount(mount, at, problems);
+    checkMount(mount, runtime, at, problems);
     const target = mount.target.length > 1 ? mount.target.replace(/\/+$/, '') : mount.target;
     const earlier = targets.get(target);
     if (earlier !== undefined) {
@@ -201,17 +208,28 @@ function checkMounts(mounts: readonly Mount[], path: string, problems: Problems)
 
 const VOLUME_NAME = /^[A-Za-z0-9][A-Za-z0-9_.-]+$/;
 
-function checkMount(mount: Mount, path: string, problems: Problems): void {
+function checkMount(mount: Mount, runtime: RuntimeKind, path: string, problems: Problems): void {
   const { type, source = '', target } = mount;
   checkTemplate(target, `${path}.target`, problems);
   checkTemplate(source, `${path}.source`, problems);
-  if (target !== '' && !isAbsolute(target))
-    problems.push(`${path}.target: '${target}' must be an absolute path`);
+  if (target !== '' && !isAbsolute(target)) {
+    if (runtime === 'docker') problems.push(`${path}.target: '${target}' must be an absolute path`);
+    else if (!isPathBelow(target.replace(/\/$/, '')))
+      problems.push(
+        `${path}.target: '${target}' must be an absolute path, or one inside the task's directory`,
+      );
+  }
   if (target === '/') problems.push(`${path}.target: the root directory cannot be mounted over`);
   if (type === 'bind' && !isAbsolute(source)) {
     problems.push(`${path}.source: a bind mount needs an absolute path on the node, not '${source}'`);
   }
-  if (type === 'volume' && source !== '' && !isTemplate(source) && !VOLUME_NAME.test(source)) {
+  if (
+    type === 'volume' &&
+    source !== '' &&
+    !isTaskVolume(mount) &&
+    !isTemplate(source) &&
+    !VOLUME_NAME.test(source)
+  ) {
     problems.push(
       `${path}.source: invalid volume name '${source}' (two or more letters, digits, '_', '.', '-'); for a path use type bind`,
     );
@@ -232,13 +250,15 @@ function checkFiles(
 ): void {
   const targets = new Map<string, string>();
   for (const [index, { name, file }] of references.entries()) {
-    const earlier = targets.get(file.name);
+    // Files in a directory are compared with those of the other kind too (workload/volumes.ts).
+    const isAlone = references[index]?.directory === undefined;
+    const earlier = isAlone ? targets.get(file.name) : undefined;
     if (earlier !== undefined) {
       problems.push(
         `${path}[${index}].file.name: '${earlier}' and '${name}' have a conflicting target: '${file.name}'`,
       );
     }
-    targets.set(file.name, name);
+    if (isAlone) targets.set(file.name, name);
     for (const owner of ['uid', 'gid'] as const) {
       if (!/^[0-9]{1,10}$/.test(file[owner])) {
         problems.push(`${path}[${index}].file.${owner}: '${file[owner]}' must be a number`);

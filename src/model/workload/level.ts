@@ -1,5 +1,6 @@
 /** The settings of a service that need feature level 6. */
-import { containersOf, podContainers } from '../pod.ts';
+import { containersOf, isPod, podContainers } from '../pod.ts';
+import { unpacksByName } from './volumes.ts';
 import type { ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 
 export const WORKLOADS_LEVEL = 6;
@@ -30,6 +31,8 @@ const containerSettings: Settings<ContainerSpec> = {
   "a volume's owner or mode": (container) =>
     hasMount(container, ({ uid, gid, mode }) => (uid ?? gid ?? mode) !== undefined),
   'artifacts in a container': ({ artifactsDirectory }) => artifactsDirectory !== undefined,
+  'an executable, zip, bzip2 or xz artifact': ({ artifacts = [] }) =>
+    artifacts.some((artifact) => artifact.executable !== undefined || unpacksByName(artifact)),
 };
 
 /** What a worker below the level would ignore. The scheduler keeps such tasks off it. */
@@ -43,6 +46,10 @@ export const workerSettings: Settings<TaskSpec> = {
   'discovery variables': ({ discoveryVariables }) => discoveryVariables !== undefined,
 
   'a sidecar that may exit': (spec) => podContainers(spec).some(({ mayExit }) => mayExit !== undefined),
+  'a pod of processes': (spec) => spec.runtime === 'process' && isPod(spec),
+  "a volume of a process, or a mount in its task's directory": ({ runtime, container }) =>
+    runtime === 'process' &&
+    container.mounts.some(({ type, target }) => type === 'volume' || !/^[/{]/.test(target)),
 
   'a network for names only': ({ networks }) => networks.some(({ namesOnly }) => namesOnly !== undefined),
 };

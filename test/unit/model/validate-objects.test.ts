@@ -53,7 +53,7 @@ test('secrets and configs: sizes, and payloads never quoted', () => {
   refused(parseSecretSpec({ name: 'a', data: data(SECRET_BYTES_MAX) }), /512000 bytes; .* fewer than 512000/);
   assert.ok(parseConfigSpec({ name: 'a', data: data(CONFIG_BYTES_MAX - 1) }).ok);
   refused(parseConfigSpec({ name: 'a', data: data(CONFIG_BYTES_MAX) }), /fewer than 1024000/);
-  refused(parseConfigSpec({ name: 'a', data: '' }), /more than 0/);
+  assert.ok(parseConfigSpec({ name: 'a', data: '' }).ok);
   refused(parseSecretSpec({ name: 'x'.repeat(65), data: data(1) }), /up to 64/);
   for (const payload of ['hunter2!', 42, ['hunter2']]) {
     const parsed = parseSecretSpec({ name: 'a', data: payload });
