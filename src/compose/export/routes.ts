@@ -24,6 +24,7 @@ function optionKeys(route: RouteConfig, names: FileNames): Keys | undefined {
   const { certificate, basicAuth, rateLimit, maintenance } = route;
   const own = certificate?.kind === 'secret' ? certificate : undefined;
   return section({
+    exact: route.exact || undefined,
     strip_prefix: route.stripPrefix || undefined,
     protocol: route.backendProtocol,
     issuer: own === undefined ? certificate?.kind : undefined,

@@ -38,7 +38,7 @@ class Tree<T> {
 }
 
 export interface SiteRoute {
-  readonly record: { readonly path: string; readonly certificateId?: string; readonly usesAcme?: true };
+  readonly record: { readonly path: string; readonly exact?: boolean; readonly certificateId?: string; readonly usesAcme?: true };
   readonly isGuarded: boolean;
 }
 
@@ -50,6 +50,12 @@ export interface Match<R> {
 
 function segmentsOfRoute(path: string): string[] {
   return path === '/' ? [] : path.slice(1).split('/').map(decodeOnce);
+}
+
+/** The route of a node that `path` reaches at `end`, unless it is exact and more than a slash follows. */
+function routeAt<R extends SiteRoute>({ values }: Tree<R>, path: string, end: number): R | undefined {
+  const route = values[0];
+  return route?.record.exact === true && path.length > end + 1 ? undefined : route;
 }
 
 function wordsOfRoute(path: string): string[] {
@@ -105,15 +111,16 @@ export class Site<R extends SiteRoute> {
   /** The route with the longest prefix of whole segments. `path` starts with a slash. */
   match(path: string): Match<R> | undefined {
     let node: Tree<R> | undefined = this.#routes;
-    let route = node.values[0];
+    let route = routeAt(node, path, 0);
     let matched = 0;
     for (let start = 0; start < path.length && node.children.size > 0; ) {
       const slash = path.indexOf('/', start + 1);
       const end = slash < 0 ? path.length : slash;
       node = node.children.get(decodeOnce(path.slice(start + 1, end)));
       if (node === undefined) break;
-      if (node.values.length > 0) {
-        route = node.values[0];
+      const found = routeAt(node, path, end);
+      if (found !== undefined) {
+        route = found;
         matched = end;
       }
       start = end;
@@ -135,15 +142,18 @@ export class Site<R extends SiteRoute> {
 }
 
 /** Whether some reading of `rest` leads from `start` to a route below it. */
-function mayEnter<R>(start: Tree<R>, rest: string, folded: string): boolean {
+function mayEnter<R extends SiteRoute>(start: Tree<R>, rest: string, folded: string): boolean {
   let node = start;
-  for (const segment of rest.split('/').slice(1)) {
+  const segments = rest.split('/').slice(1);
+  for (const [index, segment] of segments.entries()) {
     const words = wordsOf(fold(segment));
     // From a segment that may vanish or split, servers differ in which of the later words they keep.
     if (words[0] === '') return leadsToRoute(node, new Set(wordsOf(folded)));
     const child = node.children.get(words[0] as string);
     if (child === undefined) return false;
-    if (child.values.length > 0) return true;
+    // No reading ends at an exact route if a plain segment follows its plain name.
+    const goesOn = /^[\w-]+$/.test(segment) && /^\w/.test(segments[index + 1] ?? '');
+    if (child.values.some(({ record }) => record.exact !== true || !goesOn)) return true;
     if (words.length > 1) return leadsToRoute(child, new Set(wordsOf(folded)));
     node = child;
   }

@@ -8,6 +8,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/log.ts';
 import { changedKeys, NO_ENTRIES } from '../../base/map-changes.ts';
 import { type Random, systemRandom } from '../../base/random.ts';
+import { ANY_HOST } from '../../model/routes/normalize.ts';
 import { ROUTER_ID, type RoutedService, type RouterRecord } from '../../model/routes/records.ts';
 import { routeKey } from '../../model/routes/route.ts';
 import type { RoutingState } from '../../worker/types.ts';
@@ -29,7 +30,7 @@ export interface RouteTableDependencies {
 }
 
 export class RouteTable {
-  /** By host, or by `*.example.com`. */
+  /** By host, by `*.example.com`, or by `*`. */
   readonly #sites = new Map<string, Site<GuardedRoute>>();
   readonly #services = new Map<string, readonly GuardedRoute[]>();
   readonly #guards: GuardDependencies;
@@ -98,7 +99,7 @@ export class RouteTable {
     const exact = this.#sites.get(host);
     if (exact !== undefined) return exact;
     const dot = host.indexOf('.');
-    return dot > 0 ? this.#sites.get(`*${host.slice(dot)}`) : undefined;
+    return (dot > 0 ? this.#sites.get(`*${host.slice(dot)}`) : undefined) ?? this.#sites.get(ANY_HOST);
   }
 
   #add(route: GuardedRoute): void {

@@ -3,9 +3,10 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import type { RouteCertificateView, RouteNodeProblem } from '../../model/routes/api.ts';
-import { type RouteConfig, ROUTES_LEVEL, routeKey } from '../../model/routes/route.ts';
+import { hasNewerMatching, type RouteConfig, ROUTES_LEVEL, routeKey } from '../../model/routes/route.ts';
 import type { RouteCondition } from '../../model/status/conditions.ts';
 import { isRouterPortWarning } from '../../model/status/texts.ts';
+import { WORKLOADS_LEVEL } from '../../model/workload/level.ts';
 import { certificateStatusOf } from '../certificates/core/sources.ts';
 import { routerConfigOf } from '../state/router-config.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
@@ -27,7 +28,7 @@ export class Serving {
   readonly #view: StateView;
   readonly #nowMs: number;
   readonly #isPast: boolean;
-  readonly #routers = new Map<RouteConfig['scheme'], Routers>();
+  readonly #routers = new Map<string, Routers>();
   readonly #disagreements = new Map<string, boolean>();
 
   constructor({ view, nowMs, isPast }: ServingContext) {
@@ -36,8 +37,9 @@ export class Serving {
     this.#isPast = isPast === true;
   }
 
-  routersOf({ scheme }: RouteConfig): Routers {
-    return this.#routers.getOrInsertComputed(scheme, () => routersOf(this.#view, scheme));
+  routersOf(route: RouteConfig): Routers {
+    const level = hasNewerMatching(route) ? WORKLOADS_LEVEL : ROUTES_LEVEL;
+    return this.#routers.getOrInsertComputed(`${route.scheme}/${level}`, () => routersOf(this.#view, route.scheme, level));
   }
 
   /** Why another service gets the route's requests; undefined if none does. */
@@ -98,7 +100,7 @@ export class Serving {
   }
 }
 
-function routersOf(view: StateView, scheme: RouteConfig['scheme']): Routers {
+function routersOf(view: StateView, scheme: RouteConfig['scheme'], level: number): Routers {
   const { constraints: texts = [] } = routerConfigOf(view);
   const constraints = parseConstraints(texts);
   const selected = [...view.all('node')].filter(
@@ -109,18 +111,19 @@ function routersOf(view: StateView, scheme: RouteConfig['scheme']): Routers {
   const nodeProblems = selected
     .flatMap((node) => {
       // An `https` route is served without the plain port, but loses its redirect and the CA's challenges.
-      const message = nodeProblem(node, scheme) ?? nodeProblem(node, 'http');
+      const message = nodeProblem(node, scheme, level) ?? nodeProblem(node, 'http', level);
       return message === undefined ? [] : [{ nodeId: node.id, hostname: node.description.hostname, message }];
     })
     .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
   const [first] = nodeProblems;
-  return first === undefined || selected.some((node) => nodeProblem(node, scheme) === undefined)
+  return first === undefined || selected.some((node) => nodeProblem(node, scheme, level) === undefined)
     ? { nodeProblems }
     : { nodeProblems, problem: `no node serves it (${first.hostname}: ${first.message})` };
 }
 
-function nodeProblem(node: ClusterNode, scheme: RouteConfig['scheme']): string | undefined {
+function nodeProblem(node: ClusterNode, scheme: RouteConfig['scheme'], level: number): string | undefined {
   if (node.status.state === 'down') return 'the node is down';
   if (reportedLevel(node) < ROUTES_LEVEL) return 'its swarmd is too old to serve routes; upgrade it';
+  if (reportedLevel(node) < level) return 'its swarmd serves no host * and takes an exact path as a prefix; upgrade it';
   return node.description.warnings?.find((warning) => isRouterPortWarning(warning, scheme));
 }

@@ -3,6 +3,8 @@ import { escapeValue } from '../../base/control-characters.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { formatIpAddress, parseIpAddress } from '../network/ip-address.ts';
 
+/** The host of routes for the requests that no other host's routes get. */
+export const ANY_HOST = '*';
 export const HOST_LENGTH_MAX = 253;
 export const PATH_LENGTH_MAX = 1_024;
 const QUOTED_LENGTH_MAX = 100;
@@ -28,11 +30,12 @@ export function wildcardOver(host: string): string | null {
 }
 
 /**
- * A name in lower-case ASCII (Punycode) without a final dot, which may start with `*.`; an IPv4 address; or an IPv6
+ * A name in lower-case ASCII (Punycode) without a final dot, which may start with `*.`; `*`; an IPv4 address; or an IPv6
  * address in brackets.
  */
 export function normalizeHost(text: string): Result<string> {
   if (text === '') return refuse('the host is missing; write a name such as shop.example.com');
+  if (text === ANY_HOST) return ok(text);
   const address = parseIpAddress(text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text);
   if (address !== null)
     return ok(address.version === 4 ? formatIpAddress(address) : `[${formatIpAddress(address)}]`);

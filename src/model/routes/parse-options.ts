@@ -31,7 +31,7 @@ function changeBy<T>(result: Result<T>, change: (value: T) => Change): Result<Ch
   return result.ok ? ok(change(result.value)) : result;
 }
 
-function toggle(field: 'stripPrefix' | 'sticky' | 'accessLog'): Reader {
+function toggle(field: 'exact' | 'stripPrefix' | 'sticky' | 'accessLog'): Reader {
   return (value = 'on') => {
     if (isOn(value) || value === '1') return ok({ [field]: true });
     if (isOff(value) || value === '0') return ok({ [field]: undefined });
@@ -78,6 +78,7 @@ function isOwn(source: CertificateSource | undefined): source is CertificateSour
 
 /** Options are applied in this order, so `key` finds its `cert` and `burst` its `rate-limit` wherever they are written. */
 const READERS: Readonly<Record<string, Reader>> = {
+  exact: toggle('exact'),
   'strip-prefix': toggle('stripPrefix'),
   protocol: valued('h2c', (value) =>
     value === 'h2c' || value === 'auto'

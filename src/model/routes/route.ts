@@ -1,5 +1,6 @@
 /** Routes: the host names and paths at which the HTTP router serves a service. */
 import type { ConfigId, SecretId } from '../ids.ts';
+import { ANY_HOST } from './normalize.ts';
 
 /** The feature level of routes, certificates, canaries and scaling by traffic. */
 export const ROUTES_LEVEL = 5;
@@ -27,11 +28,13 @@ export interface RateLimit {
 export interface RouteConfig {
   /** An `https` route redirects plain requests. */
   readonly scheme: 'http' | 'https';
-  /** In lower-case ASCII, without a final dot. `*.example.com` matches one label. */
+  /** In lower-case ASCII, without a final dot. `*.example.com` matches one label, and `*` any other host. */
   readonly host: string;
   /** A prefix of whole segments: `/`, or `/api` without a final slash. */
   readonly path: string;
   readonly targetPort: number;
+  /** Matches `path` itself, with or without a final slash, and nothing below it. */
+  readonly exact?: boolean;
   readonly stripPrefix?: boolean;
   /** The protocol spoken to tasks. Absent: HTTP/1.1, and HTTP/2 without TLS for gRPC. */
   readonly backendProtocol?: 'h2c';
@@ -66,6 +69,11 @@ export const routeDefaults = {
   holdMs: 60_000,
   drainMs: 30_000,
 } as const;
+
+/** Whether a route uses what routers below feature level 6 do not know. */
+export function hasNewerMatching({ host, exact }: RouteConfig): boolean {
+  return host === ANY_HOST || exact !== undefined;
+}
 
 /** `shop.example.com/api`. A cluster has one route with each key, whatever its scheme. */
 export function routeKey({ host, path }: Pick<RouteConfig, 'host' | 'path'>): string {

@@ -1,6 +1,7 @@
 /** The settings of a service that need feature level 6. */
 import { containersOf, isPod, podContainers } from '../pod.ts';
 import { unpacksByName } from './volumes.ts';
+import { hasNewerMatching } from '../routes/route.ts';
 import type { ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 
 export const WORKLOADS_LEVEL = 6;
@@ -61,6 +62,7 @@ export const managerSettings: Settings<ServiceSpec> = {
 
   'a dynamic port': ({ endpoint }) => endpoint.ports.some(({ dynamic }) => dynamic !== undefined),
 
+  'a route for any host, or for an exact path': ({ routes = [] }) => routes.some(hasNewerMatching),
   'a network policy': ({ networkPolicy }) => networkPolicy !== undefined,
 
   'stable identity': ({ identity }) => identity !== undefined,

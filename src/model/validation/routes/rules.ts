@@ -6,7 +6,7 @@ import { parseConstraint } from '../../placement/constraint.ts';
 import { isJob } from '../../placement/service-mode.ts';
 import { networkProvider } from '../../placement/sharing.ts';
 import { ADDRESS_RANGES_MAX, DIRECTORY_ROOTS_LENGTH_MAX, SERVICE_ROUTES_MAX } from '../../routes/limits.ts';
-import { isAddressHost, normalizeHost, normalizePath } from '../../routes/normalize.ts';
+import { ANY_HOST, isAddressHost, normalizeHost, normalizePath } from '../../routes/normalize.ts';
 import { type RouteConfig, routeKey } from '../../routes/route.ts';
 import { type AcmeConfig, type RouterConfig, routerDefaults } from '../../routes/settings.ts';
 import type { ClusterSpec, ServiceSpec } from '../../spec.ts';
@@ -50,6 +50,8 @@ function checkedRoute(route: RouteConfig, at: string, problems: Problems): Route
     problems.push(
       `${at}.host: clients send no server name for an IP address, so https needs a name; use http://${host.value}`,
     );
+  if (route.scheme === 'https' && host.value === ANY_HOST)
+    problems.push(`${at}.host: a certificate needs a name, so a route for any host has no TLS; use http://*`);
   if (route.certificate?.kind === 'acme' && host.value.startsWith('*'))
     problems.push(
       `${at}.certificate: the HTTP-01 challenge cannot prove a wildcard; use a certificate from a secret, or the cluster's CA`,

@@ -29,6 +29,7 @@ export const routeSchema = object<RouteConfig>({
   host: text,
   path: text.default('/'),
   targetPort: port,
+  exact: z.boolean().optional(),
   stripPrefix: z.boolean().optional(),
   backendProtocol: z.enum(['h2c']).optional(),
   certificate: certificate.optional(),

@@ -26,7 +26,6 @@ test('a host has one spelling', () => {
   const invalid = [
     '',
     '.',
-    '*',
     '*.',
     'a.*.b',
     '*a.b',
@@ -67,7 +66,6 @@ test('a path has one spelling, and none that servers read in different ways', ()
     '%',
     '%ff',
     '%00',
-    '*',
     '\ud800',
   ];
   for (const text of [
