@@ -18,6 +18,10 @@ export interface ClusterFacts {
   /** The names of the secrets and configs that belong to no stack. */
   readonly secrets: readonly string[];
   readonly configs: readonly string[];
+  /** What has a port of the nodes, outside the stack: `80/tcp` to `service blog_web`, or to `the HTTP router`. */
+  readonly ports?: ReadonlyMap<string, string>;
+  /** The ports that the HTTP router opens once a route exists. */
+  readonly routerPorts?: readonly number[];
 }
 
 /** Reads the documents of one format into the builder, and ends by calling `warnOfUnread` on each. */

@@ -38,7 +38,12 @@ class Tree<T> {
 }
 
 export interface SiteRoute {
-  readonly record: { readonly path: string; readonly exact?: boolean; readonly certificateId?: string; readonly usesAcme?: true };
+  readonly record: {
+    readonly path: string;
+    readonly exact?: boolean;
+    readonly certificateId?: string;
+    readonly usesAcme?: true;
+  };
   readonly isGuarded: boolean;
 }
 

@@ -39,7 +39,9 @@ export class Serving {
 
   routersOf(route: RouteConfig): Routers {
     const level = hasNewerMatching(route) ? WORKLOADS_LEVEL : ROUTES_LEVEL;
-    return this.#routers.getOrInsertComputed(`${route.scheme}/${level}`, () => routersOf(this.#view, route.scheme, level));
+    return this.#routers.getOrInsertComputed(`${route.scheme}/${level}`, () =>
+      routersOf(this.#view, route.scheme, level),
+    );
   }
 
   /** Why another service gets the route's requests; undefined if none does. */
@@ -124,6 +126,7 @@ function routersOf(view: StateView, scheme: RouteConfig['scheme'], level: number
 function nodeProblem(node: ClusterNode, scheme: RouteConfig['scheme'], level: number): string | undefined {
   if (node.status.state === 'down') return 'the node is down';
   if (reportedLevel(node) < ROUTES_LEVEL) return 'its swarmd is too old to serve routes; upgrade it';
-  if (reportedLevel(node) < level) return 'its swarmd serves no host * and takes an exact path as a prefix; upgrade it';
+  if (reportedLevel(node) < level)
+    return 'its swarmd serves no host * and takes an exact path as a prefix; upgrade it';
   return node.description.warnings?.find((warning) => isRouterPortWarning(warning, scheme));
 }

@@ -1,8 +1,14 @@
 /** Network policy: who may connect to a service's tasks, and where they may connect. */
 
+export const DIRECTIONS = ['ingress', 'egress'] as const;
+export type Direction = (typeof DIRECTIONS)[number];
+
+/** As a peer: every task on the networks of the policy's service, except the ingress network. */
+export const ANY_SERVICE = '*';
+
 /** The other end of a connection. Exactly one of `service` and `cidr` is set. */
 export interface PolicyPeer {
-  /** The full name of a service. */
+  /** The full name of a service, or {@link ANY_SERVICE}. */
   readonly service?: string;
   readonly cidr?: string;
   /** Ranges inside `cidr` that are left out. */
@@ -27,4 +33,6 @@ export interface PolicyRule {
 export interface NetworkPolicy {
   readonly ingress?: readonly PolicyRule[];
   readonly egress?: readonly PolicyRule[];
+  /** The tasks may also run, unfiltered, on nodes that cannot enforce it. */
+  readonly optional?: boolean;
 }

@@ -47,6 +47,7 @@ const policyRule = object<PolicyRule>({
 export const networkPolicySchema = object<NetworkPolicy>({
   ingress: list(policyRule).optional(),
   egress: list(policyRule).optional(),
+  optional: z.boolean().optional(),
 });
 
 const percentage = text.regex(/^\d{1,4}(\.\d{1,4})?%$/, 'must be a whole number or a percentage such as 25%');

@@ -23,20 +23,7 @@ test('a host has one spelling', () => {
     assert.deepEqual(normalizeHost(text), { ok: true, value });
     assert.deepEqual(normalizeHost(value), { ok: true, value });
   }
-  const invalid = [
-    '',
-    '.',
-    '*.',
-    'a.*.b',
-    '*a.b',
-    'a..b',
-    '-a.b',
-    'a_b.c',
-    'a b',
-    'a:80',
-    'a/b',
-    'ü@a.b',
-  ];
+  const invalid = ['', '.', '*.', 'a.*.b', '*a.b', 'a..b', '-a.b', 'a_b.c', 'a b', 'a:80', 'a/b', 'ü@a.b'];
   const numeric = ['1.2.3', '*.1.2.3.4', '0x7f', '300.1.1.1'];
   for (const text of [...invalid, ...numeric, 'a'.repeat(64), 'a.'.repeat(127) + 'a'])
     assert.equal(normalizeHost(text).ok, false, text);
