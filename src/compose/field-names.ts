@@ -91,6 +91,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   'task.container.clearArgs': { key: 'command' },
   'task.container.env': both('env', 'environment'),
   'task.container.dir': both('workdir', 'working_dir'),
+  'task.container.domainname': both('domainname', 'x-domainname'),
   'task.container.hostname': both('hostname', 'hostname'),
   'task.container.user': both('user', 'user'),
   'task.container.groups': both('group', 'group_add'),

@@ -120,7 +120,7 @@ export class DnsServer {
     }
     for (const [key, gateway] of desired) {
       if (this.#bindings.has(key)) continue;
-      this.#bind(key, gateway.address, this.#options.gatewayPort ?? 53, siteOf(gateway));
+      this.#bind(key, gateway.address, gateway.nodePort ?? this.#options.gatewayPort ?? 53, siteOf(gateway));
     }
     // A new network may have the address of a removed one.
     await this.#removals;
@@ -279,7 +279,9 @@ export class DnsServer {
 function siteOf(gateway: DnsGateway): Site {
   const [network = '', bits] = gateway.subnet.split('/');
   const subnet = new BlockList();
-  subnet.addSubnet(network, Number(bits));
+  // The kernel accepts no packet from outside that has one of its own addresses as the source.
+  if (gateway.nodePort !== undefined) subnet.addAddress(gateway.address);
+  else subnet.addSubnet(network, Number(bits));
   return { gateway, subnet };
 }
 

@@ -19,6 +19,8 @@ export interface DnsGateway {
   readonly internal: boolean;
   /** Absent: listen in the host's network namespace. */
   readonly port?: BridgePortSpec;
+  /** In the host's namespace: the port to which the node's rules redirect its own queries, instead of 53. */
+  readonly nodePort?: number;
 }
 
 /** A task or attached container of this node. */

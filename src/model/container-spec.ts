@@ -171,6 +171,8 @@ export interface ContainerSpec {
   readonly env: readonly string[];
   readonly labels: Labels;
   readonly hostname?: string;
+  /** Completes the host name in the task's /etc/hosts, and so in `hostname -f`. */
+  readonly domainname?: string;
   readonly user?: string;
   readonly groups?: readonly string[];
   readonly dir?: string;

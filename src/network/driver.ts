@@ -173,7 +173,8 @@ export class OverlayNetworks implements TaskNetworkProvider {
       gatewayDns: this.#options.gatewayDns ?? this.#settings.overlay,
       mtuOf: (network) => networkMtu(network, this.#settings),
     });
-    if (networking.attachments.length === 0 && networking.namespace === undefined) return networking;
+    const { attachments, dnsServers, namespace } = networking;
+    if (attachments.length + dnsServers.length === 0 && namespace === undefined) return networking;
     this.#remember(assigned);
     const isReady =
       this.#failure === null && assigned.every((network) => this.#outcomes.get(network.id) === null);

@@ -4,6 +4,7 @@
  * Attachments keep the task's order, with the ingress network first because engines take the default route from the
  * first. A process task gets its own network namespace instead.
  */
+import { namesOnlyNetworks } from '../model/network/names-only.ts';
 import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { TaskNamespace, TaskNetworking } from '../worker/types.ts';
@@ -25,11 +26,14 @@ export function taskNetworking(
   networks: readonly AssignedNetwork[],
   facts: AttachmentFacts,
 ): TaskNetworking {
+  const forNames = namesOnlyNetworks(task.spec);
+  // The first one's gateway answers for all.
+  const resolver = facts.gatewayDns ? dnsServersOn(networks.filter(({ id }) => id === forNames[0])) : [];
   if (task.spec.runtime !== 'docker') {
     const namespace = facts.overlay ? taskNamespace(task, networks, facts) : null;
     return {
       attachments: [],
-      dnsServers: [],
+      dnsServers: resolver,
       publishOnNode: !facts.overlay,
       ...(namespace === null ? {} : { namespace }),
     };
@@ -38,7 +42,7 @@ export function taskNetworking(
   const attached = task.networks
     .flatMap((attachment) => {
       const network = byId.get(attachment.networkId);
-      return network === undefined ? [] : [{ attachment, network }];
+      return network === undefined || forNames.includes(network.id) ? [] : [{ attachment, network }];
     })
     .toSorted((a, b) => Number(b.network.ingress) - Number(a.network.ingress));
   return {
@@ -57,7 +61,9 @@ export function taskNetworking(
           : engineAliases(task, attachment.aliases),
       ...driverOptions(task, attachment.networkId),
     })),
-    dnsServers: facts.gatewayDns ? dnsServersOn(attached.map(({ network }) => network)) : [],
+    dnsServers: facts.gatewayDns
+      ? [...resolver, ...dnsServersOn(attached.map(({ network }) => network))]
+      : [],
     publishOnNode: !facts.overlay,
   };
 }

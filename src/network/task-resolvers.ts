@@ -64,7 +64,7 @@ export class TaskResolvers implements TaskNetworkProvider {
         task === null || taskStateRank[status.state] > taskStateRank.running ? [] : [task],
       );
     const clients = dnsClients(live, networks, this.#engine.nameservers);
-    return { hasVirtualIps, gateways: dnsGateways(networks, settings), clients };
+    return { hasVirtualIps, gateways: dnsGateways(networks, settings, clients), clients };
   }
 
   async prepare(

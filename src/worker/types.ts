@@ -154,7 +154,7 @@ export interface TaskNetworking {
   readonly dnsServers: readonly string[];
   /** Resolver options for the engine, instead of the service's and the host's. */
   readonly dnsOptions?: readonly string[];
-  /** Content of a file to mount over the engine's /etc/resolv.conf. */
+  /** Content of a file to mount over /etc/resolv.conf: the engine's, or for a process the node's. */
   readonly resolvConf?: string;
   /** Set in the host-ports network mode: publish every endpoint port on the node's address. */
   readonly publishOnNode: boolean;

@@ -156,7 +156,7 @@ function changePlacement(flags: FlagReader, placement: Placement): Placement {
 
 function changeContainer(input: ChangeInput): ContainerSpec {
   const { flags, spec, ids, environment } = input;
-  const { probes: probesBefore, artifacts: artifactsBefore, ...container } = spec.task.container;
+  const { probes: probesBefore, artifacts: artifactsBefore, domainname, ...container } = spec.task.container;
   const [probes, artifacts] = [probesOf(flags, probesBefore), changedArtifacts(flags, artifactsBefore)];
   const image = flags.text('image');
   if (image !== undefined) {
@@ -172,6 +172,7 @@ function changeContainer(input: ChangeInput): ContainerSpec {
   for (const mount of addedMounts) removedTargets.add(mount.target);
   return {
     ...container,
+    ...compact({ domainname: flags.has('domainname') ? undefined : domainname }),
     ...containerScalars(flags),
     ...privilegesOf(flags, container.privileges, ids),
     ...compact({ image, args, probes, artifacts, healthCheck: healthOf(flags, container.healthCheck) }),

@@ -176,6 +176,7 @@ export function containerScalars(flags: FlagReader): Partial<ContainerSpec> {
   return compact({
     command: flags.words('entrypoint'),
     hostname: flags.text('hostname'),
+    domainname: flags.text('domainname') || undefined,
     user: flags.text('user'),
     dir: flags.text('workdir'),
     tty: flags.bool('tty'),
@@ -333,23 +334,28 @@ function idOf<Id extends string>(kind: string, ids: ReadonlyMap<string, Id>, nam
   throw new SwarmdError('NOT_FOUND', `${notFound(kind, name)}.${didYouMean(name, ids.keys())}`);
 }
 
-/** `NAME` or `name=NAME,alias=OTHER,driver-opt=key=value`. */
+/** `NAME` or `name=NAME,alias=OTHER,driver-opt=key=value,names-only=true`. */
 export function networkOf(flag: string, text: string, ids: IdsByName): NetworkAttachmentConfig {
   if (!text.includes('=')) return { target: idOf('network', ids.networks, text), aliases: [] };
   const aliases: string[] = [];
   const options: string[] = [];
   let name = '';
+  let namesOnly = false;
   for (const field of text.split(',')) {
     const [[key, value] = ['', '']] = commaPairs(flag, field);
     if (key === 'name') name = value;
     else if (key === 'alias') aliases.push(value);
     else if (key === 'driver-opt') options.push(value);
-    else throw new UsageError(`--${flag}: "${key}" is not one of name, alias, driver-opt`);
+    else if (key !== 'names-only')
+      throw new UsageError(`--${flag}: "${key}" is not one of name, alias, driver-opt, names-only`);
+    else if (['', 'true', 'false'].includes(value)) namesOnly = value !== 'false';
+    else throw new UsageError(`--${flag}: names-only must be true or false`);
   }
   return {
     target: idOf('network', ids.networks, name),
     aliases,
     ...(options.length === 0 ? {} : { driverOptions: keyValues(flag, options) }),
+    ...(namesOnly ? { namesOnly } : {}),
   };
 }
 

@@ -83,6 +83,7 @@ function addContainerFlags(command: SwarmdCommand): void {
   command
     .value('--entrypoint <command>', "override the image's entrypoint")
     .value('--hostname <name>', 'host name of the tasks')
+    .value('--domainname <name>', 'domain that completes the host name; empty for none')
     .value('-u, --user <user>', 'user (and group) to run as')
     .value('-w, --workdir <path>', 'working directory inside the task')
     .flag('-t, --tty', 'allocate a pseudo-terminal')
@@ -170,7 +171,7 @@ const commonLists: readonly List[] = [
   ],
   ['-e', 'env', 'name=value', 'environment variable'],
   ['', 'mount', 'mount', 'type=bind|volume|tmpfs,source=…,target=…'],
-  ['', 'network', 'network', 'attach to a network: NAME or name=NAME,alias=OTHER'],
+  ['', 'network', 'network', 'attach to a network: NAME or name=NAME,alias=OTHER,names-only=true'],
   ['', 'secret', 'secret', 'mount a secret: NAME or source=NAME,target=FILE'],
   ['', 'config', 'config', 'mount a config: NAME or source=NAME,target=PATH'],
   ['-l', 'label', 'name=value', 'label of the service'],

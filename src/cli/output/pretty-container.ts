@@ -59,6 +59,7 @@ export function containerLines(container: ContainerSpec): Line[] {
     ['Groups:', container.groups?.join(', ')],
     ['Directory:', container.dir],
     ['Hostname:', container.hostname],
+    ['Domain name:', container.domainname],
     ['Init:', container.init?.toString()],
     ['Read-only root:', container.readOnly === true ? 'true' : ''],
     ['Container labels:', pairsText(container.labels)],

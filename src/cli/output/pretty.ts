@@ -65,11 +65,11 @@ function modeText(mode: ServiceMode): string {
 
 function networksText(task: TaskSpec, networks: readonly Network[]): string {
   return task.networks
-    .map(({ target, aliases }) =>
-      withDetails(
-        networks.find(({ id }) => id === target)?.spec.name ?? target,
-        aliases.map((alias) => `alias ${alias}`),
-      ),
+    .map(({ target, aliases, namesOnly }) =>
+      withDetails(networks.find(({ id }) => id === target)?.spec.name ?? target, [
+        ...(namesOnly === true ? ['names only'] : []),
+        ...aliases.map((alias) => `alias ${alias}`),
+      ]),
     )
     .join(', ');
 }

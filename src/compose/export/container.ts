@@ -28,6 +28,7 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
     environment: section(Object.fromEntries(spec.env.map(splitVariable))),
     labels: without(spec.labels, STACK_LABEL),
     hostname: spec.hostname,
+    'x-domainname': spec.domainname,
     user: spec.user,
     group_add: spec.groups,
     working_dir: spec.dir,

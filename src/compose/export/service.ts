@@ -76,21 +76,27 @@ function portEntries(port: PortConfig): unknown[] {
 }
 
 function networkKeys({ name, task }: ServiceSpec, declared: Declarations): Keys {
-  const [first, ...others] = task.networks;
-  if (first === undefined) return {};
-  if (others.length === 0 && isNetworkMode(task, first.target)) return { network_mode: first.target };
+  const [first, ...others] = task.networks.filter(({ namesOnly }) => namesOnly !== true);
+  const mode =
+    first !== undefined && others.length === 0 && isNetworkMode(task, first.target)
+      ? { network_mode: first.target }
+      : {};
+  const listed = task.networks.filter(({ target }) => target !== mode.network_mode);
+  if (listed.length === 0) return mode;
   const own = declared.service(name);
-  const entries = task.networks.map(({ target, aliases, ipv4Address, ipv6Address, driverOptions }) => {
+  const entries = listed.map(({ target, aliases, ipv4Address, ipv6Address, driverOptions, namesOnly }) => {
     const options = section({
       // Reading the file appends the service's own name.
       aliases: some(aliases.at(-1) === own ? aliases.slice(0, -1) : aliases),
       ipv4_address: ipv4Address,
       ipv6_address: ipv6Address,
       driver_opts: driverOptions,
+      'x-names-only': namesOnly,
     });
     return [declared.network(target), options ?? null] as const;
   });
-  if (entries.some(([, options]) => options !== null)) return { networks: Object.fromEntries(entries) };
+  if (entries.some(([, options]) => options !== null))
+    return { ...mode, networks: Object.fromEntries(entries) };
   const keys = entries.map(([key]) => key);
   return task.runtime === 'docker' && keys.join() === 'default' ? {} : { networks: keys };
 }

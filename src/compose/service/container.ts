@@ -60,6 +60,7 @@ export function readContainer(
       command: runtime === 'docker' ? entrypoint : nonEmpty(entrypoint),
       args: nonEmpty(optional(service, path, 'command', command)),
       hostname: optional(service, path, 'hostname', text),
+      domainname: optional(service, path, 'x-domainname', text),
       user: optional(service, path, 'user', text),
       groups: optional(service, path, 'group_add', textList),
       dir: readDirectory(service, path, runtime, context),

@@ -45,6 +45,7 @@ export const serviceKeys: KeyTable = {
     'group_add',
     'working_dir',
     'hostname',
+    'x-domainname',
     'tty',
     'stdin_open',
     'read_only',
@@ -105,7 +106,7 @@ export const serviceKeys: KeyTable = {
     cpuset: USE_DEPLOY,
     develop: 'it is for development on one machine',
     device_cgroup_rules: ONE_HOST,
-    domainname: 'put the domain into `hostname`',
+    domainname: 'use `x-domainname`',
     external_links: 'connect the services with a network instead',
     mac_address: ONE_HOST,
     models: 'models are not supported',
@@ -276,7 +277,7 @@ export const volumeOptionKeys: KeyTable = {
 export const tmpfsKeys: KeyTable = { known: ['size', 'mode'] };
 
 export const serviceNetworkKeys: KeyTable = {
-  known: ['aliases', 'ipv4_address', 'ipv6_address', 'driver_opts'],
+  known: ['aliases', 'ipv4_address', 'ipv6_address', 'driver_opts', 'x-names-only'],
   ignored: {
     link_local_ips: 'the cluster allocates addresses',
     mac_address: 'the cluster allocates addresses',

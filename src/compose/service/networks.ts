@@ -1,11 +1,13 @@
 /** Reads a service's `networks` and `network_mode`. */
 import { didYouMean } from '../../base/nearest-name.ts';
 import type { NetworkId } from '../../model/ids.ts';
+import { isNamesOnly } from '../../model/network/names-only.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { NetworkAttachmentConfig, PortConfig, RuntimeKind } from '../../model/spec.ts';
 import { composeError } from '../compose-error.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import {
+  bool,
   checkKeys,
   compact,
   get,
@@ -52,8 +54,28 @@ export function readServiceNetworks(
     const aliases = NODE_NETWORKS.has(target) ? given.aliases : [...new Set([...given.aliases, name])];
     return { ...given, target: target as NetworkId, aliases };
   });
-  // Sorted, so that reordering the file does not change the spec.
-  return attachments.sort((a, b) => (a.target < b.target ? -1 : 1));
+  return sorted(attachments);
+}
+
+/** Sorted, so that reordering the file does not change the spec. */
+function sorted(attachments: readonly NetworkAttachmentConfig[]): NetworkAttachmentConfig[] {
+  return attachments.toSorted((a, b) => (a.target < b.target ? -1 : 1));
+}
+
+/** The attachments of a predefined `network_mode`, with the `listed` networks, which must be for names only. */
+export function withNamesOnly(
+  onNode: readonly NetworkAttachmentConfig[],
+  listed: readonly NetworkAttachmentConfig[],
+  service: MappingNode,
+  path: string,
+): NetworkAttachmentConfig[] {
+  const mode = optional(service, path, 'network_mode', text);
+  if (mode === 'host' && listed.every(isNamesOnly)) return sorted([...onNode, ...listed]);
+  const advice = mode === 'host' ? 'remove them, or give them `x-names-only: true`' : 'remove them';
+  throw composeError(
+    service.entries.get('network_mode')?.mark ?? service.mark,
+    `${path}.network_mode: a service on network "${mode}" cannot join other networks; ${advice}`,
+  );
 }
 
 /** The engine's predefined networks. */
@@ -72,6 +94,7 @@ function readAttachment(
       ipv4Address: optional(options, path, 'ipv4_address', text),
       ipv6Address: optional(options, path, 'ipv6_address', text),
       driverOptions: optional(options, path, 'driver_opts', textMap),
+      namesOnly: optional(options, path, 'x-names-only', bool) === true ? true : undefined,
     }),
   };
 }
@@ -101,9 +124,6 @@ export function readNetworkMode(
     const reason = modeWarnings.find(([pattern]) => pattern.test(mode))?.[1] ?? '';
     warn(context.warnings, mark, at, `"${mode}" has no effect in a cluster: ${reason}`);
     return null;
-  }
-  if (get(service, 'networks') !== undefined) {
-    throw composeError(mark, `${at}: a service on network "${mode}" cannot join other networks; remove them`);
   }
   if (runtime === 'docker') return [{ target: mode as NetworkId, aliases: [] }];
   if (mode === 'none') throw composeError(mark, `${at}: a process always has a network`);

@@ -49,7 +49,7 @@ import {
 } from './deploy.ts';
 import { readEngineSettings, runtimeOf } from './engine.ts';
 import { loggingKeys, portKeys, serviceKeys } from './keys.ts';
-import { portsOnNode, readNetworkMode, readServiceNetworks } from './networks.ts';
+import { portsOnNode, readNetworkMode, readServiceNetworks, withNamesOnly } from './networks.ts';
 import { readAutoUpdate } from './auto-update.ts';
 import { readPod } from './pod.ts';
 import { readRoutes } from './routes.ts';
@@ -74,11 +74,13 @@ export function readService(
   const mode = readEndpointMode(deploy, path);
   const onNode = readNetworkMode(service, path, runtime, context);
   // A process uses its node's network unless it lists networks.
+  const isListed = get(service, 'networks') !== undefined;
+  const listed =
+    isListed || (runtime === 'docker' && onNode === null)
+      ? readServiceNetworks(name, service, path, context, declared, defaultNetworkName)
+      : [];
   const networks =
-    onNode ??
-    (runtime === 'process' && get(service, 'networks') === undefined
-      ? []
-      : readServiceNetworks(name, service, path, context, declared, defaultNetworkName));
+    onNode === null ? listed : isListed ? withNamesOnly(onNode, listed, service, path) : onNode;
   const nodeNetwork = onNode?.[0]?.target;
   const ports = readPorts(service, path, mode, context);
   const task: TaskSpec = {

@@ -191,12 +191,26 @@ function joinNetwork(sharer: ReadService, provider: ReadService, context: LoadCo
     const mark = node.entries.get(name)?.mark ?? value.mark;
     throw composeError(mark, `services.${key}.${name}: ${reason}; move \`${name}\` to that service`);
   }
-  for (const name of ['hostname', 'domainname', 'extra_hosts', 'dns', 'dns_search', 'dns_opt']) {
+  for (const name of [
+    'hostname',
+    'domainname',
+    'x-domainname',
+    'extra_hosts',
+    'dns',
+    'dns_search',
+    'dns_opt',
+  ]) {
     const mark = get(node, name)?.mark;
     if (mark !== undefined)
       warn(context.warnings, mark, `services.${key}.${name}`, `ignored: ${reason}; set it there`);
   }
-  const { hostname: _hostname, hosts: _hosts, dns: _dns, ...container } = spec.task.container;
+  const {
+    hostname: _hostname,
+    domainname: _domain,
+    hosts: _hosts,
+    dns: _dns,
+    ...container
+  } = spec.task.container;
   const networks = provider.spec.task.networks.map(({ target }) => ({ target, aliases: [key] }));
   setTask(sharer, { container, networks });
 }

@@ -70,6 +70,8 @@ const containerRules: Rules<ContainerSpec, Annotations> = {
   labels: (labels) =>
     Object.keys(labels).flatMap((key) => when(RESERVED_LABEL.test(key), need('label', key))),
   hostname: 'reference',
+  // Only the task's own /etc/hosts has it.
+  domainname: 'safe',
   user: 'safe',
   groups: 'safe',
   dir: 'safe',
@@ -164,6 +166,7 @@ const attachmentRules: Rules<NetworkAttachmentConfig, null> = {
   // The allocator gives only a free address of the network.
   ipv4Address: 'safe',
   ipv6Address: 'safe',
+  // Being on the node's network needs a grant of its own: for the network `host`, or for processes.
   namesOnly: 'safe',
 };
 

@@ -15,6 +15,7 @@ import type { Action } from '../state/actions.ts';
 import type { Arrivals, Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
+import { namesOnlyProblem } from '../../model/network/names-only.ts';
 import { connectedServices, isInMesh, joinsNetworks } from './connected-services.ts';
 import { isAllocated, isManaged, planNetworks, type NetworkPlan } from './network-allocation.ts';
 import { buildPools, type NetworkPool } from './network-pools.ts';
@@ -135,7 +136,8 @@ function requestedNetworks(
   if (reason !== undefined) return refuse(reason);
   const service = ports.services.get(task.serviceId) ?? view.get('service', task.serviceId);
   if (service === undefined) return null;
-  if (!joinsNetworks(task.spec)) return ok([]);
+  const problem = namesOnlyProblem(task.spec, (id) => networks.networks.get(id)?.spec);
+  if (problem !== null) return refuse(problem);
   const requested = new Map<NetworkId, RequestedNetwork>();
   for (const { target, ...config } of task.spec.networks) {
     const network = networks.networks.get(target);
@@ -147,13 +149,20 @@ function requestedNetworks(
   const isRouted =
     task.endpointSpec?.routedPorts !== undefined &&
     !requested.values().some(({ network }) => network.spec.driver === 'host');
-  if (ingress !== null && (isInMesh(service) || isRouted) && !requested.has(ingress.id)) {
+  if (
+    ingress !== null &&
+    joinsNetworks(task.spec) &&
+    (isInMesh(service) || isRouted) &&
+    !requested.has(ingress.id)
+  ) {
     requested.set(ingress.id, { network: ingress, config: { aliases: [] } });
   }
   const all = [...requested.values()];
   const exclusive = all.find(({ network: { spec } }) => spec.driver === 'host' || spec.driver === 'null');
-  if (exclusive !== undefined && all.length > 1) {
-    const others = all.filter((one) => one !== exclusive).map(({ network }) => network.spec.name);
+  const others = all
+    .filter((one) => one !== exclusive && one.config.namesOnly !== true)
+    .map(({ network }) => network.spec.name);
+  if (exclusive !== undefined && others.length > 0) {
     return refuse(
       `a task on network ${exclusive.network.spec.name} (driver ${exclusive.network.spec.driver}) can be on no other, but is to join ${others.join(', ')}; publish its ports in host mode, or not at all`,
     );
@@ -203,9 +212,10 @@ function takeAddresses(
 ): Result<Task['networks']> {
   const taken: (NetworkAttachment & { readonly aliases: readonly string[] })[] = [];
   for (const { network, config } of requested) {
-    const attachment: Result<NetworkAttachment> = !isManaged(network)
-      ? ok({ networkId: network.id, address: '' })
-      : (pools.get(network.id)?.allocateForTask(config) ?? refuse(`network ${network.spec.name} is gone`));
+    const attachment: Result<NetworkAttachment> =
+      !isManaged(network) || config.namesOnly === true
+        ? ok({ networkId: network.id, address: '' })
+        : (pools.get(network.id)?.allocateForTask(config) ?? refuse(`network ${network.spec.name} is gone`));
     if (attachment.ok) {
       taken.push({ ...attachment.value, aliases: config.aliases });
       continue;

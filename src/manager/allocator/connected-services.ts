@@ -7,6 +7,7 @@ import type { Service } from '../../model/objects.ts';
 import type { PortConfig, TaskSpec } from '../../model/spec.ts';
 import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
+import { isNamesOnly } from '../../model/network/names-only.ts';
 import { hasRoutes } from '../../model/routes/task-ports.ts';
 
 /** Whether any of the ports is published on every node. */
@@ -24,9 +25,9 @@ export function usesIngressNetwork(service: Service): boolean {
   return isInMesh(service) || (joinsNetworks(service.spec.task) && hasRoutes(service.spec));
 }
 
-/** Whether tasks get their own addresses. Containers always do; processes do if the service lists networks. */
+/** Whether tasks get their own addresses. Containers always do; processes do if they join a network for more than its names. */
 export function joinsNetworks({ runtime, networks }: Pick<TaskSpec, 'runtime' | 'networks'>): boolean {
-  return runtime === 'docker' || networks.length > 0;
+  return runtime === 'docker' || !networks.every(isNamesOnly);
 }
 
 function isConnected({ spec, endpoint }: Service): boolean {

@@ -5,6 +5,7 @@
  * network. A service that lacks a VIP gets a reason.
  */
 import type { Network, NetworkAttachment, Service } from '../../model/objects.ts';
+import { isNamesOnly } from '../../model/network/names-only.ts';
 import { isInMesh } from './connected-services.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
 import type { NetworkPool } from './network-pools.ts';
@@ -40,7 +41,8 @@ function desiredNetworks(
 ): Network[] {
   const { endpoint, task } = service.spec;
   if (endpoint.mode !== 'vip' || task.runtime !== 'docker') return [];
-  const desired = new Set(task.networks.flatMap(({ target }) => networks.get(target) ?? []));
+  const joined = task.networks.filter((one) => !isNamesOnly(one));
+  const desired = new Set(joined.flatMap(({ target }) => networks.get(target) ?? []));
   if (ingress !== null && isInMesh(service)) desired.add(ingress);
   return [...desired].filter((network) => isOverlay(network) && isAllocated(network));
 }

@@ -7,6 +7,7 @@ import { newId, type ServiceId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { type ClusterNode, STACK_LABEL, type Service, type Tables, type Task } from '../../model/objects.ts';
 import { withExactImages } from '../../model/images/resolve.ts';
+import { namesOnlyProblem } from '../../model/network/names-only.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
@@ -372,6 +373,8 @@ function resolveReferences(view: StateView, spec: ServiceSpec): ServiceSpec {
     }
     return { ...attachment, target: network.id };
   });
+  const problem = namesOnlyProblem({ networks }, (id) => view.get('network', id)?.spec);
+  if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', problem);
   const task = mapContainers(spec.task, (container) => resolveFiles(view, container));
   return mapRouteFiles({ ...spec, task: { ...task, networks } }, (kind, reference) => {
     const object = findFile(view, kind, reference);

@@ -1,5 +1,6 @@
 /** Validates a deployment against the rest of the cluster. Every check takes linear time. */
 import { PAYLOADS_BYTES_MAX } from '../../model/defaults.ts';
+import { namesOnlyProblem } from '../../model/network/names-only.ts';
 import type { Network, Service } from '../../model/objects.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { ingressByNameText, noRoomText, portInUseText } from '../../model/status/texts.ts';
@@ -16,9 +17,22 @@ export function conflictsOf(view: StateView, plan: DeploymentPlan, networks: rea
       located(plan.definition, 'network', spec.name, reason),
     ),
     ...ingressUses(view, plan),
+    ...namesOnlyUses(view, plan, networks),
     ...portConflicts(view, plan),
     ...lackOfRoom(view, plan),
   ];
+}
+
+function namesOnlyUses(
+  view: StateView,
+  { definition, services }: DeploymentPlan,
+  created: readonly Network[],
+): string[] {
+  const byId = new Map<string, Network>(created.map((network) => [network.id, network]));
+  return services.flatMap(({ spec }) => {
+    const problem = namesOnlyProblem(spec.task, (id) => (byId.get(id) ?? view.get('network', id))?.spec);
+    return problem === null ? [] : [located(definition, 'service', spec.name, problem)];
+  });
 }
 
 function ingressUses(view: StateView, { definition, services }: DeploymentPlan): string[] {

@@ -7,6 +7,7 @@ import { MEMORY_BYTES_MIN, NANO_CPUS_MIN } from '../defaults.ts';
 import type { Problems } from './schema.ts';
 import { imageReferenceProblem } from '../image-reference.ts';
 import { parseIpAddress } from '../network/ip-address.ts';
+import { isNamesOnly } from '../network/names-only.ts';
 import { checkDnsLabel, checkLabels } from './names.ts';
 import { isTaskVolume } from '../workload/volumes.ts';
 import { isPod, POD_CONTAINERS_MAX, podLists, sharedMount } from '../pod.ts';
@@ -41,6 +42,7 @@ export function checkTaskSpec(spec: TaskSpec, path: string, problems: Problems):
   checkPlacement(spec.placement, `${path}.placement`, problems);
   checkNetworks(spec, `${path}.networks`, problems);
   checkStorage(spec, path, problems);
+  checkNamesOnly(spec, `${path}.networks`, problems);
   if (isPod(spec)) checkPod(spec, path, problems);
 }
 
@@ -58,7 +60,7 @@ function checkAmounts(
 }
 
 /** Settings that apply to the whole pod and belong on its main container. */
-const MAIN_CONTAINER_ONLY = ['hostname', 'hosts', 'dns', 'probes'] as const;
+const MAIN_CONTAINER_ONLY = ['hostname', 'domainname', 'hosts', 'dns', 'probes'] as const;
 
 function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
   const names = new Set<string>();
@@ -133,6 +135,7 @@ function checkContainer(spec: ContainerSpec, runtime: RuntimeKind, path: string,
     if (!hasPlainBraces(value)) checkTemplate(value, `${path}.env[${index}]`, problems);
   }
   if (spec.hostname !== undefined) checkTemplate(spec.hostname, `${path}.hostname`, problems);
+  for (const part of spec.domainname?.split('.') ?? []) checkDnsLabel(part, `${path}.domainname`, problems);
   if (spec.dir !== undefined && spec.dir !== '' && !isAbsolute(spec.dir)) {
     problems.push(`${path}.dir: '${spec.dir}' must be an absolute path`);
   }
@@ -299,6 +302,16 @@ function checkPlacement(placement: Placement, path: string, problems: Problems):
       problems.push(`${at}.label: '${label}' has no key; write key or key=value`);
     const problem = topology === undefined ? null : spreadKeyProblem(topology);
     if (problem !== null) problems.push(`${at}.topology: ${problem}`);
+  }
+}
+
+/** The managers check the networks' drivers, which a spec does not tell. */
+function checkNamesOnly({ runtime, networks }: TaskSpec, path: string, problems: Problems): void {
+  if (runtime === 'docker' && networks.length > 0 && networks.every(isNamesOnly))
+    problems.push(`${path}: a container joins a network for names only from the network host; add that`);
+  for (const [index, one] of networks.entries()) {
+    if (isNamesOnly(one) && (one.ipv4Address ?? one.ipv6Address ?? one.driverOptions) !== undefined)
+      problems.push(`${path}[${index}]: a network for names only takes no address and no driver options`);
   }
 }
 

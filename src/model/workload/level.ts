@@ -52,6 +52,7 @@ export const workerSettings: Settings<TaskSpec> = {
     runtime === 'process' &&
     container.mounts.some(({ type, target }) => type === 'volume' || !/^[/{]/.test(target)),
 
+  'a domain name': ({ container }) => container.domainname !== undefined,
   'a network for names only': ({ networks }) => networks.some(({ namesOnly }) => namesOnly !== undefined),
 };
 

@@ -2,6 +2,7 @@
 import type { DnsClient, DnsGateway } from '../../dns/settings.ts';
 import { MTU_OPTION } from '../../model/defaults.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/network/ip-address.ts';
+import { namesOnlyNetworks } from '../../model/network/names-only.ts';
 import { STACK_LABEL, type Task } from '../../model/objects.ts';
 import {
   ENGINE_RESOLVER,
@@ -12,7 +13,7 @@ import {
 } from '../../model/network/resolv-conf.ts';
 import type { AssignedNetwork, ContainerRecord } from '../../model/session/messages.ts';
 import type { TaskNetworking } from '../../worker/types.ts';
-import { resolverMac } from './dns.ts';
+import { NODE_DNS_PORT, resolverMac } from './dns.ts';
 import { bareAddress, bridgeName } from './family.ts';
 import { VXLAN_OVERHEAD_BYTES, WIREGUARD_OVERHEAD_BYTES } from './types.ts';
 
@@ -30,10 +31,13 @@ export interface GatewaySettings {
   readonly pathMtu: number;
 }
 
+/** @param clients those at a gateway's own address are on the node's network, and need a listener there. */
 export function dnsGateways(
   networks: Networks,
   { onBridge, onHost, pathMtu }: GatewaySettings,
+  clients: readonly DnsClient[] = [],
 ): DnsGateway[] {
+  const sources = new Set(clients.flatMap(({ addresses }) => addresses));
   return [...networks.values()].flatMap((network) => {
     const address = bareAddress(network.gateway);
     if (network.driver !== undefined || address === '') return [];
@@ -42,7 +46,8 @@ export function dnsGateways(
     const fitting = pathMtu - VXLAN_OVERHEAD_BYTES - WIREGUARD_OVERHEAD_BYTES;
     const mtu = Math.min(fitting, Number(network.options?.[MTU_OPTION]) || fitting);
     const port = { bridge: bridgeName(network), mac: resolverMac(address), mtu };
-    return [...(onBridge ? [{ ...gateway, port }] : []), ...(onHost ? [gateway] : [])];
+    const forNode = onBridge && sources.has(address) ? [{ ...gateway, nodePort: NODE_DNS_PORT }] : [];
+    return [...(onBridge ? [{ ...gateway, port }] : []), ...forNode, ...(onHost ? [gateway] : [])];
   });
 }
 
@@ -54,17 +59,36 @@ export function dnsClients(
 ): DnsClient[] {
   const ofTasks = tasks.flatMap((task) => {
     const joined = task.networks.flatMap(({ networkId }) => networks.get(networkId) ?? []);
-    if (joined.length === 0) return [];
+    if (joined.length === 0 || namesOnlyNetworks(task.spec).length > 0) return [];
     const isContainer = task.spec.runtime === 'docker';
     const own = task.spec.container.dns?.nameservers ?? [];
     return {
       addresses: task.networks.map(({ address }) => bareAddress(address)).filter((one) => one !== ''),
       networkIds: joined.map(({ id }) => id),
-      stack: task.serviceAnnotations.labels[STACK_LABEL]?.toLowerCase() ?? '',
+      stack: stackOf(task),
       upstreams: upstreamsOf(own, joined, networks, isContainer ? engineServers : null),
     };
   });
-  return [...ofTasks, ...attachedClients(networks, engineServers)];
+  return [...ofTasks, ...nodeClients(tasks, networks), ...attachedClients(networks, engineServers)];
+}
+
+function stackOf({ serviceAnnotations }: Task): string {
+  return serviceAnnotations.labels[STACK_LABEL]?.toLowerCase() ?? '';
+}
+
+/** Tasks on the node's network query a gateway from its own address, so those of one gateway are one client. */
+function nodeClients(tasks: readonly Task[], networks: Networks): DnsClient[] {
+  return [...Map.groupBy(tasks, ({ spec }) => namesOnlyNetworks(spec)[0])].flatMap(([id, group]) => {
+    const network = id === undefined ? undefined : networks.get(id);
+    if (network === undefined) return [];
+    const [stack = '', ...otherStacks] = new Set(group.map(stackOf));
+    return {
+      addresses: [bareAddress(network.gateway)],
+      networkIds: [...new Set(group.flatMap(({ spec }) => namesOnlyNetworks(spec)))],
+      stack: otherStacks.length === 0 ? stack : '',
+      upstreams: 'host',
+    };
+  });
 }
 
 /** A symbolic link to the network namespace of a container that queries the gateway directly. It outlives the daemon. */
@@ -137,6 +161,11 @@ function firstSet(
   return configs.find((config) => config !== undefined && config[key].length > 0)?.[key] ?? [];
 }
 
+/** Service names have no dot, and must be tried as they are before the search list. */
+function withNdots(options: readonly string[]): readonly string[] {
+  return ndotsOf(options) === null ? [...options, 'ndots:0'] : options;
+}
+
 /** `networking` with the task's resolver settings: the service's, else the engine's, else the host's. */
 export function withResolverConfig(
   networking: TaskNetworking,
@@ -145,13 +174,22 @@ export function withResolverConfig(
 ): TaskNetworking {
   const { dns } = task.spec.container;
   const { namespace } = networking;
+  const isOnNode = namesOnlyNetworks(task.spec).length > 0 && networking.dnsServers.length > 0;
+  if (isOnNode) {
+    const configs = [dns, defaults.host];
+    const resolvConf = formatResolvConf({
+      nameservers: [...networking.dnsServers, ...(dns?.nameservers ?? [])],
+      search: firstSet(configs, 'search'),
+      options: withNdots(firstSet(configs, 'options')),
+    });
+    return { ...networking, resolvConf };
+  }
   if (namespace !== undefined) {
     const configs = [dns, defaults.host];
-    const options = firstSet(configs, 'options');
     const resolvConf = formatResolvConf({
       nameservers: [...namespace.dnsServers, ...(dns?.nameservers ?? []).filter(isLoopback)],
       search: firstSet(configs, 'search'),
-      options: ndotsOf(options) === null ? [...options, 'ndots:0'] : options,
+      options: withNdots(firstSet(configs, 'options')),
     });
     return { ...networking, namespace: { ...namespace, resolvConf } };
   }

@@ -76,10 +76,11 @@ export function splitPod(task: Task): readonly PodMember[] {
     sidecars: namesOf(sidecars),
     ...(early.length === 0 ? {} : { early: namesOf(early) }),
   };
-  const { hostname, hosts, dns, ...main } = spec.container;
+  const { hostname, domainname, hosts, dns, ...main } = spec.container;
   // Containers that join the holder's network namespace inherit these.
   const names = {
     ...(hostname === undefined ? {} : { hostname }),
+    ...(domainname === undefined ? {} : { domainname }),
     ...(hosts === undefined ? {} : { hosts }),
     ...(dns === undefined ? {} : { dns }),
   };

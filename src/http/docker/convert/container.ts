@@ -102,6 +102,7 @@ export function containerFromDocker(
     env: spec.Env ?? [],
     labels: spec.Labels ?? {},
     hostname: omitZero(spec.Hostname),
+    domainname: stored?.domainname,
     user: omitZero(spec.User),
     groups: omitEmptyList(spec.Groups),
     dir: omitZero(spec.Dir),

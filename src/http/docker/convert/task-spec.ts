@@ -253,5 +253,6 @@ function attachmentFromDocker(
     driverOptions: omitEmptyObject(DriverOpts),
     ipv4Address: before?.ipv4Address,
     ipv6Address: before?.ipv6Address,
+    namesOnly: before?.namesOnly,
   });
 }

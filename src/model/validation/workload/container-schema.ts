@@ -170,6 +170,7 @@ export const containerSchema = object<ContainerSpec>({
   env: texts.default(defaultContainerSpec.env),
   labels: labels.default(defaultContainerSpec.labels),
   hostname: text.optional(),
+  domainname: nonEmptyText.optional(),
   user: text.optional(),
   groups: texts.optional(),
   dir: text.optional(),

@@ -79,6 +79,9 @@ export function containerCreateOptions(
     ...(container.command === undefined ? {} : { Entrypoint: [...container.command] }),
     ...(container.args === undefined ? {} : { Cmd: [...container.args] }),
     ...(container.hostname === undefined ? {} : { Hostname: container.hostname }),
+    ...(container.domainname === undefined || ownHosts(task, setup).length > 0
+      ? {}
+      : { Domainname: container.domainname }),
     ...(container.user === undefined ? {} : { User: container.user }),
     ...(container.dir === undefined ? {} : { WorkingDir: container.dir }),
     ...(container.tty === undefined ? {} : { Tty: container.tty }),
@@ -138,6 +141,7 @@ function healthConfig(check: HealthCheck): Dockerode.HealthConfig {
 function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
   const { container, engineRuntime, logDriver, resources } = task.spec;
   const dns = [...setup.networking.dnsServers, ...(container.dns?.nameservers ?? [])];
+  const hosts = [...ownHosts(task, setup), ...(container.hosts ?? []).flatMap(extraHosts)];
   const binds = container.mounts.filter(hasShortForm).map(shortBind);
   const mounts = container.mounts
     .filter((mount) => !hasShortForm(mount))
@@ -157,7 +161,7 @@ function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
       ? {}
       : { DnsSearch: [...container.dns.search], DnsOptions: [...container.dns.options] }),
     ...(setup.networking.dnsOptions === undefined ? {} : { DnsOptions: [...setup.networking.dnsOptions] }),
-    ...(container.hosts === undefined ? {} : { ExtraHosts: container.hosts.flatMap(extraHosts) }),
+    ...(hosts.length === 0 ? {} : { ExtraHosts: hosts }),
     ...(container.init === undefined ? {} : { Init: container.init }),
     ...(container.readOnly === undefined ? {} : { ReadonlyRootfs: container.readOnly }),
     ...(container.groups === undefined ? {} : { GroupAdd: [...container.groups] }),
@@ -194,6 +198,19 @@ function limits({ limits: max }: ResourceRequirements): Dockerode.HostConfig {
 /** The engine's swap limit includes memory; -1 means unlimited. */
 function memoryAndSwap(memoryBytes = 0, swapBytes: number): number {
   return swapBytes === -1 ? -1 : memoryBytes + swapBytes;
+}
+
+/**
+ * The hosts entry that qualifies the host name. The engine's own `Domainname` would pair it with the address on the
+ * ingress network, at which no peer reaches the task. The engine writes the two names of an entry as they are.
+ */
+function ownHosts(task: Task, { networking }: TaskSetup): string[] {
+  const { hostname = '', domainname } = task.spec.container;
+  // The ingress network is the task's last.
+  const address = task.networks[0]?.address.split('/')[0] ?? '';
+  if (domainname === undefined || hostname === '' || address === '') return [];
+  if (!networking.attachments.some((one) => one.address === address)) return [];
+  return [`${hostname}.${domainname} ${hostname}:${address}`];
 }
 
 /** `IP host [alias...]` as `host:IP` entries. */

@@ -20,6 +20,8 @@ import { dirname, join, resolve } from 'node:path';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { Random } from '../../../base/random.ts';
 import type { PortMapping, Task } from '../../../model/objects.ts';
+import { isNamesOnly } from '../../../model/network/names-only.ts';
+import { parseResolvConf } from '../../../model/network/resolv-conf.ts';
 import { checkProcessSpec } from '../../../model/validation/process.ts';
 import { healthPlan } from '../../core/health.ts';
 import { apiHostOf } from './sandbox/api-socket.ts';
@@ -140,6 +142,9 @@ export async function createTaskDirectory(
     ports: options.ports,
     fixedPorts: options.fixedPorts,
     ...(setup.networking.namespace === undefined ? {} : { namespace: setup.networking.namespace }),
+    ...(options.isolate && setup.networking.resolvConf !== undefined
+      ? { resolvConf: setup.networking.resolvConf }
+      : {}),
   };
   await writeRecord(partial, record);
   await rename(partial, directory);
@@ -181,11 +186,15 @@ function refuseUnsupported(task: Task, isolate: boolean): void {
   const problem = problems[0] ?? (plan.ok ? undefined : plan.reason);
   if (problem !== undefined) throw new SwarmdError('INVALID_ARGUMENT', problem);
   if (isolate) return;
+  // A search list for the cluster's names is of no use on a node that cannot serve them.
+  const needsOwnDns = task.spec.networks.some(isNamesOnly)
+    ? (container.dns?.nameservers ?? []).length > 0
+    : container.dns !== undefined;
   const needs: readonly [wanted: boolean, what: string][] = [
     [container.mounts.length > 0, 'mounts'],
     [container.readOnly === true, 'a read-only root'],
     [container.hostname !== undefined, 'a host name of its own'],
-    [(container.hosts ?? []).length > 0 || container.dns !== undefined, 'its own hosts or DNS settings'],
+    [(container.hosts ?? []).length > 0 || needsOwnDns, 'its own hosts or DNS settings'],
     [(container.groups ?? []).length > 0, 'additional groups'],
     [container.privileges?.noNewPrivileges === true, 'no-new-privileges'],
     [container.ipc === 'private', 'a private IPC namespace'],
@@ -245,18 +254,25 @@ async function resolverFilesOf(
   task: Task,
   setup: TaskSetup,
 ): Promise<readonly (readonly [string, string])[]> {
-  const { hosts = [], hostname, dns } = task.spec.container;
+  const { hosts = [], hostname, domainname, dns } = task.spec.container;
   const files: (readonly [string, string])[] = [];
   if (hosts.length > 0 || hostname !== undefined) {
     const own = await readFile('/etc/hosts', 'utf8').catch(() => '127.0.0.1 localhost\n');
-    const lines =
-      hostname === undefined ? hosts : [...hosts, `${setup.nodeAddress || '127.0.0.1'} ${hostname}`];
+    const names = domainname === undefined ? hostname : `${hostname}.${domainname} ${hostname}`;
+    // Peers know a task with a domain by its address on its first network.
+    const ownAddress =
+      domainname === undefined || setup.networking.namespace === undefined
+        ? ''
+        : task.networks[0]?.address.split('/')[0];
+    const address = ownAddress || setup.nodeAddress || '127.0.0.1';
+    const lines = hostname === undefined ? hosts : [...hosts, `${address} ${names}`];
     files.push(['hosts', `${own.trimEnd()}\n${lines.join('\n')}\n`]);
   }
   // On a network of the cluster, these settings are in the resolv.conf of the task's network namespace.
-  if (dns !== undefined && setup.networking.namespace === undefined) {
+  if (dns !== undefined && (setup.networking.namespace ?? setup.networking.resolvConf) === undefined) {
+    const node = parseResolvConf(await readFile('/etc/resolv.conf', 'utf8').catch(() => ''));
     const lines = [
-      ...dns.nameservers.map((address) => `nameserver ${address}`),
+      ...(dns.nameservers.length > 0 ? dns : node).nameservers.map((address) => `nameserver ${address}`),
       ...(dns.search.length === 0 ? [] : [`search ${dns.search.join(' ')}`]),
       ...(dns.options.length === 0 ? [] : [`options ${dns.options.join(' ')}`]),
     ];

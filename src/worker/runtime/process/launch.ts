@@ -12,7 +12,7 @@ import type { TaskCgroups } from './sandbox/cgroup.ts';
 import { type ProcessRecord, type ProcessRun, writeRun } from './task-directory.ts';
 import { withHiddenFiles } from './sandbox/hidden-paths.ts';
 import { logPath } from './logs.ts';
-import { insideNamespace, createNamespace } from './sandbox/network.ts';
+import { insideNamespace, createNamespace, withResolver } from './sandbox/network.ts';
 import { startShim, supervised, type WaitingShim } from './shim.ts';
 import { asUser } from './sandbox/namespaces.ts';
 
@@ -52,8 +52,9 @@ export async function prepareLaunch(
     if (isolated && record.secretsFolder !== undefined)
       await mkdir(record.secretsFolder, { recursive: true, mode: 0o711 });
     const prefix = isolated ? asUser({ uid, gid, groups, noNewPrivileges }) : [];
-    const command = supervised([...prefix, ...record.argv], sandbox, record.cwd);
-    const { namespace, taskId } = record;
+    const plain = supervised([...prefix, ...record.argv], sandbox, record.cwd);
+    const { namespace, resolvConf, taskId } = record;
+    const command = resolvConf === undefined ? plain : await withResolver(taskId, resolvConf, plain);
     if (namespace !== undefined) await createNamespace(taskId, namespace);
     // Only root can create and enter namespaces, so privileges are dropped afterwards.
     const isRoot = isolated || namespace !== undefined;

@@ -212,7 +212,7 @@ export class ProcessRuntime implements Runtime {
     if (watch !== undefined) await this.#unwatch(taskId, watch);
     this.#ports.release(taskId);
     await this.#cgroups.remove(taskId);
-    if (record?.namespace !== undefined) await removeNamespace(taskId);
+    if ((record?.namespace ?? record?.resolvConf) !== undefined) await removeNamespace(taskId);
     if (record?.secretsFolder !== undefined) await removeSecrets(record.secretsFolder);
     await removeTaskDirectory(this.#root, taskId);
     if ((record?.downloads ?? []).length > 0) await this.#removeDownloads();

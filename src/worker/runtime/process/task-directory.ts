@@ -53,6 +53,8 @@ export interface ProcessRecord {
   readonly fixedPorts: readonly number[];
   /** Absent: the task uses the node's network. */
   readonly namespace?: TaskNamespace;
+  /** The resolv.conf of an isolated task on the node's network. Absent: the node's. */
+  readonly resolvConf?: string;
 }
 
 export interface ProcessRun extends ProcessIdentity {

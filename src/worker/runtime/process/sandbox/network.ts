@@ -77,6 +77,24 @@ export async function removeNamespace(taskId: string): Promise<void> {
   await rm(join(LEGACY_RESOLVERS, name), { recursive: true, force: true });
 }
 
+/** Wraps `argv` to run on the node's network with its own resolv.conf, which `removeNamespace` removes. Needs root. */
+export async function withResolver(
+  taskId: string,
+  resolvConf: string,
+  argv: readonly string[],
+): Promise<string[]> {
+  await removeTaskEtc(taskId);
+  await createTaskEtc(taskId, resolvConf);
+  return [
+    tool('unshare'),
+    '--mount',
+    '--propagation',
+    'slave',
+    '--',
+    ...withTaskEtc(taskId, tool('mount'), argv),
+  ];
+}
+
 /** Wraps `argv` to run in the task's network namespace as `user`. The result must be started by root. */
 export function insideNamespace(
   taskId: string,
