@@ -133,6 +133,34 @@ export function encodeResponse(
   }
 }
 
+/** A recursive query for `question`. */
+export function encodeQuery({ name, type }: Question): Buffer {
+  const query = new Packet();
+  query.header = new Packet.Header({ rd: 1 });
+  query.questions.push(new Packet.Question({ name, type, class: Packet.CLASS.IN }));
+  query.additionals.push(Packet.Resource.EDNS([], { udpPayloadSize: UDP_BYTES_MAX }));
+  return Buffer.from((query.toBuffer as (writer: MessageWriter) => Buffer).call(query, new MessageWriter()));
+}
+
+/** The outcome of another server's response, and its addresses as records of `name`. */
+export function readAddresses(
+  response: Buffer,
+  name: string,
+): { readonly rcode: Rcode; readonly records: AnswerRecord[] } {
+  try {
+    const { header, answers } = Packet.parse(response);
+    const rcode =
+      (['NOERROR', 'NXDOMAIN'] as const).find((one) => Packet.RCODE[one] === header.rcode) ?? 'SERVFAIL';
+    const records = answers.flatMap(({ type, address }): AnswerRecord[] => {
+      const family = (['A', 'AAAA'] as const).find((one) => recordTypes[one] === type);
+      return family === undefined || address === undefined ? [] : [{ type: family, name, address }];
+    });
+    return { rcode, records };
+  } catch {
+    return { rcode: 'SERVFAIL', records: [] };
+  }
+}
+
 function toResource(record: AnswerRecord, ttl: number): Packet['answers'][number] {
   const base = { name: record.name, class: Packet.CLASS.IN, ttl };
   switch (record.type) {
@@ -140,7 +168,8 @@ function toResource(record: AnswerRecord, ttl: number): Packet['answers'][number
     case 'AAAA':
       return new Packet.Resource({ ...base, type: recordTypes[record.type], address: record.address });
     case 'PTR':
-      return new Packet.Resource({ ...base, type: recordTypes.PTR, domain: record.target });
+    case 'CNAME':
+      return new Packet.Resource({ ...base, type: recordTypes[record.type], domain: record.target });
     case 'SRV': {
       const place = { priority: 0, weight: 0, port: record.port, target: record.target };
       return new Packet.Resource({ ...base, type: recordTypes.SRV, ...place });

@@ -1,7 +1,8 @@
 /**
  * Resolves one question within the client's scope.
  *
- * - A name that does not exist in the client's scope is forwarded.
+ * - A name that does not exist in the client's scope is forwarded, unless it is under `cluster.local`.
+ * - Negative responses have no SOA record, so resolvers do not cache them (RFC 2308 §5).
  * - A name without an address of the requested family gets an empty NOERROR, because NXDOMAIN for AAAA would make
  *   resolvers give up on A.
  * - If several services share a name, those in the client's stack take precedence.
@@ -10,12 +11,13 @@
 import { isIP } from 'node:net';
 import { type Random, randomBelow } from '../base/random.ts';
 import { formatIpAddress, parseIpAddress, prefixContains } from '../model/network/ip-address.ts';
-import { canonicalName, type KnownClient, type NameScope, type Names, type NameTarget } from './table.ts';
+import { canonicalName, type NameTarget } from './record-names.ts';
+import type { KnownClient, NameScope, Names } from './table.ts';
 
 /** TTL of cluster DNS records, seconds. It is short because an address disappears with its task. */
 export const ANSWER_TTL_S = 1;
 
-export const recordTypes = { A: 1, PTR: 12, MX: 15, AAAA: 28, SRV: 33, ANY: 255 } as const;
+export const recordTypes = { A: 1, CNAME: 5, PTR: 12, MX: 15, AAAA: 28, SRV: 33, ANY: 255 } as const;
 
 /** An alias or host name may be a real domain, whose other records are forwarded. An empty MX means "use the address". */
 const SHADOWED_TYPES = new Set<number>([recordTypes.A, recordTypes.AAAA, recordTypes.MX, recordTypes.ANY]);
@@ -39,7 +41,7 @@ export type QueryClient =
 
 export type AnswerRecord =
   | { readonly type: 'A' | 'AAAA'; readonly name: string; readonly address: string }
-  | { readonly type: 'PTR'; readonly name: string; readonly target: string }
+  | { readonly type: 'PTR' | 'CNAME'; readonly name: string; readonly target: string }
   | { readonly type: 'SRV'; readonly name: string; readonly target: string; readonly port: number };
 
 /** The outcome of a lookup. `forward`: the name is outside the cluster. */
@@ -50,7 +52,14 @@ export type Resolution =
       readonly extra: readonly AnswerRecord[];
     }
   | { readonly kind: 'unknown-name' }
-  | { readonly kind: 'forward' };
+  | { readonly kind: 'forward' }
+  /** `records` are aliases that lead to `name`, which is outside the cluster. */
+  | { readonly kind: 'forward-alias'; readonly records: readonly AnswerRecord[]; readonly name: string };
+
+/** The domain of names that exist only in the cluster. Search lists try it first for every name. */
+const CLUSTER_DOMAIN = /(?:^|\.)cluster\.local$/;
+/** Aliases that are followed for one question; a longer chain is taken for a loop. */
+const ALIASES_MAX = 8;
 
 const EMPTY: Resolution = { kind: 'answer', records: [], extra: [] };
 const FORWARD: Resolution = { kind: 'forward' };
@@ -70,12 +79,51 @@ export function resolveName(
   random: Random,
   isGone: (target: NameTarget) => boolean = () => false,
 ): Resolution {
+  const aliases: AnswerRecord[] = [];
+  for (let { name } = question; aliases.length <= ALIASES_MAX; ) {
+    const canonical = canonicalName(name);
+    const all = queriedTargets(names, client, name);
+    const target = canonical.startsWith('_') ? undefined : all[0]?.selected?.externalName;
+    if (target !== undefined) {
+      aliases.push({ type: 'CNAME', name, target });
+      if (question.type === recordTypes.CNAME) return { kind: 'answer', records: aliases, extra: [] };
+      name = target;
+      continue;
+    }
+    const found = resolveTargets(names, client, { name, type: question.type }, all, random, isGone);
+    if (found.kind === 'answer')
+      return aliases.length === 0 ? found : { ...found, records: [...aliases, ...found.records] };
+    if (found.kind !== 'forward') return found;
+    if (CLUSTER_DOMAIN.test(canonical)) return all.length > 0 ? EMPTY : { kind: 'unknown-name' };
+    return aliases.length === 0 ? FORWARD : { kind: 'forward-alias', records: aliases, name };
+  }
+  return { kind: 'unknown-name' };
+}
+
+/** Answers for a name that is no alias, from its targets. */
+function resolveTargets(
+  names: Names,
+  client: QueryClient,
+  question: Question,
+  all: readonly NameTarget[],
+  random: Random,
+  isGone: (target: NameTarget) => boolean,
+): Resolution {
   const name = canonicalName(question.name);
   const address = reverseAddress(name);
   if (address !== null) return resolveReverse(names, scopesOf(names, client), address, question);
   const service = serviceQuestion(name);
-  const all = queriedTargets(names, client, name);
   if (all.length === 0) return resolveMissing(names, client, service?.base ?? name);
+  const isSelected = all.some(({ selected }) => selected !== undefined);
+  if (isSelected && (service !== null || question.type === recordTypes.SRV))
+    return resolveSelected(
+      shuffle(
+        all.filter((target) => !isGone(target)),
+        random,
+      ),
+      question,
+      service,
+    );
   if (service === null && name.includes('.') && !SHADOWED_TYPES.has(question.type)) return FORWARD;
   const targets = all.filter((target) => !isGone(target));
   if (targets.length === 0) return EMPTY;
@@ -124,10 +172,12 @@ function targetsOf(names: Names, client: QueryClient, name: string): readonly Na
   return own.length > 0 ? own : found;
 }
 
-/** The tasks behind a name, even if the name itself resolves to a virtual IP. */
+/** The tasks behind a name, even if it resolves to a virtual IP. A selector service's has ports of its own, and stays. */
 function tasksOf(names: Names, client: QueryClient, base: string): readonly NameTarget[] {
+  const named = targetsOf(names, client, base);
+  if (named.some(({ selected }) => selected !== undefined)) return named;
   const tasks = targetsOf(names, client, `tasks.${base}`);
-  return tasks.length > 0 ? tasks : targetsOf(names, client, base);
+  return tasks.length > 0 ? tasks : named;
 }
 
 /** The response for a name without a target in the client's scope. */
@@ -179,6 +229,40 @@ function resolveService(
   if (records.length === 0) return service.base.includes('.') ? FORWARD : { kind: 'unknown-name' };
   const isTypeMatch = question.type === recordTypes.SRV || question.type === recordTypes.ANY;
   return isTypeMatch ? { kind: 'answer', records, extra } : EMPTY;
+}
+
+/** The SRV records of a selector service for one port, or without `service` for all. They name its tasks or itself. */
+function resolveSelected(
+  targets: readonly NameTarget[],
+  question: Question,
+  service: ServiceQuestion | null,
+): Resolution {
+  const asked = service?.base ?? canonicalName(question.name);
+  const base = asked.replace(/^tasks\./, '');
+  // Without a target for the service itself, the name is that of one task.
+  const isOneTask = targets.every(({ selected }) => selected?.label !== '');
+  const records = new Map<string, AnswerRecord>();
+  const extra: AnswerRecord[] = [];
+  let exists = service === null;
+  for (const { selected, addresses } of targets) {
+    if (selected === undefined) continue;
+    const ports = selected.ports.filter(
+      ({ name, protocol, port }) =>
+        service === null ||
+        (protocol === service.protocol && [name?.toLowerCase(), String(port)].includes(service.port)),
+    );
+    exists ||= ports.length > 0;
+    // Peers list one another this way, also if their service has no port.
+    const numbers = ports.length === 0 && service === null ? [0] : ports.map(({ number }) => number);
+    if (numbers.length === 0 || addresses.length === 0) continue;
+    const target = selected.label === '' || isOneTask ? asked : `${selected.label}.${base}`;
+    for (const port of numbers)
+      records.set(`${target} ${port}`, { type: 'SRV', name: question.name, target, port });
+    extra.push(...addresses.flatMap((address) => addressRecord(target, address)));
+  }
+  if (!exists) return asked.includes('.') ? FORWARD : { kind: 'unknown-name' };
+  const isTypeMatch = question.type === recordTypes.SRV || question.type === recordTypes.ANY;
+  return isTypeMatch ? { kind: 'answer', records: [...records.values()], extra } : EMPTY;
 }
 
 const REVERSE_4 = '.in-addr.arpa';

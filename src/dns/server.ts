@@ -16,14 +16,15 @@ import { ENGINE_RESOLVER } from '../model/network/resolv-conf.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { AddressChecks, type Probe } from './address-checks.ts';
 import { Binding, type DnsListenerStatus } from './binding.ts';
-import { emptyResponse, encodeResponse, type Query, readQuery } from './codec.ts';
+import { emptyResponse, encodeQuery, encodeResponse, type Query, readAddresses, readQuery } from './codec.ts';
 import { type DnsClient, type DnsSettings, type DnsGateway, NO_DNS_SETTINGS } from './settings.ts';
 import { DnsForwarder, type ForwarderOptions, type Upstream, upstreamsAt } from './forwarder.ts';
 import { HostUpstreams } from './host-upstreams.ts';
 import type { MessageOrigin } from './listener.ts';
 import { ResponseCache } from './response-cache.ts';
-import { ANSWER_TTL_S, type QueryClient, resolveName, queriedTargets } from './resolve.ts';
-import { NameTable, type NameTarget } from './table.ts';
+import { ANSWER_TTL_S, type AnswerRecord, type QueryClient, resolveName, queriedTargets } from './resolve.ts';
+import type { NameTarget } from './record-names.ts';
+import { NameTable } from './table.ts';
 
 export interface DnsOptions {
   /** Address for programs on the host, besides the networks' gateways; null: none. Port 0: any free one. */
@@ -178,7 +179,7 @@ export class DnsServer {
     if (isCutOff) return this.#answerChecked(request);
     const answer = this.#answer(request, null);
     if (answer === null) return this.#forward(request);
-    this.#responses.store(scope, message, answer);
+    if (Buffer.isBuffer(answer)) this.#responses.store(scope, message, answer);
     return answer;
   }
 
@@ -206,7 +207,12 @@ export class DnsServer {
    * probe, or is null if none were probed. Probed responses have a TTL of 0, since this node will not learn when they
    * become wrong.
    */
-  #answer({ query, client, origin: { transport } }: Request, gone: ReadonlySet<string> | null): Reply {
+  #answer(request: Request, gone: ReadonlySet<string> | null): Reply | Promise<Buffer> {
+    const {
+      query,
+      client,
+      origin: { transport },
+    } = request;
     const isGone = (target: NameTarget): boolean => gone?.has(targetKey(target)) ?? false;
     const ttlS = gone === null ? ANSWER_TTL_S : 0;
     const resolution = resolveName(this.#names(), client, query.question, this.#deps.random, isGone);
@@ -217,7 +223,18 @@ export class DnsServer {
         return encodeResponse(query, 'NXDOMAIN', [], [], transport);
       case 'forward':
         return null;
+      case 'forward-alias':
+        return this.#answerAlias(request, resolution.records, resolution.name);
     }
+  }
+
+  /** Stub resolvers do not follow an alias, so the response has the addresses of the outside `name` too. */
+  async #answerAlias(request: Request, aliases: readonly AnswerRecord[], name: string): Promise<Buffer> {
+    const message = encodeQuery({ name, type: request.query.question.type });
+    const query = readQuery(message);
+    const response = typeof query === 'string' ? null : await this.#forward({ ...request, message, query });
+    const { rcode, records } = readAddresses(response ?? emptyResponse(message, 'SERVFAIL'), name);
+    return encodeResponse(request.query, rcode, [...aliases, ...records], [], request.origin.transport);
   }
 
   async #answerChecked(request: Request): Promise<Reply> {

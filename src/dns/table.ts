@@ -4,17 +4,12 @@
  *
  * - A name has a task's address exactly while an endpoint record with that address exists.
  * - If a service has a virtual IP, its names and aliases resolve to it, and `tasks.` names resolve to its tasks.
+ * - Names of selector services (selector-names.ts) hide other services' short names and aliases in their stack.
  * - Names are lower case, without a trailing dot.
  * - Every lookup has a scope: one network, or the whole cluster for the host's listener.
  */
-import {
-  formatIpAddress,
-  type IpPrefix,
-  parseIpAddress,
-  parseIpPrefix,
-} from '../model/network/ip-address.ts';
+import { type IpPrefix, parseIpPrefix } from '../model/network/ip-address.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
-import type { PortConfig } from '../model/spec.ts';
 import type {
   AssignedNetwork,
   ContainerRecord,
@@ -23,18 +18,9 @@ import type {
 } from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { updateIndexes, RecordIndex } from './record-index.ts';
+import { addressesIn, addressesOf, canonicalName, type NameTarget, serviceNames } from './record-names.ts';
+import { primaryName, SelectorNames } from './selector-names.ts';
 import { ownerOf } from '../model/canary/endpoints.ts';
-
-/** What a name resolves to: a task, a container, or a service's virtual IP. */
-export interface NameTarget {
-  /** At most one per address family. */
-  readonly addresses: readonly string[];
-  /** Null: a virtual IP, or a container that is not a task. */
-  readonly endpoint: EndpointRecord | null;
-  readonly ports: readonly PortConfig[];
-  /** Stack of the service, '' for none. */
-  readonly stack: string;
-}
 
 /** The networks and stack of a task or container that sends queries. */
 export interface KnownClient {
@@ -64,31 +50,6 @@ export interface Names {
   readonly subnets: readonly IpPrefix[];
 }
 
-/** The form in which names are compared. */
-export function canonicalName(name: string): string {
-  const lower = name.toLowerCase();
-  return lower.endsWith('.') ? lower.slice(0, -1) : lower;
-}
-
-/** An address without its prefix length, with IPv6 in its shortest form; '' if it is invalid. */
-export function canonicalAddress(address: string): string {
-  const parsed = parseIpAddress(address.split('/', 1)[0] as string);
-  return parsed === null ? '' : formatIpAddress(parsed);
-}
-
-function addressesOf({ address, address6 = '' }: Pick<NetworkAttachment, 'address' | 'address6'>): string[] {
-  // IPv4 addresses are already canonical, and too numerous to parse needlessly.
-  const four = address.split('/', 1)[0] as string;
-  return [four, address6 === '' ? '' : canonicalAddress(address6)].filter((one) => one !== '');
-}
-
-/** Service name, and the short name within its stack. */
-function serviceNames(service: ServiceRecord): string[] {
-  const name = service.name.toLowerCase();
-  const prefix = `${service.stack.toLowerCase()}_`;
-  return service.stack !== '' && name.startsWith(prefix) ? [name, name.slice(prefix.length)] : [name];
-}
-
 /** The slot, or for tasks of global services the node. */
 function taskSuffix(endpoint: EndpointRecord): string {
   return endpoint.slot > 0 ? String(endpoint.slot) : endpoint.nodeId;
@@ -111,15 +72,6 @@ function readingsOf(name: string): Reading[] {
 
 function isMeant(endpoint: EndpointRecord, tasks: string): boolean {
   return tasks === '' || tasks === 'tasks' || tasks === taskSuffix(endpoint);
-}
-
-/** A task's addresses in a network. A task without networks, or without an address there, uses its node's address. */
-function addressesIn(endpoint: EndpointRecord, networkId: string): readonly string[] {
-  if (endpoint.networks.length === 0) return [endpoint.nodeAddress];
-  const attachment = endpoint.networks.find((one) => one.networkId === networkId);
-  if (attachment === undefined) return [];
-  const own = addressesOf(attachment);
-  return own.length === 0 ? [endpoint.nodeAddress] : own;
 }
 
 function hasAlias(endpoint: EndpointRecord, networkId: string, name: string): boolean {
@@ -168,12 +120,20 @@ function least(names: readonly string[]): string | undefined {
 /** The name table of one node. */
 export class NameTable implements Names {
   readonly host: NameScope = {
-    targets: (name) => this.#targetsOfReadings(name, (reading) => this.#hostTargets(reading)),
+    targets: (name) =>
+      this.#preferring(
+        name,
+        this.#selectors.forHost(name, (endpoint) => this.#hostAddresses(endpoint)),
+        this.#targetsOfReadings(name, (reading) => this.#hostTargets(reading)),
+      ),
     nameOf: (address) => this.#hostNameAt(address),
   };
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
   #hasVirtualIps = true;
-  readonly #servicesByName = new RecordIndex<ServiceRecord>(serviceNames);
+  readonly #selectors = new SelectorNames();
+  readonly #servicesByName = new RecordIndex<ServiceRecord>((service) =>
+    service.selector === undefined ? serviceNames(service) : [],
+  );
   readonly #servicesByAddress = new RecordIndex<ServiceRecord>(({ virtualIps }) =>
     virtualIps.flatMap(addressesOf),
   );
@@ -195,12 +155,17 @@ export class NameTable implements Names {
     const { services, endpoints } = this.#routing;
     this.#routing = routing;
     this.#hasVirtualIps = hasVirtualIps;
-    updateIndexes(services, routing.services, [this.#servicesByName, this.#servicesByAddress]);
+    updateIndexes(services, routing.services, [
+      this.#servicesByName,
+      this.#servicesByAddress,
+      this.#selectors.services,
+    ]);
     updateIndexes(endpoints, routing.endpoints, [
       this.#endpointsByService,
       this.#endpointsByAlias,
       this.#endpointsByName,
       this.#endpointsByAddress,
+      this.#selectors.endpoints,
     ]);
   }
 
@@ -213,7 +178,10 @@ export class NameTable implements Names {
         const short = found.length === 0 ? unqualified(name, network) : null;
         return short === null ? found : this.#networkTargets(network, short);
       },
-      nameOf: (address) => this.#serviceAt(address, networkId) ?? this.#qualifiedNameAt(address, network),
+      nameOf: (address) =>
+        this.#serviceAt(address, networkId) ??
+        this.#peerNameAt(address, networkId) ??
+        this.#qualifiedNameAt(address, network),
     };
   }
 
@@ -248,13 +216,42 @@ export class NameTable implements Names {
     return [...whole, ...others.flat().filter(({ stack }) => !hiding.some((one) => one.stack === stack))];
   }
 
+  /** A service's full name is its own, whatever aliases a selector service has. */
+  #preferring(name: string, selected: NameTarget[], others: NameTarget[]): NameTarget[] {
+    if (selected.length === 0) return others;
+    const isFullName = this.#servicesByName
+      .get(name)
+      .values()
+      .some((one) => one.name.toLowerCase() === name);
+    if (isFullName && others.length > 0) return others;
+    const stacks = new Set(selected.map(({ stack }) => stack));
+    return [...selected, ...others.filter(({ stack }) => !stacks.has(stack))];
+  }
+
+  /** `etcd-0.etcd`, for a task of a headless selector service. */
+  #peerNameAt(address: string, networkId: string): string | undefined {
+    const names = [...this.#endpointsByAddress.get(address)]
+      .filter((endpoint) => addressesIn(endpoint, networkId).includes(address))
+      .flatMap(({ selectedBy = [] }) => selectedBy)
+      .flatMap(({ serviceId, hostname }) => {
+        const service = this.#routing.services.get(serviceId);
+        const name = service?.mode === 'dnsrr' ? primaryName(service, networkId) : undefined;
+        return name === undefined || hostname === undefined ? [] : [`${canonicalName(hostname)}.${name}`];
+      });
+    return least(names);
+  }
+
   /** Names of services come first: a task whose host name is its service's name must not bypass the virtual IP. */
   #networkTargets(network: AssignedNetwork, name: string): NameTarget[] {
-    const services = this.#targetsOfReadings(name, (reading) => this.#targets(network.id, reading));
+    const services = this.#preferring(
+      name,
+      this.#selectors.inNetwork(name, network.id, (service) => this.#virtualIp(service, network.id)),
+      this.#targetsOfReadings(name, (reading) => this.#targets(network.id, reading)),
+    );
     if (services.length > 0 || name.startsWith('@')) return services;
     const tasks = this.#tasksNamed(name).flatMap((endpoint) => {
       const addresses = addressesIn(endpoint, network.id);
-      const { ports = [], stack = '' } = this.#routing.services.get(endpoint.serviceId) ?? {};
+      const { ports = [], stack = '' } = this.#routing.services.get(ownerOf(endpoint)) ?? {};
       return addresses.length === 0 ? [] : [{ addresses, endpoint, ports, stack: stack.toLowerCase() }];
     });
     const containers = [...containersOn(network).get(name)];
@@ -369,7 +366,7 @@ export class NameTable implements Names {
       const virtual = this.#virtualIp(service, networkId);
       return virtual !== undefined && addressesOf(virtual).includes(address);
     });
-    return least(services.map(({ name }) => name.toLowerCase()));
+    return least(services.map((one) => primaryName(one, networkId) ?? one.name.toLowerCase()));
   }
 
   /** If several tasks share the address, as they do a node's, the first by name. */

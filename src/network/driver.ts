@@ -22,6 +22,7 @@ import { applySteps } from './steps.ts';
 import { observeNetworks, whilePending } from './observe.ts';
 import { desiredNetworks, networkMtu, planForwarding, planNetworks } from './plan/networks.ts';
 import { firewallNeeds } from './plan/iptables.ts';
+import { nodeTaskPorts } from './plan/node-tasks.ts';
 import { entryId } from './plan/operations.ts';
 import type { DesiredNetworks, NetworkStep, OverlaySettings } from './plan/types.ts';
 import { ServiceRules } from './service-rules.ts';
@@ -352,7 +353,9 @@ export class OverlayNetworks implements TaskNetworkProvider {
     const services = this.#services === null ? [] : this.#routing.services.values();
     const needs = firewallNeeds(this.#assignedNetworks(), services, this.#deps.foreignPorts?.() ?? new Set());
     const routerPorts = this.#services === null ? [] : (this.#deps.routerPorts?.() ?? []);
-    await this.#firewall?.apply({ ...needs, routerPorts }, check, this.#closing.signal);
+    const hasNodeTasks =
+      this.#services !== null && nodeTaskPorts(this.#routing, this.#options.nodeId).size > 0;
+    await this.#firewall?.apply({ ...needs, routerPorts, hasNodeTasks }, check, this.#closing.signal);
   }
 
   async #repairFirewall(): Promise<void> {

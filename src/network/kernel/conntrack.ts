@@ -33,11 +33,17 @@ export class TrackedConnections {
     this.#deps = deps;
   }
 
-  /** Deletes the UDP entries, or all entries, of connections to each address. */
+  /** Deletes the UDP entries, or all entries, of connections to each address. A port after a space limits it to UDP entries of that port. */
   drop(addresses: ReadonlyMap<string, 'datagrams' | 'all'>, signal: AbortSignal): void {
     if (addresses.size === 0) return;
     const atMs = this.#deps.clock.monotonicMs() + SWEEP_DELAY_FIRST_MS;
-    for (const [address, what] of addresses) {
+    for (const [key, what] of addresses) {
+      const [address = '', port] = key.split(' ');
+      if (port !== undefined) {
+        const ofPort = port === '0' ? ['--dst-nat'] : ['--reply-port-src', port];
+        this.#toDrop.push(['-D', '--reply-src', address, '-p', 'udp', ...ofPort]);
+        continue;
+      }
       this.#toDrop.push(['-D', '--reply-src', address, ...(what === 'all' ? [] : ['-p', 'udp'])]);
       this.#removedBackends.set(address, { atMs, stepMs: SWEEP_DELAY_FIRST_MS });
     }

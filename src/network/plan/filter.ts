@@ -7,7 +7,7 @@
  */
 import { allPorts, isBound } from '../../model/network/port-addresses.ts';
 import type { RoutingState } from '../../worker/types.ts';
-import { backendsOn } from './frontends.ts';
+import { publishedTasks } from './selectors.ts';
 import { bridgeName, type FamilyNetwork } from './family.ts';
 import { type NftChain, type NftSet, plainSet } from './nft.ts';
 import type { RuleSettings } from './types.ts';
@@ -80,9 +80,10 @@ function ingressFilter(
   for (const service of routing.services.values()) {
     for (const { protocol, targetPort, publishMode } of service.ports) {
       if (publishMode !== 'ingress') continue;
-      for (const { address } of backendsOn(ingress, endpoints.get(service.id) ?? [], settings.nodeId)) {
-        exposed.add(`${address} . ${protocol} . ${targetPort}`);
-      }
+      const tasks = endpoints.get(service.id) ?? [];
+      const { backends } = publishedTasks(ingress, tasks, { protocol, number: targetPort }, settings.nodeId);
+      for (const { address, port = targetPort } of backends)
+        exposed.add(`${address} . ${protocol} . ${port}`);
     }
   }
   const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';

@@ -16,6 +16,10 @@ export interface Backend {
   readonly address: string;
   /** Whether the task runs on this node. */
   readonly local: boolean;
+  /** The task's port, instead of the frontend's. */
+  readonly port?: number;
+  /** `address` is that of the task's node. */
+  readonly atNode?: true;
 }
 
 export interface Frontend {
@@ -97,7 +101,8 @@ export function frontendChains(
     const rules: string[] = [];
     const choices: string[] = [];
     for (const [index, backend] of frontend.backends.entries()) {
-      const own = `${name}_${backend.address.replaceAll(/[.:]/g, '_')}`;
+      const suffix = backend.port === undefined ? '' : `_${backend.port}`;
+      const own = `${name}_${backend.address.replaceAll(/[.:]/g, '_')}${suffix}`;
       const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
       const options = [
         `type ${type}`,
@@ -125,13 +130,14 @@ function dnatRule(frontend: Frontend, backends: readonly Backend[], family: 'ip'
   const { port, mark = '' } = frontend;
   const protocol = port === null ? '' : `meta l4proto ${port.protocol} `;
   const bare = port === null ? 'dnat to' : `dnat ${family} addr . port to`;
-  const backend = ({ address }: Backend): string => (port === null ? address : `${address} . ${port.number}`);
+  const backend = ({ address, port: own }: Backend): string =>
+    port === null ? address : `${address} . ${own ?? port.number}`;
   const [first] = backends;
   if (backends.length === 1 && first !== undefined) {
     const one =
       port === null
         ? first.address
-        : `${family === 'ip' ? first.address : `[${first.address}]`}:${port.number}`;
+        : `${family === 'ip' ? first.address : `[${first.address}]`}:${first.port ?? port.number}`;
     return `${mark}${protocol}dnat to ${one}`;
   }
   const choices = backends.map((one, index) => `${index} : ${backend(one)}`).join(', ');

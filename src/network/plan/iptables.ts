@@ -11,6 +11,7 @@ import { allPorts } from '../../model/network/port-addresses.ts';
 import type { AssignedNetwork, ServiceRecord } from '../../model/session/messages.ts';
 import { bridgeName } from './family.ts';
 import { MESH_MARK, MESH_MASK } from './mesh.ts';
+import { NODE_TASK_MARK } from './node-tasks.ts';
 
 /** A bridge of an overlay network. */
 export interface FirewallBridge {
@@ -27,9 +28,12 @@ export interface FirewallNeeds {
   readonly ports: readonly { readonly protocol: string; readonly port: number }[];
   /** The TCP ports on which the HTTP router listens. */
   readonly routerPorts?: readonly number[];
+  /** Whether tasks of an overlay network listen at the node's address. */
+  readonly hasNodeTasks?: boolean;
 }
 
 const USER_CHAIN = 'DOCKER-USER';
+const ROUTER_CHAIN = 'SWARMD-ROUTER';
 
 interface OwnChain {
   readonly name: string;
@@ -83,6 +87,7 @@ export function planIptables(needs: FirewallNeeds, listing: readonly string[]): 
     inputChain(
       hasUserChain ? [...needs.ports, ...routerPorts.map((port) => ({ protocol: 'tcp', port }))] : [],
     ),
+    nodeTasksChain(needs.hasNodeTasks === true),
     routerChain(routerPorts),
   ];
   const lines: string[] = [];
@@ -154,14 +159,30 @@ function outboundChain(bridges: readonly FirewallBridge[]): OwnChain {
  * rule that denies a port or a client holds. ufw logs and applies its policy in the chains that follow.
  */
 function routerChain(ports: readonly number[]): OwnChain {
-  const place = (others: readonly string[]): number => {
-    const policy = others.findIndex((rule) => /^-j ufw6?-after-logging-input$/.test(rule));
-    return policy < 0 ? others.length : policy;
-  };
   return {
-    name: 'SWARMD-ROUTER',
+    name: ROUTER_CHAIN,
     parent: 'INPUT',
     rules: ports.map((port) => `-p tcp -m tcp --dport ${port} -j ACCEPT`),
+    place: inputPolicyIndex,
+    fits: (others, index) => index === inputPolicyIndex(others),
+  };
+}
+
+function inputPolicyIndex(rules: readonly string[]): number {
+  const policy = rules.findIndex((rule) => /^-j ufw6?-after-logging-input$/.test(rule));
+  return policy < 0 ? rules.length : policy;
+}
+
+/** Accepts what node-tasks.ts has marked. Like the router's chain, which follows it, it overrides only the policy. */
+function nodeTasksChain(isNeeded: boolean): OwnChain {
+  const place = (others: readonly string[]): number => {
+    const index = inputPolicyIndex(others);
+    return others[index - 1] === `-j ${ROUTER_CHAIN}` ? index - 1 : index;
+  };
+  return {
+    name: 'SWARMD-TASKS',
+    parent: 'INPUT',
+    rules: isNeeded ? [`-m mark --mark ${NODE_TASK_MARK} -j ACCEPT`] : [],
     place,
     fits: (others, index) => index === place(others),
   };

@@ -14,6 +14,7 @@ import type { NftChain, NftSet } from './nft.ts';
 import { gatewayRoute, permanentNeighbour, markRule, ownPacketsRule } from './routes.ts';
 import type { RoutingEntry } from './operations.ts';
 import type { RuleSettings } from './types.ts';
+import { publishedTasks } from './selectors.ts';
 import { Memo } from './memo.ts';
 import type { TaskGroups } from './endpoints.ts';
 
@@ -146,12 +147,13 @@ function meshFrontends(
 ): MeshFrontend[] {
   const frontends = new Map<string, MeshFrontend>();
   for (const service of [...routing.services.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))) {
-    const tasks = endpoints.get(service.id) ?? [];
+    const group = endpoints.get(service.id) ?? [];
     for (const config of allPorts(service)) {
       const { protocol, publishedPort, targetPort, publishMode, proxyProtocol, hostIps } = config;
       const id = `${protocol}-${publishedPort}`;
       if (publishMode !== 'ingress' || publishedPort === 0 || frontends.has(id)) continue;
-      const all = backendsOn(ingress, tasks, settings.nodeId);
+      const port = { protocol, number: targetPort };
+      const { tasks, backends: all } = publishedTasks(ingress, group, port, settings.nodeId);
       // The proxy serves a port whose tasks are reached through a node port, or need the PROXY protocol.
       const isMapped = tasks.some(
         ({ ports }) => ports.length > 0 && mappingOf(service, config, ports) !== undefined,
@@ -165,7 +167,6 @@ function meshFrontends(
       const isOpen = addresses === null ? isFree('') : addresses.length > 0;
       const backends =
         !isOpen || proxied || proxyProtocol !== undefined ? [] : local.length > 0 ? local : all;
-      const port = { protocol, number: targetPort };
       const sticky = service.sessionAffinity === 'client-ip';
       frontends.set(id, {
         id,

@@ -14,6 +14,8 @@ import { bridgeName, type FamilyNetwork, familyNetworks, solicitedAddress } from
 import { bridgeFilter, forwardFilter, linkLocalFilter, loopbackGuard, type TablePart } from './filter.ts';
 import { type MeshPlan, planMesh } from './mesh.ts';
 import { type NftChain, type NftSet, type NftTable, plainSet as set } from './nft.ts';
+import { nodeTaskMarks, nodeTaskPorts } from './node-tasks.ts';
+import { dispatchPorts, type PortDispatch } from './selectors.ts';
 import { localRoute, proxiedNeighbour } from './routes.ts';
 import type { RoutingEntry } from './operations.ts';
 import type { RuleSettings } from './types.ts';
@@ -58,6 +60,7 @@ export function planRules(
   const vips = new Set<string>();
   const solicitedGroups = new Set<string>();
   const ingress: FamilyNetwork[] = [];
+  const nodePorts = nodeTaskPorts(routing, settings.nodeId);
   for (const family of ['ip', 'ip6'] as const) {
     const networks = familyNetworks(routing.networks.values(), family);
     if (networks.length === 0) continue;
@@ -65,7 +68,14 @@ export function planRules(
     const mesh = planMesh(routing, endpoints, networks, family, settings);
     const filter = forwardFilter(routing, endpoints, networks, settings, rejectRules(family));
     const guard = family === 'ip' ? [loopbackGuard(routing)] : [];
-    tables.push(withParts(serviceTable(family, networks, frontends, mesh, settings), filter, ...guard));
+    tables.push(
+      withParts(
+        serviceTable(family, networks, frontends, mesh, settings),
+        nodeTaskMarks(nodePorts, networks),
+        filter,
+        ...guard,
+      ),
+    );
     ingress.push(...networks.filter((network) => network.ingress));
     for (const { network, address } of frontends) {
       const device = bridgeName(network);
@@ -75,7 +85,8 @@ export function planRules(
       else solicitedGroups.add(`"vx${network.vni}" . ${solicitedAddress(address)}`);
     }
     for (const entry of mesh.routes) routes.set(entry.key, entry);
-    for (const frontend of [...frontends, ...mesh.frontends]) backends.add(frontend.backends);
+    for (const frontend of [...frontends.flatMap(balancersOf), ...mesh.frontends])
+      backends.add(frontend.backends);
   }
   const [first, second] = ingress;
   if (first !== undefined && second === undefined) {
@@ -101,21 +112,33 @@ function withParts(table: NftTable, ...parts: TablePart[]): NftTable {
   };
 }
 
-/** The backends that are in `before` but not in `after`, as node ids by address. */
+/** The backends that are in `before` but not in `after`, as node ids by {@link backendKey}. */
 export function removedBackends(before: RulePlan, after: RulePlan): ReadonlyMap<string, string> {
   const removed = new Map<string, string>();
   for (const backends of before.backends) {
     if (after.backends.has(backends)) continue;
-    for (const { address, nodeId } of backends) removed.set(address, nodeId);
+    for (const backend of backends) removed.set(backendKey(backend), backend.nodeId);
   }
   if (removed.size === 0) return removed;
-  for (const backends of after.backends) for (const { address } of backends) removed.delete(address);
+  for (const backends of after.backends) for (const backend of backends) removed.delete(backendKey(backend));
   return removed;
+}
+
+/** The task's address. A node's address has other uses, so a space and the port follow it; 0 stands for all. */
+function backendKey({ address, atNode, port = 0 }: Backend): string {
+  return atNode === true ? `${address} ${port}` : address;
 }
 
 interface VipFrontend extends Frontend {
   readonly network: FamilyNetwork;
   readonly address: string;
+  /** Set for a selector service, which has no backends but those of these frontends. */
+  readonly dispatch?: PortDispatch;
+}
+
+/** The frontends that have the backends of a virtual IP; none if it has no backend. */
+function balancersOf(frontend: VipFrontend): readonly Frontend[] {
+  return frontend.dispatch?.frontends ?? (frontend.backends.length > 0 ? [frontend] : []);
 }
 
 /** One frontend per network of each service in VIP mode, even if it has no backends. */
@@ -133,8 +156,17 @@ function vipFrontends(
       const network = byId.get(virtual.networkId);
       const address = network === undefined ? '' : network.addressOf(virtual);
       if (network === undefined || network.ingress || address === '') continue;
-      const backends = backendsOn(network, endpoints.get(service.id) ?? [], settings.nodeId);
-      frontends.push({ ...frontendOf(service), id: address, network, address, backends });
+      const tasks = endpoints.get(service.id) ?? [];
+      const base = { ...frontendOf(service), id: address, network, address };
+      frontends.push(
+        service.selector === undefined
+          ? { ...base, backends: backendsOn(network, tasks, settings.nodeId) }
+          : {
+              ...base,
+              backends: [],
+              dispatch: dispatchPorts(network, address, tasks, base.sticky, settings.nodeId),
+            },
+      );
     }
   }
   return frontends.toSorted((a, b) => (a.address < b.address ? -1 : 1));
@@ -160,12 +192,15 @@ function serviceTable(
   settings: RuleSettings,
 ): NftTable {
   const address = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
-  const open = frontends.filter(({ backends }) => backends.length > 0);
-  const itself = open.flatMap(({ backends }) => backends.filter(({ local }) => local));
+  const open = frontends.filter((frontend) => balancersOf(frontend).length > 0);
+  const balancers = open.flatMap(balancersOf);
+  const itself = balancers.flatMap(({ backends }) =>
+    backends.filter(({ local, atNode }) => local && atNode !== true),
+  );
   const mark = settings.features.bridgeNetfilter ? '' : `ct mark set ${VIP_MARK} `;
   const chain = (hook: string, ...rules: string[]): NftChain => ({ hook, rules });
   const [sets, chains] = frontendChains(
-    [...open.map((frontend) => ({ ...frontend, mark })), ...mesh.frontends],
+    [...balancers.map((frontend) => ({ ...frontend, mark })), ...mesh.frontends],
     family,
   );
   return {
@@ -219,6 +254,9 @@ function serviceTable(
     ]),
     chains: new Map<string, NftChain>([
       ...chains,
+      ...open.flatMap(({ id, dispatch }) =>
+        dispatch === undefined ? [] : [[frontendChain(id), dispatch.chain] as const],
+      ),
       [
         'prerouting',
         chain(

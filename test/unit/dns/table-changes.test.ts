@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type Names, type NameScope, NameTable, type NameTarget } from '../../../src/dns/table.ts';
+import type { NameTarget } from '../../../src/dns/record-names.ts';
+import { type Names, type NameScope, NameTable } from '../../../src/dns/table.ts';
 import type { EndpointRecord, ServiceRecord } from '../../../src/model/session/messages.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { buildNames } from '../../support/name-table-model.ts';

@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { seededRandom } from '../../../src/base/random.ts';
 import { type QueryClient, recordTypes, resolveName, type Resolution } from '../../../src/dns/resolve.ts';
-import { canonicalAddress, NameTable } from '../../../src/dns/table.ts';
+import { canonicalAddress } from '../../../src/dns/record-names.ts';
+import { NameTable } from '../../../src/dns/table.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 

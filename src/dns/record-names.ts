@@ -1,0 +1,66 @@
+/** The names and addresses in records of the routing state, in the form in which they are compared. */
+import { formatIpAddress, parseIpAddress } from '../model/network/ip-address.ts';
+import type { NetworkAttachment } from '../model/objects.ts';
+import type { PortConfig } from '../model/spec.ts';
+import type { EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
+
+/** What a name resolves to: a task, a container, or a service's virtual IP. */
+export interface NameTarget {
+  /** At most one per address family. */
+  readonly addresses: readonly string[];
+  /** Null: a virtual IP, or a container that is not a task. */
+  readonly endpoint: EndpointRecord | null;
+  readonly ports: readonly PortConfig[];
+  /** Stack of the service, '' for none. */
+  readonly stack: string;
+  /** Set if the name is a selector service's. Such a target may have no address: the name exists all the same. */
+  readonly selected?: {
+    /** The label that precedes the service's name in the name of this one task; '' for the service as a whole. */
+    readonly label: string;
+    /** The service's ports, each with the `number` at which this target takes it. */
+    readonly ports: readonly {
+      readonly name?: string;
+      readonly protocol: string;
+      readonly port: number;
+      readonly number: number;
+    }[];
+    readonly externalName?: string;
+  };
+}
+
+/** The form in which names are compared. */
+export function canonicalName(name: string): string {
+  const lower = name.toLowerCase();
+  return lower.endsWith('.') ? lower.slice(0, -1) : lower;
+}
+
+/** An address without its prefix length, with IPv6 in its shortest form; '' if it is invalid. */
+export function canonicalAddress(address: string): string {
+  const parsed = parseIpAddress(address.split('/', 1)[0] as string);
+  return parsed === null ? '' : formatIpAddress(parsed);
+}
+
+export function addressesOf({
+  address,
+  address6 = '',
+}: Pick<NetworkAttachment, 'address' | 'address6'>): string[] {
+  // IPv4 addresses are already canonical, and too numerous to parse needlessly.
+  const four = address.split('/', 1)[0] as string;
+  return [four, address6 === '' ? '' : canonicalAddress(address6)].filter((one) => one !== '');
+}
+
+/** Service name, and the short name within its stack. */
+export function serviceNames(service: ServiceRecord): string[] {
+  const name = service.name.toLowerCase();
+  const prefix = `${service.stack.toLowerCase()}_`;
+  return service.stack !== '' && name.startsWith(prefix) ? [name, name.slice(prefix.length)] : [name];
+}
+
+/** A task's addresses in a network. A task without networks, or without an address there, uses its node's address. */
+export function addressesIn(endpoint: EndpointRecord, networkId: string): readonly string[] {
+  if (endpoint.networks.length === 0) return [endpoint.nodeAddress];
+  const attachment = endpoint.networks.find((one) => one.networkId === networkId);
+  if (attachment === undefined) return [];
+  const own = addressesOf(attachment);
+  return own.length === 0 ? [endpoint.nodeAddress] : own;
+}
