@@ -12,6 +12,7 @@ import {
   choice,
   compact,
   get,
+  integer,
   mapping,
   optional,
   itemsOf,
@@ -124,6 +125,7 @@ function readNetwork(name: string, node: MappingNode, path: string, context: Loa
     ingress: false,
     driverOptions: optional(node, path, 'driver_opts', textMap) ?? {},
     ...addressing,
+    ...compact({ subnetSize: optional(node, path, 'x-subnet-size', integer(0)) }),
     ...(ipv6 ? { ipv6 } : {}),
   };
 }

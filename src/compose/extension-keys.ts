@@ -40,6 +40,7 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
       'x-session-affinity',
       'x-volume-affinity',
       'x-when-cut-off',
+      'x-max-concurrent',
     ],
   ],
   [

@@ -19,7 +19,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   name: { flag: 'name' },
   labels: both('label', 'deploy.labels'),
   'mode.replicas': both('replicas', 'deploy.replicas'),
-  'mode.maxConcurrent': { flag: 'max-concurrent' },
+  'mode.maxConcurrent': both('max-concurrent', 'deploy.x-max-concurrent'),
   'mode.totalCompletions': both('replicas', 'deploy.replicas'),
   update: { key: 'deploy.update_config' },
   'update.parallelism': both('update-parallelism', 'deploy.update_config.parallelism'),

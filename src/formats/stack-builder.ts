@@ -99,6 +99,7 @@ export class StackBuilder {
     const services = specsOf(this.#services).sort((a, b) => (a.name < b.name ? -1 : 1));
     const used = new Set(services.flatMap(({ task }) => task.networks.map(({ target }) => target as string)));
     const foreign = [...used].filter((name) => !this.#networks.has(name));
+    const subnetSize = subnetSizeFor(services);
     const { secrets, configs } = this.#payloads;
     const placesOf = (kind: PayloadKind): Map<string, string> =>
       new Map([
@@ -109,7 +110,7 @@ export class StackBuilder {
       name: this.name,
       services,
       networks: [
-        ...specsOf(this.#networks).filter(({ name }) => used.has(name)),
+        ...specsOf(this.#networks).flatMap((spec) => (used.has(spec.name) ? [{ ...spec, subnetSize }] : [])),
         ...foreign.flatMap((name) => predefinedNetwork(name) ?? []),
       ],
       secrets: specsOf(secrets),
@@ -135,6 +136,16 @@ export class StackBuilder {
       warnings,
     };
   }
+}
+
+/** These formats cannot choose a subnet, so a network has room to grow: /20, or up to /16 for a large stack. */
+function subnetSizeFor(services: readonly ServiceSpec[]): number {
+  const addresses = services.reduce(
+    (sum, { mode, autoscale }) =>
+      sum + 1 + (autoscale?.max ?? (mode.kind === 'replicated' ? mode.replicas : 1)),
+    0,
+  );
+  return Math.min(20, Math.max(16, 32 - Math.ceil(Math.log2(4 * addresses))));
 }
 
 function check(result: Result<unknown>, origin: Field): void {

@@ -329,6 +329,8 @@ export interface NetworkSpec extends Annotations, DockerEcho {
   readonly driverOptions: Labels;
   /** CIDR text (IPv4); absent: allocated from the pool. */
   readonly subnet?: string;
+  /** Without `subnet`: the prefix length to allocate, if the pool has room for it. Absent: the cluster's. */
+  readonly subnetSize?: number;
   /** Gateway and address range of the IPv4 subnet, where the user gave them. */
   readonly gateway?: string;
   readonly ipRange?: string;

@@ -97,6 +97,8 @@ function sameNetwork(found: NetworkSpec, desired: NetworkSpec): boolean {
     labels: {},
     dockerEcho: undefined,
     subnet: desired.subnet && spec.subnet,
+    // It counts only when the network is created.
+    subnetSize: undefined,
   });
   return deepEqual(shape(found), shape(desired));
 }

@@ -49,6 +49,7 @@ function registerCreate(parent: SwarmdCommand, run: Run): void {
     .argument('<name>', 'name')
     .value('-d, --driver <driver>', drivers.join(', '), 'overlay')
     .list('--subnet <cidr>', 'subnet such as 10.5.0.0/24 (default: from the pool), one per IP version')
+    .value('--subnet-size <bits>', "prefix length of the subnet from the pool (default: the cluster's)")
     .value('--gateway <address>', 'gateway address in the IPv4 subnet')
     .value('--ip-range <cidr>', 'allocate task addresses from this part of the IPv4 subnet')
     .flag('--ipv6', 'also assign IPv6 addresses')
@@ -102,6 +103,7 @@ function networkSpecOf(name: string, flags: FlagReader): NetworkSpec {
     ...compact({
       subnet,
       subnet6,
+      subnetSize: flags.count('subnet-size'),
       gateway: flags.text('gateway'),
       ipRange: flags.text('ip-range'),
       ipv6: subnet6 === undefined ? flags.bool('ipv6') : true,

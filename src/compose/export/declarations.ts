@@ -1,5 +1,5 @@
 /** The top-level networks, volumes, secrets and configs of an export. Each is declared when a service first uses it. */
-import { Buffer } from 'node:buffer';
+import { Buffer, isUtf8 } from 'node:buffer';
 import { ENCRYPTED_OPTION } from '../../model/defaults.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigSpec, Mount, NetworkSpec } from '../../model/spec.ts';
@@ -62,13 +62,14 @@ export class Declarations {
   readonly #configs: Section;
   readonly #ownNetworks: ReadonlyMap<string, NetworkSpec>;
   readonly #ownConfigs: ReadonlyMap<string, ConfigSpec>;
+  readonly #inlineSecrets: ReadonlyMap<string, ConfigSpec>;
   /** The configs of the stack by their name without a version. */
   readonly #versions: ReadonlyMap<string, readonly ConfigSpec[]>;
   readonly #configKeys = new Map<string, string>();
   /** For each config that is declared without its version, the name that the file gives it. */
   readonly unversioned = new Map<string, string>();
 
-  constructor({ name, networks, configs }: ExportedStack) {
+  constructor({ name, networks, configs, inlineSecrets = [] }: ExportedStack) {
     this.stack = name;
     this.#networks = new Section(name);
     this.#volumes = new Section(name);
@@ -76,6 +77,7 @@ export class Declarations {
     this.#configs = new Section(name);
     this.#ownNetworks = new Map(networks.map((spec) => [spec.name, spec]));
     this.#ownConfigs = new Map(configs.map((spec) => [spec.name, spec]));
+    this.#inlineSecrets = new Map(inlineSecrets.map((spec) => [spec.name, spec]));
     this.#versions = Map.groupBy(configs, (spec) => splitVersion(spec.name).stem);
   }
 
@@ -104,9 +106,10 @@ export class Declarations {
     });
   }
 
-  /** Secrets cannot be read, so the file refers to those that exist. */
+  /** The secrets of a cluster cannot be read, so the file refers to those that exist. */
   secret(name: string): string {
-    return this.#secrets.external(name);
+    const spec = this.#inlineSecrets.get(name);
+    return spec === undefined ? this.#secrets.external(name) : this.#secrets.own(name, payloadKeys(spec));
   }
 
   config(name: string): string {
@@ -116,21 +119,11 @@ export class Declarations {
   #declareConfig(name: string): string {
     const spec = this.#ownConfigs.get(name);
     if (spec === undefined) return this.#configs.external(name);
-    const content = Buffer.from(spec.data, 'base64');
-    const text = content.toString('utf8');
-    if (!content.equals(Buffer.from(text))) {
-      this.warnings.add(`config ${name} is not text, so the file refers to it as external`);
-      return this.#configs.external(name);
-    }
     // Deploying finds the version that has this content.
     const stem = splitVersion(name).stem;
     const isSoleVersion = stem.startsWith(`${this.stack}_`) && this.#versions.get(stem)?.length === 1;
     if (isSoleVersion) this.unversioned.set(name, stem);
-    return this.#configs.own(isSoleVersion ? stem : name, {
-      content: text,
-      template_driver: spec.templating,
-      labels: without(spec.labels, STACK_LABEL),
-    });
+    return this.#configs.own(isSoleVersion ? stem : name, payloadKeys(spec));
   }
 
   /** The top-level sections. */
@@ -143,6 +136,15 @@ export class Declarations {
       configs: this.#configs.keys,
     };
   }
+}
+
+function payloadKeys({ data, templating, labels }: ConfigSpec): Keys {
+  const content = Buffer.from(data, 'base64');
+  return {
+    ...(isUtf8(content) ? { content: content.toString('utf8') } : { 'x-base64': data }),
+    template_driver: templating,
+    labels: without(labels, STACK_LABEL),
+  };
 }
 
 function networkKeys(spec: NetworkSpec): Keys {
@@ -158,6 +160,7 @@ function networkKeys(spec: NetworkSpec): Keys {
     internal: spec.internal || undefined,
     attachable: spec.attachable || undefined,
     enable_ipv6: spec.ipv6,
+    'x-subnet-size': spec.subnetSize,
     ipam: config.length === 0 ? undefined : { config },
     labels: without(spec.labels, STACK_LABEL),
   };

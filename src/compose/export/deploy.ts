@@ -41,6 +41,8 @@ export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undef
     update_config: section({ ...updateKeys(spec.update), ...(spec.canary && canaryKeys(spec.canary)) }),
     rollback_config: updateKeys(spec.rollback),
     placement: placementKeys(task.placement),
+    'x-max-concurrent':
+      mode.kind === 'replicated-job' ? unless(mode.maxConcurrent, mode.totalCompletions) : undefined,
     'x-session-affinity': endpoint.sessionAffinity,
     'x-when-cut-off': task.whenCutOff,
     'x-rebalance': spec.rebalance && rebalanceKeys(spec.rebalance),

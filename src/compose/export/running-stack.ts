@@ -10,6 +10,8 @@ export interface ExportedStack {
   readonly services: readonly ServiceSpec[];
   readonly networks: readonly NetworkSpec[];
   readonly configs: readonly ConfigSpec[];
+  /** The secrets whose content the file is to hold. The others are external. */
+  readonly inlineSecrets?: readonly ConfigSpec[];
 }
 
 export interface ClusterObjects {

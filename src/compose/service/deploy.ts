@@ -88,8 +88,10 @@ export function readMode(
     optional(deploy, `${path}.deploy`, 'replicas', integer(0)) ??
     optional(service, path, 'scale', integer(0));
   if (kind === 'replicated') return { kind, replicas: replicas ?? defaultReplicas };
-  if (kind === 'replicated-job')
-    return { kind, maxConcurrent: replicas ?? 1, totalCompletions: replicas ?? 1 };
+  if (kind === 'replicated-job') {
+    const maxConcurrent = optional(deploy, `${path}.deploy`, 'x-max-concurrent', integer(0));
+    return { kind, maxConcurrent: maxConcurrent ?? replicas ?? 1, totalCompletions: replicas ?? 1 };
+  }
   if (replicas === undefined) return { kind };
   const entry = deploy.entries.get('replicas') ?? service.entries.get('scale');
   throw composeError(

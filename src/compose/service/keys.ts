@@ -298,6 +298,7 @@ export const networkKeys: KeyTable = {
     'labels',
     'ipam',
     'enable_ipv6',
+    'x-subnet-size',
   ],
   ignored: { enable_ipv4: 'networks always have IPv4' },
 };

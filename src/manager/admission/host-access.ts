@@ -270,6 +270,7 @@ const networkRules: Rules<NetworkSpec, null> = {
   // Nodes route a subnet to the network, and so would send it what is meant for other machines.
   subnet: (subnet) => [need('subnet', subnet)],
   subnet6: (subnet) => [need('subnet', subnet)],
+  subnetSize: 'safe',
   gateway: 'safe',
   ipRange: 'safe',
   ipv6: 'safe',

@@ -162,10 +162,13 @@ function chooseBlock(view: StateView, network: Network, draft: Draft): Result<Ip
   const [cluster] = view.all('cluster');
   const { defaultAddressPool, subnetSize } = cluster?.spec ?? defaultClusterSpec;
   const used = [...draft.used, ...hosts].map((entry) => entry.block);
-  for (const text of defaultAddressPool) {
-    const pool = parseBlock(text);
-    const free = pool.ok ? lowestFreeBlock(pool.value, subnetSize, used) : null;
-    if (free !== null) return ok(free);
+  const wanted = network.spec.subnetSize ?? subnetSize;
+  for (let size = wanted; size <= Math.max(wanted, subnetSize); size++) {
+    for (const text of defaultAddressPool) {
+      const pool = parseBlock(text);
+      const free = pool.ok ? lowestFreeBlock(pool.value, size, used) : null;
+      if (free !== null) return ok(free);
+    }
   }
   return refuse(
     `no free /${subnetSize} subnet in the address pool ${defaultAddressPool.join(', ')}; remove a network or give one its own subnet`,

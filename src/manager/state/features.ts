@@ -54,6 +54,12 @@ export const features: readonly Feature[] = [
     serviceFeature(name, WORKLOADS_LEVEL, ({ task }) => isUsed(task)),
   ),
   {
+    name: "a network's own subnet size",
+    level: WORKLOADS_LEVEL,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'network' && action.object.spec.subnetSize !== undefined,
+  },
+  {
     name: 'a taint',
     level: WORKLOADS_LEVEL,
     isUsedBy: (action) =>

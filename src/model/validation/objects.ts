@@ -39,6 +39,8 @@ import { checkRouterSettings } from './routes/rules.ts';
 /** Prefix lengths a network's own subnet may have. */
 const SUBNET_PREFIX_MIN = 8;
 const SUBNET_PREFIX_MAX = 29;
+/** The shortest prefix that one network may take from the pool. */
+const OWN_SUBNET_SIZE_MIN = 16;
 
 const labels = record(text);
 
@@ -88,6 +90,7 @@ export const networkSpecSchema = object<NetworkSpec>({
   ingress: z.boolean().default(false),
   driverOptions: record(text).default({}),
   subnet: text.optional(),
+  subnetSize: integer(OWN_SUBNET_SIZE_MIN, SUBNET_PREFIX_MAX).optional(),
   gateway: text.optional(),
   ipRange: text.optional(),
   ipv6: z.boolean().optional(),
@@ -161,6 +164,8 @@ function checkNetworkSpec(spec: NetworkSpec, problems: Problems): void {
     const problem = subnetProblem(spec.subnet);
     if (problem !== null) problems.push(`subnet: ${problem}`);
   }
+  if (spec.subnetSize !== undefined && (spec.subnet !== undefined || spec.driver !== 'overlay'))
+    problems.push('subnetSize: only an overlay network without a subnet takes one from the pool');
   checkAddressing(spec, problems);
   if (spec.driver === 'overlay') checkOverlayOptions(spec.driverOptions, problems);
   else if (spec.encrypted === true) problems.push('encrypted: only overlay networks can be encrypted');

@@ -172,10 +172,10 @@ test('what a compose file cannot express is a warning', () => {
     /^service stack_web: a compose file cannot express its security_opt exactly/,
   );
   const job = { ...web, mode: { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 5 } } as const;
-  assert.match(exported(job).warnings.join(), /maxConcurrent/);
+  assert.deepEqual(load(exported(job).text, { stack: null }).services[0]?.mode, job.mode);
   assert.match(exported(web, { ...web, name: 'stray' }).warnings.join(), /^service stray is omitted/);
   const binary = full.configs.map((config) => ({ ...config, data: '/w==' }));
-  assert.match(exportStack({ ...full, configs: binary }).warnings.join(), /config stack_site is not text/);
+  assertRoundTrip({ ...full, configs: binary });
 });
 
 test('a pinned image is exported with its digest, and deploying that changes nothing', async () => {

@@ -144,6 +144,18 @@ test('networks: a bad, tiny or overlapping subnet is the reason on the tasks tha
   );
 });
 
+test('networks: one that asks for a size gets it, or the largest that is free', () => {
+  const store = makeStore({
+    clusters: [makeCluster({ defaultAddressPool: ['10.0.0.0/20'], subnetSize: 24 })],
+    networks: [makeNetwork('a', { subnetSize: 21 }), makeNetwork('b'), makeNetwork('c', { subnetSize: 20 })],
+  });
+  allocate(store);
+  assert.deepEqual(
+    ['a', 'b', 'c'].map((id) => networkOf(store, id).subnet),
+    ['10.0.0.0/21', '10.0.8.0/24', '10.0.12.0/22'],
+  );
+});
+
 test('networks: an exhausted pool is reported, and retried', () => {
   const store = makeStore({
     clusters: [makeCluster({ defaultAddressPool: ['10.0.0.0/23'], subnetSize: 24 })],
