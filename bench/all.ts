@@ -20,6 +20,7 @@ const benchmarks: readonly string[] = [
   'requests',
   'access/denials',
   'stacks/run',
+  'stacks/formats',
   'large-overlay',
   'endpoints',
   'history/run',

@@ -59,7 +59,7 @@ const DEPTH_MAX = 20;
 /** Parses a file into its documents; there is at least one. */
 export function parseDocuments(file: string, content: string, errors: CollectedErrors): MappingNode[] {
   errors.charactersRead += content.length;
-  const documents = parseYamlDocuments(file, content, (mark) => isErrorSite(errors, mark));
+  const documents = parseYamlDocuments(file, content, { isKnown: (mark) => isErrorSite(errors, mark) });
   if (documents.length === 0)
     throw composeError({ file, line: 1, column: 1 }, 'the file is empty; it needs at least `services:`');
   return documents.map((document) => {

@@ -289,7 +289,8 @@ function checkVersion(root: MappingNode, warnings: Warnings): void {
   warn(warnings, node.mark, 'version', 'ignored: there is no such Compose file version; remove the key');
 }
 
-function checkStackName(stack: string): void {
+/** Throws INVALID_ARGUMENT unless a stack can have this name. */
+export function checkStackName(stack: string): void {
   if (/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(stack) && stack.length <= 63) return;
   if (stack === '') {
     const advice = 'pass it after the files (-c compose.yml NAME), or set `name:` in one of them';

@@ -80,8 +80,21 @@ export const YAML_NODES_MAX = 200_000;
 /** Maximum length of one file, in UTF-16 code units. */
 export const YAML_TEXT_MAX = 4 * 1024 * 1024;
 
+/** The most that one file may hold. */
+export interface YamlLimits {
+  readonly characters: number;
+  readonly nodes: number;
+}
+
+interface ParseOptions {
+  /** A duplicate key is skipped if this returns true for it, which error recovery uses. */
+  readonly isKnown?: (mark: Mark) => boolean;
+  readonly limits?: YamlLimits;
+}
+
 interface Composer {
   readonly file: string;
+  readonly nodesMax: number;
   readonly text: string;
   readonly isKnown: (mark: Mark) => boolean;
   readonly events: readonly yaml.Event[];
@@ -101,23 +114,24 @@ export function parseYaml(file: string, text: string): YamlNode | null {
   throw composeError(second.mark, 'the file contains more than one YAML document (`---`); split it');
 }
 
-/**
- * Parses the documents of a file, except empty ones. Throws COMPOSE with file and line. A duplicate key is skipped
- * instead if `isKnown` returns true for it, which error recovery uses.
- */
+/** Parses the documents of a file, except empty ones. Throws COMPOSE with file and line. */
 export function parseYamlDocuments(
   file: string,
   text: string,
-  isKnown: (mark: Mark) => boolean = () => false,
+  { isKnown = () => false, limits = { characters: YAML_TEXT_MAX, nodes: YAML_NODES_MAX } }: ParseOptions = {},
 ): YamlNode[] {
-  if (text.length > YAML_TEXT_MAX) {
-    throw composeError({ file, line: 1, column: 1 }, `the file is larger than ${YAML_TEXT_MAX} characters`);
+  if (text.length > limits.characters) {
+    throw composeError(
+      { file, line: 1, column: 1 },
+      `the file is larger than ${limits.characters} characters`,
+    );
   }
   const { source, events } = parseEvents(file, withLineFeeds(text.replace(/^\uFEFF/, '')));
   const composer: Composer = {
     file,
     text: source,
     isKnown,
+    nodesMax: limits.nodes,
     events,
     lineStarts: lineStartsOf(source),
     anchors: new Map(),
@@ -200,10 +214,10 @@ function composeNode(composer: Composer): YamlNode {
 
 function countNodes(composer: Composer, count: number, event: yaml.Event): void {
   composer.size += count;
-  if (composer.size <= YAML_NODES_MAX) return;
+  if (composer.size <= composer.nodesMax) return;
   throw composeError(
     markAt(composer, offsetOf(event)),
-    `aliases expand to more than ${YAML_NODES_MAX} values`,
+    `aliases expand to more than ${composer.nodesMax} values`,
   );
 }
 

@@ -1,5 +1,5 @@
 /**
- * Loads the compose files of a commit. It runs in a child process of the leader, as the hidden command `load-commit`.
+ * Loads the stack files of a commit. It runs in a child process of the leader, as the hidden command `load-commit`.
  * Invariant: the result depends only on the commit and the source's spec, never on a file or a variable of the host.
  */
 import { dirname, join } from 'node:path/posix';
@@ -11,6 +11,8 @@ import type { ReadFile } from '../../compose/load-context.ts';
 import { type LoadStackInput, loadStack, type StackPlan } from '../../compose/load-stack.ts';
 import { DEFAULT_FILES } from '../../compose/paths.ts';
 import { withVariableFiles } from '../../compose/variables.ts';
+import { readManifests } from '../../formats/detect.ts';
+import { loadManifests } from '../../formats/load.ts';
 import type { LoadedFiles } from '../../manager/follow/repositories.ts';
 import type { SourceSpec } from '../../model/follow/source.ts';
 import { containersOf } from '../../model/pod.ts';
@@ -30,10 +32,13 @@ const LINE_LENGTH_MAX = 500;
 export function loadCommit(request: LoadRequest, readFile: ReadFile): Result<LoadedFiles> {
   try {
     const input = inputOf(request, readFile);
-    const plan = loadStack(input);
+    const manifests = readManifests(input.sources);
+    const plan = manifests === null ? loadStack(input) : loadManifests(manifests, request.stack);
     const warnings = [
       ...(input.notes ?? []),
-      ...plan.warnings.map(({ file, line, key, message }) => `${file}:${line}: ${key}: ${message}`),
+      ...plan.warnings
+        .filter(({ isNotApplicable }) => !isNotApplicable)
+        .map(({ file, line, key, message }) => `${file}:${line}: ${key}: ${message}`),
     ];
     const problems = [
       ...localDependencies(plan),

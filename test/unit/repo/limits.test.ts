@@ -6,6 +6,7 @@ import { STACK_NAME_MAX } from '../../../src/cli/commands/package/release.ts';
 import { PACKAGE_BYTES_MAX } from '../../../src/compose/package/package.ts';
 import { ENV_EXPANSION_MAX } from '../../../src/compose/env-file.ts';
 import { YAML_NODES_MAX, YAML_TEXT_MAX } from '../../../src/compose/yaml/tree.ts';
+import { MANIFEST_LIMITS } from '../../../src/formats/syntax.ts';
 import { FLUSH_INTERVAL_MS } from '../../../src/daemon/audit/denials.ts';
 import { QUEUED_ENTRIES_MAX } from '../../../src/daemon/audit/outbox.ts';
 import { KEYS_MAX } from '../../../src/daemon/audit/tally.ts';
@@ -228,6 +229,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'smallest subnet': `/${SUBNET_PREFIX_MAX}`,
     'text that variables add to a file of variables': size(ENV_EXPANSION_MAX),
     'a compose file': `${size(YAML_TEXT_MAX)}, ${count(YAML_NODES_MAX)} YAML nodes with aliases expanded`,
+    'a Kubernetes or Marathon file': `${size(MANIFEST_LIMITS.characters)}, ${count(MANIFEST_LIMITS.nodes)} YAML nodes with aliases expanded`,
     'services, networks, secrets and configs of a stack': count(STACK_OBJECTS_MAX),
     'a stack as JSON, with its secrets and configs in base64': size(STACK_REQUEST_BYTES_MAX),
     'a package': size(PACKAGE_BYTES_MAX),

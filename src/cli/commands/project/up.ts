@@ -6,7 +6,8 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 import { buildImages, keepBuiltImages } from '../image/build.ts';
 import { prepareBinds } from '../stack/binds.ts';
-import { loadSources, PROFILE } from '../stack/compose-files.ts';
+import { PROFILE } from '../stack/compose-files.ts';
+import { loadAnyFormat } from '../stack/manifests.ts';
 import { deployOptionsOf, REGISTRY_AUTH, TIMEOUT, withResolveFlag } from '../stack/deploy-options.ts';
 import { deployStack, reportWarnings } from '../stack/deployment.ts';
 import { findProject, type ProjectFlags, withProjectFlags } from './find-project.ts';
@@ -47,7 +48,7 @@ async function up(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const prune = flags.removeOrphans === true;
   const options = { ...deployOptionsOf(cli, command), prune, detach: !flags.wait, showDiff: true };
   const { input, files } = await findProject(cli, flags);
-  const loaded = await loadSources(cli, input, files);
+  const loaded = await loadAnyFormat(cli, command, input, files);
   reportWarnings(cli, loaded, options.strict);
   const endpoint = endpointOf(command, cli);
   return await withApi(command, cli, async (api) => {

@@ -1,5 +1,5 @@
 /**
- * Reads a command's compose files and passes their text to the pure loader, which is imported lazily to keep startup
+ * Reads a command's stack files and passes their text to the pure loaders, which are imported lazily to keep startup
  * fast.
  */
 import { readFileSync } from 'node:fs';
@@ -13,6 +13,7 @@ import type { LoadStackInput, StackPlan, StackSource } from '../../../compose/lo
 import type { StackWarning } from '../../../compose/yaml/reader.ts';
 import type { ReadFile } from '../../../compose/load-context.ts';
 import type { CliEnv } from '../../context.ts';
+import { filesAt } from './directory.ts';
 import { printError } from '../../output/format.ts';
 
 /** The message for a failure to read `path`. */
@@ -37,6 +38,12 @@ const readFile: ReadFile = (path) => {
   }
 };
 
+/** The flag that names a stack's files, and its help text. */
+export const FILES_FLAG = [
+  '-c, --compose-file <file>',
+  'compose, Kubernetes or Marathon file, a directory of them, or "-" for standard input; compose files are merged',
+] as const;
+
 /** Help text of `--env-file`. */
 export const ENV_FILE =
   'file of variables for the compose files, such as .env; the environment takes precedence';
@@ -57,12 +64,7 @@ export interface StackFiles {
   readonly profile?: readonly string[];
 }
 
-/** Loads the stack `name`. Throws SwarmdError COMPOSE. */
-export async function readStack(cli: CliEnv, name: string | null, files: StackFiles): Promise<StackPlan> {
-  return loadSources(cli, await readSources(cli, name, files), files);
-}
-
-/** Loads the plan. Warns if a `.env` file that was not passed would change it, and adds that hint to an error. */
+/** Loads compose files. Warns if a `.env` file that was not passed would change it, and adds that hint to an error. */
 export async function loadSources(cli: CliEnv, input: LoadStackInput, files: StackFiles): Promise<StackPlan> {
   const { loadStack } = await import('../../../compose/load-stack.ts');
   for (const note of input.notes ?? []) printError(cli, `warning: ${note}`);
@@ -141,8 +143,9 @@ async function readVariables(
 export async function readSources(
   cli: CliEnv,
   name: string | null,
-  { composeFile: files, envFile = [], profile = [] }: StackFiles,
+  { composeFile, envFile = [], profile = [] }: StackFiles,
 ): Promise<LoadStackInput> {
+  const files = composeFile.flatMap((path) => filesAt(cli, path));
   const sources: StackSource[] = [];
   for (const file of files)
     sources.push({ file: file === '-' ? 'stdin' : file, text: decodeText(await readSourceBytes(cli, file)) });

@@ -4,13 +4,16 @@ import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import { buildImages, keepBuiltImages, withSkippedBuilds } from '../image/build.ts';
 import { prepareBinds } from './binds.ts';
-import { ENV_FILE, PROFILE, readStack, type StackFiles } from './compose-files.ts';
+import { ENV_FILE, FILES_FLAG, PROFILE, type StackFiles } from './compose-files.ts';
+import { readStack } from './manifests.ts';
 import { deployOptionsOf, PLAN_FLAG, withDeployFlags } from './deploy-options.ts';
 import { deployStack, reportWarnings } from './deployment.ts';
 import { follow, isFollow, withFollowFlags } from './follow.ts';
 
 export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
-  const command = parent.sub('deploy', 'create or update a stack from compose files').alias('up');
+  const command = parent
+    .sub('deploy', 'create or update a stack from compose, Kubernetes or Marathon files')
+    .alias('up');
   withFollowFlags(withStackFiles(command).value(...PLAN_FLAG));
   command.flag('--build', 'build the images of services that have a `build`; no registry is needed');
   withDeployFlags(command).run(run, (args, self) => deploy(run.cli, self, args[0] ?? null));
@@ -20,7 +23,7 @@ export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
 export function withStackFiles(command: SwarmdCommand): SwarmdCommand {
   return command
     .argument('[stack]', "name of the stack (default: the file's `name`)")
-    .list('-c, --compose-file <file>', 'compose file, "-" for standard input; several are merged')
+    .list(...FILES_FLAG)
     .list('--env-file <file>', ENV_FILE)
     .list('--profile <name>', PROFILE)
     .flag(
@@ -33,13 +36,13 @@ export function withStackFiles(command: SwarmdCommand): SwarmdCommand {
 export function requireFiles(command: SwarmdCommand, name: string | null): StackFiles {
   const flags = command.opts<StackFiles>();
   if (flags.composeFile.length > 0) return flags;
-  const file = name !== null && /\.ya?ml$/.test(name) ? `: -c ${name}` : '';
+  const file = name !== null && /\.(?:ya?ml|json)$/.test(name) ? `: -c ${name}` : '';
   throw new UsageError(`specify at least one compose file with -c${file}`, fullName(command), 1);
 }
 
 async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null): Promise<number> {
   if (isFollow(command)) return await follow(cli, command, name);
-  const plan = await readStack(cli, name, requireFiles(command, name));
+  const plan = await readStack(cli, command, name, requireFiles(command, name));
   const options = deployOptionsOf(cli, command);
   const builds = command.opts<{ build?: boolean }>().build === true;
   reportWarnings(cli, builds ? plan : withSkippedBuilds(plan), options.strict);

@@ -22,9 +22,10 @@ import type { DeployOptions } from './deploy-options.ts';
 import { requireStacks, storesStacks } from './managers.ts';
 import { type Deployed, waitForStack } from './wait.ts';
 
-/** Prints the warnings about the files; with `strict`, throws if there are any. */
+/** Prints the notes and warnings about the files; with `strict`, throws if there are warnings. */
 export function reportWarnings(cli: CliEnv, plan: StackPlan, strict: boolean): void {
-  const lines = plan.warnings.map(warningText);
+  for (const note of plan.warnings) if (note.isNotApplicable) printError(cli, `note: ${warningText(note)}`);
+  const lines = plan.warnings.filter(({ isNotApplicable }) => !isNotApplicable).map(warningText);
   if (strict && lines.length > 0) {
     throw new SwarmdError('COMPOSE', `refused by --strict:\n  ${lines.map(escapeValue).join('\n  ')}`);
   }

@@ -6,12 +6,13 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
 import { hasChanges, printDiff, withComposeKeys } from '../../output/stack-changes.ts';
 import { keepBuiltImages } from '../image/build.ts';
-import { readStack, type StackFiles } from './compose-files.ts';
+import type { StackFiles } from './compose-files.ts';
 import { requireFiles, withStackFiles } from './deploy.ts';
 import { deployOptionsOf, withResolveFlag } from './deploy-options.ts';
 import { reportWarnings, targetOf, warnOfPlan } from './deployment.ts';
 import { parseRevision, revisionTarget } from './history.ts';
 import { requireStacks } from './managers.ts';
+import { readStack } from './manifests.ts';
 
 /** The exit code of `--exit-code` for a difference; 1 stays the code of errors. */
 const DIFFERS = 2;
@@ -56,7 +57,7 @@ type TargetSource = (
 ) => Promise<(api: ApiConnection) => Promise<StackTarget>>;
 
 const fromFiles: TargetSource = async (cli, command, name) => {
-  const plan = await readStack(cli, name, requireFiles(command, name));
+  const plan = await readStack(cli, command, name, requireFiles(command, name));
   const options = deployOptionsOf(cli, command);
   reportWarnings(cli, plan, false);
   return async (api) => {

@@ -1,0 +1,67 @@
+/** Loads a stack in whichever format its files have. */
+import type { LoadStackInput, StackPlan } from '../../../compose/load-stack.ts';
+import type { Manifests } from '../../../formats/detect.ts';
+import type { ClusterFacts } from '../../../formats/stack-builder.ts';
+import { STACK_LABEL } from '../../../model/objects.ts';
+import type { Annotations } from '../../../model/spec.ts';
+import type { SwarmdCommand } from '../../command.ts';
+import { withApi } from '../../connection/host.ts';
+import { listConfigs } from '../../connection/lookup.ts';
+import { mayCall } from '../../connection/permitted.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError } from '../../output/format.ts';
+import { loadSources, readSources, type StackFiles } from './compose-files.ts';
+
+/** Reads and loads the stack `name`. Throws COMPOSE. */
+export async function readStack(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  name: string | null,
+  files: StackFiles,
+): Promise<StackPlan> {
+  return await loadAnyFormat(cli, command, await readSources(cli, name, files), files);
+}
+
+/** Compose files are loaded without a connection; the other formats ask the cluster what it has. */
+export async function loadAnyFormat(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  input: LoadStackInput,
+  files: StackFiles,
+): Promise<StackPlan> {
+  const manifests = await manifestsOf(cli, input, files);
+  if (manifests === null) return await loadSources(cli, input, files);
+  const { loadManifests, requireStackName } = await import('../../../formats/load.ts');
+  const name = requireStackName(input.stack ?? input.fallbackName);
+  return loadManifests(manifests, name, await withApi(command, cli, (api) => factsOf(cli, api, name)));
+}
+
+/** Null for compose files. */
+export async function manifestsOf(
+  cli: CliEnv,
+  { sources, readsDotEnv }: LoadStackInput,
+  { envFile = [], profile = [] }: StackFiles,
+): Promise<Manifests | null> {
+  const manifests = (await import('../../../formats/detect.ts')).readManifests(sources);
+  if (manifests !== null && (profile.length > 0 || (envFile.length > 0 && readsDotEnv !== true)))
+    printError(cli, 'warning: --env-file and --profile apply to compose files only');
+  return manifests;
+}
+
+async function factsOf(cli: CliEnv, api: ApiConnection, stack: string): Promise<ClusterFacts> {
+  const signal = cli.interrupt;
+  const [services, configs, secrets] = await Promise.all([
+    api.call('service.list', { stack }, { signal }),
+    listConfigs(api, null, signal),
+    mayCall(api, 'secret.list', signal).then((may) =>
+      may ? api.call('secret.list', { stack: null }, { signal }) : [],
+    ),
+  ]);
+  const namesOf = (objects: readonly { readonly spec: Annotations }[]): string[] =>
+    objects.filter(({ spec }) => spec.labels[STACK_LABEL] === undefined).map(({ spec }) => spec.name);
+  return {
+    isUpgrade: services.some(({ pendingDelete }) => !pendingDelete),
+    secrets: namesOf(secrets),
+    configs: namesOf(configs),
+  };
+}
