@@ -8,6 +8,7 @@ import { allPorts, isBound, mappingOf } from '../model/network/port-addresses.ts
 import type { EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { PortConfig, PortProtocol } from '../model/spec.ts';
 import type { RoutingState } from '../worker/types.ts';
+import { ingressPortOf, selectedEndpoints } from '../model/network/selected-endpoints.ts';
 
 /** The address at which this node reaches a task's port. */
 export interface Backend {
@@ -57,7 +58,10 @@ export function buildIngressTable(
   // Most services publish nothing, so their endpoints are not collected.
   const endpoints = new Map<string, EndpointRecord[]>(services.map(({ id }) => [id, []]));
   if (services.length > 0) {
-    for (const endpoint of routing.endpoints.values()) endpoints.get(endpoint.serviceId)?.push(endpoint);
+    for (const endpoint of routing.endpoints.values()) {
+      endpoints.get(endpoint.serviceId)?.push(endpoint);
+      for (const selected of selectedEndpoints(endpoint)) endpoints.get(selected.serviceId)?.push(selected);
+    }
   }
   const ingressIds = new Set<string>(
     [...routing.networks.values()].filter((network) => network.ingress).map((network) => network.id),
@@ -96,6 +100,8 @@ function backendOf(
   ingressIds: ReadonlySet<string>,
   view: IngressView,
 ): Backend[] {
+  const port = ingressPortOf(endpoint, config.protocol, config.targetPort);
+  if (port === undefined) return [];
   const local = endpoint.nodeId === view.nodeId;
   const base = { taskId: endpoint.taskId, nodeId: endpoint.nodeId, local };
   const mapped = mappingOf(service, config, endpoint.ports);
@@ -110,5 +116,5 @@ function backendOf(
   }
   const attachment = endpoint.networks.find(({ networkId }) => ingressIds.has(networkId));
   const address = attachment?.address.split('/', 1)[0] ?? '';
-  return address === '' ? [] : [{ ...base, host: address, port: config.targetPort }];
+  return address === '' ? [] : [{ ...base, host: address, port }];
 }

@@ -34,6 +34,7 @@ import type {
 } from './spec.ts';
 import type { AuditMethods } from './audit/api.ts';
 import type { RouteMethods } from './routes/api.ts';
+import type { SelectionStatus } from './workload/selector.ts';
 
 /** A node with its Raft status, as seen by the responding manager. */
 export interface NodeView extends ClusterNode {
@@ -67,6 +68,8 @@ export interface ServiceView extends Service {
   readonly taskCounts: { readonly running: number; readonly desired: number; readonly completed: number };
   /** Another service waits for it to complete, so its tasks run once per change. Absent for jobs. */
   readonly runsOnce?: true;
+  /** Set for a selector service, whose own `taskCounts` are 0. */
+  readonly selection?: SelectionStatus;
   /** Absent in responses of 0.1.0: read it with `serviceConditionsOf`. */
   readonly conditions?: ServiceConditions;
 }

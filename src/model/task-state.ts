@@ -61,3 +61,18 @@ export function isTerminalState(state: TaskState): boolean {
 export function isTaskState(value: unknown): value is TaskState {
   return typeof value === 'string' && Object.hasOwn(taskStateRank, value);
 }
+
+interface TaskStates {
+  readonly desiredState: TaskState;
+  readonly status: { readonly state: TaskState; readonly healthy?: boolean };
+}
+
+/** Whether the task is meant to run, now or later, and has not ended. */
+export function isLive({ desiredState, status }: TaskStates): boolean {
+  return Math.max(taskStateRank[desiredState], taskStateRank[status.state]) <= taskStateRank.running;
+}
+
+/** Whether the task should get traffic, as far as its own states tell. */
+export function isServing(task: TaskStates): boolean {
+  return task.status.state === 'running' && task.status.healthy !== false && isLive(task);
+}

@@ -28,6 +28,7 @@ const LABELS: Readonly<Record<HealthCondition['reason'], string>> = {
   Complete: 'complete',
   ScaledToZero: 'scaled to 0',
   Suspended: 'suspended',
+  Selecting: 'selecting',
   AwaitingSchedule: 'scheduled',
   Starting: 'starting',
   Updating: 'updating',
@@ -50,6 +51,8 @@ const LABELS: Readonly<Record<HealthCondition['reason'], string>> = {
   UpdatePaused: 'update paused',
   RollbackPaused: 'rollback paused',
   LastRunFailed: 'last run failed',
+  SelectsNothing: 'selects nothing',
+  PortNotExposed: 'port not exposed',
   Removing: 'being removed',
 };
 

@@ -7,6 +7,7 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import { need, type Need } from './needs.ts';
 import { mayOverlap, namePattern, stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
+import { unpublishedPorts } from '../../model/routes/task-ports.ts';
 
 /** Why `name`, which may be a pattern, is not the stack's own; null if it is. */
 export function foreignName(state: ProposedState, stack: string, name: string): string | null {
@@ -83,7 +84,9 @@ function sharedNetwork(state: ProposedState, stack: string, id: string): string 
 export function hostnameNeeds(state: ProposedState, before: Service | null, spec: ServiceSpec): Need[] {
   const stack = stackOf(spec);
   const networksOf = ({ task, endpoint, routes }: ServiceSpec): string[] => [
-    ...(routes !== undefined || endpoint.ports.some(({ publishMode }) => publishMode === 'ingress')
+    ...(routes !== undefined ||
+    unpublishedPorts(endpoint).length > 0 ||
+    endpoint.ports.some(({ publishMode }) => publishMode === 'ingress')
       ? ['the ingress network']
       : []),
     ...task.networks.flatMap(({ target }) => sharedNetwork(state, stack, target) ?? []),
@@ -110,6 +113,8 @@ export function shadowingNeeds(state: ProposedState, before: Service | null, spe
     const kept = before === null ? new Map<string, string>() : dnsNames(before.spec, target);
     const isShadowing = (name: string): boolean => {
       const isShort = name === shortName(spec);
+      // A selector service's names win over the short names of others.
+      const mayShare = isShort && spec.selector === undefined;
       const isOwn = isOwnDnsName(state, stack, name);
       // A dot can make it a task's name (`db.1`) or a public one, and an underscore a future stack's.
       if (/[.*]/.test(name) ? !isOwn : !isOwn && !isShort && name.includes('_')) return true;
@@ -123,7 +128,7 @@ export function shadowingNeeds(state: ProposedState, before: Service | null, spe
       return others.some(
         (other) =>
           mayOverlap(other.spec.name.toLowerCase(), name) ||
-          (dnsNames(other.spec, target).has(name) && !(isShort && name === shortName(other.spec))),
+          (dnsNames(other.spec, target).has(name) && !(mayShare && name === shortName(other.spec))),
       );
     };
     const why = `it could answer for another name on network ${network}`;

@@ -22,7 +22,7 @@ import { buildPools, type NetworkPool } from './network-pools.ts';
 import { findAttachmentNeeds, planAttachmentActions, type AttachmentNeed } from './node-attachments.ts';
 import { planPorts } from './port-allocation.ts';
 import { findVirtualIpNeeds, allocateVirtualIps } from './virtual-ips.ts';
-import { withRoutedPorts } from '../../model/routes/task-ports.ts';
+import { unpublishedPorts, withRoutedPorts } from '../../model/routes/task-ports.ts';
 
 /** Status message of a task that waits for the scheduler. */
 export const PENDING_MESSAGE = 'pending task scheduling';
@@ -79,10 +79,7 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const reasons = new Map(ports.reasons);
   const services = allocateVirtualIps(ports.services, virtualIpNeeds, pools, reasons);
   const portsOf = ({ serviceId: id, endpointSpec }: Task): Task['endpointPorts'] =>
-    withRoutedPorts(
-      (services.get(id) ?? connected.withPorts.get(id))?.endpoint.ports ?? NONE,
-      endpointSpec?.routedPorts,
-    );
+    withRoutedPorts((services.get(id) ?? connected.withPorts.get(id))?.endpoint.ports ?? NONE, endpointSpec);
   const addressesOf = ({ task, requested }: WaitingTask): Result<Task['networks']> => {
     if (!requested.ok) return requested;
     const missing = reasons.get(task.serviceId);
@@ -147,7 +144,8 @@ function requestedNetworks(
   const { ingress } = networks;
   // Routers reach a task on the node's own network at the node's address.
   const isRouted =
-    task.endpointSpec?.routedPorts !== undefined &&
+    task.endpointSpec !== undefined &&
+    unpublishedPorts(task.endpointSpec).length > 0 &&
     !requested.values().some(({ network }) => network.spec.driver === 'host');
   if (
     ingress !== null &&

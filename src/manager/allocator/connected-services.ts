@@ -4,11 +4,11 @@
  * Invariant: a service that is not in `dirty` has exactly the ports and VIPs that it needs.
  */
 import type { Service } from '../../model/objects.ts';
-import type { PortConfig, TaskSpec } from '../../model/spec.ts';
+import type { PortConfig, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
 import { isNamesOnly } from '../../model/network/names-only.ts';
-import { hasRoutes } from '../../model/routes/task-ports.ts';
+import { hasRoutes, unpublishedPorts } from '../../model/routes/task-ports.ts';
 
 /** Whether any of the ports is published on every node. */
 export function publishesIngress(ports: readonly PortConfig[]): boolean {
@@ -22,7 +22,7 @@ export function isInMesh(service: Service): boolean {
 
 /** Whether the service's tasks join the ingress network: containers behind an ingress port or a route. */
 export function usesIngressNetwork(service: Service): boolean {
-  return isInMesh(service) || (joinsNetworks(service.spec.task) && hasRoutes(service.spec));
+  return isInMesh(service) || (joinsNetworks(service.spec.task) && isRouted(service.spec));
 }
 
 /** Whether tasks get their own addresses. Containers always do; processes do if they join a network for more than its names. */
@@ -32,7 +32,11 @@ export function joinsNetworks({ runtime, networks }: Pick<TaskSpec, 'runtime' | 
 
 function isConnected({ spec, endpoint }: Service): boolean {
   const requested = spec.task.networks.length + spec.endpoint.ports.length;
-  return requested + endpoint.ports.length + endpoint.virtualIps.length > 0 || hasRoutes(spec);
+  return requested + endpoint.ports.length + endpoint.virtualIps.length > 0 || isRouted(spec);
+}
+
+function isRouted(spec: ServiceSpec): boolean {
+  return hasRoutes(spec) || unpublishedPorts(spec.endpoint).length > 0;
 }
 
 /** Obtain with `view.derived(connectedServices)`. */

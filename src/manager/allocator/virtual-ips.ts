@@ -9,6 +9,7 @@ import { isNamesOnly } from '../../model/network/names-only.ts';
 import { isInMesh } from './connected-services.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
 import type { NetworkPool } from './network-pools.ts';
+import { isExternal } from '../../model/workload/selector.ts';
 
 /** The VIPs that a service keeps, and the networks on which it needs a new one. */
 export interface VirtualIpNeed {
@@ -39,7 +40,8 @@ function desiredNetworks(
   networks: ReadonlyMap<string, Network>,
   ingress: Network | null,
 ): Network[] {
-  const { endpoint, task } = service.spec;
+  const { endpoint, task, selector } = service.spec;
+  if (selector !== undefined && isExternal(selector)) return [];
   if (endpoint.mode !== 'vip' || task.runtime !== 'docker') return [];
   const joined = task.networks.filter((one) => !isNamesOnly(one));
   const desired = new Set(joined.flatMap(({ target }) => networks.get(target) ?? []));

@@ -13,7 +13,7 @@ import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts
 import { isUpToDate } from '../../model/task-currency.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
-import { type TaskView, withConditions } from '../../model/status/conditions.ts';
+import { type ServiceConditions, type TaskView, withConditions } from '../../model/status/conditions.ts';
 import { scalingConditions, serviceConditions } from '../../model/status/service-conditions.ts';
 import { ingressByNameText, portInUseText } from '../../model/status/texts.ts';
 import type { Parsed } from '../../model/validation/schema.ts';
@@ -36,6 +36,7 @@ import { mapRouteFiles } from '../../model/routes/files.ts';
 import { startPromotion } from '../update/canary-changes.ts';
 import { Serving } from '../routes/serving.ts';
 import { isCanary } from '../../model/canary/status.ts';
+import { selectionStatusOf, selectorHealth } from './selector-status.ts';
 
 /** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
 export function required<T>(result: Parsed<T>): T {
@@ -119,6 +120,12 @@ export function updatedService(
     throw new SwarmdError(
       'FAILED_PRECONDITION',
       `renaming services is not supported: service ${current.spec.name} keeps its name; create another one`,
+    );
+  }
+  if ((spec.selector === undefined) !== (current.spec.selector === undefined)) {
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      `service ${spec.name} cannot change between selecting tasks and running them; remove the service and create it again`,
     );
   }
   if (spec.mode.kind !== current.spec.mode.kind) {
@@ -311,7 +318,13 @@ function viewOf(
   const taskCounts = taskCountsOf(context.view, service, tasks);
   const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
   const conditions = serviceConditions(counted, tasks, nodes, context.nowMs());
-  return { ...counted, conditions: [...conditions, ...serving.conditionsOf(service)] };
+  const all: ServiceConditions = [...conditions, ...serving.conditionsOf(service)];
+  const { selector } = service.spec;
+  if (selector === undefined || service.pendingDelete) return { ...counted, conditions: all };
+  const selection = selectionStatusOf(context.view, service);
+  const [, ...others] = all;
+  const health = selectorHealth(context.view, service.spec, selector, selection);
+  return { ...counted, selection, conditions: [health, ...others] };
 }
 
 function nodesWithWarnings(view: StateView): ClusterNode[] {

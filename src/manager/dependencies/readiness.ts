@@ -12,6 +12,8 @@ import { byCreation, isActive, isUp, slotKey } from '../orchestrator/slots.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 import { stableService } from '../../model/canary/status.ts';
+import { isExternal } from '../../model/workload/selector.ts';
+import { selectedServices, selectedTasks } from '../state/selector-index.ts';
 
 export type Readiness =
   | { readonly state: 'ready' }
@@ -35,6 +37,8 @@ export function readinessOf(
   nowMs: number,
 ): Readiness {
   const { scheduleStatus, updateStatus } = service;
+  if (service.spec.selector !== undefined)
+    return isExternal(service.spec.selector) ? READY : readinessOfSelection(view, service, condition);
   if (scheduleStatus !== undefined && scheduleStatus.lastRun === undefined)
     return condition === 'completed' ? { state: 'waiting', goal: 'complete its first run' } : READY;
   // Ready canaries may wait for days, and the old tasks serve meanwhile.
@@ -48,6 +52,15 @@ export function readinessOf(
   if (updateStatus.state === 'paused' || updateStatus.state === 'rollback_paused')
     return { state: 'failed', cause: 'cause' in own ? own.cause : updateStatus.message };
   return own.state === 'ready' ? UPDATING : own;
+}
+
+/** A selector service can be used as soon as one of its tasks can. */
+function readinessOfSelection(view: StateView, { spec }: Service, condition: DependencyCondition): Readiness {
+  if (condition === 'completed') return { state: 'failed', cause: 'a selector service never completes' };
+  const meets = (task: Task): boolean =>
+    condition === 'started' ? isActive(task) && hasStarted(task) : isHealthy(view, task);
+  if (selectedTasks(view, spec).some(meets)) return READY;
+  return selectedServices(view, spec).length === 0 ? failing('it selects nothing') : WAITING;
 }
 
 function readinessOfTasks(

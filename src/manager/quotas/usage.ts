@@ -100,7 +100,8 @@ export class QuotaUsage implements Follower {
   #add({ service, quotas, demand }: Charge, sign: 1 | -1): void {
     if (service === null) return;
     const lacking = limitedResources.filter(
-      (one) => containersWithoutLimit(service.spec.task, one).length > 0,
+      (one) =>
+        service.spec.selector === undefined && containersWithoutLimit(service.spec.task, one).length > 0,
     );
     for (const quota of quotas) {
       const total = this.#totalOf(quota);

@@ -11,6 +11,8 @@ import { routerConfigOf } from '../state/router-config.ts';
 import { routeIndex, routesOf } from '../state/route-index.ts';
 import type { StateView } from '../state/view.ts';
 import { Serving, type ServingContext } from './serving.ts';
+import { isUnready } from '../../model/network/selected-endpoints.ts';
+import { selectionStatusOf } from '../api/selector-status.ts';
 
 /** Of each route, so that the result does not grow with routes times nodes. */
 export const NODE_PROBLEMS_MAX = 10;
@@ -38,9 +40,11 @@ function compare(a: string, b: string): number {
 function viewsOf(view: StateView, serving: Serving, service: Service): RouteView[] {
   const { id, spec } = service;
   const router = routerConfigOf(view);
+  const selection = spec.selector && selectionStatusOf(view, service);
+  const endpoints = [...view.tasksOfService(id)].flatMap((task) => endpointOf(view, task) ?? []);
   const tasks = {
-    ready: [...view.tasksOfService(id)].filter((task) => endpointOf(view, task) !== null).length,
-    desired: taskCountsOf(view, service).desired,
+    ready: selection?.ready ?? endpoints.filter((endpoint) => !isUnready(endpoint)).length,
+    desired: selection?.selected ?? taskCountsOf(view, service).desired,
   };
   return routesOf(service).map((route) => {
     const routers = serving.routersOf(route);

@@ -5,6 +5,7 @@ import { prerequisitesOf } from '../../model/stack/dependencies.ts';
 import { awaitsDependency } from '../../model/status/texts.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
+import { selectorsOfSpec } from './selector-index.ts';
 
 const NONE: ReadonlySet<never> = new Set();
 
@@ -36,7 +37,10 @@ export class DependencyIndex implements Follower {
   /** The held tasks, by service id. */
   readonly heldTasks = new Groups<string>();
 
+  readonly #view: StateView;
+
   constructor(view: StateView) {
+    this.#view = view;
     for (const service of view.all('service')) this.#indexService(service, true);
     for (const task of view.all('task')) this.#indexTask(task, true);
   }
@@ -54,6 +58,7 @@ export class DependencyIndex implements Follower {
   /** The other services whose plan may change when this one or its tasks do. */
   *affectedBy({ spec, pendingDelete }: Service): Generator<ServiceId> {
     yield* this.watchers.get(spec.name);
+    for (const selector of selectorsOfSpec(this.#view, spec)) yield* this.watchers.get(selector.spec.name);
     if (!pendingDelete) yield* this.removed.get(spec.name);
     else for (const name of prerequisitesOf(spec)) yield* this.removed.get(name);
   }

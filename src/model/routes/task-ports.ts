@@ -1,11 +1,14 @@
 /** What a service's routes require of its tasks: ports that routers can reach, and time to finish requests. */
 import type { EndpointSpec, PortConfig, ServiceSpec } from '../spec.ts';
 import { routeDefaults } from './route.ts';
+import type { ExposedPort } from '../workload/selector.ts';
 
 /** A service's endpoint as its tasks record it. */
 export interface TaskEndpointSpec extends EndpointSpec {
   /** The target ports of the service's routes, in their order. Absent without routes. */
   readonly routedPorts?: readonly number[];
+  /** For the routes of selector services. Not stored: the dispatcher adds it to a stopping task. */
+  readonly selectorDraining?: Draining;
 }
 
 /** How a routed service's tasks are drained before they stop. */
@@ -31,28 +34,36 @@ export function taskEndpointSpec(spec: Routed): TaskEndpointSpec {
   return known;
 }
 
-/** Whether routers reach a task that was created with `own` at all the routed ports of `desired`. */
+/** The ports at which routers and selector services reach a task from outside, without a published port of its own. */
+export function unpublishedPorts({
+  routedPorts = [],
+  exposed = [],
+}: TaskEndpointSpec): readonly ExposedPort[] {
+  return [
+    ...routedPorts.map((port) => ({ protocol: 'tcp' as const, port })),
+    ...exposed.filter(({ ingress }) => ingress === true),
+  ];
+}
+
+/** Whether a task that was created with `own` is reached at all the routed and exposed ingress ports of `desired`. */
 export function reachesRoutedPorts(own: TaskEndpointSpec, desired: TaskEndpointSpec): boolean {
-  const { routedPorts = [] } = desired;
-  return routedPorts.every(
-    (port) => own.routedPorts?.includes(port) === true || isBehindIngress(own.ports, port),
-  );
+  return unpublishedPorts(desired).every((port) => isBehindIngress(withRoutedPorts(own.ports, own), port));
 }
 
 /**
- * The ports of a task: those that its service publishes, then the other routed ones. Runtimes treat these like the
+ * The ports of a task: those that its service publishes, then the unpublished ones. Runtimes treat these like the
  * targets of ingress ports, but they have no published number.
  */
 export function withRoutedPorts(
   published: readonly PortConfig[],
-  routedPorts: readonly number[] | undefined,
+  endpoint: TaskEndpointSpec | undefined,
 ): readonly PortConfig[] {
-  const added = (routedPorts ?? [])
-    .filter((port) => !isBehindIngress(published, port))
-    .map(
-      (targetPort): PortConfig => ({ protocol: 'tcp', targetPort, publishedPort: 0, publishMode: 'ingress' }),
-    );
-  return added.length === 0 ? published : [...published, ...added];
+  let ports = published;
+  for (const { protocol, port } of endpoint === undefined ? [] : unpublishedPorts(endpoint)) {
+    if (isBehindIngress(ports, { protocol, port })) continue;
+    ports = [...ports, { protocol, targetPort: port, publishedPort: 0, publishMode: 'ingress' }];
+  }
+  return ports;
 }
 
 /** Whether a task has this port only for routes. */
@@ -69,8 +80,10 @@ export function drainingOf(spec: Pick<ServiceSpec, 'routes'>): Draining | null {
 
 /** How a task is drained, given its service's current `draining`. It may still serve routes that the service has lost. */
 export function taskDraining(own: TaskEndpointSpec | undefined, draining: Draining | null): Draining | null {
-  const ports = [...new Set([...(own?.routedPorts ?? []), ...(draining?.ports ?? [])])];
-  return ports.length === 0 ? null : { ports, drainMs: draining?.drainMs ?? routeDefaults.drainMs };
+  const drains = [draining, own?.selectorDraining].flatMap((one) => one ?? []);
+  const ports = [...new Set([...(own?.routedPorts ?? []), ...drains.flatMap((one) => one.ports)])];
+  const drainMs = drains.length === 0 ? routeDefaults.drainMs : Math.max(...drains.map((one) => one.drainMs));
+  return ports.length === 0 ? null : { ports, drainMs };
 }
 
 function targetPorts({ routes = [] }: Pick<ServiceSpec, 'routes'>): number[] {
@@ -78,9 +91,12 @@ function targetPorts({ routes = [] }: Pick<ServiceSpec, 'routes'>): number[] {
 }
 
 /** Without overlay networks, the target of a port that is bound to an address is reachable from its own node only. */
-function isBehindIngress(ports: readonly PortConfig[], target: number): boolean {
+function isBehindIngress(ports: readonly PortConfig[], target: ExposedPort): boolean {
   return ports.some(
     ({ protocol, targetPort, publishMode, hostIps }) =>
-      protocol === 'tcp' && targetPort === target && publishMode === 'ingress' && hostIps === undefined,
+      protocol === target.protocol &&
+      targetPort === target.port &&
+      publishMode === 'ingress' &&
+      hostIps === undefined,
   );
 }

@@ -55,7 +55,10 @@ export type TaskReason = TaskCondition['reason'];
 
 /** The overall health of a service. Its message is a predicate of the service's name: `runs 0 of 2 tasks`. */
 export type HealthCondition = (
-  | Condition<'Available', 'Running' | 'Complete' | 'ScaledToZero' | 'Suspended' | 'AwaitingSchedule'>
+  | Condition<
+      'Available',
+      'Running' | 'Complete' | 'ScaledToZero' | 'Suspended' | 'AwaitingSchedule' | 'Selecting'
+    >
   | Condition<
       'Progressing',
       | 'Starting'
@@ -92,6 +95,8 @@ export type ProblemReason =
   | 'UpdatePaused'
   | 'RollbackPaused'
   | 'LastRunFailed'
+  | 'SelectsNothing'
+  | 'PortNotExposed'
   | 'DependencyFailed';
 
 /** The last update was paused or rolled back. */

@@ -45,3 +45,12 @@ export interface ExposedPort {
 export function isExternal({ externalName, addresses }: Selector): boolean {
   return externalName !== undefined || addresses !== undefined;
 }
+
+/** What a selector service selects now. */
+export interface SelectionStatus {
+  /** The names of the selected services. */
+  readonly services: readonly string[];
+  /** Their selected tasks that are meant to run, and those of them that are ready. */
+  readonly selected: number;
+  readonly ready: number;
+}

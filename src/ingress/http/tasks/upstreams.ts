@@ -9,6 +9,7 @@ import type { IngressView } from '../../table.ts';
 import type { RouterLimits } from '../limits.ts';
 import { Upstream, type UpstreamTask } from './upstream.ts';
 import { ownerOf } from '../../../model/canary/endpoints.ts';
+import { ingressPortOf, selectedEndpoints } from '../../../model/network/selected-endpoints.ts';
 
 export class Upstreams {
   readonly #view: IngressView;
@@ -64,15 +65,22 @@ export class Upstreams {
 
   /** Returns the ids of the services whose endpoints have changed. */
   #index(before: RoutingState['endpoints'], after: RoutingState['endpoints']): string[] {
-    return Array.from(changedKeys(before, after), (id) => {
-      const endpoint = after.get(id);
-      const owner = ownerOf(endpoint ?? (before.get(id) as EndpointRecord));
-      const own = this.#endpoints.getOrInsertComputed(owner, () => new Map());
-      if (endpoint === undefined) own.delete(id);
-      else own.set(id, endpoint);
-      if (own.size === 0) this.#endpoints.delete(owner);
-      return owner;
-    });
+    const owners: string[] = [];
+    const put = (id: string, record: EndpointRecord | undefined, isPresent: boolean): void => {
+      for (const endpoint of record === undefined ? [] : [record, ...selectedEndpoints(record)]) {
+        const owner = ownerOf(endpoint);
+        const own = this.#endpoints.getOrInsertComputed(owner, () => new Map());
+        if (isPresent) own.set(id, endpoint);
+        else own.delete(id);
+        if (own.size === 0) this.#endpoints.delete(owner);
+        owners.push(owner);
+      }
+    };
+    for (const id of changedKeys(before, after)) {
+      put(id, before.get(id), false);
+      put(id, after.get(id), true);
+    }
+    return owners;
   }
 
   #rebuild(routed: RoutedService, record: ServiceRecord | undefined): void {
@@ -96,6 +104,8 @@ export class Upstreams {
 
   /** The mapped port on the task's node if there is one, otherwise its address on the ingress network. */
   #taskOf(service: ServiceRecord | undefined, endpoint: EndpointRecord, port: number): UpstreamTask | null {
+    const target = ingressPortOf(endpoint, 'tcp', port);
+    if (target === undefined) return null;
     const base = { taskId: endpoint.taskId, isCanary: endpoint.canary === true };
     const isLocal = endpoint.nodeId === this.#view.nodeId;
     const config = { protocol: 'tcp', targetPort: port, publishedPort: 0, publishMode: 'ingress' } as const;
@@ -106,6 +116,6 @@ export class Upstreams {
     if (!isLocal && !this.#view.overlay) return null;
     const attachment = endpoint.networks.find(({ networkId }) => this.#ingressIds.includes(networkId));
     const host = attachment?.address.split('/', 1)[0] ?? '';
-    return host === '' ? null : { ...base, host, port };
+    return host === '' ? null : { ...base, host, port: target };
   }
 }

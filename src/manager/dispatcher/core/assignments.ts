@@ -3,6 +3,7 @@
  * Invariants:
  * - A task is assigned only to the node that it names.
  * - A task has an endpoint exactly while it is running, not unhealthy, meant to run, and on a node that is not down.
+ *   A selector service with `includeUnready` gives it one earlier, which names no service of its own.
  * - A network is assigned to exactly the nodes attached to it.
  */
 import { endpointNames } from '../../../model/network/endpoint-names.ts';
@@ -10,9 +11,9 @@ import { containersOn, withPeers } from '../../../model/network/peers.ts';
 import { registryOf } from '../../../model/image-reference.ts';
 import { containersOf } from '../../../model/pod.ts';
 import { recordPorts } from '../../../model/network/port-addresses.ts';
-import { compareTaskStates, taskStateRank } from '../../../model/task-state.ts';
+import { compareTaskStates, isLive, isServing, taskStateRank } from '../../../model/task-state.ts';
 import { isEncrypted } from '../../../model/defaults.ts';
-import type { NetworkId, NodeId } from '../../../model/ids.ts';
+import type { NetworkId, NodeId, ServiceId } from '../../../model/ids.ts';
 import { STACK_LABEL, type ClusterNode, type Service, type Task } from '../../../model/objects.ts';
 import { configIdsOf, secretIdsOf } from '../../../model/file-references.ts';
 import type {
@@ -30,6 +31,8 @@ import { PartsWriter } from '../../../model/shared-parts.ts';
 import type { StateView } from '../../state/view.ts';
 import { drainingOf } from '../../../model/routes/task-ports.ts';
 import { markedEndpoint } from '../../../model/canary/endpoints.ts';
+import { UNREADY } from '../../../model/network/selected-endpoints.ts';
+import { includingSelectors, selectionsOf, selectorRecordOf, withSelectorDraining } from './selections.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -59,8 +62,12 @@ export function sameAssignment(a: Task, b: Task): boolean {
 
 /** The endpoint of a task, or null while it must not receive traffic. */
 export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
-  if (task.status.state !== 'running' || task.status.healthy === false) return null;
-  if (taskStateRank[task.desiredState] > taskStateRank.running || task.nodeId === '') return null;
+  if (!isLive(task) || task.nodeId === '') return null;
+  const isReady = isServing(task);
+  const selectors = includingSelectors(view, task, isReady);
+  // A replacement that waits for its predecessor has the same host name, and must not answer for it yet.
+  const hasBegun = task.desiredState === 'running' && compareTaskStates(task.status.state, 'assigned') >= 0;
+  if (!isReady && (selectors.length === 0 || !hasBegun)) return null;
   const node = view.get('node', task.nodeId);
   if (node === undefined || node.status.state === 'down') return null;
   const record: EndpointRecord = {
@@ -77,7 +84,10 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
     ports: task.status.ports ?? hostNetworkPorts(view, task),
     ...endpointNames(task, node),
   };
-  return markedEndpoint(record, view.get('service', task.serviceId), task);
+  const own = isReady
+    ? markedEndpoint(record, view.get('service', task.serviceId), task)
+    : { ...record, serviceId: `${task.serviceId}${UNREADY}` as ServiceId };
+  return selectors.length === 0 ? own : { ...own, selectedBy: selectionsOf(view, task, record, selectors) };
 }
 
 /** A container on its node's own network has no port mappings, and listens on its routed ports themselves. */
@@ -109,6 +119,7 @@ function serviceRecordOf(service: Service): ServiceRecord {
     ...(sessionAffinity === undefined ? {} : { sessionAffinity }),
     images: imagesOf(service),
     ...(draining === null ? {} : { draining }),
+    ...selectorRecordOf(service.spec),
   };
 }
 
@@ -302,7 +313,7 @@ export function ownSet(view: StateView, node: ClusterNode): AssignmentItem[] {
   }
   for (const task of view.tasksOfNode(node.id)) {
     if (isDispatchable(view, task))
-      items.push({ kind: 'task', id: task.id, value: withDefaultUser(view, task) });
+      items.push({ kind: 'task', id: task.id, value: assignedTask(view, task) });
   }
   return items;
 }
@@ -326,11 +337,16 @@ export function sharingParts(message: AssignmentMessage): AssignmentMessage {
   return { ...message, put, parts: writer.parts };
 }
 
+/** The task as its node gets it. */
+export function assignedTask(view: StateView, task: Task): Task {
+  return withSelectorDraining(view, withDefaultUser(view, task));
+}
+
 /**
  * Applies the cluster's default user to a process task. This is done on dispatch, so that workers of any version honor
  * it. A node reads the user once, when it creates the task.
  */
-export function withDefaultUser(view: StateView, task: Task): Task {
+function withDefaultUser(view: StateView, task: Task): Task {
   const { runtime, container } = task.spec;
   if (runtime !== 'process' || (container.user ?? '') !== '') return task;
   const [cluster] = view.all('cluster');

@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
-import { compareTaskStates, isTerminalState } from '../../../model/task-state.ts';
+import { compareTaskStates, isLive, isTerminalState } from '../../../model/task-state.ts';
 import { type AssignmentItem, awaitsUnrouting } from '../../../model/session/messages.ts';
 import type { Change } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -14,9 +14,10 @@ import {
   peerOf,
   sameAssignment,
   serviceItem,
-  withDefaultUser,
+  assignedTask,
 } from './assignments.ts';
 import { canaryWeightOf, isCanary } from '../../../model/canary/status.ts';
+import { selectedTasks, selectorsOfTask } from '../../state/selector-index.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
 export interface ChangeSink {
@@ -32,6 +33,7 @@ export interface ChangeSink {
 /** Passes one applied batch to `sink`; `view` is the state after it. Returns the networks whose peers changed. */
 export function routeChanges(view: StateView, changes: readonly Change[], sink: ChangeSink): Set<NetworkId> {
   const networks = new Set<NetworkId>();
+  const selections = new Set<Task>();
   for (const change of changes) {
     switch (change.table) {
       case 'task':
@@ -39,6 +41,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
         break;
       case 'service':
         serviceChanged(sink, change.id, change.before, change.after);
+        for (const task of reselected(view, change.before, change.after)) selections.add(task);
         if (change.before !== null && change.after !== null)
           canariesChanged(sink, view, change.before, change.after);
         break;
@@ -76,7 +79,34 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
         break;
     }
   }
+  for (const task of selections) selectionChanged(sink, view, task);
   return networks;
+}
+
+/** The tasks whose records may follow from this change of a selector service, or of a service's exposed ports. */
+function reselected(view: StateView, before: Service | null, after: Service | null): Task[] {
+  if (before?.spec === after?.spec && before?.pendingDelete === after?.pendingDelete) return [];
+  const specs = [before?.spec, after?.spec].filter((spec) => spec !== undefined);
+  if (specs.some(({ selector }) => selector !== undefined))
+    return specs.flatMap((spec) => selectedTasks(view, spec));
+  if (before === null || after === null) return [];
+  const { exposed } = after.spec.endpoint;
+  const tasks = [...view.tasksOfService(after.id)];
+  const earlier = [
+    before.spec.endpoint,
+    before.previousSpec?.endpoint,
+    ...tasks.map((one) => one.endpointSpec),
+  ];
+  if (earlier.every((one) => one === undefined || deepEqual(one.exposed, exposed))) return [];
+  return tasks.filter((task) => selectorsOfTask(view, task).length > 0);
+}
+
+function selectionChanged(sink: ChangeSink, view: StateView, task: Task): void {
+  if (task.nodeId === '') return;
+  // Also for a task that has ended: it may have done so in this batch, with a record from the former selector.
+  endpointChanged(sink, view, task.id, task);
+  if (awaitsUnrouting(task) && isDispatchable(view, task))
+    sink.mark(task.nodeId, 'task', task.id, { kind: 'task', id: task.id, value: assignedTask(view, task) });
 }
 
 function serviceChanged(sink: ChangeSink, id: string, before: Service | null, after: Service | null): void {
@@ -94,7 +124,8 @@ function canariesChanged(sink: ChangeSink, view: StateView, before: Service, aft
     return canaryWeightOf(service) === undefined ? 'canary' : 'set apart';
   };
   for (const task of view.tasksOfService(after.id)) {
-    if (task.status.state === 'running' && roleOf(before, task) !== roleOf(after, task))
+    const mayHaveRecord = task.status.state === 'running' || selectorsOfTask(view, task).length > 0;
+    if (mayHaveRecord && roleOf(before, task) !== roleOf(after, task))
       endpointChanged(sink, view, task.id, task);
   }
 }
@@ -110,15 +141,20 @@ function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, aft
     // A task below ASSIGNED was never sent, so reaching ASSIGNED is an update even if nothing else changed.
     const wasSent = known && before.status.state !== 'new' && before.status.state !== 'pending';
     if (!wasSent)
-      sink.mark(newNode, 'task', id, { kind: 'task', id: after.id, value: withDefaultUser(view, after) });
+      sink.mark(newNode, 'task', id, { kind: 'task', id: after.id, value: assignedTask(view, after) });
   }
   if (after !== null && !(before !== null && isLeaving(before))) sink.withdraw(after);
   const was = before === null ? null : endpointOf(view, before);
   const is = after === null ? null : endpointOf(view, after);
   // A deleted task is always withdrawn: its node may be gone from the view too.
   if (after !== null && deepEqual(was, is)) return;
-  if (after === null && before?.status.state !== 'running') return;
+  if (after === null && before !== null && !mayHaveEndpoint(before)) return;
   endpointChanged(sink, view, id, after);
+}
+
+/** Whether the task could have a record, under any selector services and whatever became of its node. */
+function mayHaveEndpoint(task: Task): boolean {
+  return task.status.state === 'running' || (isLive(task) && task.nodeId !== '' && task.networks.length > 0);
 }
 
 function endpointChanged(sink: ChangeSink, view: StateView, id: string, task: Task | null): void {
@@ -155,7 +191,7 @@ function nodeChanged(
     if (endpointsChanged) endpointChanged(sink, view, task.id, task);
     // A task is held back until its node is attached to its networks, which may be the case now.
     if (attachmentsChanged && isDispatchable(view, task)) {
-      sink.mark(id, 'task', task.id, { kind: 'task', id: task.id, value: withDefaultUser(view, task) });
+      sink.mark(id, 'task', task.id, { kind: 'task', id: task.id, value: assignedTask(view, task) });
     }
   }
 }
