@@ -55,6 +55,7 @@ import type { Lookup } from './substitute.ts';
 import type { MappingNode, YamlNode } from './yaml/tree.ts';
 import { readClassicPlacement } from './service/classic-placement.ts';
 import { linkSharingServices, type ReadService, withNamesAtOwners } from './service/sharing.ts';
+import { withSelectedPorts } from './service/selector.ts';
 
 export interface StackSource {
   /** Name shown in errors. */
@@ -346,7 +347,7 @@ function readServices(
   }
   readClassicPlacement(read, context);
   linkSharingServices(read, context);
-  const specs = withDependencies(read, context);
+  const specs = withSelectedPorts(withDependencies(read, context), mapping(node, 'services'), context);
   const named = withNamesAtOwners(withExtraNames(specs, mapping(node, 'services'), context));
   const places = new Map(
     read.map(({ key, node, spec }) => [spec.name, placeOf(node.mark, `services.${key}`)]),

@@ -131,7 +131,7 @@ export function planServices(
       report(`service ${named.name} already exists but does not belong to this stack; rename one of them`);
       continue;
     }
-    const [was, is] = [found.spec.mode.kind, named.mode.kind];
+    const [was, is] = [found.spec, named].map(({ selector, mode }) => (selector ? 'selector' : mode.kind));
     if (was !== is) {
       report(
         `service mode change is not allowed: the mode of service ${named.name} cannot change from ${was} to ${is}; remove it first: swarmd service rm ${named.name}`,

@@ -46,6 +46,7 @@ import {
   updateConfigOf,
 } from './service-spec.ts';
 import { canaryOf } from './canary.ts';
+import { withSelectorFlags } from './selector.ts';
 
 export interface ChangeInput {
   readonly flags: FlagReader;
@@ -55,7 +56,8 @@ export interface ChangeInput {
 }
 
 export function changeSpec(input: ChangeInput): ServiceSpec {
-  const { flags, spec } = input;
+  const { flags } = input;
+  const spec = withSelectorFlags(flags, input.spec);
   const { autoUpdate, canary, rebalance, routes, schedule, autoscale: before, ...kept } = spec;
   const autoscale = autoscaleOf(flags, before);
   return {

@@ -52,6 +52,7 @@ import {
   type FlagReader,
 } from './values.ts';
 import { canaryOf } from './canary.ts';
+import { hasSelector, withSelectorFlags } from './selector.ts';
 
 /** The input of {@link createSpec}. */
 export interface CreateInput {
@@ -67,6 +68,10 @@ export interface CreateInput {
 
 /** The spec of a new service. */
 export function createSpec(input: CreateInput): ServiceSpec {
+  return withSelectorFlags(input.flags, plainSpec(input));
+}
+
+function plainSpec(input: CreateInput): ServiceSpec {
   const { flags } = input;
   const runtimes = runtimeOf(flags.text('runtime'));
   const container = withEngineFlags(flags, createContainer(input, runtimes.runtime));
@@ -124,7 +129,7 @@ function createMode(flags: FlagReader): ServiceMode {
   }
   switch (kind) {
     case 'replicated':
-      return { kind, replicas: replicas ?? 1 };
+      return { kind, replicas: replicas ?? (hasSelector(flags) ? 0 : 1) };
     case 'replicated-job':
       return { kind, maxConcurrent: concurrent ?? replicas ?? 1, totalCompletions: replicas ?? 1 };
     default:
@@ -139,7 +144,7 @@ function createContainer(input: CreateInput, runtime: RuntimeKind): ContainerSpe
   const image = runtime === 'docker' ? (args[0] ?? '') : '';
   const command = runtime === 'docker' ? args.slice(1) : args;
   if (runtime === 'docker') {
-    const problem = imageReferenceProblem(image);
+    const problem = hasSelector(flags) ? null : imageReferenceProblem(image);
     if (problem !== null) throw new UsageError(`invalid image reference "${image}": ${problem}`, '', 1);
   } else if (command.length === 0 && flags.words('entrypoint') === undefined) {
     throw new UsageError('--runtime process requires a command to run', '', 1);

@@ -4,6 +4,7 @@ import type { SwarmdCommand } from '../command.ts';
 import { addPlacementFlags, placementLists } from './placement.ts';
 import { addScheduleFlags } from './schedule.ts';
 import { addCanaryFlags } from './canary.ts';
+import { addSelectorFlags } from './selector.ts';
 
 type Mode = 'create' | 'update';
 
@@ -44,6 +45,7 @@ export function addServiceFlags(command: SwarmdCommand, mode: Mode): void {
     .value('--endpoint-mode <mode>', 'vip or dnsrr')
     .value('--session-affinity <kind>', 'none, or client-ip to route each client to the same task');
   addListFlags(command, update, networkLists);
+  addSelectorFlags(command, update);
   command.optionsGroup('Containers:');
   addContainerFlags(command);
   addListFlags(command, update, containerLists);

@@ -14,6 +14,7 @@ import { workOf } from './rows.ts';
 import { scheduleFacts } from './schedule.ts';
 import { sourceFacts } from './source.ts';
 import { canaryFacts } from './canary.ts';
+import { selectorFacts } from './selector.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */
@@ -89,7 +90,7 @@ export function serviceLines(
   networks: readonly Network[],
   nowMs: number,
 ): NonEmptyLines {
-  const { spec } = service;
+  const { spec, selection } = service;
   const { task, mode } = spec;
   const { container } = task;
   const { running, desired } = service.taskCounts;
@@ -99,8 +100,12 @@ export function serviceLines(
     ['ID:', service.id],
     ['Name:', spec.name],
     ['Labels:', pairsText(spec.labels)],
-    ['Mode:', modeText(mode)],
-    ['Tasks:', `${running} of ${desired} running`],
+    ['Mode:', spec.selector === undefined ? modeText(mode) : 'selector'],
+    [
+      'Tasks:',
+      selection ? `${selection.ready} of ${selection.selected} ready` : `${running} of ${desired} running`,
+    ],
+    ...selectorFacts(service),
     ...scheduleFacts(service, nowMs),
     ...autoscaleFacts(service, nowMs),
     ...autoUpdateFacts(service, nowMs),

@@ -10,6 +10,8 @@ import { autoscaleText, type ScaledView } from './autoscale.ts';
 import { humanDuration, familiarImage, naturalCompare, shortId, type Column, type Row } from './format.ts';
 import { lastRunText, nextRunText } from './schedule.ts';
 import { isRoutedOnly } from '../../model/routes/task-ports.ts';
+import { selectorText } from './selector.ts';
+import { isExternal } from '../../model/workload/selector.ts';
 
 export const serviceColumns: readonly Column[] = [
   ['ID', 'ID'],
@@ -63,6 +65,11 @@ export function workOf(spec: ServiceSpec['task']): string {
   return `process:${program}`;
 }
 
+/** The same of a service, which may instead select tasks. */
+export function serviceWorkOf({ selector, task }: ServiceSpec): string {
+  return selector === undefined ? workOf(task) : `selector:${selectorText(selector)}`;
+}
+
 /** Ports of the PORTS column: `*:8080->80/tcp`. Host ports are shown by the tasks. */
 export function portsText(ports: readonly PortConfig[]): string {
   return ports
@@ -78,7 +85,9 @@ export function portsText(ports: readonly PortConfig[]): string {
 /** `3/5`, `3/5 (max 2 per node)`, `1/1 (3/5 completed)`. */
 export function replicasText(service: ServiceView): string {
   const { running, desired, completed } = service.taskCounts;
-  const { mode, task } = service.spec;
+  const { mode, task, selector } = service.spec;
+  const { ready = 0, selected = 0 } = service.selection ?? {};
+  if (selector !== undefined) return isExternal(selector) ? '-' : `${ready}/${selected}`;
   const counts = `${running}/${desired}`;
   if (mode.kind === 'replicated-job') return `${counts} (${completed}/${mode.totalCompletions} completed)`;
   if (mode.kind === 'global-job') return `${counts} (${completed}/${desired} completed)`;
@@ -94,9 +103,9 @@ export function serviceRow(service: ScaledView, nowMs: number): Row {
   return {
     ID: shortId(service.id),
     Name: service.spec.name,
-    Mode: mode.kind.replace('-', ' '),
+    Mode: service.spec.selector === undefined ? mode.kind.replace('-', ' ') : 'selector',
     Replicas: replicasText(service),
-    Image: workOf(service.spec.task),
+    Image: serviceWorkOf(service.spec),
     Ports: portsText(
       service.endpoint.ports.length > 0 ? service.endpoint.ports : service.spec.endpoint.ports,
     ),

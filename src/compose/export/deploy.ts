@@ -28,7 +28,7 @@ import { type CanaryConfig, defaultCanaryAnalysis } from '../../model/canary/con
 export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undefined {
   const { task, mode, endpoint, autoscale, autoUpdate } = spec;
   const replicas =
-    mode.kind === 'replicated' && !isAsleep(spec)
+    mode.kind === 'replicated' && !isAsleep(spec) && spec.selector === undefined
       ? unless(mode.replicas, initialReplicas(autoscale))
       : undefined;
   return section({

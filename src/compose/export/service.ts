@@ -10,6 +10,7 @@ import type { Declarations } from './declarations.ts';
 import { deployKeys } from './deploy.ts';
 import { routeEntry } from './routes.ts';
 import { bytes, cpus, type Keys, section, some, unless } from './values.ts';
+import { selectorKeys } from './selector.ts';
 
 /** How the services of a stack relate. Both sets hold full names. */
 export interface Relations {
@@ -32,6 +33,7 @@ export function serviceKeys(spec: ServiceSpec, declared: Declarations, relations
         : `${platform.os}/${platform.architecture}`,
     runtime: task.engineRuntime ?? unless(task.runtime, 'docker'),
     ports: some(spec.endpoint.ports.flatMap(portEntries)),
+    ...selectorKeys(spec),
     'x-routes': some(spec.routes?.map((route) => routeEntry(route, declared))),
     ...networkKeys(spec, declared),
     ...shareKeys(task.shares ?? [], declared),

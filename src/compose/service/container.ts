@@ -105,6 +105,7 @@ function readImage(service: MappingNode, path: string, runtime: RuntimeKind): st
     }
     return '';
   }
+  if (node === undefined && get(service, 'x-selector') !== undefined) return '';
   if (node === undefined) throw composeError(service.mark, `${path} has no \`image\`.`);
   const image = text(node, `${path}.image`);
   const problem = imageReferenceProblem(image);

@@ -56,6 +56,7 @@ import { readRoutes } from './routes.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { withoutSharedModes } from './sharing.ts';
 import { readCanary } from './canary.ts';
+import { readExposed, readSelector } from './selector.ts';
 
 export function readService(
   name: string,
@@ -66,6 +67,7 @@ export function readService(
 ): ServiceSpec {
   const path = `services.${name}`;
   checkKeys(service, path, serviceKeys, context.warnings);
+  const selector = readSelector(service, path, context);
   const runtimes = runtimeOf(optional(service, path, 'runtime', text));
   const { runtime } = runtimes;
   if (runtime === 'process') warnOfProcessLimits(service, path, context);
@@ -111,18 +113,19 @@ export function readService(
       [STACK_LABEL]: context.stack,
     },
     task,
-    mode: readMode(service, deploy, path, initialReplicas(autoscale)),
+    mode: readMode(service, deploy, path, selector === undefined ? initialReplicas(autoscale) : 0),
     update: readUpdateConfig(deploy, path, 'update_config', context),
     rollback: readUpdateConfig(deploy, path, 'rollback_config', context),
     endpoint: {
       mode,
       ports: nodeNetwork === undefined ? ports : portsOnNode(ports, nodeNetwork, service, path, context),
-      ...compact({ sessionAffinity: readSessionAffinity(deploy, path) }),
+      ...compact({ sessionAffinity: readSessionAffinity(deploy, path), exposed: readExposed(service, path) }),
     },
     ...compact({
       autoUpdate: readAutoUpdate(deploy, path, image, context),
       canary: readCanary(deploy, path, context),
       rebalance: readRebalance(deploy, path, context),
+      selector,
       routes: readRoutes(service, path, context, declared),
       schedule: readSchedule(deploy, path, context),
       autoscale,

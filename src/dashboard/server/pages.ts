@@ -8,7 +8,7 @@ import { conditionsOf, findCondition, waitingFor } from '../../model/status/cond
 import { autoscaleText, type ScaledView } from '../../cli/output/autoscale.ts';
 import { humanDuration, naturalCompare } from '../../cli/output/format.ts';
 import { nodeLines, serviceLines } from '../../cli/output/pretty.ts';
-import { portsText, replicasText, workOf } from '../../cli/output/rows.ts';
+import { portsText, replicasText, serviceWorkOf } from '../../cli/output/rows.ts';
 import { lastRunText, nextRunText } from '../../cli/output/schedule.ts';
 import { verdictText } from '../../cli/output/verdict.ts';
 import {
@@ -109,7 +109,7 @@ function serviceRow(
     state,
     isUnschedulable: reason === 'Unschedulable',
     tasks: replicasText(service),
-    work: workOf(spec.task),
+    work: serviceWorkOf(spec),
     ports: portsText(endpoint.ports.length > 0 ? endpoint.ports : spec.endpoint.ports),
     changed: humanDuration(nowMs - changedAt),
     scaling: autoscaleText(service),

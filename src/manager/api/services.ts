@@ -36,7 +36,7 @@ import { mapRouteFiles } from '../../model/routes/files.ts';
 import { startPromotion } from '../update/canary-changes.ts';
 import { Serving } from '../routes/serving.ts';
 import { isCanary } from '../../model/canary/status.ts';
-import { selectionStatusOf, selectorHealth } from './selector-status.ts';
+import { selectionStatusOf, selectorHealth } from '../routes/selector-status.ts';
 
 /** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
 export function required<T>(result: Parsed<T>): T {

@@ -20,11 +20,13 @@ import { addServiceFlags } from '../../flags/service.ts';
 import { createSpec } from '../../flags/service-spec.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
+import { hasSelector } from '../../flags/selector.ts';
+import { warnOfSelection } from '../../output/selector.ts';
 
 export function registerServiceCreate(parent: SwarmdCommand, run: Run): void {
   const command = parent
     .sub('create', 'start a service: swarmd service create [flags] IMAGE [COMMAND] [ARG...]')
-    .argument('[image]', 'image to run (none with --runtime process)')
+    .argument('[image]', 'image to run (none with --runtime process or --selector)')
     .argument('[command...]', 'command and arguments')
     .stopAtOperand()
     .value('--name <name>', 'name of the service')
@@ -41,7 +43,8 @@ export function registerServiceCreate(parent: SwarmdCommand, run: Run): void {
 
 async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string[]): Promise<number> {
   const flags = new FlagReader(command.opts());
-  if (args.length === 0) throw new UsageError('an image is missing', fullName(command), 1);
+  if (args.length === 0 && !hasSelector(flags))
+    throw new UsageError('an image is missing', fullName(command), 1);
   const timeoutMs = flags.durationMs('timeout') ?? null;
   return withApi(command, cli, async (api) => {
     const isForecast = flags.bool('dry-run') === true;
@@ -63,7 +66,9 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
     const credentials =
       flags.bool('with-registry-auth') === true ? registryAuthFor(cli, spec.task.container.image) : {};
     const named =
-      flags.bool('resolve-image') === false || !pinsDigest(spec.task.container.pullPolicy)
+      flags.bool('resolve-image') === false ||
+      hasSelector(flags) ||
+      !pinsDigest(spec.task.container.pullPolicy)
         ? spec
         : withImage(
             spec,
@@ -72,6 +77,7 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
     const params = { spec: named, ...credentials };
     const service = await api.call('service.create', params, { signal: cli.interrupt });
     warnOfLocalVolumes(cli, 'flag', [service.spec]);
+    warnOfSelection(cli, service);
     printLine(cli, service.id);
     const isRun = flags.bool('run-now') === true;
     if (isRun) await api.call('service.run', { ref: service.id, replace: false }, { signal: cli.interrupt });

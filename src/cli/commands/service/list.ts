@@ -72,7 +72,7 @@ export function printServices(
         matchesFilter(filters, 'id', (value) => id.startsWith(value)) &&
         matchesFilter(filters, 'name', (value) => spec.name.startsWith(value)) &&
         matchesFilter(filters, 'service', (value) => spec.name === value || id.startsWith(value)) &&
-        matchesFilter(filters, 'mode', (value) => spec.mode.kind === value) &&
+        matchesFilter(filters, 'mode', (value) => (spec.selector ? 'selector' : spec.mode.kind) === value) &&
         matchesLabels(filters, 'label', spec.labels),
     )
     .sort((a, b) => naturalCompare(a.spec.name, b.spec.name))

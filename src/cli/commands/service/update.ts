@@ -21,6 +21,7 @@ import { addServiceFlags } from '../../flags/service.ts';
 import { inspectService } from './list.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
+import { warnOfSelection } from '../../output/selector.ts';
 
 export function registerServiceUpdate(parent: SwarmdCommand, run: Run): void {
   const command = parent
@@ -67,7 +68,7 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
         resolved ??= await resolveImage(cli, command, api, image, credentials.registryAuth);
       const named = flags.has('image') ? withImage(spec, resolved ?? { image }, latest.spec) : spec;
       const params = { ref: latest.id, version: latest.meta.version, spec: named, ...credentials };
-      await api.call('service.update', params, { signal });
+      warnOfSelection(cli, await api.call('service.update', params, { signal }));
       if (flags.has('user')) await warnOfRootProcesses(cli, api, [spec]);
       warnOfLocalVolumes(cli, 'flag', [named], [latest]);
       return latest;
@@ -227,7 +228,7 @@ function asTyped(error: unknown, typed: string): unknown {
   const { code, message, details, cause } = error;
   return new SwarmdError(
     code,
-    message.replace(/^mode\.\w+: /, () => `${typed}: `),
+    message.replace(/^mode(?:\.\w+)?: /, () => `${typed}: `),
     { details, cause },
   );
 }

@@ -68,8 +68,8 @@ function serviceFields(service: ServiceView, options: ServiceOptions): object {
     ...(options.status === true
       ? {
           ServiceStatus: {
-            RunningTasks: taskCounts.running,
-            DesiredTasks: taskCounts.desired,
+            RunningTasks: service.selection?.ready ?? taskCounts.running,
+            DesiredTasks: service.selection?.selected ?? taskCounts.desired,
             CompletedTasks: taskCounts.completed,
           },
         }

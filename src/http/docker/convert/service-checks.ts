@@ -25,7 +25,7 @@ const checks: readonly Check[] = [
   ({ name }) => nameProblem(name),
   ({ task }) => resourcesProblem(task.resources.limits) ?? resourcesProblem(task.resources.reservations),
   ({ task }) => restartProblem(task),
-  ({ task }) => containerProblem(task),
+  ({ task, selector }) => (selector === undefined ? containerProblem(task) : null),
   ({ update }) => updateProblem(update),
   ({ rollback }) => updateProblem(rollback),
   ({ endpoint }) => endpointProblem(endpoint),

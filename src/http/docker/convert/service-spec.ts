@@ -72,6 +72,7 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
     autoUpdate: stored?.autoUpdate,
     dependsOn: stored?.dependsOn,
     routes: stored?.routes,
+    selector: stored?.selector,
     schedule: stored?.schedule,
     autoscale: stored?.autoscale,
     dockerEcho: undefined,
@@ -188,6 +189,7 @@ function endpointFromDocker(
     mode: Mode === 'dnsrr' ? 'dnsrr' : 'vip',
     ports: Ports.map((port) => portFromDocker(port, stored)),
     sessionAffinity: stored?.sessionAffinity,
+    exposed: stored?.exposed,
   });
 }
 

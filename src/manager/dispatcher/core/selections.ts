@@ -25,7 +25,11 @@ export function selectorRecordOf({ selector, task }: ServiceSpec): Partial<Servi
     ...(isExternal(selector) ? { mode: 'dnsrr' } : {}),
     selector: {
       networks: task.networks.map(({ target, aliases }) => ({ networkId: target, aliases })),
-      ports: selector.ports.map(({ target: _, ...port }) => port),
+      ports: selector.ports.map(({ name, protocol, port }) => ({
+        ...(name === undefined ? {} : { name }),
+        protocol,
+        port,
+      })),
       ...(externalName === undefined ? {} : { externalName }),
       ...(addresses === undefined ? {} : { addresses }),
     },

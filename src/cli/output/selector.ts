@@ -1,0 +1,30 @@
+/** Formats selector services and exposed ports. */
+import type { ServiceView } from '../../model/api.ts';
+import { exposedPortText, selectorLabelsText, selectorPortText } from '../../model/workload/port-syntax.ts';
+import { isExternal, type Selector } from '../../model/workload/selector.ts';
+import type { CliEnv } from '../context.ts';
+import { printError } from './format.ts';
+
+/** What the selector stands for: `app=db`, a name, or addresses. */
+export function selectorText({ labels, externalName, addresses }: Selector): string {
+  return externalName ?? addresses?.join(',') ?? selectorLabelsText(labels);
+}
+
+export function selectorFacts({ spec, selection }: ServiceView): [string, string | undefined][] {
+  const { selector, endpoint } = spec;
+  if (selector === undefined) return [['Exposed ports:', endpoint.exposed?.map(exposedPortText).join(' ')]];
+  return [
+    [isExternal(selector) ? 'Stands for:' : 'Selector:', selectorText(selector)],
+    ['Ordinal:', selector.ordinal?.toString()],
+    ['Includes unready:', selector.includeUnready === true ? 'yes' : undefined],
+    ['Port map:', selector.ports.map(selectorPortText).join(' ')],
+    ['Selected services:', selection?.services.join(', ')],
+  ];
+}
+
+/** Says why a selector service that was just created or changed leads nowhere, and what to do. */
+export function warnOfSelection(cli: CliEnv, { spec, conditions }: ServiceView): void {
+  const [health] = conditions ?? [];
+  if (health?.reason === 'SelectsNothing' || health?.reason === 'PortNotExposed')
+    printError(cli, `warning: ${spec.name} ${health.message}; ${health.hint}`);
+}
