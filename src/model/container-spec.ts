@@ -63,6 +63,8 @@ export type ProbeAction =
       readonly statusMax?: number;
     }
   | { readonly kind: 'tcp'; readonly port: number }
+  /** The gRPC health checking protocol, without TLS. Absent `service`: the server as a whole. */
+  | { readonly kind: 'grpc'; readonly port: number; readonly service?: string }
   | { readonly kind: 'exec'; readonly command: readonly string[] };
 
 /** A periodic check. The defaults are those of Kubernetes: 10 s interval, 1 s timeout, 3 failures, 1 success. */
@@ -86,7 +88,9 @@ export interface Probes {
 }
 
 /** What a hook does. */
-export type HookAction = ProbeAction | { readonly kind: 'sleep'; readonly durationMs: number };
+export type HookAction =
+  | Exclude<ProbeAction, { readonly kind: 'grpc' }>
+  | { readonly kind: 'sleep'; readonly durationMs: number };
 
 export interface Hooks {
   /** Runs once the container has started. The task is not ready before it ends, and fails if it fails. */

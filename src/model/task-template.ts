@@ -9,7 +9,7 @@ import { ok, refuse, type Result } from '../base/result.ts';
 import { parseTemplate } from '../base/template-parse.ts';
 import { runTemplate, STEP_COST, type TemplateFunction } from '../base/template.ts';
 import type { Task } from './objects.ts';
-import type { Labels } from './spec.ts';
+import type { Labels, PortProtocol } from './spec.ts';
 import { taskOrdinal } from './workload/identity.ts';
 
 /** The data available to templates, with Docker's field names. */
@@ -42,6 +42,19 @@ const PLACEHOLDERS = [
   '.Task.Slot',
   '.Task.Ordinal',
 ];
+
+/** What a node knows only when it creates the task. Only the values of variables can refer to it. */
+export interface StartFacts {
+  readonly hostname: string;
+  readonly taskAddress: string;
+  readonly nodeAddress: string;
+  /** The node's port for a target port; undefined if none is published in host mode. */
+  port(target: number, protocol: PortProtocol): number | undefined;
+}
+
+const START_PLACEHOLDERS = ['.Task.Hostname', '.Task.Address', '.Node.Address'];
+
+const ANY_START: StartFacts = { hostname: 'host', taskAddress: '::1', nodeAddress: '::1', port: () => 1 };
 
 const ROOTS = ['Service', 'Node', 'Task'];
 
@@ -113,7 +126,7 @@ export function expandTemplate(
   text: string,
   data: TaskTemplateData,
   functions: Readonly<Record<string, TemplateFunction>> = {},
-  budget: TemplateBudget = { left: data === ANY_TASK ? VALIDATION_BUDGET : SETTINGS_BUDGET },
+  budget: TemplateBudget = { left: data.Service === ANY_TASK.Service ? VALIDATION_BUDGET : SETTINGS_BUDGET },
 ): Result<string> {
   if (!isTemplate(text)) return ok(text);
   const parsed = parseTemplate(text);
@@ -129,9 +142,11 @@ export function expandTemplate(
   const member = (value: object, name: string): unknown => {
     if (Object.hasOwn(value, name)) return (value as Record<string, unknown>)[name];
     if (value === data.Service.Labels) {
-      return data === ANY_TASK ? '' : fail(`the service has no label '${name}'`);
+      return data.Service === ANY_TASK.Service ? '' : fail(`the service has no label '${name}'`);
     }
-    return fail(`unknown placeholder field '${name}'; valid placeholders are ${PLACEHOLDERS.join(', ')}`);
+    return fail(
+      `unknown placeholder field '${name}'; valid placeholders are ${PLACEHOLDERS.join(', ')}, and in variables ${START_PLACEHOLDERS.join(', ')}`,
+    );
   };
   try {
     return ok(
@@ -149,6 +164,46 @@ export function templateProblem(text: string): string | null {
   return result.ok ? null : result.reason;
 }
 
+/** Expands the value of a variable, which may also refer to `facts`. */
+export function expandVariableTemplate(
+  text: string,
+  data: TaskTemplateData,
+  facts: StartFacts,
+  budget?: TemplateBudget,
+): Result<string> {
+  if (!isTemplate(text)) return ok(text);
+  const whole = {
+    ...data,
+    Node: { ...data.Node, Address: facts.nodeAddress },
+    Task: { ...data.Task, Hostname: facts.hostname, Address: facts.taskAddress },
+  };
+  const port: TemplateFunction = ([target, protocol = 'tcp', ...rest], fail) => {
+    if (typeof target !== 'number' || rest.length > 0 || !isProtocol(protocol))
+      return fail('port takes a target port and an optional protocol: {{port 80}} or {{port 53 "udp"}}');
+    return (
+      facts.port(target, protocol) ?? fail(`the service publishes no port ${target}/${protocol} in host mode`)
+    );
+  };
+  return expandTemplate(text, whole, { port }, budget);
+}
+
+function isProtocol(value: unknown): value is PortProtocol {
+  return value === 'tcp' || value === 'udp' || value === 'sctp';
+}
+
+/** Like {@link templateProblem}, for the value of a variable. Without `port`, every port counts as published. */
+export function variableTemplateProblem(text: string, port?: StartFacts['port']): string | null {
+  const result = expandVariableTemplate(text, ANY_TASK, port ? { ...ANY_START, port } : ANY_START);
+  return result.ok ? null : result.reason;
+}
+
+/** Whether a variable's value refers to {@link StartFacts}, even in a branch that few tasks take. */
+export function usesStartFacts(value: string): boolean {
+  if (!isTemplate(value) || variableTemplateProblem(value) !== null) return false;
+  const isNamed = /\.Task\.Hostname\b|\.(?:Task|Node)\.Address\b|(?:\{\{-?|\()\s*port\s+\d/.test(value);
+  return isNamed || templateProblem(value) !== null;
+}
+
 /** Like {@link templateProblem}, for the payload of a secret or config. */
 export function payloadTemplateProblem(text: string): string | null {
   const unknown = (): string => '';
@@ -161,7 +216,7 @@ export function payloadTemplateProblem(text: string): string | null {
  * task as it is. A valid template is expanded, and an invalid one that refers to swarmd's data is an error.
  */
 export function hasPlainBraces(value: string): boolean {
-  return isTemplate(value) && !mentionsPlaceholder(value) && templateProblem(value) !== null;
+  return isTemplate(value) && !mentionsPlaceholder(value) && variableTemplateProblem(value) !== null;
 }
 
 /** Whether an action has a field of `.Service`, `.Node` or `.Task`, or one that resembles a placeholder. */

@@ -7,6 +7,7 @@ import type {
   DeviceRequest,
   FileReference,
   HealthCheck,
+  HookAction,
   Mount,
   Privileges,
   Probe,
@@ -63,6 +64,10 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
     devices: some(deviceEntries(spec)),
     ipc: spec.ipc,
     pid: spec.pid,
+    'x-expand-variables': spec.expandVariables,
+    'x-hooks':
+      spec.hooks &&
+      (section({ post_start: hookKeys(spec.hooks.postStart), pre_stop: hookKeys(spec.hooks.preStop) }) ?? {}),
     'x-probes':
       probes &&
       Object.fromEntries(Object.entries(probes).map(([kind, probe]) => [kind, probeKeys(probe as Probe)])),
@@ -123,9 +128,12 @@ function mountEntry(mount: Mount, declared: Declarations): string | Keys | undef
   return section({ type, source, target, read_only: mount.readOnly || undefined, ...options });
 }
 
-function fileEntry({ file, directory }: FileReference<SecretId | ConfigId>, source: string): string | Keys {
+function fileEntry(
+  { file, directory, variable }: FileReference<SecretId | ConfigId>,
+  source: string,
+): string | Keys {
   const options = section({
-    target: unless(file.name, source),
+    ...(variable === true ? { 'x-variable': file.name } : { target: unless(file.name, source) }),
     'x-directory': directory,
     uid: unless(file.uid, '0'),
     gid: unless(file.gid, '0'),
@@ -195,7 +203,14 @@ function probeKeys({ action, ...probe }: Probe): Keys | undefined {
   });
 }
 
+function hookKeys(action: HookAction | undefined): Keys | undefined {
+  return (
+    action && { [action.kind]: action.kind === 'sleep' ? duration(action.durationMs) : actionValue(action) }
+  );
+}
+
 function actionValue(action: Probe['action']): unknown {
+  if (action.kind === 'grpc') return section({ port: action.port, service: action.service });
   if (action.kind !== 'http') return action.kind === 'tcp' ? action.port : action.command;
   const { port, path, scheme, headers, statusMin, statusMax } = action;
   const status =

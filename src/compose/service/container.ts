@@ -12,7 +12,7 @@ import { readPullPolicy } from './engine.ts';
 import { readEnvironment, readLabels } from './environment.ts';
 import { readMounts } from './mounts.ts';
 import { absolutePath } from '../paths.ts';
-import { readArtifacts, readProbes } from './probes.ts';
+import { readArtifacts, readHooks, readProbes } from './probes.ts';
 import {
   bool,
   checkKeys,
@@ -76,6 +76,8 @@ export function readContainer(
       readOnly: optional(service, path, 'read_only', bool),
       init: optional(service, path, 'init', bool),
       probes: readProbes(service, path, context),
+      hooks: readHooks(service, path, context),
+      expandVariables: optional(service, path, 'x-expand-variables', bool) || undefined,
       artifacts: readArtifacts(service, path, context, declared),
       artifactsDirectory: optional(service, path, 'x-artifacts-directory', text),
     }),
@@ -227,11 +229,18 @@ function readReferences<Id extends SecretId | ConfigId>(
     }
     const read = <T>(name: string, reader: (n: YamlNode, p: string) => T): T | undefined =>
       long === null ? undefined : optional(long, at, name, reader);
+    const variable = read('x-variable', text);
+    if (variable !== undefined && read('target', text) !== undefined)
+      throw composeError(
+        item.mark,
+        `${at}: a variable has no \`target\`; list "${source}" again to get a file too`,
+      );
     return {
+      ...(variable === undefined ? {} : { variable: true }),
       id: '' as Id,
       name: object.name,
       file: {
-        name: read('target', text) ?? source,
+        name: variable ?? read('target', text) ?? source,
         uid: read('uid', text) ?? '0',
         gid: read('gid', text) ?? '0',
         mode: read('mode', fileMode) ?? FILE_MODE,

@@ -111,9 +111,9 @@ export const serviceKeys: KeyTable = {
     mac_address: ONE_HOST,
     models: 'models are not supported',
     oom_kill_disable: ONE_HOST,
-    post_start: 'hooks are not run',
+    post_start: 'hooks are not run; use `x-hooks`',
     pre_start: 'hooks are not run; use `x-init-containers`',
-    pre_stop: 'hooks are not run',
+    pre_stop: 'hooks are not run; use `x-hooks`',
     provider: 'providers are not run',
     storage_opt: ONE_HOST,
     use_api_socket: ONE_HOST,
@@ -243,6 +243,7 @@ export const probeKeys: KeyTable = {
   known: [
     'http',
     'tcp',
+    'grpc',
     'exec',
     'initial_delay',
     'interval',
@@ -251,6 +252,9 @@ export const probeKeys: KeyTable = {
     'success_threshold',
   ],
 };
+export const grpcProbeKeys: KeyTable = { known: ['port', 'service'] };
+export const hooksKeys: KeyTable = { known: ['post_start', 'pre_stop'] };
+export const hookKeys: KeyTable = { known: ['http', 'tcp', 'exec', 'sleep'] };
 export const httpProbeKeys: KeyTable = { known: ['port', 'path', 'scheme', 'headers', 'status'] };
 
 export const portKeys: KeyTable = {

@@ -1,6 +1,6 @@
-/** Reads the extensions `x-probes` and `x-artifacts` of a service. */
+/** Reads the extensions `x-probes`, `x-hooks` and `x-artifacts` of a service. */
 import { didYouMean } from '../../base/nearest-name.ts';
-import type { Artifact, Probe, ProbeAction, Probes } from '../../model/spec.ts';
+import type { Artifact, HookAction, Hooks, Probe, ProbeAction, Probes } from '../../model/spec.ts';
 import { composeError } from '../compose-error.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import { absolutePath } from '../paths.ts';
@@ -19,7 +19,15 @@ import {
   text,
   textMap,
 } from '../yaml/reader.ts';
-import { artifactKeys, httpProbeKeys, probeKeys, probesKeys } from './keys.ts';
+import {
+  artifactKeys,
+  grpcProbeKeys,
+  hookKeys,
+  hooksKeys,
+  httpProbeKeys,
+  probeKeys,
+  probesKeys,
+} from './keys.ts';
 import type { MappingNode, Mark, YamlNode } from '../yaml/tree.ts';
 
 /** The probes of a service; undefined where it has none. */
@@ -38,13 +46,12 @@ function readProbe(node: YamlNode, path: string, context: LoadContext): Probe {
   const probe = mapping(node, path);
   checkKeys(probe, path, probeKeys, context.warnings);
   const actions: readonly (ProbeAction | undefined)[] = [
-    optional(probe, path, 'http', (value, at) => readHttp(value, at, context)),
-    optional(probe, path, 'tcp', (value, at) => ({ kind: 'tcp', port: integer(1)(value, at) }) as const),
-    optional(probe, path, 'exec', (value, at) => ({ kind: 'exec', command: command(value, at) }) as const),
+    ...commonActions(probe, path, context),
+    optional(probe, path, 'grpc', (value, at) => readGrpc(value, at, context)),
   ];
   const [action, ...others] = actions.filter((candidate) => candidate !== undefined);
   if (action === undefined || others.length > 0) {
-    throw composeError(probe.mark, `${path} needs one of \`http\`, \`tcp\` and \`exec\``);
+    throw composeError(probe.mark, `${path} needs one of \`http\`, \`tcp\`, \`grpc\` and \`exec\``);
   }
   return {
     action,
@@ -58,8 +65,56 @@ function readProbe(node: YamlNode, path: string, context: LoadContext): Probe {
   };
 }
 
+/** The hooks of a service; undefined where it has none. */
+export function readHooks(service: MappingNode, path: string, context: LoadContext): Hooks | undefined {
+  const readHook = (node: YamlNode, at: string): HookAction => {
+    const hook = mapping(node, at);
+    checkKeys(hook, at, hookKeys, context.warnings);
+    const sleep = optional(
+      hook,
+      at,
+      'sleep',
+      (...value) => ({ kind: 'sleep', durationMs: durationMs(...value) }) as const,
+    );
+    const [action, ...others] = [...commonActions(hook, at, context), sleep].filter(
+      (one) => one !== undefined,
+    );
+    if (action !== undefined && others.length === 0) return action;
+    throw composeError(hook.mark, `${at} needs one of \`http\`, \`tcp\`, \`exec\` and \`sleep\``);
+  };
+  return optional(service, path, 'x-hooks', (node, at) => {
+    const hooks = mapping(node, at);
+    checkKeys(hooks, at, hooksKeys, context.warnings);
+    return compact({
+      postStart: optional(hooks, at, 'post_start', readHook),
+      preStop: optional(hooks, at, 'pre_stop', readHook),
+    });
+  });
+}
+
+/** What both a probe and a hook can do. */
+type CommonAction = ProbeAction & HookAction;
+
+function commonActions(node: MappingNode, path: string, context: LoadContext): (CommonAction | undefined)[] {
+  return [
+    optional(node, path, 'http', (value, at) => readHttp(value, at, context)),
+    optional(node, path, 'tcp', (value, at) => ({ kind: 'tcp', port: integer(1)(value, at) }) as const),
+    optional(node, path, 'exec', (value, at) => ({ kind: 'exec', command: command(value, at) }) as const),
+  ];
+}
+
 /** A port alone, or a mapping. */
-function readHttp(node: YamlNode, path: string, context: LoadContext): ProbeAction {
+function readGrpc(node: YamlNode, path: string, context: LoadContext): ProbeAction {
+  if (node.kind === 'scalar') return { kind: 'grpc', port: integer(1)(node, path) };
+  const grpc = mapping(node, path);
+  checkKeys(grpc, path, grpcProbeKeys, context.warnings);
+  const port = optional(grpc, path, 'port', integer(1));
+  if (port === undefined) throw composeError(grpc.mark, `${path} needs a \`port\``);
+  return { kind: 'grpc', port, ...compact({ service: optional(grpc, path, 'service', text) }) };
+}
+
+/** A port alone, or a mapping. */
+function readHttp(node: YamlNode, path: string, context: LoadContext): CommonAction {
   if (node.kind === 'scalar') return { kind: 'http', port: integer(1)(node, path) };
   const http = mapping(node, path);
   checkKeys(http, path, httpProbeKeys, context.warnings);

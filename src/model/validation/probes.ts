@@ -1,6 +1,6 @@
-/** Validation rules for probes. */
+/** Validation rules for probes and hooks. */
 import type { Problems } from './schema.ts';
-import type { Probe, Probes } from '../spec.ts';
+import type { HookAction, Hooks, Probe, ProbeAction, Probes } from '../spec.ts';
 
 /** The shortest probe interval; a shorter one would overload the node. */
 export const PROBE_INTERVAL_MIN_MS = 100;
@@ -23,12 +23,24 @@ function checkProbe(probe: Probe, path: string, problems: Problems): void {
     problems.push(`${path}.intervalMs: ${intervalMs} is below the minimum of ${PROBE_INTERVAL_MIN_MS} ms`);
   }
   if (timeoutMs < 1) problems.push(`${path}.timeoutMs: ${timeoutMs} is below 1 ms`);
+  checkAction(action, `${path}.action`, problems);
+}
+
+/** Checks a container's hooks. */
+export function checkHooks(hooks: Hooks, path: string, problems: Problems): void {
+  for (const kind of ['postStart', 'preStop'] as const) {
+    const action = hooks[kind];
+    if (action !== undefined) checkAction(action, `${path}.${kind}`, problems);
+  }
+}
+
+function checkAction(action: ProbeAction | HookAction, path: string, problems: Problems): void {
   if (action.kind === 'exec' && (action.command[0] ?? '') === '') {
-    problems.push(`${path}.action.command: there is no command to run`);
+    problems.push(`${path}.command: there is no command to run`);
   }
   if (action.kind !== 'http') return;
-  if (!(action.path ?? '/').startsWith('/')) problems.push(`${path}.action.path: must begin with /`);
+  if (!(action.path ?? '/').startsWith('/')) problems.push(`${path}.path: must begin with /`);
   if ((action.statusMin ?? 200) > (action.statusMax ?? 399)) {
-    problems.push(`${path}.action.statusMin: is above statusMax; no status would pass`);
+    problems.push(`${path}.statusMin: is above statusMax; no status would pass`);
   }
 }

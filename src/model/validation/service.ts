@@ -10,6 +10,7 @@ import { checkAutoscale } from './autoscale.ts';
 import { checkDependencies } from './dependencies.ts';
 import { checkSchedule } from './schedule.ts';
 import { checkNetworks, checkTaskSpec } from './task.ts';
+import { checkNodePorts } from './workload/variables.ts';
 import { checkShares } from './sharing.ts';
 import { withCheckedRoutes } from './routes/rules.ts';
 import { checkCanary } from './routes/canary.ts';
@@ -38,6 +39,7 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkStaticAddresses(spec, problems);
   checkEndpoint(spec.endpoint, 'endpoint', problems);
   checkHostIps(spec, problems);
+  checkNodePorts(spec, problems);
   checkAutoUpdate(spec, problems);
   checkShares(spec, problems);
   return resultOf(withCheckedRoutes(spec, problems), problems);

@@ -22,10 +22,11 @@ import type {
   TaskSpec,
 } from '../spec.ts';
 import type { ConfigId, SecretId } from '../ids.ts';
-import { checkProbes } from './probes.ts';
+import { checkHooks, checkProbes } from './probes.ts';
 import { checkProcessSpec } from './process.ts';
 import { checkStorage, isPathBelow } from './workload/volumes.ts';
-import { hasPlainBraces, isTemplate, templateProblem } from '../task-template.ts';
+import { checkVariables } from './workload/variables.ts';
+import { isTemplate, templateProblem } from '../task-template.ts';
 import { checkEngineRuntime, checkEngineSettings, checkMountDetails, checkSwap } from './engine-settings.ts';
 
 /** Appends the problems of a task spec, each prefixed with `path`. */
@@ -60,7 +61,7 @@ function checkAmounts(
 }
 
 /** Settings that apply to the whole pod and belong on its main container. */
-const MAIN_CONTAINER_ONLY = ['hostname', 'domainname', 'hosts', 'dns', 'probes'] as const;
+const MAIN_CONTAINER_ONLY = ['hostname', 'domainname', 'hosts', 'dns'] as const;
 
 function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
   const names = new Set<string>();
@@ -92,6 +93,11 @@ function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
         problems.push(
           `${at}.container.healthCheck: an init container succeeds or fails by its exit code; omit it, or make it a sidecar`,
         );
+      for (const field of ['probes', 'hooks'] as const)
+        if (list === 'initContainers' && !sidecar && container[field] !== undefined)
+          problems.push(
+            `${at}.container.${field}: an init container just runs to its end; omit them, or make it a sidecar`,
+          );
       if (list === 'sidecars' && sidecar)
         problems.push(
           `${at}.sidecar: to start it before the main container, list it among the init containers`,
@@ -127,13 +133,7 @@ function checkRuntime(spec: TaskSpec, path: string, problems: Problems): void {
 
 function checkContainer(spec: ContainerSpec, runtime: RuntimeKind, path: string, problems: Problems): void {
   checkLabels(spec.labels, `${path}.labels`, problems);
-  for (const [index, entry] of spec.env.entries()) {
-    if (entry === '' || entry.startsWith('=')) {
-      problems.push(`${path}.env[${index}]: '${entry}' has no name; write NAME=value`);
-    }
-    const value = entry.slice(entry.indexOf('=') + 1);
-    if (!hasPlainBraces(value)) checkTemplate(value, `${path}.env[${index}]`, problems);
-  }
+  checkVariables(spec, path, problems);
   if (spec.hostname !== undefined) checkTemplate(spec.hostname, `${path}.hostname`, problems);
   for (const part of spec.domainname?.split('.') ?? []) checkDnsLabel(part, `${path}.domainname`, problems);
   if (spec.dir !== undefined && spec.dir !== '' && !isAbsolute(spec.dir)) {
@@ -146,6 +146,7 @@ function checkContainer(spec: ContainerSpec, runtime: RuntimeKind, path: string,
   }
   if (spec.healthCheck !== undefined) checkHealthCheck(spec.healthCheck, `${path}.healthCheck`, problems);
   if (spec.probes !== undefined) checkProbes(spec.probes, `${path}.probes`, problems);
+  if (spec.hooks !== undefined) checkHooks(spec.hooks, `${path}.hooks`, problems);
   checkAddresses(spec, path, problems);
   checkMounts(spec.mounts, runtime, `${path}.mounts`, problems);
   checkFiles(spec.secrets, `${path}.secrets`, problems);
@@ -252,7 +253,8 @@ function checkFiles(
   problems: Problems,
 ): void {
   const targets = new Map<string, string>();
-  for (const [index, { name, file }] of references.entries()) {
+  for (const [index, { name, file, variable }] of references.entries()) {
+    if (variable === true) continue;
     // Files in a directory are compared with those of the other kind too (workload/volumes.ts).
     const isAlone = references[index]?.directory === undefined;
     const earlier = isAlone ? targets.get(file.name) : undefined;

@@ -3,6 +3,7 @@ import { containersOf, isPod, podContainers } from '../pod.ts';
 import { unpacksByName } from './volumes.ts';
 import { hasNewerMatching } from '../routes/route.ts';
 import type { ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../spec.ts';
+import { usesStartFacts } from '../task-template.ts';
 
 export const WORKLOADS_LEVEL = 6;
 
@@ -24,6 +25,10 @@ const containerSettings: Settings<ContainerSpec> = {
     [...secrets, ...configs].some(({ variable }) => variable !== undefined),
   'expanding variables': ({ expandVariables }) => expandVariables !== undefined,
 
+  'a placeholder for an address, a host name or a port': ({ env }) =>
+    env.some((entry) => usesStartFacts(entry.slice(entry.indexOf('=') + 1))),
+  'a gRPC probe': ({ probes = {} }) =>
+    [probes.startup, probes.readiness, probes.liveness].some((probe) => probe?.action.kind === 'grpc'),
   'a start or stop hook': ({ hooks }) => hooks !== undefined,
 
   'a directory of secrets or configs': ({ secrets, configs }) =>
@@ -44,6 +49,8 @@ export const workerSettings: Settings<TaskSpec> = {
       (spec: TaskSpec) => containersOf(spec).some(isUsed),
     ]),
   ),
+  'a probe of a sidecar': (spec) =>
+    podContainers(spec).some(({ container }) => container.probes !== undefined),
   'discovery variables': ({ discoveryVariables }) => discoveryVariables !== undefined,
 
   'a sidecar that may exit': (spec) => podContainers(spec).some(({ mayExit }) => mayExit !== undefined),

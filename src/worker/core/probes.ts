@@ -125,6 +125,8 @@ export function probeName(action: ProbeAction): string {
       return `GET ${action.scheme === 'https' ? 'https ' : ''}:${action.port}${action.path ?? '/'}`;
     case 'tcp':
       return `port ${action.port}`;
+    case 'grpc':
+      return `gRPC :${action.port}${action.service ? `/${action.service}` : ''}`;
     case 'exec':
       return action.command.join(' ').slice(0, 60);
   }

@@ -61,6 +61,10 @@ async function act(
 ): Promise<string> {
   if (action.kind === 'exec') return await runCommand(runtime, taskId, action.command, signal);
   const address = await runtime.addressOf(taskId, action.port, signal);
+  if (action.kind === 'grpc') {
+    const { checkGrpcHealth } = await import('./grpc-health.ts');
+    return await checkGrpcHealth(address, action.service ?? '', signal);
+  }
   return action.kind === 'tcp' ? await dial(address, signal) : await get(address, action, signal);
 }
 

@@ -106,7 +106,10 @@ const probeActions = {
   tcp: { port: integer(1, PORT_MAX) },
   exec: { command: texts },
 };
-const probeAction = variants<ProbeAction>(probeActions);
+const probeAction = variants<ProbeAction>({
+  ...probeActions,
+  grpc: { port: integer(1, PORT_MAX), service: text.optional() },
+});
 const hookAction = variants<HookAction>({ ...probeActions, sleep: { durationMs } });
 
 const probe = object<Probe>({
