@@ -34,6 +34,8 @@ const flagWords: Readonly<Record<string, readonly string[]>> = {
   'auto-update': ['on', 'off', 'interval=15m'],
   autoscale: ['off', 'min=1,max=10,cpu=70%'],
   rebalance: ['on', 'off'],
+  identity: ['ordered', 'parallel', 'off'],
+  'restart-backoff': ['on', 'off'],
   'canary-analysis': ['on', 'off'],
   schedule: ['off', '@hourly', '@daily', '@weekly', '@monthly', '@yearly'],
   'session-affinity': ['none', 'client-ip'],

@@ -8,6 +8,8 @@ import {
   type KeyTable,
   placementKeys,
   portKeys,
+  restartKeys,
+  rollbackKeys,
   rootKeys,
   serviceKeys,
   updateKeys,
@@ -37,6 +39,8 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
     [
       'x-auto-update',
       'x-autoscale',
+      'x-disruption-budget',
+      'x-identity',
       'x-rebalance',
       'x-schedule',
       'x-session-affinity',
@@ -50,7 +54,13 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
     'deploy.placement.',
     ['x-affinities', 'x-preferred-constraints', 'x-strategy', 'x-volume-affinity'],
   ],
-  [updateKeys, 'deploy.update_config.', ['x-canary', 'x-canary-analysis', 'x-canary-weight']],
+  [restartKeys, 'deploy.restart_policy.', ['x-backoff']],
+  [rollbackKeys, 'deploy.rollback_config.', ['x-max-surge', 'x-max-unavailable']],
+  [
+    updateKeys,
+    'deploy.update_config.',
+    ['x-canary', 'x-canary-analysis', 'x-canary-weight', 'x-max-surge', 'x-max-unavailable'],
+  ],
   [volumeOptionKeys, 'volumes[].volume.', ['x-gid', 'x-memory', 'x-mode', 'x-scope', 'x-uid']],
   [portKeys, 'ports[].', ['x-proxy-protocol']],
 ];

@@ -229,6 +229,8 @@ export interface RestartHistory {
   readonly count: number;
   /** Times of the newest restarts; kept only where the policy has a window. */
   readonly times: readonly number[];
+  /** Restarts in a row without a long run between them; kept only where the delay grows. */
+  readonly streak?: number;
 }
 
 /** A port of one task as reached on its node. */
@@ -292,7 +294,7 @@ export interface Task {
   readonly delayedStart?: { readonly notBefore: number; readonly afterTask: TaskId };
   /** The service's endpoint spec when the task was created. */
   readonly endpointSpec?: TaskEndpointSpec;
-  /** Restarts of this slot so far, where the restart policy limits them. */
+  /** Restarts of this slot so far, where the restart policy limits them or its delay grows. */
   readonly restarts?: RestartHistory;
   /** Set if the task ended and its restart policy does not replace it. It keeps its slot. */
   readonly finished?: boolean;
@@ -302,8 +304,10 @@ export interface Task {
   readonly update?: TaskUpdateMark;
   /** Set on a replacement whose cause no other field shows. */
   readonly origin?: TaskOrigin;
-  /** The ordinal of slot 1. Set if the service had stable identity when the task was created. */
+  /** The ordinal of slot 1. Absent: 0. */
   readonly firstOrdinal?: number;
+  /** The first task of its slot under ordered identity: its desired state stays `ready` until the lower slots are ready. */
+  readonly awaitsTurn?: true;
 }
 
 export interface Network {

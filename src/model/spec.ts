@@ -187,7 +187,7 @@ export interface UpdateConfig {
   readonly order: 'stop-first' | 'start-first';
   /**
    * The most tasks above the replica count, and the most that may be missing from it. If either is set, they replace
-   * `parallelism` and `order`, and the other is 0. Percentages round up for the surge and down for unavailability.
+   * `parallelism` and `order`, and the other is 0. Percentages round up, except for the unavailability of a replicated service.
    */
   readonly maxSurge?: TaskCount;
   readonly maxUnavailable?: TaskCount;
@@ -316,6 +316,8 @@ export interface NodeSpec extends DockerEcho {
   readonly labels: Labels;
   readonly role: NodeRole;
   readonly availability: NodeAvailability;
+  /** The drain ignores disruption budgets. It is dropped when the drain ends. */
+  readonly forceDrain?: boolean;
   readonly taints?: readonly Taint[];
 }
 

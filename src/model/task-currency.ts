@@ -3,13 +3,14 @@ import { deepEqual } from '../base/deep-equal.ts';
 import type { Service, Task } from './objects.ts';
 import type { EndpointSpec, ServiceSpec, TaskSpec } from './spec.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from './routes/task-ports.ts';
+import { isBelowPartition, taskSpecOf } from './workload/identity.ts';
 
 /** Whether an update would keep the task, ignoring placement. Scaling, for example, leaves all tasks up to date. */
 export function isUpToDate(
   service: Pick<Service, 'spec' | 'specVersion' | 'dependencyStatus'>,
   task: Task,
 ): boolean {
-  if (service.specVersion === task.specVersion) return true;
+  if (service.specVersion === task.specVersion || isBelowPartition(service.spec, task)) return true;
   if (predatesRestart(service, task)) return false;
   return runSameTasks(
     { task: task.spec, endpoint: task.endpointSpec ?? service.spec.endpoint },
@@ -30,7 +31,7 @@ type Template = Pick<ServiceSpec, 'task' | 'endpoint' | 'routes'>;
 /** Whether tasks of `a` serve as tasks of `b`, ignoring placement. They may have more routed ports than `b` needs. */
 export function runSameTasks(a: Template, b: Template): boolean {
   return (
-    deepEqual({ ...a.task, placement: null }, { ...b.task, placement: null }) &&
+    deepEqual({ ...taskSpecOf(a), placement: null }, { ...taskSpecOf(b), placement: null }) &&
     taskEndpoint(a.endpoint, a.task) === taskEndpoint(b.endpoint, b.task) &&
     reachesRoutedPorts(taskEndpointSpec(a), taskEndpointSpec(b))
   );

@@ -14,6 +14,7 @@ import { STACK_LABEL } from '../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
 import type { StackDefinition } from '../model/stack/definition.ts';
 import { type IdsByName, located, resolveSpec } from './resolve.ts';
+import { ordinalProblem } from '../model/workload/identity.ts';
 
 /** The problems that one error lists. Looking for more would cost a search for a similar name each. */
 const PROBLEMS_MAX = 20;
@@ -138,6 +139,8 @@ export function planServices(
       );
       continue;
     }
+    const renumbering = ordinalProblem(found.spec, named);
+    if (renumbering !== null) report(renumbering);
     // Keep the force-update counter: a deployment neither resets nor increments it.
     const task = { ...resolved.value.task, forceUpdate: found.spec.task.forceUpdate };
     // Keep the fields stored for Docker clients, so that they do not count as a change.

@@ -47,6 +47,7 @@ import {
 } from './service-spec.ts';
 import { canaryOf } from './canary.ts';
 import { withSelectorFlags } from './selector.ts';
+import { budgetOf, identityOf } from './rollout.ts';
 
 export interface ChangeInput {
   readonly flags: FlagReader;
@@ -58,13 +59,25 @@ export interface ChangeInput {
 export function changeSpec(input: ChangeInput): ServiceSpec {
   const { flags } = input;
   const spec = withSelectorFlags(flags, input.spec);
-  const { autoUpdate, canary, rebalance, routes, schedule, autoscale: before, ...kept } = spec;
+  const {
+    autoUpdate,
+    canary,
+    identity,
+    disruptionBudget,
+    rebalance,
+    routes,
+    schedule,
+    autoscale: before,
+    ...kept
+  } = spec;
   const autoscale = autoscaleOf(flags, before);
   return {
     ...kept,
     ...compact({
       autoUpdate: autoUpdateOf(flags, autoUpdate),
       canary: canaryOf(flags, canary),
+      identity: identityOf(flags, identity),
+      disruptionBudget: budgetOf(flags, disruptionBudget),
       rebalance: rebalanceOf(flags, rebalance),
       routes: routesOf(flags, routes, input.ids),
       schedule: scheduleOf(flags, schedule),

@@ -53,6 +53,7 @@ import {
 } from './values.ts';
 import { canaryOf } from './canary.ts';
 import { hasSelector, withSelectorFlags } from './selector.ts';
+import { backoffOf, budgetOf, identityOf, limitOf } from './rollout.ts';
 
 /** The input of {@link createSpec}. */
 export interface CreateInput {
@@ -82,6 +83,8 @@ function plainSpec(input: CreateInput): ServiceSpec {
     ...compact({
       autoUpdate: autoUpdateOf(flags, undefined),
       canary: canaryOf(flags, undefined),
+      identity: identityOf(flags, undefined),
+      disruptionBudget: budgetOf(flags, undefined),
       rebalance: rebalanceOf(flags, undefined),
       routes: routesOf(flags, undefined, input.ids),
       schedule: scheduleOf(flags, undefined),
@@ -301,7 +304,7 @@ function swappinessOf(flags: FlagReader): { swappiness?: number } {
   return swappiness === undefined || swappiness < 0 ? {} : { swappiness };
 }
 
-export function restartOf(flags: FlagReader, before: RestartPolicy): RestartPolicy {
+export function restartOf(flags: FlagReader, { backoff, ...before }: RestartPolicy): RestartPolicy {
   return {
     ...before,
     ...compact({
@@ -309,6 +312,7 @@ export function restartOf(flags: FlagReader, before: RestartPolicy): RestartPoli
       delayMs: flags.durationMs('restart-delay'),
       maxAttempts: flags.count('restart-max-attempts'),
       windowMs: flags.durationMs('restart-window'),
+      backoff: backoffOf(flags, backoff),
     }),
   };
 }
@@ -316,7 +320,7 @@ export function restartOf(flags: FlagReader, before: RestartPolicy): RestartPoli
 export function updateConfigOf(
   flags: FlagReader,
   kind: 'update' | 'rollback',
-  before: UpdateConfig,
+  { maxSurge, maxUnavailable, ...before }: UpdateConfig,
 ): UpdateConfig {
   const actions: readonly UpdateConfig['failureAction'][] =
     kind === 'update' ? ['pause', 'continue', 'rollback'] : ['pause', 'continue'];
@@ -329,6 +333,8 @@ export function updateConfigOf(
       monitorMs: flags.durationMs(`${kind}-monitor`),
       maxFailureRatio: flags.ratio(`${kind}-max-failure-ratio`),
       order: flags.oneOf(`${kind}-order`, ['stop-first', 'start-first']),
+      maxSurge: limitOf(flags, `${kind}-max-surge`, maxSurge),
+      maxUnavailable: limitOf(flags, `${kind}-max-unavailable`, maxUnavailable),
     }),
   };
 }

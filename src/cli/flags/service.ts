@@ -133,6 +133,14 @@ function addScalingFlags(command: SwarmdCommand): void {
       'move tasks to nodes that join or return: on, off, or max-moves=1,margin=2,cooldown=1m',
     )
     .value(
+      '--identity <options>',
+      'stable slots and host names: ordered, parallel, off, or start=ordered,first-ordinal=0,partition=0',
+    )
+    .value(
+      '--disruption-budget <options>',
+      'ready tasks that drains keep: off, min-available=COUNT or max-unavailable=COUNT, and group=NAME',
+    )
+    .value(
       '--auto-update <options>',
       "update the service when its image's tag moves: on, off, or interval=15m",
     )
@@ -144,7 +152,11 @@ function addRestartFlags(command: SwarmdCommand): void {
     .value('--restart-condition <condition>', 'none, on-failure or any')
     .value('--restart-delay <duration>', 'delay before a restart (default: 5s)')
     .value('--restart-max-attempts <count>', 'restarts before giving up (0: no limit)')
-    .value('--restart-window <duration>', 'window in which restarts are counted');
+    .value('--restart-window <duration>', 'window in which restarts are counted')
+    .value(
+      '--restart-backoff <options>',
+      'let the delay grow with each restart in a row: on, off, or factor=2,max-delay=5m,reset-after=10m',
+    );
 }
 
 function addUpdateFlags(command: SwarmdCommand, kind: 'update' | 'rollback'): void {
@@ -157,7 +169,15 @@ function addUpdateFlags(command: SwarmdCommand, kind: 'update' | 'rollback'): vo
     )
     .value(`--${kind}-monitor <duration>`, 'how long each new task is monitored for failure (default: 5s)')
     .value(`--${kind}-max-failure-ratio <ratio>`, 'tolerated fraction of failed tasks, 0 to 1')
-    .value(`--${kind}-order <order>`, 'stop-first or start-first');
+    .value(`--${kind}-order <order>`, 'stop-first or start-first')
+    .value(
+      `--${kind}-max-surge <count>`,
+      'most tasks above the replica count: a number, a percentage, or off',
+    )
+    .value(
+      `--${kind}-max-unavailable <count>`,
+      'most tasks that are not ready: a number, a percentage, or off',
+    );
   if (kind === 'update') addCanaryFlags(command);
 }
 

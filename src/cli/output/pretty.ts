@@ -3,7 +3,14 @@ import { escapeValue } from '../../base/control-characters.ts';
 import { routeText } from '../../compose/export/routes.ts';
 import type { NodeView } from '../../model/api.ts';
 import type { Network } from '../../model/objects.ts';
-import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, UpdateConfig } from '../../model/spec.ts';
+import type {
+  PodContainer,
+  ResourceAmount,
+  ServiceMode,
+  TaskSpec,
+  ServiceSpec,
+  UpdateConfig,
+} from '../../model/spec.ts';
 import type { StackView } from '../../model/stack/api.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import { formatBytes, formatDuration } from '../../model/quantities.ts';
@@ -15,6 +22,7 @@ import { scheduleFacts } from './schedule.ts';
 import { sourceFacts } from './source.ts';
 import { canaryFacts } from './canary.ts';
 import { selectorFacts } from './selector.ts';
+import { limitsText, rolloutFacts } from './rollout.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */
@@ -33,13 +41,14 @@ function render(lines: NonEmptyLines): string {
     .join('');
 }
 
-function updateLines(title: string, config: UpdateConfig): Lines {
+function updateLines(title: string, config: UpdateConfig, spec: ServiceSpec): Lines {
+  const order = limitsText(spec, config) === undefined ? `, ${config.order}` : '';
   const parallelism = config.parallelism === 0 ? 'all at once' : `${config.parallelism} at a time`;
   const delay = config.delayMs === 0 ? '' : `, ${formatDuration(config.delayMs)} between`;
   return [
     [
       title,
-      `${parallelism}${delay}, ${config.order}, monitor ${formatDuration(config.monitorMs)}, on failure ${config.failureAction} (ratio ${config.maxFailureRatio})`,
+      `${limitsText(spec, config) ?? parallelism}${delay}${order}, monitor ${formatDuration(config.monitorMs)}, on failure ${config.failureAction} (ratio ${config.maxFailureRatio})`,
     ],
   ];
 }
@@ -146,8 +155,9 @@ export function serviceLines(
     ['Preferences:', placement.preferences.map(({ spread }) => `spread=${spread}`).join(', ')],
     ['Max per node:', placement.maxReplicasPerNode || ''],
     ['Restart:', `${task.restart.condition}, after ${formatDuration(task.restart.delayMs)}`],
-    ...updateLines('Update config:', spec.update),
-    ...updateLines('Rollback config:', spec.rollback),
+    ...rolloutFacts(spec),
+    ...updateLines('Update config:', spec.update, spec),
+    ...updateLines('Rollback config:', spec.rollback, spec),
     ['Endpoint mode:', spec.endpoint.mode],
     [
       'Ports:',
@@ -198,9 +208,9 @@ function pluginsText(plugins: NodeView['description']['plugins']): string {
     .join('; ');
 }
 
-export function prettyNode(node: NodeView): string {
+export function prettyNode(node: NodeView, drainHolds: readonly string[] = []): string {
   const warnings = (node.description.warnings ?? []).map((text) => ['Warning:', text] as const);
-  return render([...nodeLines(node), ...warnings]);
+  return render([...nodeLines(node), ...drainHolds.map((text) => ['Drain:', text] as const), ...warnings]);
 }
 
 /** A node as labelled lines. */
@@ -212,7 +222,7 @@ export function nodeLines(node: NodeView): NonEmptyLines {
     ['Hostname:', description.hostname],
     ['Joined:', new Date(node.meta.createdAt).toISOString()],
     ['State:', `${status.state} ${status.message}`.trim()],
-    ['Availability:', spec.availability],
+    ['Availability:', spec.forceDrain === true ? 'drain (forced)' : spec.availability],
     ['Address:', status.address],
     ['Role:', spec.role],
     [

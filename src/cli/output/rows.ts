@@ -5,7 +5,7 @@ import type { ClusterNode, PortMapping, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { conditionsOf, type TaskView, waitingFor } from '../../model/status/conditions.ts';
+import { conditionsOf, findCondition, type TaskView, waitingFor } from '../../model/status/conditions.ts';
 import { autoscaleText, type ScaledView } from './autoscale.ts';
 import { humanDuration, familiarImage, naturalCompare, shortId, type Column, type Row } from './format.ts';
 import { lastRunText, nextRunText } from './schedule.ts';
@@ -170,7 +170,8 @@ export function taskWarnings(task: TaskView): string[] {
 }
 
 function taskError(task: Task, full: boolean): string {
-  const waiting = waitingFor(task) || taskWarnings(task).join('; ');
+  const waiting =
+    waitingFor(task) || findCondition(task, 'DrainHeld')?.message || taskWarnings(task).join('; ');
   const error = (task.status.error === '' ? waiting : task.status.error).replace(/\s+/g, ' ');
   if (error === '') return '';
   const text = `"${error}"`;

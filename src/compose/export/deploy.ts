@@ -26,7 +26,7 @@ import { type CanaryConfig, defaultCanaryAnalysis } from '../../model/canary/con
 
 /** @param isProvider other services use its volumes, which changes the default of its restart condition. */
 export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undefined {
-  const { task, mode, endpoint, autoscale, autoUpdate } = spec;
+  const { task, mode, endpoint, autoscale, autoUpdate, identity, disruptionBudget: budget } = spec;
   const replicas =
     mode.kind === 'replicated' && !isAsleep(spec) && spec.selector === undefined
       ? unless(mode.replicas, initialReplicas(autoscale))
@@ -45,6 +45,15 @@ export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undef
       mode.kind === 'replicated-job' ? unless(mode.maxConcurrent, mode.totalCompletions) : undefined,
     'x-session-affinity': endpoint.sessionAffinity,
     'x-when-cut-off': task.whenCutOff,
+    'x-identity': identity && {
+      start: identity.start,
+      ...section({ first_ordinal: identity.firstOrdinal, partition: identity.partition }),
+    },
+    'x-disruption-budget': section({
+      min_available: budget?.minAvailable,
+      max_unavailable: budget?.maxUnavailable,
+      group: budget?.group,
+    }),
     'x-rebalance': spec.rebalance && rebalanceKeys(spec.rebalance),
     'x-schedule': spec.schedule && scheduleKeys(spec.schedule),
     'x-autoscale': autoscale && autoscaleKeys(autoscale),
@@ -84,6 +93,11 @@ function restartKeys(policy: RestartPolicy, isProvider: boolean): Keys | undefin
     delay: duration(delayMs),
     max_attempts: maxAttempts,
     window: duration(windowMs),
+    'x-backoff': section({
+      factor: policy.backoff?.factor,
+      max_delay: duration(policy.backoff?.maxDelayMs),
+      reset_after: duration(policy.backoff?.resetAfterMs),
+    }),
   });
 }
 
@@ -99,6 +113,8 @@ function updateKeys(config: UpdateConfig): Keys | undefined {
     monitor: duration(monitorMs),
     max_failure_ratio: maxFailureRatio,
     order,
+    'x-max-surge': config.maxSurge,
+    'x-max-unavailable': config.maxUnavailable,
   });
 }
 

@@ -61,6 +61,7 @@ import {
   updateKeys,
 } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+import { readBackoff, taskCount } from './rollout.ts';
 
 /** The deploy mapping of a service (empty when absent), its keys checked. */
 export function deploySection(service: MappingNode, path: string, context: LoadContext): MappingNode {
@@ -132,6 +133,8 @@ export function readUpdateConfig(
       monitorMs: optional(config, at, 'monitor', durationMs),
       maxFailureRatio: optional(config, at, 'max_failure_ratio', ratio),
       order: optional(config, at, 'order', choice(['stop-first', 'start-first'])),
+      maxSurge: optional(config, at, 'x-max-surge', taskCount),
+      maxUnavailable: optional(config, at, 'x-max-unavailable', taskCount),
     }),
   };
 }
@@ -250,6 +253,7 @@ export function readRestartPolicy(
       delayMs: optional(policy, at, 'delay', durationMs),
       maxAttempts: optional(policy, at, 'max_attempts', integer(0)),
       windowMs: optional(policy, at, 'window', durationMs),
+      backoff: readBackoff(policy, at, context),
     }),
   };
 }

@@ -182,7 +182,7 @@ export const updateKeys: KeyTable = {
   known: ['parallelism', 'delay', 'failure_action', 'monitor', 'max_failure_ratio', 'order'],
 };
 
-/** The same keys in a table of their own, because only `update_config` has extensions. */
+/** The same keys in a table of their own, because only `update_config` has canaries. */
 export const rollbackKeys: KeyTable = { ...updateKeys };
 
 /** Keys of the extension `deploy.x-rebalance`. */

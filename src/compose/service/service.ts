@@ -57,6 +57,7 @@ import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { withoutSharedModes } from './sharing.ts';
 import { readCanary } from './canary.ts';
 import { readExposed, readSelector } from './selector.ts';
+import { readDisruptionBudget, readIdentity } from './rollout.ts';
 
 export function readService(
   name: string,
@@ -124,6 +125,8 @@ export function readService(
     ...compact({
       autoUpdate: readAutoUpdate(deploy, path, image, context),
       canary: readCanary(deploy, path, context),
+      identity: readIdentity(deploy, path, context),
+      disruptionBudget: readDisruptionBudget(deploy, path, context),
       rebalance: readRebalance(deploy, path, context),
       selector,
       routes: readRoutes(service, path, context, declared),

@@ -8,6 +8,7 @@ import { need, type Need } from './needs.ts';
 import { mayOverlap, namePattern, stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
 import { unpublishedPorts } from '../../model/routes/task-ports.ts';
+import { taskSpecOf } from '../../model/workload/identity.ts';
 
 /** Why `name`, which may be a pattern, is not the stack's own; null if it is. */
 export function foreignName(state: ProposedState, stack: string, name: string): string | null {
@@ -52,7 +53,7 @@ function shortName(spec: ServiceSpec): string {
 /** The DNS names of a service on a network, besides its full name, with their settings. */
 function dnsNames(spec: ServiceSpec, networkId: string): Map<string, string> {
   const index = spec.task.networks.findIndex(({ target }) => target === networkId);
-  const { hostname = '' } = spec.task.container;
+  const { hostname = '' } = taskSpecOf(spec).container;
   const aliases = spec.task.networks[index]?.aliases;
   if (aliases === undefined) return new Map();
   return new Map([
@@ -91,10 +92,11 @@ export function hostnameNeeds(state: ProposedState, before: Service | null, spec
       : []),
     ...task.networks.flatMap(({ target }) => sharedNetwork(state, stack, target) ?? []),
   ];
-  const { hostname = '' } = spec.task.container;
+  const { hostname = '' } = taskSpecOf(spec).container;
   const name = namePattern(hostname, spec).toLowerCase();
   if (hostname === '' || isOwnDnsName(state, stack, name)) return [];
-  const kept = before?.spec.task.container.hostname === hostname ? networksOf(before.spec) : [];
+  const kept =
+    before !== null && taskSpecOf(before.spec).container.hostname === hostname ? networksOf(before.spec) : [];
   const network = networksOf(spec).find((one) => !kept.includes(one));
   const why = `other stacks on ${network} would resolve it; omit it, or start it with ${stack}_`;
   return network === undefined ? [] : [{ ...need('name', name), setting: HOSTNAME, why }];

@@ -21,6 +21,7 @@ import { nodeView } from './node-view.ts';
 import { demoteNode, promoteNode, requireQuorumWithout } from './roles.ts';
 import { required } from './services.ts';
 import { abandonedData } from './volume-views.ts';
+import type { NodeSpec } from '../../model/spec.ts';
 
 export function listNodes(context: NodeApiContext): NodeView[] {
   if (context.isPast) return [...context.view.all('node')];
@@ -39,7 +40,7 @@ export async function updateNode(
   signal: AbortSignal,
 ): Promise<NodeView> {
   const node = findNode(context.view, params.ref);
-  const spec = required(parseNodeSpec(params.spec));
+  const spec = withoutEndedForce(required(parseNodeSpec(params.spec)));
   if (spec.role !== node.spec.role) authorize(context.caller, 'node.set-role');
   if (params.version !== node.meta.version) {
     throw outOfSequence('node', node.description.hostname, params.version, node.meta.version);
@@ -49,6 +50,11 @@ export async function updateNode(
   const object = { ...node, spec };
   await commit(context, [{ kind: 'update', table: 'node', object, expect: params.version }], signal);
   return inspectNode(context, node.id);
+}
+
+/** Clients send back what they have read, so the next drain would be forced too. */
+function withoutEndedForce({ forceDrain, ...spec }: NodeSpec): NodeSpec {
+  return forceDrain === true && spec.availability === 'drain' ? { ...spec, forceDrain } : spec;
 }
 
 export async function removeNode(

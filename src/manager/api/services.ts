@@ -37,6 +37,8 @@ import { startPromotion } from '../update/canary-changes.ts';
 import { Serving } from '../routes/serving.ts';
 import { isCanary } from '../../model/canary/status.ts';
 import { selectionStatusOf, selectorHealth } from '../routes/selector-status.ts';
+import { drainHold } from '../orchestrator/budget.ts';
+import { ordinalProblem } from '../../model/workload/identity.ts';
 
 /** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
 export function required<T>(result: Parsed<T>): T {
@@ -134,6 +136,8 @@ export function updatedService(
       `service mode change is not allowed: the mode of service ${spec.name} cannot change from ${current.spec.mode.kind} to ${spec.mode.kind}; remove the service and create it again`,
     );
   }
+  const renumbering = ordinalProblem(current.spec, spec);
+  if (renumbering !== null) throw new SwarmdError('FAILED_PRECONDITION', renumbering);
   requireFreePorts(view, spec, current.id);
   return startUpdate(current, spec, context.nowMs());
 }
@@ -281,8 +285,15 @@ export function inspectTask(view: StateView, ref: string): TaskView {
 
 function taskView(view: StateView, task: Task): TaskView {
   const service = view.get('service', task.serviceId);
-  const shown = withHeldUpdate(withConditions(task), service);
+  const shown = withHeldUpdate(withDrainHold(view, withConditions(task)), service);
   return service !== undefined && isCanary(service, task) ? { ...shown, canary: true } : shown;
+}
+
+function withDrainHold(view: StateView, task: TaskView): TaskView {
+  const message = drainHold(view, task);
+  if (message === null) return task;
+  const held = { type: 'DrainHeld', reason: 'DisruptionBudget', message } as const;
+  return { ...task, conditions: [...(task.conditions ?? []), held] };
 }
 
 async function replace(

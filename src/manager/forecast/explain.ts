@@ -36,6 +36,7 @@ import { groupRefusals } from '../sharing/place-groups.ts';
 import { filtersIn } from '../../model/status/texts.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { taskEndpointSpec } from '../../model/routes/task-ports.ts';
+import { drainHold } from '../orchestrator/budget.ts';
 
 /** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for one more task. */
 export function explainService(view: StateView, service: Service, nowMs: number): ServiceExplanation {
@@ -342,6 +343,9 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
     case 'starting':
       return { reason: delayOf(view, task) ?? `its node is starting it: ${statusText}`, help: [] };
     case 'running': {
+      const hold = drainHold(view, task);
+      if (hold !== null)
+        return { reason: hold, help: ['make more of its tasks ready, or drain with --force'] };
       const held = findCondition(withHeldUpdate(task, service), 'Waiting');
       return held === undefined
         ? placed(task, nodes)
@@ -374,6 +378,8 @@ function dependencyHelp(service: Service | undefined): string[] {
 }
 
 function delayOf(view: StateView, task: Task): string | null {
+  const waits = findCondition(task, 'Waiting');
+  if (waits?.reason === 'AwaitingTurn' || waits?.reason === 'BackingOff') return waits.message;
   if (task.desiredState !== 'ready' || task.delayedStart === undefined) return null;
   const before = view.get('task', task.delayedStart.afterTask);
   const other =

@@ -15,6 +15,7 @@ import type { Action, Refusal } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { settle } from './settle.ts';
 import { isCanary } from '../../model/canary/status.ts';
+import { drainHold } from '../orchestrator/budget.ts';
 
 /** A store that can apply actions tentatively and roll them back. */
 export interface DraftStore extends StateView {
@@ -159,6 +160,8 @@ function compareText(a: string, b: string): number {
 function moveOf(view: StateView, old: Placement | undefined, place: Placement): ForecastMove | null {
   const { service, name, task } = place;
   const from = old?.hostname ?? '';
+  const hold = old && drainHold(view, view.get('task', old.task.id) ?? task);
+  if (typeof hold === 'string') return { kind: 'pending', service, name, from, to: '', reason: hold };
   if (isWaiting(place)) {
     const reason = task.status.error === '' ? task.status.message : task.status.error;
     return { kind: 'pending', service, name, from, to: '', reason };

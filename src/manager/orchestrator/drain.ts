@@ -1,7 +1,7 @@
 /**
  * Drains start-first services without losing capacity: a task on a drained node stops once its replacement is up.
  * Invariant: the drain completes in bounded time. The task also stops if its replacement fails, cannot be scheduled, or
- * is not up within `UPDATE_START_DEADLINE_MS`.
+ * is not up within `UPDATE_START_DEADLINE_MS`. Only a disruption budget holds it longer.
  */
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
@@ -14,11 +14,32 @@ import { mayRestart, restartCause, superviseSlot } from './restart.ts';
 import { isUp } from './slots.ts';
 import { newTask } from './task-factory.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
+import { localVolumeSources } from '../../model/placement/local-volumes.ts';
+import { startsFirst } from '../../model/workload/rollout-limits.ts';
+import { isGuarded, spendBudget } from './budget.ts';
+
+/** Supervises a slot of a replicated service, whose task may be on a drained node. */
+export function superviseOrDrain(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  active: readonly Task[],
+): void {
+  const leaving = drainingTask(view, service, active);
+  if (leaving !== undefined) return drainSlot(builder, view, service, active, leaving);
+  const guarded = active.find((task) => isGuarded(view, service, task));
+  if (guarded === undefined || mayStop(builder, view, service, active, guarded))
+    superviseSlot(builder, view, service, active);
+  else if (mayOverlap(service, guarded)) drainSlot(builder, view, service, active, guarded);
+  else superviseSlot(builder, view, service, active.slice(active.indexOf(guarded) + 1));
+}
 
 /** The one of a slot's active tasks that keeps serving on a drained node until its replacement is up. */
 export function drainingTask(view: StateView, service: Service, active: readonly Task[]): Task | undefined {
-  if (service.spec.update.order !== 'start-first' || service.spec.mode.kind !== 'replicated')
-    return undefined;
+  const { spec } = service;
+  if (spec.mode.kind !== 'replicated') return undefined;
+  // A budget may have made the replacement start first.
+  if (!startsFirst(spec) && (spec.disruptionBudget === undefined || active.length < 2)) return undefined;
   return active.find(
     (task) =>
       isUp(task) &&
@@ -26,6 +47,30 @@ export function drainingTask(view: StateView, service: Service, active: readonly
       !isFenced(task) &&
       mayRestart(task, 'node-drained'),
   );
+}
+
+/** Whether the task's replacement can run beside it on another node, although the service does not ask for that. */
+function mayOverlap({ spec }: Service, task: Task): boolean {
+  return (
+    spec.identity === undefined &&
+    !isFenced(task) &&
+    mayRestart(task, 'node-drained') &&
+    localVolumeSources(task.spec).length === 0 &&
+    task.spec.networks.every((one) => (one.ipv4Address ?? one.ipv6Address) === undefined)
+  );
+}
+
+/** Whether the budget lets a task on a drained node stop. If so, it is counted against the budget. */
+function mayStop(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  active: readonly Task[],
+  task: Task,
+): boolean {
+  if (!isGuarded(view, service, task)) return true;
+  const isCovered = active.some((other) => isUp(other) && causeOf(view, other) === null);
+  return isCovered || spendBudget(builder, view, service);
 }
 
 /** Supervises a slot of a replicated service in which `leaving` is the {@link drainingTask}. */
@@ -55,7 +100,7 @@ export function drainSlot(
     isStarting(view, successor) &&
     !isDue(createdAt, UPDATE_START_DEADLINE_MS, builder.context.nowMs);
   if (isAwaited) wakeBy(builder, createdAt + UPDATE_START_DEADLINE_MS);
-  else raiseDesired(builder, leaving, 'shutdown');
+  else if (mayStop(builder, view, service, active, leaving)) raiseDesired(builder, leaving, 'shutdown');
   superviseSlot(builder, view, service, others);
 }
 

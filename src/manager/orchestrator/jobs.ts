@@ -27,6 +27,7 @@ import { superviseSlot } from './restart.ts';
 import { isRunning, withRunEnded } from './schedules.ts';
 import { byCreation, slotKey } from './slots.ts';
 import { newTask } from './task-factory.ts';
+import { numbering } from './identity.ts';
 
 export function planJobs(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -101,7 +102,8 @@ function planReplicatedJob(
   for (let slot = 0; slot < mode.totalCompletions && activeSlots < concurrent; slot++) {
     const run = runs.get(String(slot));
     if (run !== undefined && (run.over || run.active.length > 0)) continue;
-    createTask(builder, newTask(service, { slot, nodeId: '', desiredState: 'complete' }, builder.context));
+    const request = { slot, nodeId: '', desiredState: 'complete', ...numbering(view, service) } as const;
+    createTask(builder, newTask(service, request, builder.context));
     activeSlots++;
   }
   return activeSlots > 0;

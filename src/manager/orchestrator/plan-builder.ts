@@ -16,10 +16,20 @@ export interface PlanBuilder {
   readonly wakes: Map<string, number>;
   /** The length of each service's streak of failures, with those that this plan has counted. */
   readonly failures: Map<ServiceId, number>;
+  /** The tasks that each disruption budget counts, without the ready ones that this plan stops. */
+  readonly budgets: Map<string, { readonly total: number; readonly ready: number }>;
 }
 
 export function newPlanBuilder(context: PlanContext): PlanBuilder {
-  return { context, actions: [], notes: [], subject: '', wakes: new Map(), failures: new Map() };
+  return {
+    context,
+    actions: [],
+    notes: [],
+    subject: '',
+    wakes: new Map(),
+    failures: new Map(),
+    budgets: new Map(),
+  };
 }
 
 export function finishPlan({ actions, notes, wakes }: PlanBuilder): Plan {

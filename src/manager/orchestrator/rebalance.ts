@@ -2,6 +2,7 @@
  * Rebalancing: moves the tasks of services that opt in to nodes that have returned or joined.
  * Invariants:
  * 1. Moves are start-first: the old task stops only once the new one is up, so the number of running tasks never drops.
+ *    With identity they are stop-first instead, one at a time and within the disruption budget.
  * 2. At the outermost level where source and target differ (a preference's branch, or else the node), the source's task
  *    count exceeds the target's by at least `margin`, which is 2 or more. Each move therefore lowers the sum of the
  *    squared counts, so rebalancing terminates and never reverses a move.
@@ -35,6 +36,9 @@ import {
 import { isOccupied, isStopped, isUp, slotsOf, type Slot } from './slots.ts';
 import { newTask } from './task-factory.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
+import { taskSpecOf } from '../../model/workload/identity.ts';
+import { spendBudget } from './budget.ts';
+import { asPartitioned } from './identity.ts';
 
 /** Completes the moves in progress, and starts new ones. */
 export function planRebalancing(view: StateView, context: PlanContext): Plan {
@@ -153,6 +157,8 @@ function beginMoves(work: Work, view: StateView, slots: readonly Slot[], inProgr
       })
       .toSorted((a, b) => b.gain - a.gain || b.task.slot - a.task.slot)[0];
     if (source === undefined || source.gain < config.margin) return;
+    if (service.spec.identity !== undefined)
+      return moveStopFirst(work, view, source.task, source.info, target);
     moved.add(source.task);
     move(work, source.task, source.info, target);
   }
@@ -161,7 +167,7 @@ function beginMoves(work: Work, view: StateView, slots: readonly Slot[], inProgr
 /** The node that the scheduler would pick for the next task, among those past their cooldown. */
 function bestTarget({ builder, usage, service, config }: Work, sample: Task): NodeInfo | null {
   const { nowMs } = builder.context;
-  const probe = { ...sample, spec: service.spec.task, specVersion: service.specVersion };
+  const probe = { ...sample, spec: taskSpecOf(service.spec), specVersion: service.specVersion };
   const pipeline = preparePipeline(probe, usage);
   const version = versionKey(probe);
   const accepts = (info: NodeInfo): boolean => {
@@ -193,6 +199,13 @@ function gainOf({ usage, service }: Work, source: NodeInfo, target: NodeInfo): n
     peers = peers.filter((info) => spreadValue(spread, info.node) === from);
   }
   return tasksOf(source, service.id) - tasksOf(target, service.id);
+}
+
+function moveStopFirst(work: Work, view: StateView, old: Task, source: NodeInfo, target: NodeInfo): void {
+  const { builder, service } = work;
+  if (!spendBudget(builder, view, service)) return;
+  move({ ...work, service: asPartitioned(view, service, old) }, old, source, target);
+  raiseDesired(builder, old, 'shutdown');
 }
 
 function move({ builder, usage, service }: Work, old: Task, source: NodeInfo, target: NodeInfo): void {

@@ -1,7 +1,7 @@
 /**
  * The orchestrator for replicated services: keeps the desired number of slots occupied.
  * Invariants: slots are numbered from 1 and the lowest free one is filled first; scaling down removes whole slots, from
- * the end of `keepOrder`; deleting a service removes all its tasks.
+ * the end of `keepOrder`; deleting a service removes all its tasks. With identity the slots are 1 to the replica count.
  */
 import type { Service, Task } from '../../model/objects.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
@@ -14,12 +14,12 @@ import {
   raiseDesired,
   type PlanBuilder,
 } from './plan-builder.ts';
-import { drainingTask, drainSlot } from './drain.ts';
+import { superviseOrDrain } from './drain.ts';
 import { awaitsDependants } from './removal-order.ts';
-import { superviseSlot } from './restart.ts';
 import { keepOrder } from './scale-down.ts';
-import { isOccupied, slotsOf } from './slots.ts';
+import { isOccupied, type Slot, slotsOf } from './slots.ts';
 import { newTask, taskLike } from './task-factory.ts';
+import { lowestRemovable } from './identity.ts';
 
 /** Tasks created or removed per service and iteration, so that the leader can serve heartbeats in between. */
 const TASKS_PER_ITERATION_MAX = 10_000;
@@ -47,30 +47,33 @@ export function removeAllTasks(builder: PlanBuilder, view: StateView, service: S
 function planService(builder: PlanBuilder, view: StateView, service: Service, replicas: number): void {
   const slots = slotsOf(view, service);
   const occupied = slots.filter(isOccupied);
-  const kept = occupied.length > replicas ? keepOrder(view, service, occupied).slice(0, replicas) : occupied;
-  for (const { active } of kept) {
-    const leaving = drainingTask(view, service, active);
-    if (leaving === undefined) superviseSlot(builder, view, service, active);
-    else drainSlot(builder, view, service, active, leaving);
-  }
+  const kept = keptSlots(view, service, occupied, replicas);
+  for (const { active } of kept) superviseOrDrain(builder, view, service, active);
 
   const used = new Set(kept.map((slot) => slot.number));
   const reached = Math.min(replicas, used.size + TASKS_PER_ITERATION_MAX);
+  const turn = service.spec.identity?.start === 'ordered' ? ({ awaitsTurn: true } as const) : {};
   let created: Task | undefined;
   for (let number = 1; used.size < reached; number++) {
     if (used.has(number)) continue;
     used.add(number);
     created =
       created === undefined
-        ? newTask(service, { slot: number, nodeId: '', desiredState: 'running' }, builder.context)
+        ? newTask(service, { slot: number, nodeId: '', desiredState: 'running', ...turn }, builder.context)
         : taskLike(created, number, builder.context);
     createTask(builder, created);
   }
   // The new tasks dirty the service, so the next iteration creates more.
   if (reached < replicas) return;
   // Remove unused slots, including their history.
+  const lowest = lowestRemovable(view, service);
   for (const slot of slots) {
-    if (used.has(slot.number)) continue;
+    if (used.has(slot.number) || slot.number < lowest) continue;
     for (const task of slot.tasks) raiseDesired(builder, task, 'remove');
   }
+}
+
+function keptSlots(view: StateView, service: Service, occupied: Slot[], replicas: number): Slot[] {
+  if (service.spec.identity !== undefined) return occupied.filter(({ number }) => number <= replicas);
+  return occupied.length > replicas ? keepOrder(view, service, occupied).slice(0, replicas) : occupied;
 }

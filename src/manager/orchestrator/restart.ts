@@ -31,11 +31,13 @@ import {
 import { fenceMs, isFenced, lostSince } from './fencing.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { originOf, replacementReason } from './origins.ts';
-import { isStopped } from './slots.ts';
+import { isStopped, slotKey } from './slots.ts';
 import { newTask } from './task-factory.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import { runsOnce } from '../state/dependency-index.ts';
 import { drainingOf, taskDraining } from '../../model/routes/task-ports.ts';
+import { BACKOFF_RESET_MS, hasLimits, restartDelayMs } from '../../model/workload/rollout-limits.ts';
+import { asPartitioned, numbering, slotInTurn } from './identity.ts';
 
 /** Why an active task needs a replacement. */
 export type RestartCause = 'ended' | 'node-drained' | 'node-lost';
@@ -83,17 +85,21 @@ export function mayRestart(task: Task, cause: RestartCause, isJob = false): bool
   return countedRestarts(task) < limit;
 }
 
-/** The replacement's restart history. It is kept per spec version, and only if the policy limits restarts. */
+/** The replacement's restart history. It is kept per spec version, and only if the policy needs it. */
 function historyAfter(service: Service, task: Task, cause: RestartCause): RestartHistory | undefined {
   const template = releasedTemplate(service);
-  const { maxAttempts, windowMs } = template.task.restart;
-  if (maxAttempts === 0) return undefined;
+  const { maxAttempts, windowMs, backoff } = template.task.restart;
+  if (maxAttempts === 0 && backoff === undefined) return undefined;
   const past = task.specVersion === template.specVersion ? task.restarts : undefined;
   if (cause !== 'ended') return past;
   const at = endedAt(task);
   const kept = windowMs === 0 ? [] : [...(past?.times ?? []), at].filter((time) => time > at - windowMs);
   const limit = Math.min(maxAttempts, WINDOW_RESTARTS_MAX);
-  return { count: (past?.count ?? 0) + 1, times: kept.slice(-limit) };
+  const history = { count: (past?.count ?? 0) + 1, times: limit === 0 ? [] : kept.slice(-limit) };
+  if (backoff === undefined) return history;
+  const ranMs = at - (task.delayedStart?.notBefore ?? task.meta.createdAt);
+  const isReset = ranMs >= (backoff.resetAfterMs ?? BACKOFF_RESET_MS);
+  return { ...history, streak: isReset ? 1 : (past?.streak ?? 0) + 1 };
 }
 
 /** Whether the task's node is lost or drained, in which case the replacement skips the restart delay. */
@@ -125,12 +131,14 @@ function replacement(
   const delayed = cause === 'ended' && !isNodeGone(task, node);
   // A removed node will never report, so wait until it has fenced the task itself.
   const isFencedOnRemovedNode = cause === 'node-lost' && node === undefined && isFenced(task);
-  const delayMs = isFencedOnRemovedNode ? fenceMs(view, task) : task.spec.restart.delayMs;
+  const restarts = historyAfter(service, task, cause);
+  const delayMs = isFencedOnRemovedNode
+    ? fenceMs(view, task)
+    : restartDelayMs(task.spec.restart, restarts?.streak);
   const from = delayed ? endedAt(task) : context.nowMs;
   const notBefore = delayed || isFencedOnRemovedNode ? from + delayMs : context.nowMs;
   const before = predecessor(view, task, context);
   const waits = before !== null || isFencedOnRemovedNode || (delayed && !isDue(from, delayMs, context.nowMs));
-  const restarts = historyAfter(service, task, cause);
   return newTask(
     service,
     {
@@ -139,6 +147,7 @@ function replacement(
       desiredState: waits ? 'ready' : runningState(service),
       ...(waits ? { delayedStart: { notBefore, afterTask: before?.id ?? task.id } } : {}),
       ...(restarts === undefined ? {} : { restarts }),
+      ...numbering(view, service, task),
       ...originOf(builder, view, service, task, replacementReason(view, task)),
     },
     context,
@@ -178,7 +187,7 @@ export function superviseSlot(
     wakeBy(builder, task.delayedStart?.notBefore ?? builder.context.nowMs);
     return true;
   }
-  createTask(builder, replacement(builder, view, service, task, cause));
+  createTask(builder, replacement(builder, view, asPartitioned(view, service, task), task, cause));
   patchTask(builder, task, { desiredState: 'shutdown' });
   return true;
 }
@@ -205,12 +214,43 @@ export function planDelayedStarts(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
   for (const service of eachService(builder, view)) {
     if (service.pendingDelete) continue;
+    let turn: number | undefined;
+    let started: ReadonlyMap<string, readonly Task[]> | undefined;
     for (const task of view.tasksOfService(service.id)) {
-      if (task.desiredState === 'ready' && !isTerminalState(task.status.state))
-        startWhenDue(builder, view, service, task);
+      if (task.desiredState !== 'ready' || isTerminalState(task.status.state)) continue;
+      if (task.awaitsTurn === true && task.slot > (turn ??= slotInTurn(view, service))) continue;
+      if (needsEmptySlot(service, task)) {
+        started ??= startedTasks(view, service);
+        const before = started.get(slotKey(service, task))?.find((one) => !isGone(view, one, context));
+        if (before !== undefined) {
+          wakeAtFenceEnd(builder, view, before);
+          continue;
+        }
+      }
+      startWhenDue(builder, view, service, task);
     }
   }
   return finishPlan(builder);
+}
+
+/** Whether the task waits for all earlier tasks of its slot, however long they take to stop. */
+function needsEmptySlot({ spec, updateStatus }: Service, task: Task): boolean {
+  const config = updateStatus?.state.startsWith('rollback') === true ? spec.rollback : spec.update;
+  return spec.identity !== undefined || (task.update !== undefined && hasLimits(spec, config));
+}
+
+/** The tasks that were told to start and have not stopped, by slot. Those of a slot that was removed are among them. */
+function startedTasks(view: StateView, service: Service): ReadonlyMap<string, readonly Task[]> {
+  const tasks = [...view.tasksOfService(service.id)];
+  return Map.groupBy(
+    tasks.filter((task) => task.desiredState !== 'ready' && !isStopped(task)),
+    (task) => slotKey(service, task),
+  );
+}
+
+function wakeAtFenceEnd(builder: PlanBuilder, view: StateView, task: Task): void {
+  const node = view.get('node', task.nodeId);
+  if (node !== undefined && isLost(node)) wakeBy(builder, fenceEnd(view, node, task, builder.context));
 }
 
 function startWhenDue(builder: PlanBuilder, view: StateView, service: Service, task: Task): void {
@@ -225,8 +265,7 @@ function startWhenDue(builder: PlanBuilder, view: StateView, service: Service, t
   if (before !== undefined && !isGone(view, before, context)) {
     if (isFenced(before)) {
       // No timeout: wait until the node reports the stop, or has been lost for the fencing time.
-      const node = view.get('node', before.nodeId);
-      if (node !== undefined && isLost(node)) wakeBy(builder, fenceEnd(view, node, before, context));
+      wakeAtFenceEnd(builder, view, before);
       return;
     }
     // Two tasks must not write to one volume, however long the old one takes to stop.

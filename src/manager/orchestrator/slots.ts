@@ -10,6 +10,7 @@ import { isGlobal } from '../../model/placement/service-mode.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { StateView } from '../state/view.ts';
 import { isCanary } from '../../model/canary/status.ts';
+import { isLost } from './node-fit.ts';
 
 /** One slot of a replicated service, or one node of a global one. */
 export interface Slot {
@@ -40,6 +41,22 @@ export function isStopped(task: Task): boolean {
 /** Whether the task is running and not unhealthy. */
 export function isUp(task: Task): boolean {
   return task.status.state === 'running' && task.status.healthy !== false;
+}
+
+/** Whether the task is up, is meant to stay, and its node is not lost. */
+export function isAvailable(view: StateView, task: Task): boolean {
+  return isActive(task) && isUp(task) && !isLost(view.get('node', task.nodeId));
+}
+
+/** Whether the task is the first of its slot under ordered identity, and has not been told to start. */
+export function awaitsTurn(task: Task): boolean {
+  return task.awaitsTurn === true && task.desiredState === 'ready';
+}
+
+/** Whether the task was told to start, and has neither stopped nor lost its node. */
+export function mayBeRunning(view: StateView, task: Task): boolean {
+  if (task.desiredState === 'ready' || isStopped(task)) return false;
+  return task.nodeId === '' || !isLost(view.get('node', task.nodeId));
 }
 
 /**

@@ -8,7 +8,7 @@ import type { DesiredState } from '../../model/task-state.ts';
 import type { PlanContext } from '../state/planner.ts';
 
 /** The fields that the caller chooses; the rest come from the service. */
-export interface TaskRequest {
+export interface TaskRequest extends Pick<Task, 'firstOrdinal' | 'awaitsTurn'> {
   readonly slot: number;
   /** '' leaves the choice to the scheduler. */
   readonly nodeId: NodeId | '';
@@ -37,8 +37,9 @@ export function newTask(service: Service, request: TaskRequest, context: PlanCon
     networks: [],
     endpointPorts: [],
     ...(service.jobIteration === undefined ? {} : { jobIteration: service.jobIteration }),
-    ...(spec.identity === undefined ? {} : { firstOrdinal: spec.identity.firstOrdinal ?? 0 }),
     ...request,
+    // `planDelayedStarts` starts it once its slot is free.
+    ...(spec.identity && { desiredState: 'ready', firstOrdinal: spec.identity.firstOrdinal ?? 0 }),
   };
 }
 

@@ -13,6 +13,7 @@ import { preparePipeline } from './filters.ts';
 import { countsAsLoad } from './node-info.ts';
 import { clusterUsage, holdsPlace } from './usage.ts';
 import { volumeBinding } from './volume-affinity.ts';
+import { startsFirst } from '../../model/workload/rollout-limits.ts';
 
 /** Counts the service's tasks that are being replaced, by node id. Skips the task `without`. */
 export function replacedTasks(
@@ -24,7 +25,7 @@ export function replacedTasks(
   const service = view.get('service', serviceId);
   if (service?.spec.mode.kind !== 'replicated') return counts;
   const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
-  if (!isUpdating && service.spec.update.order !== 'start-first') return counts;
+  if (!isUpdating && !startsFirst(service.spec)) return counts;
   const active = [...view.tasksOfService(serviceId)].filter(countsAsLoad);
   const renewed = new Set(
     active.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),

@@ -22,6 +22,7 @@ import { emptyPlan, type Plan, type PlanContext } from '../state/planner.ts';
 import { groupSpec, sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { Groups, isLive, usableTask } from './groups.ts';
+import { asPartitioned, numbering } from '../orchestrator/identity.ts';
 
 /** Plans the replacement of every task whose provider is gone. */
 export function planFollowing(view: StateView, context: PlanContext): Plan {
@@ -73,11 +74,12 @@ function providerCheck(view: StateView): (task: Task) => string | null {
 export function replaceTasks(
   builder: PlanBuilder,
   view: StateView,
-  service: Service,
+  current: Service,
   tasks: readonly Task[],
   reason: OriginReason,
 ): void {
   const last = tasks.at(-1) as Task;
+  const service = asPartitioned(view, current, last);
   const before = tasks.find(({ status }) => status.state === 'running') ?? last;
   // A task that never started passes on what it was waiting for.
   const inherited = before.desiredState === 'ready' ? before.delayedStart : undefined;
@@ -92,6 +94,7 @@ export function replaceTasks(
     ...(isSameSpec && last.update !== undefined && last.update.runningAt === undefined
       ? { update: { startedAt: last.update.startedAt } }
       : {}),
+    ...numbering(view, service, last),
     ...originOf(builder, view, service, last, reason),
   } as const;
   createTask(builder, newTask(service, request, builder.context));

@@ -11,6 +11,7 @@ import type { Action, Change } from './actions.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
 import type { Scope } from './planner.ts';
 import type { Follower, StateView } from './view.ts';
+import { type BudgetGroups, budgetGroups } from './budget-groups.ts';
 
 /** Whether a task change may give a planner work. The intermediate states before RUNNING do not. */
 function isRelevant(before: Task, after: Task): boolean {
@@ -47,6 +48,7 @@ export class DirtySet implements Follower, Scope {
   attachments = true;
   readonly #view: StateView;
   readonly #dependencies: DependencyIndex;
+  readonly #budgets: BudgetGroups;
   #everything = true;
   readonly #global = new Set<ServiceId>();
   /** Services whose tasks may move to wherever there is room. */
@@ -59,6 +61,7 @@ export class DirtySet implements Follower, Scope {
   constructor(view: StateView) {
     this.#view = view;
     this.#dependencies = view.derived(dependencyIndex);
+    this.#budgets = view.derived(budgetGroups);
     for (const service of view.all('service')) this.#track(service.id, service);
   }
 
@@ -152,7 +155,9 @@ export class DirtySet implements Follower, Scope {
     switch (change.table) {
       case 'service':
         this.services.add(change.id as ServiceId);
-        if (change.after === null) this.#markAffected(change.before ?? undefined);
+        // A service that leaves a budget's group changes what the others may do.
+        if (change.after === null || change.before?.spec.disruptionBudget !== undefined)
+          this.#markAffected(change.before ?? undefined);
         this.allocation = true;
         break;
       case 'task':
@@ -173,7 +178,9 @@ export class DirtySet implements Follower, Scope {
 
   /** Marks the services that wait for this one, to start or to stop. */
   #markAffected(service: Service | undefined): void {
-    if (service !== undefined) for (const id of this.#dependencies.affectedBy(service)) this.services.add(id);
+    if (service === undefined) return;
+    for (const id of this.#dependencies.affectedBy(service)) this.services.add(id);
+    for (const id of this.#budgets.membersWith(service)) this.services.add(id);
   }
 
   #taskChanged(before: Task | null, after: Task | null): void {

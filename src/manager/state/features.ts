@@ -74,6 +74,12 @@ export const features: readonly Feature[] = [
       action.object.spec.data === '',
   },
   {
+    name: 'a forced drain',
+    level: WORKLOADS_LEVEL,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'node' && action.object.spec.forceDrain !== undefined,
+  },
+  {
     name: 'the origin of a task',
     level: TASK_ORIGIN_LEVEL,
     isUsedBy: (action) =>

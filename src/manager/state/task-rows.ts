@@ -35,6 +35,7 @@ const taskMembers = [
   'providers',
   'origin',
   'firstOrdinal',
+  'awaitsTurn',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

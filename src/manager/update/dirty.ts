@@ -12,6 +12,7 @@ import type { StateView } from '../state/view.ts';
 import { placementCheck } from '../orchestrator/node-fit.ts';
 import type { Slot } from '../orchestrator/slots.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from '../../model/routes/task-ports.ts';
+import { isBelowPartition, taskSpecOf } from '../../model/workload/identity.ts';
 
 type SpecDifference = 'none' | 'placement' | 'more';
 
@@ -40,12 +41,12 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
   const routed = taskEndpointSpec(service.spec);
   const endpoint = taskEndpoint(service.spec.endpoint, service.spec.task);
   return (task) => {
-    if (task.specVersion === service.specVersion) return false;
+    if (task.specVersion === service.specVersion || isBelowPartition(service.spec, task)) return false;
     if (predatesRestart(service, task)) return true;
     if (task.endpointSpec !== undefined && taskEndpoint(task.endpointSpec, task.spec) !== endpoint)
       return true;
     if (!reachesRoutedPorts(task.endpointSpec ?? service.spec.endpoint, routed)) return true;
-    const difference = specDifference(task.spec, service.spec.task);
+    const difference = specDifference(task.spec, taskSpecOf(service.spec));
     if (difference !== 'placement') return difference === 'more';
     const node = task.nodeId === '' ? undefined : view.get('node', task.nodeId);
     return node === undefined || !fits(node);

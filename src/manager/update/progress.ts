@@ -22,6 +22,8 @@ export interface UpdateProgress {
   readonly attempted: ReadonlySet<string>;
   /** Tasks that count against `parallelism`: those still starting, and those that settled less than the delay ago. */
   readonly busy: number;
+  /** Those of them that have settled. */
+  readonly resting: number;
   readonly failures: number;
   /** The most recent failure, which a pause or rollback names as its cause. */
   readonly lastFailed: Task | null;
@@ -83,6 +85,7 @@ export function readProgress(
   const created = [...tasks].filter((task) => isCreatedByUpdate(service, status, task)).sort(byCreation);
   const attempted = new Set<string>();
   let busy = 0;
+  let resting = 0;
   let failures = 0;
   let lastFailed: Task | null = null;
   let lastFailedAt = 0;
@@ -104,11 +107,12 @@ export function readProgress(
       settledAt = Math.max(settledAt ?? settled, settled);
       if (isDue(settled, config.delayMs, nowMs)) continue;
       busy++;
+      resting++;
       wakeBy(builder, settled + config.delayMs);
     } else if (isActive(task) && !ending.has(task.id) && !isTerminalState(task.status.state)) {
       busy++;
       wakeBy(builder, startDeadline(task, builder.context));
     }
   }
-  return { attempted, busy, failures, lastFailed, settledAt };
+  return { attempted, busy, resting, failures, lastFailed, settledAt };
 }

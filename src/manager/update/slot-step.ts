@@ -9,7 +9,7 @@ import type { UpdateConfig } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { createTask, raiseDesired, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { drainingTask } from '../orchestrator/drain.ts';
-import { byCreation, isUp, type Slot } from '../orchestrator/slots.ts';
+import { awaitsTurn, byCreation, isUp, type Slot } from '../orchestrator/slots.ts';
 import { newTask } from '../orchestrator/task-factory.ts';
 import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../state/view.ts';
@@ -33,7 +33,8 @@ export function replaceSlot(
       nodeId: slot.nodeId,
       desiredState: waits ? 'ready' : 'running',
       ...(waits ? { delayedStart: { notBefore: context.nowMs, afterTask: before.id } } : {}),
-      update: { startedAt: status.startedAt },
+      // A task that waits for its turn has no deadline, so the update does not watch it.
+      ...(slot.active.some(awaitsTurn) ? { awaitsTurn: true } : { update: { startedAt: status.startedAt } }),
     },
     context,
   );
@@ -54,7 +55,7 @@ export function keepBest(builder: PlanBuilder, tasks: readonly Task[]): Task | u
 
 /**
  * Reduces a slot with several active tasks towards one.
- * @param order null if no update is in progress; an old task then stops only once a new one is up.
+ * @param order null if no update is in progress, or its limits decide; an old task then stops only once a new one is up.
  */
 export function clearSlot(
   builder: PlanBuilder,
@@ -78,7 +79,12 @@ export function clearSlot(
   );
   const old = keepBest(builder, slot.active.filter(isDirty));
   if (keep === undefined || old === undefined) return;
-  if (isUp(keep) || order === 'stop-first' || isTerminalState(old.status.state)) {
+  if (
+    isUp(keep) ||
+    order === 'stop-first' ||
+    service.spec.identity !== undefined ||
+    isTerminalState(old.status.state)
+  ) {
     raiseDesired(builder, old, 'shutdown');
   } else if (order === 'start-first' && blocksReplacement(view, old, keep, builder.context)) {
     raiseDesired(builder, old, 'shutdown');

@@ -3,6 +3,7 @@
  * marks on tasks (`task.update`).
  * Invariants:
  * 1. At most `parallelism` slots have a new task that is still starting, or that settled less than `delay` ago.
+ *    Limits of surge and unavailability, and identity, have their own rules instead (limited.ts).
  * 2. A paused update creates no tasks until the API resumes it. A completed update or rollback restarts, as the same
  *    kind, only for slots that it could not reach (paused nodes of a global service).
  * 3. A rollback is never rolled back. An automatic one leaves nothing to roll back to.
@@ -34,6 +35,9 @@ import { readProgress, type UpdateProgress } from './progress.ts';
 import { clearSlot, replaceSlot } from './slot-step.ts';
 import { failureAction, isRollback } from './failure-action.ts';
 import { isRejectionText } from '../../model/status/texts.ts';
+import { hasLimits } from '../../model/workload/rollout-limits.ts';
+import { stepWithinLimits } from './limited.ts';
+import { MANUAL_ROLLBACK_MESSAGE } from './start.ts';
 
 /** Plans the next step of every update. Runs after the orchestrators, which fill slots and restart tasks. */
 export function planUpdates(view: StateView, context: PlanContext): Plan {
@@ -53,7 +57,11 @@ function isInProgress(status: UpdateStatus): boolean {
 /** The slots that the updater may change. A global service's slots count only on nodes where it should run. */
 function updatableSlots(view: StateView, service: Service): Slot[] {
   const slots = slotsOf(view, service).filter(isOccupied);
-  if (service.spec.mode.kind !== 'global') return slots;
+  const { mode, identity } = service.spec;
+  // Ordered removal keeps the slots above the replica count for a while.
+  if (identity !== undefined && mode.kind === 'replicated')
+    return slots.filter(({ number }) => number <= mode.replicas);
+  if (mode.kind !== 'global') return slots;
   const verdictOf = nodeVerdict(service);
   return slots.filter((slot) => {
     const node = view.get('node', slot.nodeId);
@@ -129,16 +137,21 @@ function runUpdate(
   work: Work,
 ): void {
   const config = isRollback(status) ? service.spec.rollback : service.spec.update;
+  const isLimited = hasLimits(service.spec, config);
   // Plan the cleanup of slots separately, so that it can be discarded if the update stops here.
   const clearing = newPlanBuilder(builder.context);
   for (const slot of work.slots) {
-    if (slot.active.length > 1) clearSlot(clearing, view, service, slot, work.isDirty, config.order);
+    if (slot.active.length > 1)
+      clearSlot(clearing, view, service, slot, work.isDirty, isLimited ? null : config.order);
   }
   const ending = new Set(
     clearing.actions.flatMap((one) => (one.kind === 'patch-task' ? [one.id as string] : [])),
   );
   const tasks = view.tasksOfService(service.id);
-  const progress = readProgress(builder, service, status, config, tasks, ending, mayComplete(view, service));
+  // A member that crashes soon after its start must stop the update before it costs a second one.
+  const isWatched = service.spec.identity !== undefined && config.monitorMs > config.delayMs;
+  const paced = isWatched ? { ...config, delayMs: config.monitorMs } : config;
+  const progress = readProgress(builder, service, status, paced, tasks, ending, mayComplete(view, service));
   const stopped = failureAction(builder, view, service, status, config, progress);
   if (stopped?.updateStatus?.state === 'rollback_started') {
     // The rollback starts at once, and its plan writes the service.
@@ -151,8 +164,25 @@ function runUpdate(
   }
   builder.actions.push(...clearing.actions);
   builder.notes.push(...clearing.notes);
-  const started = startSlots(builder, service, status, config, progress, work);
-  const next = progress.busy + started === 0 ? completion(builder, status, config, progress) : status;
+  let next = status;
+  let isOpen: boolean;
+  if (isLimited) {
+    const isCleared = ({ active }: Slot): boolean =>
+      active.length > 1 && active.every((task) => !work.isDirty(task) || ending.has(task.id));
+    const remaining = work.dirty.filter((slot) => !isCleared(slot) && !isGivenUp(slot, progress, work));
+    const { resting } = progress;
+    const step = stepWithinLimits(builder, view, service, {
+      ...work,
+      status,
+      config,
+      remaining,
+      resting,
+      ending,
+    });
+    next = withWait(status, step.waitsFor);
+    isOpen = step.isOpen;
+  } else isOpen = startSlots(builder, service, status, config, progress, work) > 0;
+  if (progress.busy === 0 && !isOpen) next = completion(builder, next, config, progress);
   if (next !== service.updateStatus) updateService(builder, { ...service, updateStatus: next });
 }
 
@@ -180,6 +210,20 @@ function completedBefore(view: StateView, service: Service): boolean {
   return newest.size > 0 && newest.values().every(hasCompleted);
 }
 
+/** Whether the slot's new task finished for good beside an old one (start-first). This update does not retry it. */
+function isGivenUp(slot: Slot, { attempted }: UpdateProgress, { isDirty }: Work): boolean {
+  return attempted.has(slot.key) && slot.active.every(isDirty) && wasTried(slot, isDirty);
+}
+
+/** The status with the reason why the update waits, or without a former one. The cause of a rollback stays. */
+function withWait(status: UpdateStatus, reason: string | null): UpdateStatus {
+  const plain = `${isRollback(status) ? 'rollback' : 'update'} in progress`;
+  if (!status.message.startsWith(plain) && status.message !== MANUAL_ROLLBACK_MESSAGE) return status;
+  if (reason === null && !status.message.startsWith(plain)) return status;
+  const message = reason === null ? plain : `${plain}, waiting: ${reason}`;
+  return message === status.message ? status : { ...status, message };
+}
+
 /** Starts updating as many slots as `parallelism` allows, lowest first. Returns their number. */
 function startSlots(
   builder: PlanBuilder,
@@ -195,8 +239,7 @@ function startSlots(
     if (started >= places) break;
     // The slot already has an up-to-date task: from this update, from a restart, or from before a reverted update.
     if (slot.active.some((task) => !work.isDirty(task))) continue;
-    // Its new task finished for good beside an old one (start-first), and this update does not retry it.
-    if (progress.attempted.has(slot.key) && wasTried(slot, work.isDirty)) continue;
+    if (isGivenUp(slot, progress, work)) continue;
     replaceSlot(builder, service, slot, status, config.order);
     started++;
   }

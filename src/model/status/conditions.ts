@@ -19,6 +19,8 @@ import {
   warningsOf,
 } from './texts.ts';
 import { isTerminalState } from '../task-state.ts';
+import { formatDuration } from '../quantities.ts';
+import { restartDelayMs } from '../workload/rollout-limits.ts';
 
 interface Condition<Type extends string, Reason extends string> {
   readonly type: Type;
@@ -37,6 +39,8 @@ export type TaskCondition =
       | 'AwaitingProvider'
       | 'AwaitingDependency'
       | 'AwaitingPort'
+      | 'AwaitingTurn'
+      | 'BackingOff'
       | 'Preparing'
     >
   /** The task cannot advance; it is retried. */
@@ -49,6 +53,8 @@ export type TaskCondition =
   | Condition<'Failed', 'NonZeroExit' | 'Error' | 'Rejected'>
   /** The task was ended because of its node, through no fault of its own. */
   | Condition<'Evicted', 'NodeChanged' | 'NodeLost'>
+  /** The task keeps running on a drained node. */
+  | Condition<'DrainHeld', 'DisruptionBudget'>
   | Condition<'Warning', 'TaskWarning'>;
 
 export type TaskReason = TaskCondition['reason'];
@@ -136,8 +142,9 @@ export interface TaskView extends Task {
 const NONE: readonly TaskCondition[] = [];
 
 /** Computes the conditions of a task. Allocates nothing for a healthy one. */
-export function taskConditions({ status }: Task): readonly TaskCondition[] {
-  const main = stateCondition(status);
+export function taskConditions(task: Task): readonly TaskCondition[] {
+  const { status } = task;
+  const main = stateCondition(status) ?? delayCondition(task);
   const progress = status.state === 'preparing' ? progressIn(status.state, status.message) : null;
   const isUnhealthy = status.healthy === false && !isTerminalState(status.state);
   const warnings = warningsOf(status);
@@ -152,6 +159,18 @@ export function taskConditions({ status }: Task): readonly TaskCondition[] {
     });
   for (const message of warnings) conditions.push({ type: 'Warning', reason: 'TaskWarning', message });
   return conditions;
+}
+
+/** Why the managers do not start a task yet. */
+function delayCondition(task: Task): TaskCondition | null {
+  const { desiredState, status, restarts, awaitsTurn, spec, origin } = task;
+  if (desiredState !== 'ready' || isTerminalState(status.state)) return null;
+  if (awaitsTurn === true)
+    return { type: 'Waiting', reason: 'AwaitingTurn', message: 'waiting for the lower slots to be ready' };
+  if (restarts?.streak === undefined || origin?.kind !== 'ended') return null;
+  const delay = formatDuration(restartDelayMs(spec.restart, restarts.streak));
+  const message = `waiting ${delay} before restart ${restarts.streak} in a row`;
+  return { type: 'Waiting', reason: 'BackingOff', message };
 }
 
 function stateCondition({ state, message, error, container }: Task['status']): TaskCondition | null {

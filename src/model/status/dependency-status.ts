@@ -2,6 +2,7 @@
 import type { ServiceSpec, TaskSpec } from '../spec.ts';
 import { type TaskEndpointSpec, taskEndpointSpec } from '../routes/task-ports.ts';
 import { type CanaryStatus, stableService } from '../canary/status.ts';
+import { taskSpecOf } from '../workload/identity.ts';
 
 /** The parts of one version of a service's spec that its tasks carry. */
 export interface TaskTemplate {
@@ -55,14 +56,18 @@ interface Versioned {
 export function releasedTemplate(service: Versioned): TaskTemplate {
   const { spec, specVersion, dependencyStatus } = stableService(service);
   return (
-    dependencyStatus?.hold?.released ?? { specVersion, task: spec.task, endpoint: taskEndpointSpec(spec) }
+    dependencyStatus?.hold?.released ?? {
+      specVersion,
+      task: taskSpecOf(spec),
+      endpoint: taskEndpointSpec(spec),
+    }
   );
 }
 
 /** The task specs whose networks, secrets and configs the service needs. */
 export function taskSpecsInUse(service: Versioned): readonly TaskSpec[] {
   const { task } = releasedTemplate(service);
-  return task === service.spec.task ? [task] : [service.spec.task, task];
+  return task === taskSpecOf(service.spec) ? [task] : [service.spec.task, task];
 }
 
 /** Whether the service's new tasks wait instead of starting. */

@@ -19,6 +19,7 @@ import { dependencyHealth } from './dependency-conditions.ts';
 import { holdsNewTasks } from './dependency-status.ts';
 import { canaryHealth } from '../canary/conditions.ts';
 import { stableService } from '../canary/status.ts';
+import { isBelowPartition } from '../workload/identity.ts';
 
 /** Older failures do not affect a service's health. */
 export const FAILURE_WINDOW_MS = 10 * 60_000;
@@ -105,7 +106,8 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
   const versions = [service.specVersion, stableService(service).specVersion];
   for (const task of tasks) {
     const { state, error, healthy, at } = task.status;
-    const isCurrent = versions.includes(task.specVersion) && task.jobIteration === service.jobIteration;
+    const isWanted = versions.includes(task.specVersion) || isBelowPartition(service.spec, task);
+    const isCurrent = isWanted && task.jobIteration === service.jobIteration;
     const hasEnded = state !== 'running' && isTerminalState(state);
     const hasFailed = hasEnded && findCondition(task, 'Failed') !== undefined;
     if (hasFailed) evidence.failed.push(task);
@@ -115,7 +117,8 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     if (hasEnded || !isDesired(task)) continue;
     if (state === 'pending' && error !== '') evidence.unschedulable.push(task);
     if (nowMs - at <= GRACE_PERIOD_MS) continue;
-    if (state !== 'running') evidence.slow.push(task);
+    if (state !== 'running' && findCondition(task, 'Waiting')?.reason !== 'AwaitingTurn')
+      evidence.slow.push(task);
     if (healthy === false) evidence.unhealthy.push(task);
   }
   for (const failures of [evidence.failed, evidence.recentFailures])

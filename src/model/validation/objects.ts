@@ -64,6 +64,7 @@ export const nodeSpecSchema = object<NodeSpec>({
   role: z.enum(['worker', 'manager']).default('worker'),
   availability: z.enum(['active', 'pause', 'drain']).default('active'),
   dockerEcho: text.optional(),
+  forceDrain: z.boolean().optional(),
   taints: list(taintSchema).optional(),
 });
 

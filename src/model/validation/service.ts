@@ -15,6 +15,7 @@ import { checkShares } from './sharing.ts';
 import { withCheckedRoutes } from './routes/rules.ts';
 import { checkCanary } from './routes/canary.ts';
 import { checkExposedPorts, checkSelectorService } from './workload/selector.ts';
+import { checkRollout } from './workload/rollout.ts';
 
 /** Parses and validates untrusted input as a service spec. Network targets and file IDs may still be names. */
 export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
@@ -35,6 +36,7 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkExposedPorts(spec, problems);
   checkMode(spec, problems);
   checkCanary(spec, problems);
+  checkRollout(spec, problems);
   checkDependencies(spec, problems);
   checkStaticAddresses(spec, problems);
   checkEndpoint(spec.endpoint, 'endpoint', problems);

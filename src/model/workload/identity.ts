@@ -1,9 +1,45 @@
-/** The ordinals of tasks. */
-import type { Task } from '../objects.ts';
+/** What stable identity gives a task: its ordinal and its host name. */
+import { STACK_LABEL, type Task } from '../objects.ts';
+import { networkProvider } from '../placement/sharing.ts';
+import type { ServiceSpec, TaskSpec } from '../spec.ts';
 
 /** The slot less one, plus the first ordinal. For a replicated job it is the completion index, and for a global task 0. */
-export function taskOrdinal(task: Pick<Task, 'slot' | 'firstOrdinal' | 'jobIteration'>): number {
-  const { slot, firstOrdinal = 0, jobIteration } = task;
-  // The slots of a job start at 0.
-  return slot === 0 || jobIteration !== undefined ? slot : slot - 1 + firstOrdinal;
+export function taskOrdinal({ slot, firstOrdinal = 0 }: Pick<Task, 'slot' | 'firstOrdinal'>): number {
+  return Math.max(0, slot - 1 + firstOrdinal);
+}
+
+/** Leaves room for the ordinal in the 63 characters of a DNS label. */
+const HOSTNAME_PREFIX_MAX = 52;
+
+type Named = Pick<ServiceSpec, 'task'> & Partial<Pick<ServiceSpec, 'name' | 'labels' | 'identity'>>;
+
+/** Tasks share their spec object, which comparisons and the store's encoding rely on for speed. */
+const withHostnames = new WeakMap<Named, TaskSpec>();
+
+/** The spec of the service's tasks. With stable identity, a container's default host name is `SHORTNAME-ORDINAL`. */
+export function taskSpecOf(spec: Named): TaskSpec {
+  const { task, identity, name = '', labels = {} } = spec;
+  if (identity === undefined || task.container.hostname !== undefined) return task;
+  // A process needs a sandbox for a host name, and a shared network namespace comes with its owner's.
+  if (task.runtime !== 'docker' || networkProvider(task) !== undefined) return task;
+  const known = withHostnames.get(spec);
+  if (known !== undefined) return known;
+  const prefix = `${labels[STACK_LABEL] ?? ''}_`;
+  const shortName = name.startsWith(prefix) ? name.slice(prefix.length) : name;
+  const hostname = `${shortName.replaceAll(/[_.]/g, '-').slice(0, HOSTNAME_PREFIX_MAX)}-{{.Task.Ordinal}}`;
+  const named = { ...task, container: { ...task.container, hostname } };
+  withHostnames.set(spec, named);
+  return named;
+}
+
+/** Whether updates leave the task's slot as it is. */
+export function isBelowPartition({ identity }: ServiceSpec, { slot }: Pick<Task, 'slot'>): boolean {
+  return identity?.partition !== undefined && slot <= identity.partition;
+}
+
+/** Why `before` cannot be updated to `after`; null if it can. With other ordinals, two slots would share one meanwhile. */
+export function ordinalProblem(before: ServiceSpec, after: ServiceSpec): string | null {
+  if ((before.identity?.firstOrdinal ?? 0) === (after.identity?.firstOrdinal ?? 0)) return null;
+  if (before.mode.kind === 'replicated' && before.mode.replicas === 0) return null;
+  return `the first ordinal of service ${before.name} cannot change while it has replicas; scale it to 0 first`;
 }

@@ -31,3 +31,5 @@ export interface RestartBackoff {
   /** A task that has run this long resets the delay. Absent: 10 minutes. */
   readonly resetAfterMs?: number;
 }
+
+export const defaultRestartBackoff: RestartBackoff = { factor: 2, maxDelayMs: 5 * 60_000 };

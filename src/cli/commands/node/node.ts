@@ -15,6 +15,7 @@ import { printFailure } from '../../output/errors.ts';
 import { prettyNode } from '../../output/pretty.ts';
 import { nodeColumns, nodeRow } from '../../output/rows.ts';
 import { printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
+import { drainHolds, followDrain } from './drain.ts';
 
 export function registerNode(program: SwarmdCommand, run: Run): void {
   const node = program.sub(
@@ -182,7 +183,9 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
         },
         (error) => printFailure(cli, error),
       );
-      if (pretty === true) for (const node of found) cli.terminal.stdout.write(prettyNode(node));
+      if (pretty === true)
+        for (const node of found)
+          cli.terminal.stdout.write(prettyNode(node, await drainHolds(cli, api, node)));
       else printInspect(cli, found, format);
       return exitCode;
     }),
@@ -197,6 +200,8 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     .list('--label-add <name=value>', 'add or change a label')
     .list('--label-rm <name>', 'remove a label')
     .flag('--dry-run', 'with --availability drain: show where its tasks would go; nothing is changed')
+    .flag('--force', 'with --availability drain: ignore disruption budgets')
+    .flag('--wait', 'with --availability drain: wait until its tasks have stopped')
     .value('--role <role>', 'worker or manager');
   withConnectionFlags(command).run(run, (args, self) => {
     const { cli } = run;
@@ -211,8 +216,9 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
       );
     }
     const dryRun = flags.bool('dry-run') === true;
-    if (dryRun && availability !== 'drain') {
-      throw new UsageError('--dry-run requires --availability drain', fullName(self));
+    for (const name of ['dry-run', 'force', 'wait']) {
+      if (flags.bool(name) === true && availability !== 'drain')
+        throw new UsageError(`--${name} requires --availability drain`, fullName(self));
     }
     return withApi(self, cli, async (api) => {
       if (dryRun) {
@@ -224,18 +230,24 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
       }
       const removed = new Set(flags.list('label-rm'));
       const added = keyValues('label-add', flags.list('label-add'));
-      await retryOnConflict(async () => {
+      const updated = await retryOnConflict(async () => {
         const { id, meta, spec: before } = await inspectNode(cli, api, args[0] ?? '');
         const kept = Object.entries(before.labels).filter(([name]) => !removed.has(name));
         const spec: NodeSpec = {
           ...before,
           availability: availability ?? before.availability,
+          ...(flags.bool('force') === true && { forceDrain: true }),
           role: role ?? before.role,
           labels: { ...Object.fromEntries(kept), ...added },
         };
-        await api.call('node.update', { ref: id, version: meta.version, spec }, { signal: cli.interrupt });
+        return await api.call(
+          'node.update',
+          { ref: id, version: meta.version, spec },
+          { signal: cli.interrupt },
+        );
       });
       printLine(cli, args[0] ?? '');
+      if (availability === 'drain') await followDrain(cli, api, updated, flags.bool('wait') === true);
       return 0;
     });
   });

@@ -60,8 +60,8 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
     labels: spec.Labels ?? {},
     task,
     mode,
-    update: updateFromDocker(spec.UpdateConfig),
-    rollback: updateFromDocker(spec.RollbackConfig),
+    update: withLimits(updateFromDocker(spec.UpdateConfig), stored?.update),
+    rollback: withLimits(updateFromDocker(spec.RollbackConfig), stored?.rollback),
     endpoint: keepIfEquivalent(
       stored?.endpoint,
       endpointFromDocker(spec.EndpointSpec, stored?.endpoint),
@@ -69,6 +69,8 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
     ),
     canary: stored?.canary,
     rebalance: stored?.rebalance,
+    identity: stored?.identity,
+    disruptionBudget: stored?.disruptionBudget,
     autoUpdate: stored?.autoUpdate,
     dependsOn: stored?.dependsOn,
     routes: stored?.routes,
@@ -138,6 +140,14 @@ function updateToDocker(config: UpdateConfig, insertDefaults: boolean): DockerUp
     Monitor: nanoseconds(config.monitorMs),
     MaxFailureRatio: config.maxFailureRatio,
     Order: config.order,
+  });
+}
+
+function withLimits(config: UpdateConfig, stored: UpdateConfig | undefined): UpdateConfig {
+  return compact<UpdateConfig>({
+    ...config,
+    maxSurge: stored?.maxSurge,
+    maxUnavailable: stored?.maxUnavailable,
   });
 }
 

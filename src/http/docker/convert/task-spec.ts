@@ -72,7 +72,14 @@ export function taskSpecFromDocker(
     initContainers: stored?.initContainers,
     sidecars: stored?.sidecars,
     resources: keepIfEquivalent(stored?.resources, resources, resourcesToDocker),
-    restart: keepIfEquivalent(stored?.restart, restartFromDocker(spec.RestartPolicy), restartToDocker),
+    restart: keepIfEquivalent(
+      stored?.restart,
+      {
+        ...restartFromDocker(spec.RestartPolicy),
+        ...(stored?.restart.backoff && { backoff: stored.restart.backoff }),
+      },
+      restartToDocker,
+    ),
     placement: keepIfEquivalent(stored?.placement, placement, placementToDocker),
     networks: (omitEmptyList(spec.Networks) ?? networks ?? []).map((one) =>
       attachmentFromDocker(one, stored),

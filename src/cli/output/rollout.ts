@@ -1,0 +1,39 @@
+/** Describes identity, update limits, disruption budgets and growing restart delays. */
+import { formatDuration } from '../../model/quantities.ts';
+import type { ServiceSpec, UpdateConfig } from '../../model/spec.ts';
+import { BACKOFF_RESET_MS, hasLimits } from '../../model/workload/rollout-limits.ts';
+import type { DisruptionBudget, IdentityConfig } from '../../model/workload/rollout.ts';
+import type { Line } from './pretty-container.ts';
+
+/** The pace of an update that has limits; undefined for any other. */
+export function limitsText(spec: ServiceSpec, config: UpdateConfig): string | undefined {
+  if (!hasLimits(spec, config)) return undefined;
+  const { maxSurge = 0, maxUnavailable = spec.identity === undefined ? 0 : 1 } = config;
+  return `at most ${maxSurge} extra and ${maxUnavailable} unavailable`;
+}
+
+export function rolloutFacts({ identity, disruptionBudget, task }: ServiceSpec): Line[] {
+  const { backoff } = task.restart;
+  const resetAfter = formatDuration(backoff?.resetAfterMs ?? BACKOFF_RESET_MS);
+  return [
+    [
+      'Restart backoff:',
+      backoff &&
+        `factor ${backoff.factor}, up to ${formatDuration(backoff.maxDelayMs)}, reset after ${resetAfter}`,
+    ],
+    ['Identity:', identity && identityText(identity)],
+    ['Disruption budget:', disruptionBudget && budgetText(disruptionBudget)],
+  ];
+}
+
+function identityText({ start, firstOrdinal = 0, partition = 0 }: IdentityConfig): string {
+  return `${start} start, ordinals from ${firstOrdinal}${partition === 0 ? '' : `, partition ${partition}`}`;
+}
+
+function budgetText({ minAvailable, maxUnavailable = 0, group }: DisruptionBudget): string {
+  const limit =
+    minAvailable === undefined
+      ? `at most ${maxUnavailable} unavailable`
+      : `at least ${minAvailable} available`;
+  return group === undefined ? limit : `${limit} in group ${group}`;
+}

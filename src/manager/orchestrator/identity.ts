@@ -1,0 +1,65 @@
+/**
+ * Stable identity: which slots exist, when their tasks may start, and what a replacement inherits.
+ * Invariants:
+ * 1. Every task is created with desired state READY, and starts only once the slot's other tasks are gone.
+ * 2. Only a slot's first start waits for the lower slots. Restarts do not, so members that need each other to become
+ *    ready come back together.
+ */
+import type { Service, Task } from '../../model/objects.ts';
+import { containersOf } from '../../model/pod.ts';
+import { withDependencyStatus } from '../../model/status/dependency-status.ts';
+import { isBelowPartition } from '../../model/workload/identity.ts';
+import { WORKLOADS_LEVEL } from '../../model/workload/level.ts';
+import { clusterLevel } from '../state/feature-levels.ts';
+import type { StateView } from '../state/view.ts';
+import { awaitsTurn, isAvailable, mayBeRunning } from './slots.ts';
+
+/** The fields that number a job's tasks from 0, and that keep a task that never started in its place in the order. */
+export function numbering(
+  view: StateView,
+  { spec }: Service,
+  replaced?: Task,
+): Pick<Task, 'firstOrdinal' | 'awaitsTurn'> {
+  // The slots of a job start at 0, so its slot 1 has the ordinal 1.
+  if (spec.mode.kind === 'replicated-job')
+    return clusterLevel(view) < WORKLOADS_LEVEL ? {} : { firstOrdinal: 1 };
+  return replaced !== undefined && awaitsTurn(replaced) ? { awaitsTurn: true } : {};
+}
+
+/** The service as it applies to the replacement of `task`: below the partition, that runs the same spec again. */
+export function asPartitioned(view: StateView, service: Service, task: Task): Service {
+  if (!isBelowPartition(service.spec, task) || !hasReferences(view, task)) return service;
+  const { specVersion, endpointSpec: endpoint = service.spec.endpoint } = task;
+  return withDependencyStatus(service, { hold: { released: { specVersion, task: task.spec, endpoint } } });
+}
+
+/** Whether the networks, secrets and configs of the task's spec still exist. */
+function hasReferences(view: StateView, { spec }: Task): boolean {
+  return (
+    spec.networks.every(({ target }) => view.get('network', target) !== undefined) &&
+    containersOf(spec).every(
+      ({ secrets, configs }) =>
+        secrets.every(({ id }) => view.get('secret', id) !== undefined) &&
+        configs.every(({ id }) => view.get('config', id) !== undefined),
+    )
+  );
+}
+
+/** The highest slot whose first task may start: the lowest one without a ready task. */
+export function slotInTurn(view: StateView, service: Service): number {
+  if (service.spec.identity?.start !== 'ordered') return Infinity;
+  const ready = new Set<number>();
+  for (const task of view.tasksOfService(service.id)) if (isAvailable(view, task)) ready.add(task.slot);
+  let slot = 1;
+  while (ready.has(slot)) slot++;
+  return slot;
+}
+
+/** The lowest slot that scaling down may remove now. Slots whose tasks do not run hold up no other. */
+export function lowestRemovable(view: StateView, service: Service): number {
+  if (service.spec.identity?.start !== 'ordered') return 0;
+  let highest = 0;
+  for (const task of view.tasksOfService(service.id))
+    if (task.slot > highest && mayBeRunning(view, task)) highest = task.slot;
+  return highest;
+}

@@ -1,0 +1,108 @@
+/**
+ * Chooses the next slots of an update that is limited by surge and unavailability, as is every update with identity.
+ * Invariants:
+ * 1. A task is started beside an old one only while fewer than `surge` extra tasks may be running. Stopping ones count.
+ * 2. A ready task is stopped first only while fewer than `unavailable` slots lack a ready task, for whatever reason.
+ * 3. An outdated slot without a ready task is replaced at once, since that takes nothing away. A bad update therefore
+ *    never blocks its own repair.
+ */
+import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
+import type { UpdateConfig } from '../../model/spec.ts';
+import { updateLimits } from '../../model/workload/rollout-limits.ts';
+import { type PlanBuilder, raiseDesired } from '../orchestrator/plan-builder.ts';
+import {
+  awaitsTurn,
+  isActive,
+  isAvailable,
+  mayBeRunning,
+  type Slot,
+  slotKey,
+} from '../orchestrator/slots.ts';
+import { blocksReplacement } from '../scheduler/replaced.ts';
+import type { StateView } from '../state/view.ts';
+import { replaceSlot } from './slot-step.ts';
+
+export interface LimitedWork {
+  readonly status: UpdateStatus;
+  readonly config: UpdateConfig;
+  readonly slots: readonly Slot[];
+  /** The slots that still have an outdated task to replace, lowest first. */
+  readonly remaining: readonly Slot[];
+  readonly isDirty: (task: Task) => boolean;
+  /** The new tasks that settled less than the delay ago. Each keeps its place. */
+  readonly resting: number;
+  /** Ids of the tasks that this plan has shut down already. */
+  readonly ending: ReadonlySet<string>;
+}
+
+export interface LimitedProgress {
+  /** Whether the update has slots left to replace, or has just begun to replace one. */
+  readonly isOpen: boolean;
+  /** Why it cannot go on for now; null if it only waits for new tasks to start beside old ones. */
+  readonly waitsFor: string | null;
+}
+
+/** Plans the steps that the limits allow. */
+export function stepWithinLimits(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  { status, config, slots, remaining, isDirty, resting, ending }: LimitedWork,
+): LimitedProgress {
+  const { mode, identity } = service.spec;
+  const total = mode.kind === 'replicated' ? mode.replicas : slots.length;
+  const { surge, unavailable } = updateLimits(service.spec, config, total);
+  const isReady = ({ active }: Slot): boolean => active.some((task) => isAvailable(view, task));
+  let missing =
+    total - slots.filter((slot) => isReady(slot) || slot.finished?.status.state === 'complete').length;
+  const broken = remaining.filter((slot) => !isReady(slot) && slot.active.every(isDirty));
+  for (const slot of broken) replaceSlot(builder, service, slot, status, 'stop-first');
+  const ended = broken.flatMap(({ active }) => active.map(({ id }) => id));
+  let extra = extraTasks(view, service, new Set([...ending, ...ended]));
+  const hasPlace = (): boolean => Math.max(0, unavailable - missing) + Math.max(0, surge - extra) > resting;
+  let [isUnplaced, isQueued] = [false, false];
+  // New tasks that found no node come first, since they hold the surge.
+  for (const slot of remaining) {
+    const task = slot.active.find((one) => !isDirty(one));
+    if (task?.status.state !== 'pending' || task.status.error === '') continue;
+    const old = slot.active.find(
+      (one) => isDirty(one) && blocksReplacement(view, one, task, builder.context),
+    );
+    if (old === undefined || (isReady(slot) && (missing >= unavailable || !hasPlace()))) isUnplaced = true;
+    else {
+      raiseDesired(builder, old, 'shutdown');
+      missing += Number(isReady(slot));
+    }
+  }
+  const outdated = remaining.filter((slot) => isReady(slot) && slot.active.every(isDirty));
+  for (const slot of identity === undefined ? outdated : outdated.toReversed()) {
+    if (!hasPlace()) isQueued = true;
+    else if (extra < surge) {
+      replaceSlot(builder, service, slot, status, 'start-first');
+      extra++;
+    } else {
+      replaceSlot(builder, service, slot, status, 'stop-first');
+      missing++;
+    }
+  }
+  const isOpen = remaining.some(({ active }) => !active.some(awaitsTurn));
+  const counts = `${missing} of ${total} tasks not ready, ${unavailable} allowed`;
+  if (isUnplaced) return { isOpen, waitsFor: `a new task cannot be placed beside the old ones (${counts})` };
+  return { isOpen, waitsFor: isQueued && missing > 0 && missing >= unavailable ? counts : null };
+}
+
+/** The tasks that run, or are about to, beyond one for each slot; and those of removed slots. */
+function extraTasks(view: StateView, service: Service, ending: ReadonlySet<string>): number {
+  const all = Array.from(
+    view.tasksOfService(service.id),
+    (task): Task => (ending.has(task.id) ? { ...task, desiredState: 'shutdown' } : task),
+  );
+  let extra = 0;
+  for (const tasks of Map.groupBy(all, (task) => slotKey(service, task)).values()) {
+    const running = tasks.filter((task) => mayBeRunning(view, task)).length;
+    const isKept = tasks.some(({ desiredState }) => desiredState !== 'remove');
+    // A task whose restart is delayed will run beside the slot's other active one.
+    extra += Math.max(0, Math.max(running, tasks.filter(isActive).length) - Number(isKept));
+  }
+  return extra;
+}
