@@ -3,7 +3,8 @@ import { arch, availableParallelism, hostname, platform, totalmem } from 'node:o
 import type { Clock } from '../base/clock.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { GenericResources } from '../model/placement/generic-resources.ts';
-import type { NodeDescription } from '../model/objects.ts';
+import type { NodeDescription, NodeVolumes } from '../model/objects.ts';
+import { REPORTED_VOLUMES_MAX } from '../model/placement/local-volumes.ts';
 import type { NetworkCapabilities } from '../network/capabilities.ts';
 import type { Runtime } from '../worker/types.ts';
 import { version } from '../system/program.ts';
@@ -77,15 +78,26 @@ export function nodeDescriber(
     const facts = present.map((runtime) => known.get(runtime)?.facts ?? {});
     const described = Object.assign({}, base, ...facts) as NodeDescription;
     const { resources } = described;
+    const reports = facts.flatMap(({ volumes }) => volumes ?? []);
     const generic = { ...resources.generic, ...extra.generic };
     const genericNames = { ...resources.genericNames, ...extra.genericNames };
     const named = Object.keys(genericNames).length === 0 ? {} : { genericNames };
     return {
       ...described,
+      ...(reports.length > 1 ? { volumes: mergedVolumes(reports) } : {}),
       resources: { ...resources, generic, ...named },
       runtimes: kinds,
       warnings: isEngineLost ? [ENGINE_LOST, ...warnings()] : warnings(),
     };
+  };
+}
+
+/** The engine's volumes and those of processes. */
+function mergedVolumes(reports: readonly NodeVolumes[]): NodeVolumes {
+  return {
+    engineId: reports.find(({ engineId }) => engineId !== '')?.engineId ?? '',
+    local: [...new Set(reports.flatMap(({ local }) => local))].slice(0, REPORTED_VOLUMES_MAX).sort(),
+    other: reports.flatMap(({ other }) => other),
   };
 }
 

@@ -161,7 +161,7 @@ export class WorkerAssembly {
           ]),
       ...(options.runtimes.includes('process')
         ? [
-            new ProcessRuntime(
+            new PodRuntime(new ProcessRuntime(
               {
                 dataDir: options.dataDir,
                 socketPath: options.socketPath,
@@ -170,7 +170,7 @@ export class WorkerAssembly {
                 hasDelegatedCgroup: options.hasDelegatedCgroup,
               },
               { clock, random, log },
-            ),
+            ), clock),
           ]
         : []),
     ];

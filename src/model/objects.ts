@@ -131,6 +131,8 @@ export interface NodeDescription {
   readonly runsPods?: true;
   /** Whether it supports init containers that keep running as sidecars. */
   readonly runsEarlySidecars?: true;
+  /** Whether it mounts the subpaths of plain local volumes for an engine that cannot. */
+  readonly mountsSubpaths?: true;
   /** Whether it dials all managers at once. Absent: it dials one at a time, and a new leader waits longer for it. */
   readonly dialsConcurrently?: true;
   /**

@@ -27,6 +27,10 @@ export interface PodShape {
   readonly sidecars: readonly string[];
   /** The entries of `init` that keep running as sidecars. */
   readonly early?: readonly string[];
+  /** The entries of `sidecars` that may exit with code 0. */
+  readonly mayExit?: readonly string[];
+  /** The task is a job's: it is complete only when those have exited too. */
+  readonly awaitsSidecars?: true;
 }
 
 /** Identifies a container within its pod. The main container's name is ''. */

@@ -244,11 +244,12 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],
   'tar-fs': ['cli/**'],
   'tar-stream': [
-    'worker/runtime/docker/files.ts',
+    'worker/runtime/artifacts/entries.ts',
     'worker/images/archive.ts',
     'cli/commands/image/context.ts',
   ],
   '@balena/dockerignore': ['cli/commands/image/context.ts'],
+  yauzl: ['worker/runtime/artifacts/entries.ts'],
   zod: ['model/validation/**', 'manager/dispatcher/requests.ts', 'worker/connection/session-message.ts'],
   re2js: ['model/placement/pattern.ts'],
   'js-yaml': ['compose/**'],

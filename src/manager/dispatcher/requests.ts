@@ -102,6 +102,7 @@ const description = openObject<NodeDescription>({
   wireguardKey: ifValid(truncated(TEXT_MAX)),
   runsPods: capability,
   runsEarlySidecars: capability,
+  mountsSubpaths: capability,
   dialsConcurrently: capability,
   isEnginePending: capability,
   serviceRung: ifValid(

@@ -120,7 +120,9 @@ const engineFilter: Filter = {
   prepare(task) {
     const needs = engineRequirements(task.spec);
     if (needs.length === 0) return null;
-    return (info) => unmetRequirement(needs, info.node.description.engineVersion) === undefined;
+    const fewer = engineRequirements(task.spec, true);
+    return ({ node: { description } }) =>
+      unmetRequirement(description.mountsSubpaths ? fewer : needs, description.engineVersion) === undefined;
   },
   explain(count, task) {
     const newest = engineRequirements(task.spec).toSorted((a, b) => b.major - a.major)[0];

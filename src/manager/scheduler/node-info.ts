@@ -72,6 +72,7 @@ function classNameOf({ spec, description }: ClusterNode): string {
     runsEarlySidecars,
     engineVersion,
     description.engineRuntimes,
+    description.mountsSubpaths,
     plugins,
   ]);
 }

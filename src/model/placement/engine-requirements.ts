@@ -12,13 +12,20 @@ export interface EngineRequirement {
   readonly major: number;
 }
 
-/** The task's requirements beyond what every supported engine (20.10 and later) provides. */
-export function engineRequirements(spec: TaskSpec): readonly EngineRequirement[] {
-  return spec.runtime === 'docker' ? containersOf(spec).flatMap(containerRequirements) : [];
+/** The first engine that mounts subpaths itself. */
+export const SUBPATH_MAJOR = 26;
+
+/**
+ * The task's requirements beyond what every supported engine (20.10 and later) provides.
+ * @param mountsSubpaths whether the worker mounts the subpaths of plain local volumes for an older engine.
+ */
+export function engineRequirements(spec: TaskSpec, mountsSubpaths = false): readonly EngineRequirement[] {
+  if (spec.runtime !== 'docker') return [];
+  return containersOf(spec).flatMap((container) => containerRequirements(container, mountsSubpaths));
 }
 
-function containerRequirements(container: ContainerSpec): EngineRequirement[] {
-  const requirements = container.mounts.flatMap(mountRequirements);
+function containerRequirements(container: ContainerSpec, mountsSubpaths: boolean): EngineRequirement[] {
+  const requirements = container.mounts.flatMap((mount) => mountRequirements(mount, mountsSubpaths));
   if (container.healthCheck?.startIntervalMs !== undefined) {
     requirements.push({ what: 'a health check start interval', major: 25 });
   }
@@ -35,11 +42,13 @@ export function hasShortForm({ type, source = '', target, bind = {}, consistency
   return type === 'bind' && createMountpoint === true && plain && !`${source}${target}`.includes(':');
 }
 
-function mountRequirements(mount: Mount): EngineRequirement[] {
+function mountRequirements(mount: Mount, mountsSubpaths: boolean): EngineRequirement[] {
   const { type, bind, volume } = mount;
   const requirements: EngineRequirement[] = [];
   if (type === 'image') requirements.push({ what: 'an image mount', major: 28 });
-  if (volume?.subpath !== undefined) requirements.push({ what: 'a volume subpath', major: 26 });
+  const isPlain = (volume?.driver || 'local') === 'local' && volume?.driverOptions === undefined;
+  if (volume?.subpath !== undefined && !(mountsSubpaths && isPlain && !mount.target.includes(':')))
+    requirements.push({ what: 'a volume subpath', major: SUBPATH_MAJOR });
   if (bind?.createMountpoint === true && !hasShortForm(mount))
     requirements.push({ what: 'a bind mount that creates its directory', major: 23 });
   if (bind?.readOnlyNonRecursive === true || bind?.readOnlyForceRecursive === true) {

@@ -11,6 +11,7 @@ import { ID_LENGTH, type TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { barePath, earlySidecars, isPod, sharedMount } from '../../model/pod.ts';
 import type { ContainerSpec, PodContainer, TaskSpec } from '../../model/spec.ts';
+import { withVolumeSettings } from '../../model/workload/volumes.ts';
 import type { PodPlace, PodShape, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
 
@@ -66,18 +67,22 @@ export interface PodMember {
 
 /** One task per container: the holder first, then the main one. A task that is not a pod is returned as it is. */
 export function splitPod(task: Task): readonly PodMember[] {
-  if (!isPod(task.spec)) return [{ task }];
-  const { initContainers = [], sidecars = [], ...spec } = task.spec;
+  const whole = withVolumeSettings(task.spec);
+  if (!isPod(whole)) return [{ task: whole === task.spec ? task : { ...task, spec: whole } }];
+  const { initContainers = [], sidecars = [], ...spec } = whole;
   const namesOf = (list: readonly PodContainer[]): string[] => list.map(({ name }) => name);
-  const early = earlySidecars(task.spec);
+  const early = earlySidecars(whole);
+  const mayExit = namesOf(sidecars.filter((one) => one.mayExit === true));
   const shape: PodShape = {
     taskId: task.id,
     init: namesOf(initContainers),
     sidecars: namesOf(sidecars),
     ...(early.length === 0 ? {} : { early: namesOf(early) }),
+    ...(mayExit.length === 0 ? {} : { mayExit }),
+    ...(mayExit.length === 0 || task.jobIteration === undefined ? {} : { awaitsSidecars: true }),
   };
   const { hostname, domainname, hosts, dns, ...main } = spec.container;
-  // Containers that join the holder's network namespace inherit these.
+  // Containers that join the holder's network namespace inherit these; processes do not.
   const names = {
     ...(hostname === undefined ? {} : { hostname }),
     ...(domainname === undefined ? {} : { domainname }),
@@ -91,7 +96,7 @@ export function splitPod(task: Task): readonly PodMember[] {
       endpointPorts: pod.name === holderOf(shape) ? task.endpointPorts : [],
       spec: {
         ...spec,
-        container: hasOwnNetwork(shape, pod.name) ? { ...container, ...names } : container,
+        container: spec.runtime === 'process' || hasOwnNetwork(shape, pod.name) ? { ...container, ...names } : container,
         resources,
       },
     },
@@ -138,10 +143,18 @@ function isPassed(shape: PodShape, states: MemberStates, name: string): boolean 
   return state?.phase === 'running' && (state.health ?? 'healthy') === 'healthy';
 }
 
+/** The sidecars that a job still waits for after its main container has succeeded; none once one of them has failed. */
+function awaitedSidecars({ awaitsSidecars, mayExit = [] }: PodShape, states: MemberStates): string[] {
+  if (awaitsSidecars !== true || !hasSucceeded(states.get(''))) return [];
+  const left = mayExit.filter((name) => states.has(name) && !hasSucceeded(states.get(name)));
+  return left.some((name) => faultOf(states.get(name)) !== null) ? [] : left;
+}
+
 /** The containers to start now, in order: the next init container, or the main one and the sidecars. */
 export function dueToStart(shape: PodShape, states: MemberStates): string[] {
   const phase = states.get('')?.phase;
-  if (phase === undefined || phase === 'exited') return [];
+  if (phase === undefined) return [];
+  if (phase === 'exited') return awaitedSidecars(shape, states).filter((name) => states.get(name)?.phase === 'created');
   const init = phase === 'created' ? shape.init.find((name) => !isPassed(shape, states, name)) : undefined;
   const next = init === undefined ? ['', ...shape.sidecars] : [init];
   return next.filter((name) => states.get(name)?.phase === 'created');
@@ -158,6 +171,11 @@ export function podState(shape: PodShape, states: MemberStates): RuntimeTaskStat
   );
   if (main.main === 'missing' && init !== undefined)
     return { ...main, phase: 'running', waitsFor: memberTitle(shape, init) };
+  const [awaited] = awaitedSidecars(shape, states);
+  if (awaited !== undefined) {
+    const next = dueToStart(shape, states).length > 0 ? { needs: 'start' as const } : { waitsFor: `sidecar ${awaited}` };
+    return { ...main, phase: 'running', ...next };
+  }
   if (main.phase === 'exited')
     return isUp ? { ...main, phase: 'running', needs: 'stop' } : ended(shape, states, main);
   const failure = failureBeforeMain(shape, states);
@@ -229,7 +247,8 @@ function ended(shape: PodShape, states: MemberStates, main: RuntimeTaskState): R
   for (const name of hasSucceeded(main) ? sidecarsOf(shape) : []) {
     const state = states.get(name);
     if (state?.finishedAtMs === undefined || hasSucceeded(state)) continue;
-    if (state.finishedAtMs < (main.finishedAtMs ?? 0)) return failedBy(shape, name, state);
+    const isAwaited = shape.awaitsSidecars === true && shape.mayExit?.includes(name) === true;
+    if (isAwaited || state.finishedAtMs < (main.finishedAtMs ?? 0)) return failedBy(shape, name, state);
   }
   return main;
 }
@@ -242,7 +261,10 @@ function failedBy(shape: PodShape, name: string, state: RuntimeTaskState): Runti
 /** Adds the sidecars' state. Init containers are ignored from here on: exited containers may have been pruned. */
 function withSidecars(shape: PodShape, states: MemberStates, main: RuntimeTaskState): RuntimeTaskState {
   for (const name of sidecarsOf(shape)) {
-    const fault = faultOf(states.get(name));
+    const state = states.get(name);
+    // One that has done its work may have been pruned.
+    if (shape.mayExit?.includes(name) === true && (state === undefined || hasSucceeded(state))) continue;
+    const fault = faultOf(state);
     if (fault !== null) return { ...main, health: 'unhealthy', reason: `sidecar ${name} ${fault}` };
   }
   if (dueToStart(shape, states).length > 0) return { ...main, needs: 'start' };

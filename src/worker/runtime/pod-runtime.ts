@@ -1,5 +1,5 @@
 /**
- * Runs pods on top of a runtime for single containers; other tasks pass through (ADR 22). Pod membership is recovered
+ * Runs pods on top of a runtime for single containers or processes; other tasks pass through (ADR 22). Pod membership is recovered
  * from the label of any member.
  *
  * The holder, which owns the network namespace and shared volumes, is created first, and stopped and removed last. The
@@ -9,6 +9,7 @@ import { type Clock, sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { ContainerStatus, Task } from '../../model/objects.ts';
+import type { RuntimeKind } from '../../model/spec.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../model/task-io.ts';
 import {
   dueToStart,
@@ -24,26 +25,32 @@ import {
 import type { Needs, PodShape, Runtime, RuntimeTaskState, TaskPurpose, TaskSetup } from '../types.ts';
 import { namespaceOf } from '../core/sharing.ts';
 
-type Containers = Required<Runtime>;
+type Containers = Runtime & {
+  /** Lets a container start after the holder has exited and taken the network with it. */
+  leaveNetwork?(taskId: TaskId, signal: AbortSignal): Promise<void>;
+  /** Frees what the containers of a pod that has ended hold. */
+  release?(holder: TaskId, members: readonly TaskId[]): Promise<void>;
+};
 
 /** Time for an engine to notice that a container has exited. */
 const EXIT_NOTICE_MS = 1_000;
 
 export class PodRuntime implements Runtime {
-  readonly kind = 'docker';
+  readonly kind: RuntimeKind;
   readonly #containers: Containers;
   readonly #clock: Clock;
   /** The pod of each container id. */
   readonly #shapes = new Map<TaskId, PodShape>();
 
   constructor(containers: Containers, clock: Clock) {
+    this.kind = containers.kind;
     this.#clock = clock;
     this.#containers = containers;
   }
 
   readonly prepare: Containers['prepare'] = (...args) => this.#containers.prepare(...args);
-  readonly join: Containers['join'] = (taskId, ...rest) =>
-    this.#containers.join(this.#holder(taskId), ...rest);
+  readonly join: NonNullable<Containers['join']> = async (taskId, ...rest) =>
+    await this.#containers.join?.(this.#holder(taskId), ...rest);
   readonly addressOf: Containers['addressOf'] = (taskId, ...rest) =>
     this.#containers.addressOf(this.#holder(taskId), ...rest);
   readonly describe: Containers['describe'] = (signal) => this.#containers.describe(signal);
@@ -54,7 +61,8 @@ export class PodRuntime implements Runtime {
     if (setup.pod === undefined) return await this.#containers.create(task, setup, signal);
     const { shape, name, sharedPaths = [] } = setup.pod;
     this.#register(shape);
-    if (name === holderOf(shape))
+    // The processes of a pod share its namespace by name, and have no anonymous volumes.
+    if (name === holderOf(shape) || this.kind === 'process')
       return await onMember(shape, name, () => this.#containers.create(task, setup, signal));
     const holder = await this.#requireCreated(shape, holderOf(shape), signal);
     const networking = hasOwnNetwork(shape, name) ? setup.networking : namespaceOf(holder);
@@ -71,12 +79,15 @@ export class PodRuntime implements Runtime {
   async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
     const shape = this.#shapes.get(taskId);
     if (shape === undefined) return await this.#containers.start(taskId, signal);
-    for (const name of dueToStart(shape, await this.#states(shape, signal))) {
+    const states = await this.#states(shape, signal);
+    const isAlone = states.get('')?.phase === 'exited' && states.get(holderOf(shape))?.phase === 'exited';
+    for (const name of dueToStart(shape, states)) {
       try {
+        if (isAlone) await this.#containers.leaveNetwork?.(memberId(shape, name), signal);
         await onMember(shape, name, (id) => this.#containers.start(id, signal));
       } catch (error) {
         // A holder that exits at once leaves no namespace to join; its exit decides the task's state.
-        if (!hasOwnNetwork(shape, name) && (await this.#hasExited(this.#holder(taskId), signal))) return;
+        if (!isAlone && !hasOwnNetwork(shape, name) && (await this.#hasExited(this.#holder(taskId), signal))) return;
         throw error;
       }
     }
@@ -109,6 +120,7 @@ export class PodRuntime implements Runtime {
     }
     const states = await this.#states(shape, signal);
     const state = podState(shape, states);
+    if (state?.phase === 'exited') await this.#containers.release?.(this.#holder(taskId), [taskId, ...this.#others(taskId)]);
     const notes = new Set([...states.values()].flatMap(({ note }) => note ?? []));
     return state === null || notes.size === 0 ? state : { ...state, note: [...notes].join('; ') };
   }
@@ -130,12 +142,12 @@ export class PodRuntime implements Runtime {
     this.#containers.onEvent((id) => listener(this.#shapes.get(id)?.taskId ?? id));
   }
 
-  /** A pod stops serving with its main container or a sidecar; init containers are expected to exit. */
+  /** A pod stops serving with its main container or a sidecar; init containers and some sidecars are expected to exit. */
   watchExits(restored: ReadonlyMap<TaskId, ContainerStatus>, listener: (taskId: TaskId) => void): void {
-    this.#containers.watchExits(restored, (id) => {
+    this.#containers.watchExits?.(restored, (id) => {
       const shape = this.#shapes.get(id);
       if (shape === undefined) listener(id);
-      else if (['', ...sidecarsOf(shape)].some((name) => memberId(shape, name) === id))
+      else if (['', ...sidecarsOf(shape)].some((name) => memberId(shape, name) === id && !shape.mayExit?.includes(name)))
         listener(shape.taskId);
     });
   }
@@ -165,7 +177,7 @@ export class PodRuntime implements Runtime {
 
   async collectGarbage(needs: Needs, signal: AbortSignal): Promise<void> {
     const others = [...needs.tasks].flatMap((id) => this.#others(id as TaskId));
-    await this.#containers.collectGarbage({ ...needs, tasks: new Set([...needs.tasks, ...others]) }, signal);
+    await this.#containers.collectGarbage?.({ ...needs, tasks: new Set([...needs.tasks, ...others]) }, signal);
   }
 
   #register(shape: PodShape): PodShape {

@@ -5,17 +5,20 @@
  * the first are connected between create and start.
  */
 import { engineImage } from '../../../model/images/reference.ts';
+import { resolve } from 'node:path/posix';
 import type Dockerode from 'dockerode';
 import { hasShortForm } from '../../../model/placement/engine-requirements.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { barePath } from '../../../model/pod.ts';
 import { isBound } from '../../../model/network/port-addresses.ts';
-import type { HealthCheck, Mount, PortConfig, ResourceRequirements } from '../../../model/spec.ts';
+import type { SecretId } from '../../../model/ids.ts';
+import type { FileReference, HealthCheck, Mount, PortConfig, ResourceRequirements } from '../../../model/spec.ts';
 import { taskName } from '../../../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './files.ts';
 import { mountSettings, shortBind } from './mounts.ts';
 import { resolvConfFiles } from './resolv-conf.ts';
 import { isolationSettings } from './security.ts';
+import { withDirectories } from './storage/directories.ts';
 import type { TaskNetworking, TaskSetup } from '../../types.ts';
 
 /** Labels that identify swarmd's containers. */
@@ -58,11 +61,10 @@ export function containerCreateOptions(
 ): ContainerPlan {
   const { container } = task.spec;
   const [first, ...furtherNetworks] = networkJoins(setup.networking);
-  const files = [
-    ...resolvConfFiles(task, setup.networking),
-    ...secretFiles(task, setup),
-    ...configFiles(task, setup),
-  ];
+  const files = withDirectories(
+    [...resolvConfFiles(task, setup.networking), ...secretFiles(task, setup), ...configFiles(task, setup)],
+    container.mounts,
+  );
   const ports = portBindings(task, setup.networking.publishOnNode);
   const { pod } = setup;
   const whole = pod === undefined ? task : { ...task, id: pod.shape.taskId };
@@ -285,18 +287,20 @@ function addressConfig({ address, address6 }: Attachment): Dockerode.EndpointSet
 
 function secretFiles(task: Task, setup: TaskSetup): ArchiveFile[] {
   const { secrets } = task.spec.container;
-  return secrets.map(({ id, file }) => archiveFile(secretPath(file.name), file, setup.secrets.get(id)));
+  return secrets.map((use) => archiveFile(use, secretPath, setup.secrets.get(use.id)));
 }
 
 function configFiles(task: Task, setup: TaskSetup): ArchiveFile[] {
   const { configs } = task.spec.container;
-  return configs.map(({ id, file }) => archiveFile(configPath(file.name), file, setup.configs.get(id)));
+  return configs.map((use) => archiveFile(use, configPath, setup.configs.get(use.id)));
 }
 
 function archiveFile(
-  path: string,
-  { uid, gid, mode }: { uid: string; gid: string; mode: number },
+  { file: { name, uid, gid, mode }, directory }: Omit<FileReference<SecretId>, 'id'>,
+  pathOf: (name: string) => string,
   content: Uint8Array = new Uint8Array(),
 ): ArchiveFile {
-  return { path, uid: Number(uid), gid: Number(gid), mode, content };
+  const place =
+    directory === undefined ? { path: pathOf(name) } : { path: resolve(directory, name), directory: resolve(directory) };
+  return { ...place, uid: Number(uid), gid: Number(gid), mode, content };
 }

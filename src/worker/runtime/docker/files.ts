@@ -1,7 +1,8 @@
 /** Paths of a container's secrets and configs, and the tar archive that uploads them to the engine. */
-import { constants } from 'node:fs';
 import { normalize } from 'node:path/posix';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { type Entry, tarOf } from '../artifacts/entries.ts';
 
 export interface ArchiveFile {
   /** Absolute path in the container. */
@@ -11,10 +12,14 @@ export interface ArchiveFile {
   /** Permission bits. */
   readonly mode: number;
   readonly content: Uint8Array;
+  /** The directory of secrets and configs that it belongs to. */
+  readonly directory?: string;
+  /** Makes it a directory with this content. */
+  readonly entries?: readonly ArchiveFile[];
 }
 
-export function isExecutable({ mode }: ArchiveFile): boolean {
-  return (mode & 0o111) !== 0;
+export function isExecutable({ mode, entries }: ArchiveFile): boolean {
+  return entries === undefined && (mode & 0o111) !== 0;
 }
 
 /** A secret's path in the container: `/run/secrets/NAME`, unless the name is absolute. */
@@ -30,25 +35,26 @@ export function configPath(name: string): string {
 /** This prefix plus the task id names the volume that holds a task's files when a tmpfs cannot be used. */
 export const FILES_VOLUME_PREFIX = 'swarmd-files-';
 
-/** Largest uid or gid that tar-stream writes into a ustar header. It clamps larger ones, so those go in a PAX record. */
-const USTAR_ID_MAX = 0o777777;
-
-/** A tar archive of the files, with paths relative to the root directory. Loads tar-stream on first use. */
-export async function tarArchive(files: readonly ArchiveFile[]): Promise<Buffer> {
-  const { pack } = await import('tar-stream');
-  const archive = pack();
-  for (const { path, uid, gid, mode, content } of files) {
-    const header = {
-      name: path.slice(1),
-      uid,
-      gid,
-      // Without the type bit, tar-stream would replace a mode of 0 by 0644.
-      mode: constants.S_IFREG | (mode & 0o7777),
-      mtime: new Date(0),
-      ...(Math.max(uid, gid) > USTAR_ID_MAX ? { pax: { uid, gid } } : {}),
-    };
-    archive.entry(header, Buffer.from(content));
+/** The file as `name`, or the directory with everything in it. Parents come first. */
+export function filesBelow(name: string, file: ArchiveFile): ArchiveFile[] {
+  const all = new Map([[name, { ...file, path: name }]]);
+  for (const entry of file.entries ?? []) {
+    const path = name + entry.path.slice(file.path.length);
+    for (const { index } of path.matchAll(/\//g)) {
+      const parent = path.slice(0, index);
+      if (index > name.length) all.getOrInsert(parent, { ...file, path: parent });
+    }
+    all.set(path, { ...entry, path });
   }
-  archive.finalize();
-  return buffer(archive);
+  return [...all.values()];
+}
+
+/** A tar archive of the files, with paths relative to the root directory. */
+export function tarArchive(files: readonly ArchiveFile[]): Promise<Buffer> {
+  const entries = files.map(({ path, uid, gid, mode, content, entries: inner }): Entry => {
+    const common = { name: path.slice(1), uid, gid, mode: mode & 0o7777, mtime: new Date(0) };
+    if (inner !== undefined) return { ...common, type: 'directory' };
+    return { ...common, type: 'file', content: { size: content.byteLength, chunks: Readable.from([content]) } };
+  });
+  return buffer(tarOf(entries));
 }

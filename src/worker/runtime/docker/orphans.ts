@@ -1,6 +1,6 @@
 /**
  * Finds containers that other nodes created on this node's engine. Their volumes are never removed, even anonymous
- * ones.
+ * ones, except for task volumes.
  */
 import { hostname } from 'node:os';
 import type Dockerode from 'dockerode';
@@ -11,6 +11,7 @@ import type { Orphan } from '../../core/former-nodes.ts';
 import { CLUSTER_LABEL, DATA_DIR_LABEL, NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
+import { TaskStorage } from './storage/task-storage.ts';
 import { DockerTaskFiles } from './task-files.ts';
 
 /** A task of another node. */
@@ -44,6 +45,7 @@ export async function orphanedContainers(
     const remove = async (inner: AbortSignal): Promise<void> => {
       await removeContainer(engine, Id, inner);
       await new DockerTaskFiles(engine, nodeId).remove(taskId as TaskId, inner);
+      await new TaskStorage(engine, nodeId).remove(taskId as TaskId, inner);
     };
     const isFromOwnDirectory = Labels[DATA_DIR_LABEL] === `${hostname()}:${own.dataDir}`;
     return [{ nodeId, clusterId: Labels[CLUSTER_LABEL] ?? '', isFromOwnDirectory, remove }];

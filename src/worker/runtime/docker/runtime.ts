@@ -16,6 +16,7 @@ import { clusterDigest } from '../../../model/images/reference.ts';
 import type { ContainerStatus, NodeDescription, Task } from '../../../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
 import { warningNote } from '../../../model/status/texts.ts';
+import { isNamedVolume } from '../../../model/workload/volumes.ts';
 import { ApiMounts } from './api-mounts.ts';
 import { containerAddress, DockerChannels } from './channels.ts';
 import { containerCreateOptions, networkJoins, NODE_LABEL, TASK_LABEL } from './container-options.ts';
@@ -29,6 +30,8 @@ import { DockerLiveness, hasProcess, seesProcessesOf } from './liveness.ts';
 import { logBatches, parsePosition, sinceOf } from './logs.ts';
 import { eventLogPath } from './exit-recorder.ts';
 import { isUp, taskState } from './state.ts';
+import { ContainerDownloads } from './storage/artifacts.ts';
+import { TaskStorage } from './storage/task-storage.ts';
 import { DockerTaskFiles } from './task-files.ts';
 import { DockerVolumes } from './volumes.ts';
 import type { TaskApi } from '../api-socket.ts';
@@ -94,6 +97,8 @@ export class DockerRuntime implements Runtime {
   readonly #garbage: GarbageCollector | null;
   readonly #files: DockerTaskFiles;
   readonly #volumes: DockerVolumes;
+  readonly #storage: TaskStorage;
+  readonly #downloads: ContainerDownloads;
   readonly #channels: DockerChannels;
   readonly #apiMounts: ApiMounts | null;
   readonly #ids = new Map<TaskId, string>();
@@ -127,6 +132,8 @@ export class DockerRuntime implements Runtime {
     this.#clusterImages = dependencies.clusterImages;
     this.#files = new DockerTaskFiles(this.#engine, options.nodeId);
     this.#volumes = new DockerVolumes(this.#engine);
+    this.#storage = new TaskStorage(this.#engine, options.nodeId);
+    this.#downloads = new ContainerDownloads(options.dataDir, this.#clock);
     const { garbage } = options;
     this.#garbage =
       garbage === undefined
@@ -155,14 +162,18 @@ export class DockerRuntime implements Runtime {
       if (isNew) await this.#trackGarbage(task, 'image', [name]);
       if (note !== undefined) this.#addNotes(task.id, [warningNote(note)]);
     }
+    await this.#downloads.fetch(task, signal, onProgress);
   }
 
   async collectGarbage(needs: Needs, signal: AbortSignal): Promise<void> {
-    await this.#files.keepOnly(async () => {
+    const needed = async (): Promise<string[]> => {
       const found = await this.#containers.search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
       // A container that is being created is not listed yet, but its task is assigned.
       return [...found.map(({ Labels }) => Labels[TASK_LABEL] ?? ''), ...needs.tasks];
-    }, signal);
+    };
+    await this.#downloads.keepOnly((taskId) => needs.tasks.has(taskId));
+    await this.#files.keepOnly(needed, signal);
+    await this.#storage.keepOnly(needed, signal);
     await this.#garbage?.collect(needs, this.#clock.nowMs(), signal);
   }
 
@@ -184,8 +195,9 @@ export class DockerRuntime implements Runtime {
 
   /** Cleans up after a failed create, since `remove` is never called for a task without a container. */
   async #dropUnusedFiles(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    if (this.#files.has(taskId) && (await this.#containers.find(taskId, signal)) === null)
-      await this.#files.remove(taskId, signal);
+    if (!this.#storage.has(taskId) || (await this.#containers.find(taskId, signal)) !== null) return;
+    await this.#files.remove(taskId, signal);
+    await this.#storage.remove(taskId, signal);
   }
 
   async #create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
@@ -195,10 +207,10 @@ export class DockerRuntime implements Runtime {
     // A remapped user cannot access the data directory, which holds the socket for tasks.
     const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
     const runnable = await this.#images.withClearedArgs(redirected ?? task, signal);
-    const bare = containerCreateOptions(runnable, setup, this.#options);
-    const named = task.spec.container.mounts.flatMap(({ type, source = '' }) =>
-      type === 'volume' && source !== '' ? [source] : [],
-    );
+    const storage = await this.#storage.plan(runnable, setup, this.#downloads.directory, signal);
+    const bare = containerCreateOptions(storage.task, setup, this.#options);
+    Object.assign(bare.body.HostConfig ?? {}, storage.hostConfig);
+    const named = task.spec.container.mounts.filter(isNamedVolume).map(({ source = '' }) => source);
     await this.#trackGarbage(task, 'volume', named);
     if (found !== null) await this.#containers.delete(found.id, signal);
     const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
@@ -208,7 +220,7 @@ export class DockerRuntime implements Runtime {
       helperName: bare.name + PARTIAL,
       signal,
     });
-    const simple = plan.furtherNetworks.length === 0;
+    const simple = plan.furtherNetworks.length === 0 && storage.fill === null;
     let id: string;
     try {
       const created = await this.#containers.create(plan, simple ? plan.name : plan.name + PARTIAL, signal);
@@ -221,6 +233,7 @@ export class DockerRuntime implements Runtime {
     }
     this.#addNotes(task.id, warnings.map(warningNote));
     try {
+      this.#addNotes(task.id, ((await storage.fill?.()) ?? []).map(warningNote));
       if (!simple) await this.#containers.complete(id, plan, signal);
     } catch (error) {
       // If this fails too, the next attempt finds the partial container and removes it.
@@ -233,7 +246,7 @@ export class DockerRuntime implements Runtime {
   /** The scheduler checks the engine's version, but the engine may have been replaced since. */
   #requireVersion(task: Task): void {
     const version = this.#engine.factsNow?.engineVersion ?? '';
-    const need = unmetRequirement(engineRequirements(task.spec), version);
+    const need = unmetRequirement(engineRequirements(task.spec, this.#storage.mountsSubpaths), version);
     if (need === undefined) return;
     throw new SwarmdError(
       'FAILED_PRECONDITION',
@@ -250,8 +263,18 @@ export class DockerRuntime implements Runtime {
       );
     }
     await this.#files.require(taskId, found.id, signal);
+    await this.#storage.beforeStart(taskId, found.id, signal);
     await this.#containers.start(taskId, found.id, signal);
   }
+
+  /** Lets a container start whose pod's network has ended with its holder. */
+  async leaveNetwork(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    const info = await this.#required(taskId, signal);
+    if (info.HostConfig.NetworkMode?.startsWith('container:') === true)
+      this.#ids.set(taskId, await this.#containers.withoutNetwork(info, signal));
+  }
+
+  readonly release: TaskStorage['release'] = (...args) => this.#storage.release(...args);
 
   async join(
     taskId: TaskId,
@@ -285,6 +308,8 @@ export class DockerRuntime implements Runtime {
       if (found !== null) await sleep(this.#clock, REMOVAL_POLL_MS, signal);
     }
     await this.#files.remove(taskId, signal);
+    await this.#storage.remove(taskId, signal);
+    await this.#downloads.release(taskId);
     this.#ids.delete(taskId);
     this.#notes.delete(taskId);
     this.#exits.forget(taskId);
@@ -294,6 +319,7 @@ export class DockerRuntime implements Runtime {
   async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
     const state = await this.#currentState(taskId, signal);
     this.#liveness.observe(taskId, state);
+    if (state?.phase === 'exited' && state.pod === undefined) await this.release(taskId, [taskId]);
     return state;
   }
 
@@ -405,7 +431,8 @@ export class DockerRuntime implements Runtime {
   async describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
     const facts = await this.#engine.facts(signal);
     const volumes = facts === null ? undefined : await this.#volumes.report(signal);
-    return volumes === undefined ? facts : { ...facts, volumes };
+    const own = facts !== null && this.#storage.mountsSubpaths ? { ...facts, mountsSubpaths: true as const } : facts;
+    return volumes === undefined ? own : { ...own, volumes };
   }
 
   async close(): Promise<void> {

@@ -16,7 +16,7 @@ import {
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { TaskId } from '../../../model/ids.ts';
-import { type ArchiveFile, isExecutable } from './files.ts';
+import { type ArchiveFile, filesBelow, isExecutable } from './files.ts';
 
 /** The usual tmpfs mount points. */
 const PLACES = ['/run', '/dev/shm'];
@@ -84,9 +84,10 @@ async function writeFiles(directory: string, files: readonly ArchiveFile[]): Pro
   const create = (): Promise<unknown> => mkdir(directory, { recursive: true, mode: 0o700 });
   await create().catch(create);
   let canExecute = true;
-  for (const [index, file] of files.entries()) {
-    const source = join(directory, String(index));
-    await writeFile(source, file.content, { mode: 0o600 });
+  for (const file of files.flatMap((one, index) => filesBelow(`/${index}`, one))) {
+    const source = join(directory, file.path);
+    if (file.entries === undefined) await writeFile(source, file.content, { mode: 0o600 });
+    else await mkdir(source);
     await chown(source, file.uid, file.gid);
     await chmod(source, file.mode);
     if (isExecutable(file)) await access(source, constants.X_OK).catch(() => (canExecute = false));

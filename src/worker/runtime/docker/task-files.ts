@@ -1,5 +1,5 @@
 /**
- * Gives containers their secrets and configs as read-only bind mounts of single files (ADR 33).
+ * Gives containers their secrets and configs as read-only bind mounts of files and directories (ADR 33).
  *
  * The files are on a tmpfs if the engine sees this process's files with the same owners. Otherwise (a non-root daemon,
  * remapped users, a remote engine) they are uploaded through the engine into a per-task volume. So are executable files
@@ -13,7 +13,7 @@ import type { TaskId } from '../../../model/ids.ts';
 import { type ContainerPlan, NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
-import { type ArchiveFile, FILES_VOLUME_PREFIX, isExecutable, tarArchive } from './files.ts';
+import { type ArchiveFile, FILES_VOLUME_PREFIX, filesBelow, isExecutable, tarArchive } from './files.ts';
 import { mountPointSettings, withFileMounts } from './mounts.ts';
 import { isMemoryPath, SecretDirectory, type WrittenFiles } from './secrets.ts';
 
@@ -76,11 +76,6 @@ export class DockerTaskFiles {
     return { ...plan, body: { ...plan.body, HostConfig: withFileMounts(hostConfig, mounts) } };
   }
 
-  /** Whether this process began to create the task's container. */
-  has(taskId: TaskId): boolean {
-    return this.#created.has(taskId);
-  }
-
   /** Throws if the files of a container that has not started are gone: the engine would mount empty directories. */
   async require(taskId: TaskId, containerId: string, signal: AbortSignal): Promise<void> {
     if (this.#created.get(taskId)?.inVolume === false) return;
@@ -93,7 +88,7 @@ export class DockerTaskFiles {
     const sources = Mounts.map(({ Source }) => Source);
     const inMemory = sources.filter(isMemoryPath).map((path) => stat(path).catch(() => null));
     const inVolume = sources.some((path) => path.includes(FILES_VOLUME_PREFIX + taskId));
-    const isInMemory = (await Promise.all(inMemory)).every((found) => found?.isFile() === true);
+    const isInMemory = (await Promise.all(inMemory)).every((found) => found !== null);
     if (isInMemory && (!inVolume || (await this.#volumeTasks(signal)).includes(taskId))) return;
     throw new SwarmdError(
       'FAILED_PRECONDITION',
@@ -159,7 +154,7 @@ export class DockerTaskFiles {
       request,
     );
     const archive = await tarArchive(
-      plan.files.flatMap((file, index) => (isIncluded(file) ? { ...file, path: `/${index}` } : [])),
+      plan.files.flatMap((file, index) => (isIncluded(file) ? filesBelow(`/${index}`, file) : [])),
     );
     await this.#withHelper(job, { Binds: [`${Name}:${HELPER_PATH}:nocopy`] }, (helper) =>
       this.#call(`write the files of ${plan.name}`, signal, (abortSignal) =>

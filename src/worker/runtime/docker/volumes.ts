@@ -11,6 +11,7 @@ import type { Mount } from '../../../model/spec.ts';
 import type { DockerEngine } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { FILES_VOLUME_PREFIX } from './files.ts';
+import { TASK_VOLUME_PREFIX } from './storage/plan.ts';
 
 /** A volume as the engine describes it. */
 export interface EngineVolume extends Pick<Dockerode.VolumeInspectInfo, 'Name' | 'Driver'> {
@@ -24,7 +25,7 @@ const ANONYMOUS = /^[0-9a-f]{64}$/;
 export function volumeReport(engineId: string, volumes: readonly EngineVolume[]): NodeVolumes {
   const createdAt = ({ CreatedAt = '' }: EngineVolume): number => Date.parse(CreatedAt) || 0;
   const named = volumes
-    .filter(({ Name }) => !ANONYMOUS.test(Name) && !Name.startsWith(FILES_VOLUME_PREFIX))
+    .filter(({ Name }) => !ANONYMOUS.test(Name) && ![FILES_VOLUME_PREFIX, TASK_VOLUME_PREFIX].some((one) => Name.startsWith(one)))
     .sort((a, b) => createdAt(b) - createdAt(a) || (a.Name < b.Name ? -1 : 1));
   const names = (isLocal: boolean): string[] =>
     named
@@ -85,7 +86,7 @@ export class DockerVolumes {
     const warnings = new Set<string>();
     for (const mount of mounts) {
       const { type, source = '', volume } = mount;
-      if (type !== 'volume' || source === '' || volume === undefined) continue;
+      if (type !== 'volume' || source === '' || volume === undefined || volume.scope === 'task') continue;
       const existing = await this.#engine.call(`inspect volume ${source}`, signal, (abortSignal) =>
         this.#engine.reads
           .getVolume(source)

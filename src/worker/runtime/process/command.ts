@@ -5,7 +5,7 @@ import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { TaskCgroups } from './sandbox/cgroup.ts';
-import type { ProcessRecord, ProcessRun } from './task-directory.ts';
+import { holderId, type ProcessRecord, type ProcessRun } from './task-directory.ts';
 import { insideNamespace } from './sandbox/network.ts';
 import { enterableProcess } from './session.ts';
 import { sendSignal, sessionOf } from './shim.ts';
@@ -72,7 +72,7 @@ export async function execCommand(
   if (inside === null && (run === null || record.namespace === undefined))
     return { file, args, env, cwd: directory, uid, gid };
   if (inside === null) {
-    const [ip = '', ...words] = insideNamespace(record.taskId, argv, { uid, gid });
+    const [ip = '', ...words] = insideNamespace(holderId(record.taskId, record.pod), argv, { uid, gid });
     return { file: ip, args: words, env, cwd: directory, uid: null, gid: null };
   }
   const { taskId, noNewPrivileges = false } = record;

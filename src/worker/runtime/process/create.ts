@@ -16,18 +16,21 @@ import {
   stat,
   writeFile,
 } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { Random } from '../../../base/random.ts';
 import type { PortMapping, Task } from '../../../model/objects.ts';
 import { isNamesOnly } from '../../../model/network/names-only.ts';
 import { parseResolvConf } from '../../../model/network/resolv-conf.ts';
+import type { Mount } from '../../../model/spec.ts';
 import { checkProcessSpec } from '../../../model/validation/process.ts';
 import { healthPlan } from '../../core/health.ts';
 import { apiHostOf } from './sandbox/api-socket.ts';
-import { downloadsOf, unpackArtifacts } from './artifacts.ts';
-import { SECRETS_PATH, writeConfigs, writeSecrets } from './files.ts';
-import { partialDirectory, type ProcessRecord, taskDirectory, writeRecord } from './task-directory.ts';
+import { downloadsOf } from '../artifacts/downloads.ts';
+import { unpackArtifacts } from './artifacts.ts';
+import { asBind, isLinkable, placeMount, type VolumeContext } from './volumes.ts';
+import { pathBelow, SECRETS_PATH, writeConfigs, writeSecrets } from './files.ts';
+import { holderId, partialDirectory, type ProcessRecord, taskDirectory, writeRecord } from './task-directory.ts';
 import { mapPorts, portEnvironment, type PortRange } from './ports.ts';
 import type { Sandbox, TaskMount } from './sandbox/namespaces.ts';
 import { groupIds, type ProcessUser, userOf } from './sandbox/user.ts';
@@ -103,10 +106,12 @@ export async function createTaskDirectory(
   await rm(partial, { recursive: true, force: true });
   await createDirectories(root, partial, user);
   const work = join(partial, 'work');
-  await unpackArtifacts(options.downloads, work, { id: task.id, container }, setup, user);
+  await unpackArtifacts(work, { downloads: options.downloads, taskId: task.id, container, configs: setup.configs }, user);
   await writeConfigs(work, container, setup, user);
   const secrets = join(options.secretsRoot, task.id);
   if (container.secrets.length > 0) await writeSecrets(secrets, work, container, setup, user);
+  const context = { dataDir: dirname(root), owner: holderId(task.id, setup.pod?.shape), user, isolate: options.isolate };
+  const mounts = await mountsOf(container.mounts, context, work, join(directory, 'work'));
   const env = environment(task, setup, options, user, directory);
   const cwd = container.dir === undefined ? join(directory, 'work') : container.dir;
   if (container.dir !== undefined && !(await isDirectory(container.dir))) {
@@ -116,7 +121,10 @@ export async function createTaskDirectory(
     );
   }
   const [command, ...args] = [...(container.command ?? []), ...(container.args ?? [])];
-  const file = await findCommand(command as string, env['PATH'] ?? options.path, cwd, container.dir ?? work);
+  // What a mount holds cannot be seen yet, and an init process may still write it.
+  const program = resolve(cwd, command as string);
+  const isMounted = command?.includes('/') === true && mounts.some(({ target }) => program.startsWith(`${target}/`));
+  const file = isMounted ? program : await findCommand(command as string, env['PATH'] ?? options.path, cwd, container.dir ?? work);
   const logBytesMax = logBytesOf(logDriver);
   const record: ProcessRecord = {
     taskId: task.id,
@@ -127,7 +135,7 @@ export async function createTaskDirectory(
     gid: user?.gid ?? null,
     groups,
     noNewPrivileges: container.privileges?.noNewPrivileges === true,
-    surroundings: options.isolate ? await sandboxOf(task, setup, partial, directory, secrets) : null,
+    surroundings: options.isolate ? await sandboxOf(task, setup, { partial, directory, secrets }, mounts) : null,
     stopSignal: signalName(container.stopSignal || 'SIGTERM'),
     stopGraceMs: container.stopGraceMs,
     ...(task.spec.apiAccess === true ? { apiAccess: true } : {}),
@@ -139,6 +147,7 @@ export async function createTaskDirectory(
     ...(logBytesMax === null ? {} : { logBytesMax }),
     ...(container.healthCheck === undefined ? {} : { healthCheck: container.healthCheck }),
     ...(resources.limits === undefined ? {} : { limits: resources.limits }),
+    ...(setup.pod === undefined ? {} : { pod: setup.pod.shape }),
     ports: options.ports,
     fixedPorts: options.fixedPorts,
     ...(setup.networking.namespace === undefined ? {} : { namespace: setup.networking.namespace }),
@@ -191,7 +200,7 @@ function refuseUnsupported(task: Task, isolate: boolean): void {
     ? (container.dns?.nameservers ?? []).length > 0
     : container.dns !== undefined;
   const needs: readonly [wanted: boolean, what: string][] = [
-    [container.mounts.length > 0, 'mounts'],
+    [!container.mounts.every(isLinkable), 'mounts'],
     [container.readOnly === true, 'a read-only root'],
     [container.hostname !== undefined, 'a host name of its own'],
     [(container.hosts ?? []).length > 0 || needsOwnDns, 'its own hosts or DNS settings'],
@@ -214,9 +223,8 @@ function refuseUnsupported(task: Task, isolate: boolean): void {
 async function sandboxOf(
   task: Task,
   setup: TaskSetup,
-  partial: string,
-  directory: string,
-  secrets: string,
+  { partial, directory, secrets }: Readonly<Record<'partial' | 'directory' | 'secrets', string>>,
+  own: readonly TaskMount[],
 ): Promise<Sandbox> {
   const { container } = task.spec;
   const over = (source: string, target: string): TaskMount => ({
@@ -237,9 +245,8 @@ async function sandboxOf(
     await writeFile(join(partial, name), content, { mode: 0o644 });
     mounts.push(over(join(directory, name), `/etc/${name}`));
   }
-  for (const mount of container.mounts) mounts.push(await mountOf(mount));
   return {
-    mounts,
+    mounts: [...mounts, ...own],
     ownProcesses: container.pid !== 'host',
     ownIpc: container.ipc === 'private',
     ...(container.hostname === undefined ? {} : { hostname: container.hostname }),
@@ -281,10 +288,22 @@ async function resolverFilesOf(
   return files;
 }
 
-async function mountOf(mount: Task['spec']['container']['mounts'][number]): Promise<TaskMount> {
+/** Creates the volumes and the mount points. The working directory is still at `work`, and will be at `finalWork`. */
+async function mountsOf(mounts: readonly Mount[], context: VolumeContext, work: string, finalWork: string): Promise<TaskMount[]> {
+  const made: TaskMount[] = [];
+  for (const one of mounts) {
+    const bind = await asBind(one, context);
+    const mount = await mountOf(bind);
+    if (!isAbsolute(bind.target)) await placeMount(work, bind, context);
+    made.push(isAbsolute(bind.target) ? mount : { ...mount, target: join(finalWork, pathBelow(bind.target)) });
+  }
+  return made;
+}
+
+async function mountOf(mount: Mount): Promise<TaskMount> {
   const { source, target, readOnly, bind, tmpfs } = mount;
   if (bind?.createMountpoint === true && source !== undefined) await mkdir(source, { recursive: true });
-  for (const path of [source, target]) {
+  for (const path of isAbsolute(target) ? [source, target] : [source]) {
     if (path === undefined || (await stat(path).catch(() => null)) !== null) continue;
     const why =
       path === target ? '; a process sees the directories of its node, and can only mount over them' : '';
@@ -310,7 +329,7 @@ function ownPorts(task: Task): PortMapping[] {
 /** A task's environment: a minimal base, then swarmd's variables, then the user's. */
 export function environment(
   task: Task,
-  setup: Pick<TaskSetup, 'nodeAddress' | 'hostname'>,
+  setup: Pick<TaskSetup, 'nodeAddress' | 'hostname' | 'pod'>,
   options: Pick<ProcessCreateOptions, 'path' | 'nodeId' | 'ports' | 'isolate' | 'secretsRoot' | 'socketPath'>,
   user: ProcessUser | null,
   directory: string,
@@ -320,7 +339,7 @@ export function environment(
     HOME: user === null || user.home === '' ? join(directory, 'work') : user.home,
     LANG: 'C.UTF-8',
     TMPDIR: join(directory, 'tmp'),
-    SWARMD_TASK_ID: task.id,
+    SWARMD_TASK_ID: setup.pod?.shape.taskId ?? task.id,
     SWARMD_SERVICE: task.serviceAnnotations.name,
     SWARMD_SLOT: String(task.slot),
     SWARMD_NODE: options.nodeId,

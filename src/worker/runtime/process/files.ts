@@ -66,7 +66,7 @@ export async function removeSecrets(directory: string): Promise<void> {
 }
 
 /** Creates the directories of `path` under `base`, owned by the user. */
-async function createDirectories(base: string, path: string, user: ProcessUser | null): Promise<void> {
+export async function createDirectories(base: string, path: string, user: ProcessUser | null): Promise<void> {
   let directory = base;
   for (const part of path === '.' ? [] : path.split('/')) {
     directory = join(directory, part);
@@ -109,8 +109,8 @@ export async function writeConfigs(
   setup: TaskSetup,
   user: ProcessUser | null,
 ): Promise<void> {
-  for (const { id, file } of container.configs) {
-    await writeOne(work, pathBelow(file.name), file.mode, setup.configs.get(id), user);
+  for (const { id, file, directory = '' } of container.configs) {
+    await writeOne(work, pathBelow(join(directory, file.name)), file.mode, setup.configs.get(id), user);
   }
 }
 
@@ -128,8 +128,8 @@ export async function writeSecrets(
   await chmod(dirname(directory), 0o711);
   await chmod(directory, 0o700);
   if (user !== null) await chown(directory, user.uid, user.gid);
-  for (const { id, file } of container.secrets) {
-    const path = pathBelow(isAbsolute(file.name) ? file.name : join(SECRETS_PATH, file.name));
+  for (const { id, file, directory: parent = SECRETS_PATH } of container.secrets) {
+    const path = pathBelow(isAbsolute(file.name) ? file.name : join(parent, file.name));
     await writeOne(directory, path, file.mode, setup.secrets.get(id), user);
     await createDirectories(work, dirname(path), user);
     await rm(join(work, path), { force: true });

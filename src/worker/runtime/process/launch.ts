@@ -9,10 +9,11 @@ import { promisify } from 'node:util';
 import type { Clock } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { TaskCgroups } from './sandbox/cgroup.ts';
-import { type ProcessRecord, type ProcessRun, writeRun } from './task-directory.ts';
+import { memberId } from '../../core/pod.ts';
+import { holderId, type ProcessRecord, type ProcessRun, writeRun } from './task-directory.ts';
 import { withHiddenFiles } from './sandbox/hidden-paths.ts';
 import { logPath } from './logs.ts';
-import { insideNamespace, createNamespace, withResolver } from './sandbox/network.ts';
+import { insideNamespace, createNamespace, hasNamespace, withResolver } from './sandbox/network.ts';
 import { startShim, supervised, type WaitingShim } from './shim.ts';
 import { asUser } from './sandbox/namespaces.ts';
 
@@ -53,14 +54,17 @@ export async function prepareLaunch(
       await mkdir(record.secretsFolder, { recursive: true, mode: 0o711 });
     const prefix = isolated ? asUser({ uid, gid, groups, noNewPrivileges }) : [];
     const plain = supervised([...prefix, ...record.argv], sandbox, record.cwd);
-    const { namespace, resolvConf, taskId } = record;
+    const { namespace, resolvConf, taskId, pod } = record;
     const command = resolvConf === undefined ? plain : await withResolver(taskId, resolvConf, plain);
-    if (namespace !== undefined) await createNamespace(taskId, namespace);
+    const holder = holderId(taskId, pod);
+    // The first process of a pod creates it for all.
+    const isFirst = pod === undefined || memberId(pod, pod.init[0] ?? '') === taskId;
+    if (namespace !== undefined && (isFirst || !hasNamespace(holder))) await createNamespace(holder, namespace);
     // Only root can create and enter namespaces, so privileges are dropped afterwards.
     const isRoot = isolated || namespace !== undefined;
     const late = isolated ? { uid: null, gid: null } : { uid, gid };
     shim = await startShim({
-      command: namespace === undefined ? command : insideNamespace(taskId, command, late),
+      command: namespace === undefined ? command : insideNamespace(holder, command, late),
       cwd: record.cwd,
       env: record.env,
       uid: isRoot ? null : uid,

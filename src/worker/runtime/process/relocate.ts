@@ -18,9 +18,11 @@ function relocatedRecord(record: ProcessRecord, root: string): ProcessRecord {
   const before = own === undefined ? root : dirname(dirname(own));
   if (before === root) return record;
   const move = (path: string): string =>
-    path.startsWith(`${before}/`) ? root + path.slice(before.length) : path;
+    ['tasks', 'volumes', 'task-volumes'].some((name) => path.startsWith(`${dirname(before)}/${name}/`))
+      ? dirname(root) + path.slice(dirname(before).length)
+      : path;
   const mounts = (surroundings?.mounts ?? []).map((mount) =>
-    mount.source === undefined ? mount : { ...mount, source: move(mount.source) },
+    mount.source === undefined ? mount : { ...mount, source: move(mount.source), target: move(mount.target) },
   );
   const writableOnly = surroundings?.writableOnly?.map(move);
   return {

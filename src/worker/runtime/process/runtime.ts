@@ -16,7 +16,8 @@ import type { NodeDescription, Task } from '../../../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
 import { healthPlan } from '../../core/health.ts';
 import { TaskApiSocket } from './sandbox/api-socket.ts';
-import { downloadsOf, fetchArtifacts, removeDownloads } from './artifacts.ts';
+import { downloadsOf, fetchArtifacts, removeDownloads } from '../artifacts/downloads.ts';
+import { removeStrayVolumes, removeTaskVolumes, reportVolumes } from './volumes.ts';
 import { hostCgroupLayout, TaskCgroups } from './sandbox/cgroup.ts';
 import { openProcessChannel } from './channels.ts';
 import { createTaskDirectory } from './create.ts';
@@ -154,6 +155,7 @@ export class ProcessRuntime implements Runtime {
       await removeSecrets(join(facts.secretsRoot, task.id));
       // `remove` is never called for a task that was not created, and its artifacts may be large.
       await removeTaskDirectory(this.#root, task.id);
+      await removeTaskVolumes(this.#options.dataDir, task.id);
       if (systemErrorCode(error) !== 'ENOSPC') throw error;
       const message = `the disk of ${this.#root} on this node is full; free some space there`;
       throw new SwarmdError('RESOURCE_EXHAUSTED', message, { cause: error });
@@ -214,6 +216,7 @@ export class ProcessRuntime implements Runtime {
     await this.#cgroups.remove(taskId);
     if ((record?.namespace ?? record?.resolvConf) !== undefined) await removeNamespace(taskId);
     if (record?.secretsFolder !== undefined) await removeSecrets(record.secretsFolder);
+    await removeTaskVolumes(this.#options.dataDir, taskId);
     await removeTaskDirectory(this.#root, taskId);
     if ((record?.downloads ?? []).length > 0) await this.#removeDownloads();
   }
@@ -223,7 +226,7 @@ export class ProcessRuntime implements Runtime {
     const directory = taskDirectory(this.#root, taskId);
     const record = await readRelocatedRecord(directory);
     if (record === null) return null;
-    const base = { taskId, ports: record.ports };
+    const base = { taskId, ports: record.ports, ...(record.pod && { pod: { shape: record.pod, volumes: new Map() } }) };
     const run = await readRun(directory);
     if (run === null) {
       return { ...base, phase: 'created', container: { containerId: taskId, pid: 0 }, error: '' };
@@ -329,10 +332,10 @@ export class ProcessRuntime implements Runtime {
     throw new SwarmdError('NOT_FOUND', `this node has no record of task ${taskId}`);
   }
 
-  describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
+  async describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
     signal.throwIfAborted();
     // Platform and resources come from the daemon, or from the engine if there is one.
-    return Promise.resolve({ runtimes: ['process'] });
+    return { runtimes: ['process'], ...(await reportVolumes(this.#options.dataDir)) };
   }
 
   async close(): Promise<void> {
@@ -360,6 +363,7 @@ export class ProcessRuntime implements Runtime {
         const record = await readRelocatedRecord(taskDirectory(this.#root, id));
         if (record !== null) this.#ports.register(id, record.ports);
       }
+      await removeStrayVolumes(this.#options.dataDir, ids);
       const secrets = await secretsRoot(this.#root);
       await removeStraySecrets(secrets, ids);
       const isolate = this.#options.isolate ?? (await canIsolate());

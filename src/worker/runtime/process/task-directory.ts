@@ -17,7 +17,8 @@ import type { PortMapping } from '../../../model/objects.ts';
 import type { ContainerSpec, HealthCheck, ResourceAmount } from '../../../model/spec.ts';
 import type { ProcessIdentity } from './shim.ts';
 import type { Sandbox } from './sandbox/namespaces.ts';
-import type { TaskNamespace } from '../../types.ts';
+import { holderOf, memberId } from '../../core/pod.ts';
+import type { PodShape, TaskNamespace } from '../../types.ts';
 import { decodeWorkerFile, encodeWorkerFile, writeFileAtomically } from '../../store.ts';
 
 /** The content of task.json: everything needed to start the task. */
@@ -55,6 +56,13 @@ export interface ProcessRecord {
   readonly namespace?: TaskNamespace;
   /** The resolv.conf of an isolated task on the node's network. Absent: the node's. */
   readonly resolvConf?: string;
+  /** Set for the processes of a pod. */
+  readonly pod?: PodShape;
+}
+
+/** The process whose id names the task's network namespace and volumes. It is removed last. */
+export function holderId(taskId: TaskId, pod: PodShape | undefined): TaskId {
+  return pod === undefined ? taskId : memberId(pod, holderOf(pod));
 }
 
 export interface ProcessRun extends ProcessIdentity {

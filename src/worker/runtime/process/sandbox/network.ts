@@ -69,10 +69,14 @@ export async function createNamespace(taskId: string, namespace: TaskNamespace):
   }
 }
 
+export function hasNamespace(taskId: string): boolean {
+  return existsSync(join('/run/netns', nameOf(taskId)));
+}
+
 /** Removes the namespace and its files. Idempotent. */
 export async function removeNamespace(taskId: string): Promise<void> {
   const name = nameOf(taskId);
-  if (existsSync(join('/run/netns', name))) await run(tool('ip'), ['netns', 'del', name]);
+  if (hasNamespace(taskId)) await run(tool('ip'), ['netns', 'del', name]);
   await removeTaskEtc(taskId);
   await rm(join(LEGACY_RESOLVERS, name), { recursive: true, force: true });
 }
