@@ -13,7 +13,7 @@ import { mergeHostIps } from '../../compose/service/ports.ts';
 import { compact } from '../../compose/yaml/reader.ts';
 import type { IdsByName } from '../../stack/resolve.ts';
 import { changeCapabilities } from '../../compose/service/capabilities.ts';
-import { changedArtifacts } from './artifact.ts';
+import { artifactsDirectoryOf, changedArtifacts } from './artifact.ts';
 import { autoUpdateOf } from './auto-update.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale.ts';
 import { withEngineFlags, withEngineRuntime } from './engine.ts';
@@ -171,7 +171,7 @@ function changePlacement(flags: FlagReader, placement: Placement): Placement {
 
 function changeContainer(input: ChangeInput): ContainerSpec {
   const { flags, spec, ids, environment } = input;
-  const { probes: probesBefore, artifacts: artifactsBefore, domainname, ...container } = spec.task.container;
+  const { probes: probesBefore, artifacts: artifactsBefore, artifactsDirectory, domainname, ...container } = spec.task.container;
   const [probes, artifacts] = [probesOf(flags, probesBefore), changedArtifacts(flags, artifactsBefore)];
   const image = flags.text('image');
   if (image !== undefined) {
@@ -191,6 +191,7 @@ function changeContainer(input: ChangeInput): ContainerSpec {
     ...containerScalars(flags),
     ...privilegesOf(flags, container.privileges, ids),
     ...compact({ image, args, probes, artifacts, healthCheck: healthOf(flags, container.healthCheck) }),
+    ...compact({ artifactsDirectory: artifactsDirectoryOf(flags, artifactsDirectory) }),
     ...changeContainerLists(flags, container),
     env: envLines(
       [

@@ -27,7 +27,7 @@ import type { IdsByName } from '../../stack/resolve.ts';
 import { effectiveCapabilities } from '../../compose/service/capabilities.ts';
 import { notFound, SwarmdError } from '../../base/errors.ts';
 import { didYouMean } from '../../base/nearest-name.ts';
-import { parseArtifact } from './artifact.ts';
+import { artifactsDirectoryOf, parseArtifact } from './artifact.ts';
 import { autoUpdateOf } from './auto-update.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale.ts';
 import { withEngineFlags } from './engine.ts';
@@ -175,6 +175,7 @@ function createContainer(input: CreateInput, runtime: RuntimeKind): ContainerSpe
       healthCheck: healthOf(flags, undefined),
       probes: probesOf(flags, undefined),
       artifacts: someOf(flags.list('artifact').map((text) => parseArtifact('artifact', text))),
+      artifactsDirectory: artifactsDirectoryOf(flags),
     }),
   };
 }
@@ -378,10 +379,10 @@ export function fileReference<Id extends SecretId | ConfigId>(
 ): FileReference<Id> {
   const kind = flag.startsWith('secret') ? 'secret' : 'config';
   const pairs = text.includes('=') ? commaPairs(flag, text) : new Map([['source', text]]);
-  const known = ['source', 'src', 'target', 'uid', 'gid', 'mode'];
+  const known = ['source', 'src', 'target', 'directory', 'uid', 'gid', 'mode'];
   for (const key of pairs.keys()) {
     if (!known.includes(key))
-      throw new UsageError(`--${flag}: "${key}" is not one of source, target, uid, gid, mode`);
+      throw new UsageError(`--${flag}: "${key}" is not one of source, target, directory, uid, gid, mode`);
   }
   const name = pairs.get('source') ?? pairs.get('src') ?? '';
   const mode = pairs.get('mode') ?? '0444';
@@ -396,6 +397,7 @@ export function fileReference<Id extends SecretId | ConfigId>(
       gid: pairs.get('gid') ?? '0',
       mode: Number.parseInt(mode, 8),
     },
+    ...compact({ directory: pairs.get('directory') }),
   };
 }
 

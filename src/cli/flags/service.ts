@@ -88,6 +88,7 @@ function addContainerFlags(command: SwarmdCommand): void {
     .value('--domainname <name>', 'domain that completes the host name; empty for none')
     .value('-u, --user <user>', 'user (and group) to run as')
     .value('-w, --workdir <path>', 'working directory inside the task')
+    .value('--artifacts-dir <path>', "target of the task volume that gets a container's artifacts")
     .flag('-t, --tty', 'allocate a pseudo-terminal')
     .flag('--read-only', 'mount the root file system read-only')
     .flag('--privileged', 'give the containers all capabilities and devices of their node')
@@ -221,7 +222,7 @@ const containerLists: readonly List[] = [
   ['', 'group', 'group', 'additional group'],
   ['', 'sysctl', 'name=value', 'kernel parameter'],
   ['', 'ulimit', 'limit', 'limit, such as nofile=1024:2048'],
-  ['', 'artifact', 'source', 'process runtime: file, directory, URL or config:NAME that the task needs'],
+  ['', 'artifact', 'source', 'file, directory, URL or config:NAME that the task needs'],
 ];
 
 function addListFlags(command: SwarmdCommand, update: boolean, lists: readonly List[]): void {

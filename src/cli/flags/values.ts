@@ -6,6 +6,7 @@ import { parseBytes, parseDurationMs, parseNanoCpus } from '../../model/quantiti
 import { splitShellWords } from '../../compose/service/shell-words.ts';
 import { PROPAGATIONS } from '../../compose/service/volume-syntax.ts';
 import { UsageError } from '../command.ts';
+import { VOLUME_OPTIONS, volumeSettings } from './volume.ts';
 
 /** Typed access to a command's parsed options, by flag name. */
 export class FlagReader {
@@ -186,6 +187,7 @@ const MOUNT_KEYS: Readonly<Record<string, string>> = {
   'volume-driver': 'volume-driver',
   'volume-opt': 'volume-opt',
   'volume-subpath': 'volume-subpath',
+  ...Object.fromEntries(VOLUME_OPTIONS.map((key) => [key, key])),
   'tmpfs-size': 'tmpfs-size',
   'tmpfs-mode': 'tmpfs-mode',
 };
@@ -267,6 +269,7 @@ function mountOptions(
     ...(Object.keys(labels).length === 0 ? {} : { labels }),
     ...(driver === undefined ? {} : { driver }),
     ...(subpath === undefined ? {} : { subpath }),
+    ...volumeSettings(flag, pairs),
     ...(Object.keys(driverOptions).length === 0 ? {} : { driverOptions }),
   };
   return Object.keys(volume).length === 0 ? {} : { volume };

@@ -1,6 +1,7 @@
 /** Formats the settings of a task's main container for `service inspect --pretty`. */
-import type { ContainerSpec, HealthCheck, Labels, Probe } from '../../model/spec.ts';
-import { formatDuration } from '../../model/quantities.ts';
+import { maskUrl } from '../../model/access/masks.ts';
+import type { ContainerSpec, Mount, HealthCheck, Labels, Probe } from '../../model/spec.ts';
+import { formatBytes, formatDuration } from '../../model/quantities.ts';
 
 /** A label and its value; one that is absent or empty is not shown. */
 export type Line = readonly [label: string, value: string | number | undefined];
@@ -47,8 +48,21 @@ function probeText(probe: Probe | undefined): string {
 
 function filesText(files: ContainerSpec['secrets'] | ContainerSpec['configs']): string {
   return files
-    .map(({ name, file }) => withDetails(name, [file.name !== name && `as ${file.name}`]))
+    .map(({ name, directory, file }) => withDetails(name, [file.name !== name && `as ${file.name}`, directory !== undefined && `in ${directory}`]))
     .join(', ');
+}
+
+function mountDetails({ readOnly, volume = {} }: Mount): (string | false)[] {
+  const { scope, memory, subpath, uid, gid, mode } = volume;
+  return [
+    readOnly && 'read only',
+    scope === 'task' && 'task volume',
+    memory !== undefined && (memory.sizeBytes ? `${formatBytes(memory.sizeBytes)} of memory` : 'in memory'),
+    subpath !== undefined && `subpath ${subpath}`,
+    uid !== undefined && `uid ${uid}`,
+    gid !== undefined && `gid ${gid}`,
+    mode !== undefined && `mode 0${mode.toString(8)}`,
+  ];
 }
 
 export function containerLines(container: ContainerSpec): Line[] {
@@ -66,11 +80,13 @@ export function containerLines(container: ContainerSpec): Line[] {
     [
       'Mounts:',
       mounts
-        .map((m) => `${m.type} ${m.source ?? ''}:${m.target}${m.readOnly ? ' (read only)' : ''}`)
+        .map((m) => withDetails(`${m.type} ${m.source ?? ''}:${m.target}`, mountDetails(m)))
         .join(', '),
     ],
     ['Secrets:', filesText(container.secrets)],
     ['Configs:', filesText(container.configs)],
+    ['Artifacts:', container.artifacts?.map(({ source }) => maskUrl(source)).join(', ')],
+    ['Artifacts directory:', container.artifactsDirectory],
     ['Capabilities added:', container.capabilityAdd?.join(', ')],
     ['Capabilities dropped:', container.capabilityDrop?.join(', ')],
     ['Sysctls:', pairsText(container.sysctls)],

@@ -53,8 +53,8 @@ function updateLines(title: string, config: UpdateConfig, spec: ServiceSpec): Li
   ];
 }
 
-const podText = ({ name, container, sidecar }: PodContainer): string =>
-  `${name} (${container.image}${sidecar === true ? ', sidecar' : ''})`;
+const podText = ({ name, container, sidecar, mayExit }: PodContainer): string =>
+  `${name} (${container.image || 'process'}${sidecar === true ? ', sidecar' : ''}${mayExit === true ? ', may exit' : ''})`;
 
 function amounts(amount: ResourceAmount | undefined): string {
   return [

@@ -106,7 +106,8 @@ test('an error names its line and its container', () => {
     [['x-init-containers: {a: {image: a, healthcheck: {test: x}}}'], /a.healthcheck: .* exit code/],
     [['x-sidecars: {a: {image: a, sidecar: true}}'], /x-sidecars.a: .* list it among the init containers/],
     [['x-init-containers: {a: {image: a, sidecar: maybe}}'], /a.sidecar must be/],
-    [['runtime: process', 'command: x', 'x-sidecars: {a: {image: a}}'], /only containers form pods/],
+    [['runtime: process', 'command: x', 'x-sidecars: {a: {image: a}}'], /x-sidecars.a needs a `command`/],
+    [['x-init-containers: {a: {image: a, may_exit: true}}'], /only for a sidecar/],
     [[`x-sidecars: {${many}}`], /16 init containers and sidecars at most/],
   ];
   for (const [lines, message] of cases)

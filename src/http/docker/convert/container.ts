@@ -2,6 +2,7 @@
 import type { ConfigId, SecretId } from '../../../model/ids.ts';
 import type { ContainerSpec, FileReference, HealthCheck } from '../../../model/spec.ts';
 import { defaultContainerSpec } from '../../../model/defaults.ts';
+import { wholeFile } from './storage.ts';
 import { DockerError, managerError } from '../errors.ts';
 import { mountFromDocker, mountToDocker } from './mount.ts';
 import { privilegesFromDocker, privilegesToDocker } from './privileges.ts';
@@ -41,17 +42,17 @@ export function containerToDocker(spec: ContainerSpec): DockerContainerSpec {
       Options: omitEmptyList(dns?.options),
     }),
     Secrets: omitEmptyList(
-      spec.secrets.map(({ id, name, file }) => ({
-        File: fileToDocker(file),
-        SecretID: id,
-        SecretName: name,
+      spec.secrets.map((use) => ({
+        File: fileToDocker(wholeFile(use)),
+        SecretID: use.id,
+        SecretName: use.name,
       })),
     ),
     Configs: omitEmptyList(
-      spec.configs.map(({ id, name, file }) => ({
-        File: fileToDocker(file),
-        ConfigID: id,
-        ConfigName: name,
+      spec.configs.map((use) => ({
+        File: fileToDocker(wholeFile(use)),
+        ConfigID: use.id,
+        ConfigName: use.name,
       })),
     ),
     Isolation: spec.isolation ?? 'default',

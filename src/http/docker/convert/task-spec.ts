@@ -10,6 +10,7 @@ import type {
   TaskSpec,
 } from '../../../model/spec.ts';
 import { containerFromDocker, containerToDocker } from './container.ts';
+import { withStoredStorage } from './storage.ts';
 import { DockerError } from '../errors.ts';
 import type {
   DockerGenericResource,
@@ -62,7 +63,7 @@ export function taskSpecFromDocker(
 ): TaskSpec {
   requireContainer(spec);
   const { LogDriver: log } = spec;
-  const container = containerFromDocker(spec.ContainerSpec ?? {}, stored?.container);
+  const container = withStoredStorage(containerFromDocker(spec.ContainerSpec ?? {}, stored?.container), stored?.container);
   const resources = resourcesFromDocker(spec.Resources, stored?.resources);
   const placement = placementFromDocker(spec.Placement, stored?.placement);
   return compact<TaskSpec>({

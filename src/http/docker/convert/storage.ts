@@ -1,0 +1,40 @@
+/** Keeps what Docker's API cannot say of volumes and files through an update. */
+import type { ConfigId, SecretId } from '../../../model/ids.ts';
+import type { ContainerSpec, FileReference, Mount } from '../../../model/spec.ts';
+import { compact } from './values.ts';
+
+type Use = FileReference<SecretId | ConfigId>;
+
+/** Docker's clients see a file in a directory by its whole path. */
+export function wholeFile({ file, directory }: Use): Use['file'] {
+  return directory === undefined ? file : { ...file, name: `${directory.replace(/\/+$/, '')}/${file.name}` };
+}
+
+/** A volume keeps its settings while its name stays, and a file its directory while its path stays. */
+export function withStoredStorage(spec: ContainerSpec, stored: ContainerSpec | undefined): ContainerSpec {
+  if (stored === undefined) return spec;
+  return {
+    ...spec,
+    mounts: spec.mounts.map((mount) => restoredMount(mount, stored.mounts)),
+    secrets: restoredFiles(spec.secrets, stored.secrets),
+    configs: restoredFiles(spec.configs, stored.configs),
+    ...(stored.artifactsDirectory === undefined ? {} : { artifactsDirectory: stored.artifactsDirectory }),
+  };
+}
+
+function restoredMount(mount: Mount, stored: readonly Mount[]): Mount {
+  const same = stored.filter(({ type, source }) => type === mount.type && source === mount.source);
+  const before = same.find(({ target }) => target === mount.target) ?? same[0];
+  const { scope, memory, uid, gid, mode } = before?.volume ?? {};
+  const kept = compact<Pick<NonNullable<Mount['volume']>, 'scope' | 'memory' | 'uid' | 'gid' | 'mode'>>({ scope, memory, uid, gid, mode });
+  return Object.keys(kept).length === 0 ? mount : { ...mount, volume: { ...mount.volume, ...kept } };
+}
+
+function restoredFiles<T extends Use>(uses: readonly T[], stored: readonly T[]): T[] {
+  const byPath = new Map(stored.map((use) => [wholeFile(use).name, use]));
+  return uses.map((use) => {
+    const before = byPath.get(use.file.name);
+    if (before?.directory === undefined) return use;
+    return { ...use, directory: before.directory, file: { ...use.file, name: before.file.name } };
+  });
+}
