@@ -94,6 +94,29 @@ function engineTests(): void {
       assert.equal(container?.Labels['com.docker.swarm.node.id'], nodeId);
     });
 
+    test('a task volume hides the image’s files, has its mode and artifacts, and goes with the task', async () => {
+      const volume = { scope: 'task', gid: 7 } as const;
+      const id = 'c'.repeat(25) as ConfigId;
+      const file = { name: 'a/b', uid: '0', gid: '0', mode: 0o444 };
+      const task = shell('[ "$(echo $(stat -c %g:%a /etc; ls /other /conf; cat /etc/c /conf/a/b))" = "7:777 /conf: a /other: c hostname hosts resolv.conf xx" ] && touch /etc/new', {
+        user: '1000',
+        mounts: ['/etc', '/other'].map((target) => ({ type: 'volume', source: 'v', target, readOnly: false, volume })),
+        configs: [{ id, name: 'c', file, directory: '/conf' }],
+        artifacts: [{ source: 'config:c' }],
+        artifactsDirectory: '/other',
+      });
+      await runtime.create(task, { ...plainSetup, configs: new Map([[id, Buffer.from('x')]]) }, signal());
+      await runtime.start(task.id, signal());
+      await waitFor('its exit', async () => (await runtime.inspect(task.id, signal()))?.phase === 'exited');
+      assert.equal((await runtime.inspect(task.id, signal()))?.container.exitCode, 0);
+      const volumes = (): Promise<string> => engine.call({ method: 'GET', path: '/volumes' });
+      assert.ok((await volumes()).includes(task.id));
+      const later = openRuntime();
+      await later.remove(task.id, signal());
+      await later.close();
+      assert.ok(!(await volumes()).includes(task.id));
+    });
+
     test('another node’s containers on the same engine are not listed', async () => {
       const task = shell('sleep 60');
       await runtime.create(task, plainSetup, signal());

@@ -54,6 +54,8 @@ export function formerPayloadsOf(
       if (node === undefined || external || get(node, 'file') !== undefined) return [];
       const variable = optional(node, '', 'environment', text);
       const content = get(node, 'content') ?? node;
+      // 0.1.0 had no `x-base64`.
+      if (variable === undefined && content === node) return [];
       const [present, former] =
         variable === undefined
           ? [text(content, ''), text(asFormer(content), '')]

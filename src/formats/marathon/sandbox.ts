@@ -2,6 +2,7 @@
 import { compact } from '../../compose/yaml/reader.ts';
 import type { SecretId } from '../../model/ids.ts';
 import type { Artifact, ContainerSpec, FileReference, Mount } from '../../model/spec.ts';
+import { unpacksByName } from '../../model/workload/volumes.ts';
 import type { Field } from '../field.ts';
 import type { StackBuilder } from '../stack-builder.ts';
 import { filled, nonEmpty } from './values.ts';
@@ -75,7 +76,8 @@ function readArtifact(item: Field): Artifact {
   const name = (filled(settings, 'destPath') ?? filled(settings, 'outputFile'))?.text();
   // Mesos unpacks an archive into the sandbox itself, whatever its name is to be.
   const isUnpacked = (executable ?? unpack) === undefined && ARCHIVE.test(name ?? source);
-  return compact({ source, target: isUnpacked ? undefined : name, unpack, executable });
+  const artifact = compact({ source, target: isUnpacked ? undefined : name, unpack, executable });
+  return (executable ?? unpack) === undefined && unpacksByName({ source, unpack: true }) ? { ...artifact, unpack: true } : artifact;
 }
 
 const ARCHIVE = /\.(?:tar|tgz|tbz2|txz|zip|tar\.(?:gz|bz2|xz))(?:[?#].*)?$/i;

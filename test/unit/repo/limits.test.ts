@@ -7,6 +7,7 @@ import { PACKAGE_BYTES_MAX } from '../../../src/compose/package/package.ts';
 import { ENV_EXPANSION_MAX } from '../../../src/compose/env-file.ts';
 import { YAML_NODES_MAX, YAML_TEXT_MAX } from '../../../src/compose/yaml/tree.ts';
 import { MANIFEST_LIMITS } from '../../../src/formats/syntax.ts';
+import { UNPACKED_BYTES_MAX } from '../../../src/worker/runtime/artifacts/content.ts';
 import { FLUSH_INTERVAL_MS } from '../../../src/daemon/audit/denials.ts';
 import { QUEUED_ENTRIES_MAX } from '../../../src/daemon/audit/outbox.ts';
 import { KEYS_MAX } from '../../../src/daemon/audit/tally.ts';
@@ -207,6 +208,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'a config': size(CONFIG_BYTES_MAX),
     'all secrets and configs': size(PAYLOADS_BYTES_MAX),
     'secrets and configs in `snapshot save`': size(CHECKPOINT_BYTES_MAX),
+    'an artifact, unpacked': size(UNPACKED_BYTES_MAX),
     'init containers and sidecars of a task': count(POD_CONTAINERS_MAX),
     'nesting in a template': `${TEMPLATE_DEPTH_MAX} levels`,
     'text that the templates of a container handle, beyond 16 times their length': `${size(SETTINGS_BUDGET)} in its settings, ${size(FILES_BUDGET)} in its secrets and configs`,

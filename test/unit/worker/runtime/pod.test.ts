@@ -96,6 +96,29 @@ test('an exited pod succeeded unless a sidecar failed first', () => {
   assert.deepEqual(errors, ['sidecar proxy failed', '']);
 });
 
+test('a sidecar that may exit fails its task only with another code than 0', () => {
+  const relaxed = { ...shape, mayExit: ['proxy'] };
+  const healthWith = (proxy: Word) => podState(relaxed, statesOf('done', 'done', 'running', proxy))?.health;
+  assert.deepEqual([healthWith('done'), healthWith('gone'), healthWith('failed')], [undefined, undefined, 'unhealthy']);
+  assert.equal(podState(relaxed, statesOf('done', 'done', 'done', 'running'))?.needs, 'stop');
+});
+
+test('a job is complete only when such a sidecar has succeeded too', () => {
+  const job = { ...shape, mayExit: ['proxy'], awaitsSidecars: true } as const;
+  const cases: [Word, Word, Partial<RuntimeTaskState>][] = [
+    ['done', 'created', { phase: 'running', needs: 'start' }],
+    ['done', 'running', { phase: 'running', waitsFor: 'sidecar proxy' }],
+    ['done', 'done', { phase: 'exited', error: '' }],
+    ['done', 'failed', { phase: 'exited', error: 'sidecar proxy failed' }],
+    ['failed', 'running', { needs: 'stop' }],
+  ];
+  for (const [main, proxy, expected] of cases) {
+    const states = new Map(statesOf('done', 'done', main, proxy));
+    for (const [name, state] of states) states.set(name, { ...state, finishedAtMs: name === 'proxy' ? 3 : 2 });
+    assert.partialDeepStrictEqual(podState(job, states), expected);
+  }
+});
+
 /** `first` stays as a sidecar. */
 const early = { ...shape, early: ['first'] };
 

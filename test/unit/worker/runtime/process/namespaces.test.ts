@@ -61,6 +61,17 @@ describe('a process task', () => {
     return { lines, code: state?.container.exitCode, error: state?.error };
   };
 
+  test('keeps a named volume in its directory for the next task, and loses a task volume', async () => {
+    const mounts = [
+      { type: 'volume', source: 'kept', target: 'a/data', readOnly: false },
+      { type: 'volume', source: 'own', target: 'scratch', readOnly: false, volume: { scope: 'task' } },
+    ] as const;
+    const script = 'echo x >>a/data/f; echo x >>scratch/f; wc -l <a/data/f; wc -l <scratch/f';
+    assert.deepEqual((await linesOf(script, { mounts })).lines, ['1', '1']);
+    assert.deepEqual((await linesOf(script, { mounts })).lines, ['2', '1']);
+    assert.deepEqual((await runtime.describe(signal()))?.volumes?.local, ['kept']);
+  });
+
   test('that was created before its data directory moved starts in the new place', async () => {
     const dependencies = { clock: systemClock(), random: systemRandom(), log: silentLogger };
     const [old, moved] = [join(directory, 'old'), join(directory, 'moved')];
