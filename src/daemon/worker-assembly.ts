@@ -161,16 +161,19 @@ export class WorkerAssembly {
           ]),
       ...(options.runtimes.includes('process')
         ? [
-            new PodRuntime(new ProcessRuntime(
-              {
-                dataDir: options.dataDir,
-                socketPath: options.socketPath,
-                nodeId,
-                path: environment.path,
-                hasDelegatedCgroup: options.hasDelegatedCgroup,
-              },
-              { clock, random, log },
-            ), clock),
+            new PodRuntime(
+              new ProcessRuntime(
+                {
+                  dataDir: options.dataDir,
+                  socketPath: options.socketPath,
+                  nodeId,
+                  path: environment.path,
+                  hasDelegatedCgroup: options.hasDelegatedCgroup,
+                },
+                { clock, random, log },
+              ),
+              clock,
+            ),
           ]
         : []),
     ];

@@ -98,13 +98,22 @@ function engineTests(): void {
       const volume = { scope: 'task', gid: 7 } as const;
       const id = 'c'.repeat(25) as ConfigId;
       const file = { name: 'a/b', uid: '0', gid: '0', mode: 0o444 };
-      const task = shell('[ "$(echo $(stat -c %g:%a /etc; ls /other /conf; cat /etc/c /conf/a/b))" = "7:777 /conf: a /other: c hostname hosts resolv.conf xx" ] && touch /etc/new', {
-        user: '1000',
-        mounts: ['/etc', '/other'].map((target) => ({ type: 'volume', source: 'v', target, readOnly: false, volume })),
-        configs: [{ id, name: 'c', file, directory: '/conf' }],
-        artifacts: [{ source: 'config:c' }],
-        artifactsDirectory: '/other',
-      });
+      const task = shell(
+        '[ "$(echo $(stat -c %g:%a /etc; ls /other /conf; cat /etc/c /conf/a/b))" = "7:777 /conf: a /other: c hostname hosts resolv.conf xx" ] && touch /etc/new',
+        {
+          user: '1000',
+          mounts: ['/etc', '/other'].map((target) => ({
+            type: 'volume',
+            source: 'v',
+            target,
+            readOnly: false,
+            volume,
+          })),
+          configs: [{ id, name: 'c', file, directory: '/conf' }],
+          artifacts: [{ source: 'config:c' }],
+          artifactsDirectory: '/other',
+        },
+      );
       await runtime.create(task, { ...plainSetup, configs: new Map([[id, Buffer.from('x')]]) }, signal());
       await runtime.start(task.id, signal());
       await waitFor('its exit', async () => (await runtime.inspect(task.id, signal()))?.phase === 'exited');

@@ -171,7 +171,13 @@ function changePlacement(flags: FlagReader, placement: Placement): Placement {
 
 function changeContainer(input: ChangeInput): ContainerSpec {
   const { flags, spec, ids, environment } = input;
-  const { probes: probesBefore, artifacts: artifactsBefore, artifactsDirectory, domainname, ...container } = spec.task.container;
+  const {
+    probes: probesBefore,
+    artifacts: artifactsBefore,
+    artifactsDirectory,
+    domainname,
+    ...container
+  } = spec.task.container;
   const [probes, artifacts] = [probesOf(flags, probesBefore), changedArtifacts(flags, artifactsBefore)];
   const image = flags.text('image');
   if (image !== undefined) {

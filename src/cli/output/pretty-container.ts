@@ -48,7 +48,12 @@ function probeText(probe: Probe | undefined): string {
 
 function filesText(files: ContainerSpec['secrets'] | ContainerSpec['configs']): string {
   return files
-    .map(({ name, directory, file }) => withDetails(name, [file.name !== name && `as ${file.name}`, directory !== undefined && `in ${directory}`]))
+    .map(({ name, directory, file }) =>
+      withDetails(name, [
+        file.name !== name && `as ${file.name}`,
+        directory !== undefined && `in ${directory}`,
+      ]),
+    )
     .join(', ');
 }
 
@@ -79,9 +84,7 @@ export function containerLines(container: ContainerSpec): Line[] {
     ['Container labels:', pairsText(container.labels)],
     [
       'Mounts:',
-      mounts
-        .map((m) => withDetails(`${m.type} ${m.source ?? ''}:${m.target}`, mountDetails(m)))
-        .join(', '),
+      mounts.map((m) => withDetails(`${m.type} ${m.source ?? ''}:${m.target}`, mountDetails(m))).join(', '),
     ],
     ['Secrets:', filesText(container.secrets)],
     ['Configs:', filesText(container.configs)],

@@ -77,7 +77,9 @@ function readArtifact(item: Field): Artifact {
   // Mesos unpacks an archive into the sandbox itself, whatever its name is to be.
   const isUnpacked = (executable ?? unpack) === undefined && ARCHIVE.test(name ?? source);
   const artifact = compact({ source, target: isUnpacked ? undefined : name, unpack, executable });
-  return (executable ?? unpack) === undefined && unpacksByName({ source, unpack: true }) ? { ...artifact, unpack: true } : artifact;
+  return (executable ?? unpack) === undefined && unpacksByName({ source, unpack: true })
+    ? { ...artifact, unpack: true }
+    : artifact;
 }
 
 const ARCHIVE = /\.(?:tar|tgz|tbz2|txz|zip|tar\.(?:gz|bz2|xz))(?:[?#].*)?$/i;

@@ -15,7 +15,9 @@ export function checkProcessSpec(spec: TaskSpec, path: string, problems: Problem
   }
   for (const [index, mount] of container.mounts.entries())
     checkMount(mount, `${at}.mounts[${index}]`, problems);
-  const relative = container.mounts.map(({ target }) => target.replace(/\/$/, '')).filter((one) => !one.startsWith('/'));
+  const relative = container.mounts
+    .map(({ target }) => target.replace(/\/$/, ''))
+    .filter((one) => !one.startsWith('/'));
   const nested = relative.find((one) => relative.some((other) => one.startsWith(`${other}/`)));
   if (nested !== undefined) problems.push(`${at}.mounts: ${nested} is inside another mount of the process`);
   checkLogDriver(logDriver, `${path}.logDriver`, problems);

@@ -96,7 +96,10 @@ export function splitPod(task: Task): readonly PodMember[] {
       endpointPorts: pod.name === holderOf(shape) ? task.endpointPorts : [],
       spec: {
         ...spec,
-        container: spec.runtime === 'process' || hasOwnNetwork(shape, pod.name) ? { ...container, ...names } : container,
+        container:
+          spec.runtime === 'process' || hasOwnNetwork(shape, pod.name)
+            ? { ...container, ...names }
+            : container,
         resources,
       },
     },
@@ -154,7 +157,8 @@ function awaitedSidecars({ awaitsSidecars, mayExit = [] }: PodShape, states: Mem
 export function dueToStart(shape: PodShape, states: MemberStates): string[] {
   const phase = states.get('')?.phase;
   if (phase === undefined) return [];
-  if (phase === 'exited') return awaitedSidecars(shape, states).filter((name) => states.get(name)?.phase === 'created');
+  if (phase === 'exited')
+    return awaitedSidecars(shape, states).filter((name) => states.get(name)?.phase === 'created');
   const init = phase === 'created' ? shape.init.find((name) => !isPassed(shape, states, name)) : undefined;
   const next = init === undefined ? ['', ...shape.sidecars] : [init];
   return next.filter((name) => states.get(name)?.phase === 'created');
@@ -173,7 +177,8 @@ export function podState(shape: PodShape, states: MemberStates): RuntimeTaskStat
     return { ...main, phase: 'running', waitsFor: memberTitle(shape, init) };
   const [awaited] = awaitedSidecars(shape, states);
   if (awaited !== undefined) {
-    const next = dueToStart(shape, states).length > 0 ? { needs: 'start' as const } : { waitsFor: `sidecar ${awaited}` };
+    const next =
+      dueToStart(shape, states).length > 0 ? { needs: 'start' as const } : { waitsFor: `sidecar ${awaited}` };
     return { ...main, phase: 'running', ...next };
   }
   if (main.phase === 'exited')

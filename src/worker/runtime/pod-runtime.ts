@@ -87,7 +87,8 @@ export class PodRuntime implements Runtime {
         await onMember(shape, name, (id) => this.#containers.start(id, signal));
       } catch (error) {
         // A holder that exits at once leaves no namespace to join; its exit decides the task's state.
-        if (!isAlone && !hasOwnNetwork(shape, name) && (await this.#hasExited(this.#holder(taskId), signal))) return;
+        if (!isAlone && !hasOwnNetwork(shape, name) && (await this.#hasExited(this.#holder(taskId), signal)))
+          return;
         throw error;
       }
     }
@@ -120,7 +121,8 @@ export class PodRuntime implements Runtime {
     }
     const states = await this.#states(shape, signal);
     const state = podState(shape, states);
-    if (state?.phase === 'exited') await this.#containers.release?.(this.#holder(taskId), [taskId, ...this.#others(taskId)]);
+    if (state?.phase === 'exited')
+      await this.#containers.release?.(this.#holder(taskId), [taskId, ...this.#others(taskId)]);
     const notes = new Set([...states.values()].flatMap(({ note }) => note ?? []));
     return state === null || notes.size === 0 ? state : { ...state, note: [...notes].join('; ') };
   }
@@ -147,7 +149,11 @@ export class PodRuntime implements Runtime {
     this.#containers.watchExits?.(restored, (id) => {
       const shape = this.#shapes.get(id);
       if (shape === undefined) listener(id);
-      else if (['', ...sidecarsOf(shape)].some((name) => memberId(shape, name) === id && !shape.mayExit?.includes(name)))
+      else if (
+        ['', ...sidecarsOf(shape)].some(
+          (name) => memberId(shape, name) === id && !shape.mayExit?.includes(name),
+        )
+      )
         listener(shape.taskId);
     });
   }
@@ -177,7 +183,10 @@ export class PodRuntime implements Runtime {
 
   async collectGarbage(needs: Needs, signal: AbortSignal): Promise<void> {
     const others = [...needs.tasks].flatMap((id) => this.#others(id as TaskId));
-    await this.#containers.collectGarbage?.({ ...needs, tasks: new Set([...needs.tasks, ...others]) }, signal);
+    await this.#containers.collectGarbage?.(
+      { ...needs, tasks: new Set([...needs.tasks, ...others]) },
+      signal,
+    );
   }
 
   #register(shape: PodShape): PodShape {

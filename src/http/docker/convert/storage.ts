@@ -26,7 +26,13 @@ function restoredMount(mount: Mount, stored: readonly Mount[]): Mount {
   const same = stored.filter(({ type, source }) => type === mount.type && source === mount.source);
   const before = same.find(({ target }) => target === mount.target) ?? same[0];
   const { scope, memory, uid, gid, mode } = before?.volume ?? {};
-  const kept = compact<Pick<NonNullable<Mount['volume']>, 'scope' | 'memory' | 'uid' | 'gid' | 'mode'>>({ scope, memory, uid, gid, mode });
+  const kept = compact<Pick<NonNullable<Mount['volume']>, 'scope' | 'memory' | 'uid' | 'gid' | 'mode'>>({
+    scope,
+    memory,
+    uid,
+    gid,
+    mode,
+  });
   return Object.keys(kept).length === 0 ? mount : { ...mount, volume: { ...mount.volume, ...kept } };
 }
 

@@ -63,7 +63,10 @@ export function taskSpecFromDocker(
 ): TaskSpec {
   requireContainer(spec);
   const { LogDriver: log } = spec;
-  const container = withStoredStorage(containerFromDocker(spec.ContainerSpec ?? {}, stored?.container), stored?.container);
+  const container = withStoredStorage(
+    containerFromDocker(spec.ContainerSpec ?? {}, stored?.container),
+    stored?.container,
+  );
   const resources = resourcesFromDocker(spec.Resources, stored?.resources);
   const placement = placementFromDocker(spec.Placement, stored?.placement);
   return compact<TaskSpec>({

@@ -126,7 +126,11 @@ function decompressed(format: Exclude<Format, 'zip'>, input: Readable): Chunks {
   return output;
 }
 
-async function* outputOf(program: string, args: readonly string[], input: Readable): AsyncGenerator<Uint8Array> {
+async function* outputOf(
+  program: string,
+  args: readonly string[],
+  input: Readable,
+): AsyncGenerator<Uint8Array> {
   const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', XZ_DEFAULTS: '--memlimit-decompress=1GiB' };
   const child = spawn(program, args, { cwd: '/', env });
   let stderr = '';
@@ -135,7 +139,9 @@ async function* outputOf(program: string, args: readonly string[], input: Readab
     child.on('error', (error) =>
       resolve(systemErrorCode(error) === 'ENOENT' ? `install ${program} on this node` : error.message),
     );
-    child.on('close', (code) => resolve(code === 0 ? null : stderr.trim() || `${program} ended with ${code}`));
+    child.on('close', (code) =>
+      resolve(code === 0 ? null : stderr.trim() || `${program} ended with ${code}`),
+    );
   });
   // If the program stops reading, its exit tells why.
   pipeline(input, child.stdin).catch(() => {});

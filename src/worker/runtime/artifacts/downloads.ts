@@ -127,4 +127,3 @@ export async function removeDownloads(directory: string, used: ReadonlySet<strin
     if (!used.has(name) && !name.includes('.')) await rm(join(directory, name), { force: true });
   }
 }
-

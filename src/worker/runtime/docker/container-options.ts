@@ -12,7 +12,13 @@ import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { barePath } from '../../../model/pod.ts';
 import { isBound } from '../../../model/network/port-addresses.ts';
 import type { SecretId } from '../../../model/ids.ts';
-import type { FileReference, HealthCheck, Mount, PortConfig, ResourceRequirements } from '../../../model/spec.ts';
+import type {
+  FileReference,
+  HealthCheck,
+  Mount,
+  PortConfig,
+  ResourceRequirements,
+} from '../../../model/spec.ts';
 import { taskName } from '../../../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './files.ts';
 import { mountSettings, shortBind } from './mounts.ts';
@@ -301,6 +307,8 @@ function archiveFile(
   content: Uint8Array = new Uint8Array(),
 ): ArchiveFile {
   const place =
-    directory === undefined ? { path: pathOf(name) } : { path: resolve(directory, name), directory: resolve(directory) };
+    directory === undefined
+      ? { path: pathOf(name) }
+      : { path: resolve(directory, name), directory: resolve(directory) };
   return { ...place, uid: Number(uid), gid: Number(gid), mode, content };
 }

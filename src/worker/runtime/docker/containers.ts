@@ -70,9 +70,17 @@ export class DockerContainers {
   }
 
   /** Replaces a container that has not started by a copy with loopback only. Returns the copy's id. */
-  async withoutNetwork({ Id, Name, Image, Config, HostConfig }: Dockerode.ContainerInspectInfo, signal: AbortSignal): Promise<string> {
+  async withoutNetwork(
+    { Id, Name, Image, Config, HostConfig }: Dockerode.ContainerInspectInfo,
+    signal: AbortSignal,
+  ): Promise<string> {
     const body = { ...Config, Image, HostConfig: { ...HostConfig, NetworkMode: 'none' } };
-    const plan = { name: Name.slice(1), body: body as Dockerode.ContainerCreateOptions, furtherNetworks: [], files: [] };
+    const plan = {
+      name: Name.slice(1),
+      body: body as Dockerode.ContainerCreateOptions,
+      furtherNetworks: [],
+      files: [],
+    };
     const { id } = await this.create(plan, plan.name + PARTIAL, signal);
     await this.delete(Id, signal);
     await this.complete(id, plan, signal);

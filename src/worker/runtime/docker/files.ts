@@ -54,7 +54,11 @@ export function tarArchive(files: readonly ArchiveFile[]): Promise<Buffer> {
   const entries = files.map(({ path, uid, gid, mode, content, entries: inner }): Entry => {
     const common = { name: path.slice(1), uid, gid, mode: mode & 0o7777, mtime: new Date(0) };
     if (inner !== undefined) return { ...common, type: 'directory' };
-    return { ...common, type: 'file', content: { size: content.byteLength, chunks: Readable.from([content]) } };
+    return {
+      ...common,
+      type: 'file',
+      content: { size: content.byteLength, chunks: Readable.from([content]) },
+    };
   });
   return buffer(tarOf(entries));
 }

@@ -100,6 +100,8 @@ export function mountPointSettings(
   const Binds = new Set<string>();
   const Mounts = new Set<Dockerode.MountSettings>();
   const covered = files.filter(({ target }) => {
+    // A directory of files has the mount points of what is inside it.
+    if (files.some((other) => target.startsWith(`${other.target}/`))) return false;
     const beneath = outermostFirst.findLast((mount) => `${target}/`.startsWith(`${targetOf(mount)}/`));
     if (beneath === undefined || targetOf(beneath) === target) return false;
     if (typeof beneath === 'string') {

@@ -431,7 +431,8 @@ export class DockerRuntime implements Runtime {
   async describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
     const facts = await this.#engine.facts(signal);
     const volumes = facts === null ? undefined : await this.#volumes.report(signal);
-    const own = facts !== null && this.#storage.mountsSubpaths ? { ...facts, mountsSubpaths: true as const } : facts;
+    const own =
+      facts !== null && this.#storage.mountsSubpaths ? { ...facts, mountsSubpaths: true as const } : facts;
     return volumes === undefined ? own : { ...own, volumes };
   }
 

@@ -25,7 +25,11 @@ const ANONYMOUS = /^[0-9a-f]{64}$/;
 export function volumeReport(engineId: string, volumes: readonly EngineVolume[]): NodeVolumes {
   const createdAt = ({ CreatedAt = '' }: EngineVolume): number => Date.parse(CreatedAt) || 0;
   const named = volumes
-    .filter(({ Name }) => !ANONYMOUS.test(Name) && ![FILES_VOLUME_PREFIX, TASK_VOLUME_PREFIX].some((one) => Name.startsWith(one)))
+    .filter(
+      ({ Name }) =>
+        !ANONYMOUS.test(Name) &&
+        ![FILES_VOLUME_PREFIX, TASK_VOLUME_PREFIX].some((one) => Name.startsWith(one)),
+    )
     .sort((a, b) => createdAt(b) - createdAt(a) || (a.Name < b.Name ? -1 : 1));
   const names = (isLocal: boolean): string[] =>
     named

@@ -16,11 +16,20 @@ import type { ProcessUser } from './sandbox/user.ts';
 import { requireInside } from './safe-paths.ts';
 
 /** Unpacks every artifact into the task's working directory. */
-export async function unpackArtifacts(work: string, sources: ArtifactSources, user: ProcessUser | null): Promise<void> {
+export async function unpackArtifacts(
+  work: string,
+  sources: ArtifactSources,
+  user: ProcessUser | null,
+): Promise<void> {
   for (const artifact of sources.container.artifacts ?? []) {
     const content = await contentOf(artifact, sources);
     if (content.kind === 'tree') {
-      await extract(await createDirectoryIn(work, artifact.target ?? '', user), content.read(), artifact, user);
+      await extract(
+        await createDirectoryIn(work, artifact.target ?? '', user),
+        content.read(),
+        artifact,
+        user,
+      );
       continue;
     }
     const name = pathBelow(filePlace(artifact, content.name));
@@ -46,7 +55,12 @@ async function createDirectoryIn(work: string, target: string, user: ProcessUser
   return directory;
 }
 
-async function extract(directory: string, archive: Chunks, artifact: Artifact, user: ProcessUser | null): Promise<void> {
+async function extract(
+  directory: string,
+  archive: Chunks,
+  artifact: Artifact,
+  user: ProcessUser | null,
+): Promise<void> {
   const args = ['--extract', '--file=-', '--no-same-owner', `--directory=${directory}`];
   const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' };
   const command = { file: 'tar', args, cwd: '/', env, uid: user?.uid ?? null, gid: user?.gid ?? null };

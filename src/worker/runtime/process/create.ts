@@ -30,7 +30,13 @@ import { downloadsOf } from '../artifacts/downloads.ts';
 import { unpackArtifacts } from './artifacts.ts';
 import { asBind, isLinkable, placeMount, type VolumeContext } from './volumes.ts';
 import { pathBelow, SECRETS_PATH, writeConfigs, writeSecrets } from './files.ts';
-import { holderId, partialDirectory, type ProcessRecord, taskDirectory, writeRecord } from './task-directory.ts';
+import {
+  holderId,
+  partialDirectory,
+  type ProcessRecord,
+  taskDirectory,
+  writeRecord,
+} from './task-directory.ts';
 import { mapPorts, portEnvironment, type PortRange } from './ports.ts';
 import type { Sandbox, TaskMount } from './sandbox/namespaces.ts';
 import { groupIds, type ProcessUser, userOf } from './sandbox/user.ts';
@@ -106,11 +112,20 @@ export async function createTaskDirectory(
   await rm(partial, { recursive: true, force: true });
   await createDirectories(root, partial, user);
   const work = join(partial, 'work');
-  await unpackArtifacts(work, { downloads: options.downloads, taskId: task.id, container, configs: setup.configs }, user);
+  await unpackArtifacts(
+    work,
+    { downloads: options.downloads, taskId: task.id, container, configs: setup.configs },
+    user,
+  );
   await writeConfigs(work, container, setup, user);
   const secrets = join(options.secretsRoot, task.id);
   if (container.secrets.length > 0) await writeSecrets(secrets, work, container, setup, user);
-  const context = { dataDir: dirname(root), owner: holderId(task.id, setup.pod?.shape), user, isolate: options.isolate };
+  const context = {
+    dataDir: dirname(root),
+    owner: holderId(task.id, setup.pod?.shape),
+    user,
+    isolate: options.isolate,
+  };
   const mounts = await mountsOf(container.mounts, context, work, join(directory, 'work'));
   const env = environment(task, setup, options, user, directory);
   const cwd = container.dir === undefined ? join(directory, 'work') : container.dir;
@@ -123,8 +138,11 @@ export async function createTaskDirectory(
   const [command, ...args] = [...(container.command ?? []), ...(container.args ?? [])];
   // What a mount holds cannot be seen yet, and an init process may still write it.
   const program = resolve(cwd, command as string);
-  const isMounted = command?.includes('/') === true && mounts.some(({ target }) => program.startsWith(`${target}/`));
-  const file = isMounted ? program : await findCommand(command as string, env['PATH'] ?? options.path, cwd, container.dir ?? work);
+  const isMounted =
+    command?.includes('/') === true && mounts.some(({ target }) => program.startsWith(`${target}/`));
+  const file = isMounted
+    ? program
+    : await findCommand(command as string, env['PATH'] ?? options.path, cwd, container.dir ?? work);
   const logBytesMax = logBytesOf(logDriver);
   const record: ProcessRecord = {
     taskId: task.id,
@@ -135,7 +153,9 @@ export async function createTaskDirectory(
     gid: user?.gid ?? null,
     groups,
     noNewPrivileges: container.privileges?.noNewPrivileges === true,
-    surroundings: options.isolate ? await sandboxOf(task, setup, { partial, directory, secrets }, mounts) : null,
+    surroundings: options.isolate
+      ? await sandboxOf(task, setup, { partial, directory, secrets }, mounts)
+      : null,
     stopSignal: signalName(container.stopSignal || 'SIGTERM'),
     stopGraceMs: container.stopGraceMs,
     ...(task.spec.apiAccess === true ? { apiAccess: true } : {}),
@@ -289,13 +309,20 @@ async function resolverFilesOf(
 }
 
 /** Creates the volumes and the mount points. The working directory is still at `work`, and will be at `finalWork`. */
-async function mountsOf(mounts: readonly Mount[], context: VolumeContext, work: string, finalWork: string): Promise<TaskMount[]> {
+async function mountsOf(
+  mounts: readonly Mount[],
+  context: VolumeContext,
+  work: string,
+  finalWork: string,
+): Promise<TaskMount[]> {
   const made: TaskMount[] = [];
   for (const one of mounts) {
     const bind = await asBind(one, context);
     const mount = await mountOf(bind);
     if (!isAbsolute(bind.target)) await placeMount(work, bind, context);
-    made.push(isAbsolute(bind.target) ? mount : { ...mount, target: join(finalWork, pathBelow(bind.target)) });
+    made.push(
+      isAbsolute(bind.target) ? mount : { ...mount, target: join(finalWork, pathBelow(bind.target)) },
+    );
   }
   return made;
 }

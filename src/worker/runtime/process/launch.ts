@@ -59,7 +59,8 @@ export async function prepareLaunch(
     const holder = holderId(taskId, pod);
     // The first process of a pod creates it for all.
     const isFirst = pod === undefined || memberId(pod, pod.init[0] ?? '') === taskId;
-    if (namespace !== undefined && (isFirst || !hasNamespace(holder))) await createNamespace(holder, namespace);
+    if (namespace !== undefined && (isFirst || !hasNamespace(holder)))
+      await createNamespace(holder, namespace);
     // Only root can create and enter namespaces, so privileges are dropped afterwards.
     const isRoot = isolated || namespace !== undefined;
     const late = isolated ? { uid: null, gid: null } : { uid, gid };

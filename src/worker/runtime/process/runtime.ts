@@ -226,7 +226,11 @@ export class ProcessRuntime implements Runtime {
     const directory = taskDirectory(this.#root, taskId);
     const record = await readRelocatedRecord(directory);
     if (record === null) return null;
-    const base = { taskId, ports: record.ports, ...(record.pod && { pod: { shape: record.pod, volumes: new Map() } }) };
+    const base = {
+      taskId,
+      ports: record.ports,
+      ...(record.pod && { pod: { shape: record.pod, volumes: new Map() } }),
+    };
     const run = await readRun(directory);
     if (run === null) {
       return { ...base, phase: 'created', container: { containerId: taskId, pid: 0 }, error: '' };

@@ -25,7 +25,8 @@ export async function asBind(mount: Mount, { dataDir, owner, user, isolate }: Vo
   const { type, source: name = '', target, readOnly, volume = {} } = mount;
   if (type !== 'volume') return mount;
   // A template may have expanded to anything.
-  if (!/^[A-Za-z0-9][\w.-]*$/.test(name)) throw new SwarmdError('INVALID_ARGUMENT', `invalid volume name '${name}'`);
+  if (!/^[A-Za-z0-9][\w.-]*$/.test(name))
+    throw new SwarmdError('INVALID_ARGUMENT', `invalid volume name '${name}'`);
   const isOwn = isTaskVolume(mount);
   const source = isOwn ? join(dataDir, 'task-volumes', owner, name) : join(dataDir, 'volumes', name);
   // An isolated task gets it mounted by root, so no other user needs a way to it.
@@ -34,7 +35,11 @@ export async function asBind(mount: Mount, { dataDir, owner, user, isolate }: Vo
   const fresh = isNew ? { ...user, mode: isOwn ? TASK_VOLUME_MODE : 0o755 } : {};
   const { uid = -1, gid = -1, mode } = { ...fresh, ...volume };
   await chown(source, uid, gid).catch((cause: unknown) => {
-    throw new SwarmdError('INVALID_ARGUMENT', `volume ${name} cannot get its owner: swarmd must run as root`, { cause });
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `volume ${name} cannot get its owner: swarmd must run as root`,
+      { cause },
+    );
   });
   if (mode !== undefined) await chmod(source, mode);
   return { type: 'bind', source, target, readOnly };
@@ -46,7 +51,11 @@ export function isLinkable({ type, target, readOnly }: Mount): boolean {
 }
 
 /** Creates the mount point of a relative target in `work` or, without isolation, a link to the source. */
-export async function placeMount(work: string, { source, target }: Mount, { user, isolate }: VolumeContext): Promise<void> {
+export async function placeMount(
+  work: string,
+  { source, target }: Mount,
+  { user, isolate }: VolumeContext,
+): Promise<void> {
   const relative = pathBelow(target);
   const place = join(work, relative);
   await createDirectories(work, dirname(relative), user);
@@ -54,7 +63,8 @@ export async function placeMount(work: string, { source, target }: Mount, { user
   // An artifact may have put a link there, which a mount would follow.
   if (found !== null && (!isolate || found.isSymbolicLink())) await rm(place, { recursive: true });
   if (!isolate) await symlink(source ?? '', place);
-  else if (source === undefined || (await stat(source)).isDirectory()) await createDirectories(work, relative, user);
+  else if (source === undefined || (await stat(source)).isDirectory())
+    await createDirectories(work, relative, user);
   else await writeFile(place, '');
 }
 

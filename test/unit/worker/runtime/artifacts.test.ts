@@ -35,7 +35,9 @@ async function listing(artifact: Artifact): Promise<string[]> {
   const lines: string[] = [];
   const archive = await buffer(tarOf(artifactEntries(sourcesOf(artifact), { uid: 7, gid: 7 })));
   for await (const { name, mode, content } of tarEntries(Readable.from([archive])))
-    lines.push(`${name} ${mode.toString(8)} ${content === undefined ? '' : await text(content.chunks)}`.trim());
+    lines.push(
+      `${name} ${mode.toString(8)} ${content === undefined ? '' : await text(content.chunks)}`.trim(),
+    );
   return lines;
 }
 
@@ -50,7 +52,13 @@ function zipWith(name: string): Buffer {
   local.write('PK\x03\x04');
   local.writeUInt16LE(name.length, 26);
   central.write('PK\x01\x02\x14\x03');
-  for (const [at, value] of [[16, crc32('hi')], [20, 2], [24, 2], [28, name.length], [38, 0o100750 * 2 ** 16]] as const)
+  for (const [at, value] of [
+    [16, crc32('hi')],
+    [20, 2],
+    [24, 2],
+    [28, name.length],
+    [38, 0o100750 * 2 ** 16],
+  ] as const)
     central.writeUInt32LE(value, at);
   end.write('PK\x05\x06\0\0\0\0\x01\0\x01\0');
   end.writeUInt32LE(46 + name.length, 12);
@@ -62,15 +70,30 @@ const tar = await tarWith('bin/x');
 const UNPACKED = ['to 755', 'to/bin 755', 'to/bin/x 750 hi'];
 
 test('tar, tgz and zip are unpacked below the target, without set-id bits', async () => {
-  for (const [name, content] of Object.entries({ 'a.tar': tar, 'a.tgz': gzipSync(tar), 'a.zip': zipWith('bin/x') }))
-    assert.deepEqual(await listing({ source: stored(name, content), target: 'to', unpack: true }), UNPACKED, name);
+  for (const [name, content] of Object.entries({
+    'a.tar': tar,
+    'a.tgz': gzipSync(tar),
+    'a.zip': zipWith('bin/x'),
+  }))
+    assert.deepEqual(
+      await listing({ source: stored(name, content), target: 'to', unpack: true }),
+      UNPACKED,
+      name,
+    );
 });
 
-for (const [program, name] of [['xz', 'a.tar.xz'], ['bzip2', 'a.tar.bz2']] as const) {
-  test(`${name} is unpacked, and refused if it is cut short`, { skip: spawnSync(program, ['--help']).error?.message ?? false }, async () => {
+for (const [program, name] of [
+  ['xz', 'a.tar.xz'],
+  ['bzip2', 'a.tar.bz2'],
+] as const) {
+  test(`${name} is unpacked, and refused if it is cut short`, {
+    skip: spawnSync(program, ['--help']).error?.message ?? false,
+  }, async () => {
     const content = execFileSync(program, [], { input: tar });
     assert.deepEqual(await listing({ source: stored(name, content), target: 'to', unpack: true }), UNPACKED);
-    await assert.rejects(listing({ source: stored(name, content.subarray(0, -9)), unpack: true }), { code: 'INVALID_ARGUMENT' });
+    await assert.rejects(listing({ source: stored(name, content.subarray(0, -9)), unpack: true }), {
+      code: 'INVALID_ARGUMENT',
+    });
   });
 }
 
@@ -103,8 +126,10 @@ test('a subpath follows links only inside its volume', async () => {
   mkdirSync(join(volume, 'a'), { recursive: true });
   writeFileSync(join(volume, 'a', 'f'), 'inside');
   stored('f', 'outside');
-  for (const [name, target] of Object.entries({ near: 'a', up: '..', far: directory })) symlinkSync(target, join(volume, name));
+  for (const [name, target] of Object.entries({ near: 'a', up: '..', far: directory }))
+    symlinkSync(target, join(volume, name));
   await using handle = await openBeneath(volume, 'near/f');
   assert.equal(readFileSync(`/proc/self/fd/${handle.fd}`, 'utf8'), 'inside');
-  for (const subpath of ['up', 'up/f', 'far/f']) await assert.rejects(openBeneath(volume, subpath), /leaves its volume/);
+  for (const subpath of ['up', 'up/f', 'far/f'])
+    await assert.rejects(openBeneath(volume, subpath), /leaves its volume/);
 });

@@ -99,7 +99,10 @@ test('an exited pod succeeded unless a sidecar failed first', () => {
 test('a sidecar that may exit fails its task only with another code than 0', () => {
   const relaxed = { ...shape, mayExit: ['proxy'] };
   const healthWith = (proxy: Word) => podState(relaxed, statesOf('done', 'done', 'running', proxy))?.health;
-  assert.deepEqual([healthWith('done'), healthWith('gone'), healthWith('failed')], [undefined, undefined, 'unhealthy']);
+  assert.deepEqual(
+    [healthWith('done'), healthWith('gone'), healthWith('failed')],
+    [undefined, undefined, 'unhealthy'],
+  );
   assert.equal(podState(relaxed, statesOf('done', 'done', 'done', 'running'))?.needs, 'stop');
 });
 
@@ -114,7 +117,8 @@ test('a job is complete only when such a sidecar has succeeded too', () => {
   ];
   for (const [main, proxy, expected] of cases) {
     const states = new Map(statesOf('done', 'done', main, proxy));
-    for (const [name, state] of states) states.set(name, { ...state, finishedAtMs: name === 'proxy' ? 3 : 2 });
+    for (const [name, state] of states)
+      states.set(name, { ...state, finishedAtMs: name === 'proxy' ? 3 : 2 });
     assert.partialDeepStrictEqual(podState(job, states), expected);
   }
 });

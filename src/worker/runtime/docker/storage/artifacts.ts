@@ -23,7 +23,11 @@ export class ContainerDownloads {
     this.#downloads = { directory, fetches: new SingleFlight<void>(), clock };
   }
 
-  async fetch({ id, spec: { container } }: Task, signal: AbortSignal, onProgress?: OnProgress): Promise<void> {
+  async fetch(
+    { id, spec: { container } }: Task,
+    signal: AbortSignal,
+    onProgress?: OnProgress,
+  ): Promise<void> {
     if (container.artifactsDirectory === undefined) return;
     this.#used.set(id, downloadsOf(container, id));
     await fetchArtifacts(this.#downloads, container, id, signal, onProgress);

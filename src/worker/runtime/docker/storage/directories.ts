@@ -10,7 +10,10 @@ const EMPTY = { uid: 0, gid: 0, content: new Uint8Array() };
  * The directories, then the files that are mounted by themselves. An executable is one of those, because it may need
  * another file system. A directory has a mount point for everything inside it, which the engine could not create.
  */
-export function withDirectories(files: readonly ArchiveFile[], mounts: readonly Mount[]): readonly ArchiveFile[] {
+export function withDirectories(
+  files: readonly ArchiveFile[],
+  mounts: readonly Mount[],
+): readonly ArchiveFile[] {
   const paths = new Set(files.flatMap(({ directory }) => directory ?? []));
   if (paths.size === 0) return files;
   const single = files.filter((file) => file.directory === undefined || isExecutable(file));

@@ -8,7 +8,18 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { constants, type FileHandle, mkdir, open, readdir, realpath, rmdir, stat, unlink, writeFile } from 'node:fs/promises';
+import {
+  constants,
+  type FileHandle,
+  mkdir,
+  open,
+  readdir,
+  realpath,
+  rmdir,
+  stat,
+  unlink,
+  writeFile,
+} from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { SwarmdError, systemErrorCode } from '../../../../base/errors.ts';
@@ -63,7 +74,10 @@ export async function mountSubpath(volume: string, subpath: string, place: strin
 }
 
 export async function openBeneath(volume: string, subpath: string): Promise<FileHandle> {
-  const escapes = new SwarmdError('INVALID_ARGUMENT', `the subpath ${subpath} is a link that leaves its volume`);
+  const escapes = new SwarmdError(
+    'INVALID_ARGUMENT',
+    `the subpath ${subpath} is a link that leaves its volume`,
+  );
   const root = await realpath(volume);
   const parts = relative(root, await realpath(join(root, subpath)).catch(() => '/')).split('/');
   if (parts[0] === '..') throw escapes;

@@ -22,13 +22,36 @@ import { DockerContainers } from '../containers.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from '../engine.ts';
 import type { ArtifactSources } from '../../artifacts/content.ts';
 import { artifactEntries, artifactOwner } from './artifacts.ts';
-import { engineStatus, type HelperJob, OWNER_LABEL, removeHelper, volumeMounts, withHelper } from './helper.ts';
-import { createDirectory, hasOwnFileSystem, mountMemory, mountSubpath, removePlaces, SUBPATHS_ROOT, unmount } from './host-mounts.ts';
-import { engineMount, MASKED_VOLUMES, memoryOptions, subpathsOf, TASK_VOLUME_PREFIX, withBoundSubpaths } from './plan.ts';
+import {
+  engineStatus,
+  type HelperJob,
+  OWNER_LABEL,
+  removeHelper,
+  volumeMounts,
+  withHelper,
+} from './helper.ts';
+import {
+  createDirectory,
+  hasOwnFileSystem,
+  mountMemory,
+  mountSubpath,
+  removePlaces,
+  SUBPATHS_ROOT,
+  unmount,
+} from './host-mounts.ts';
+import {
+  engineMount,
+  MASKED_VOLUMES,
+  memoryOptions,
+  subpathsOf,
+  TASK_VOLUME_PREFIX,
+  withBoundSubpaths,
+} from './plan.ts';
 
 /** On a task volume over whose directory the daemon mounts a tmpfs. */
 const MEMORY_LABEL = 'swarmd.memory';
-const NEEDS_MOUNTS = "swarmd must run as root in the engine's mount namespace, and the engine must not remap users";
+const NEEDS_MOUNTS =
+  "swarmd must run as root in the engine's mount namespace, and the engine must not remap users";
 
 type Volume = Pick<Dockerode.VolumeInspectInfo, 'Name' | 'Driver' | 'Mountpoint'> & {
   readonly Options?: Readonly<Record<string, string>> | null;
@@ -88,7 +111,9 @@ export class TaskStorage {
     if (this.#created.has(owner)) this.#created.set(owner, true);
     const job = this.#job(task.id, engineImage(container.image), signal);
     const mounts = container.mounts.map((mount) => engineMount(mount, owner));
-    const sandbox = mounts.find(({ target }) => join(target, '/') === join(container.artifactsDirectory ?? '', '/'));
+    const sandbox = mounts.find(
+      ({ target }) => join(target, '/') === join(container.artifactsDirectory ?? '', '/'),
+    );
     for (const [source, uses] of Map.groupBy(mounts.filter(isTaskVolume), (mount) => mount.source)) {
       const isWritten = uses.some(hasSubpath) || sandbox?.source === source;
       const mustLast = isWritten || (pod?.shape.init.length ?? 0) > 0;
@@ -99,7 +124,9 @@ export class TaskStorage {
       return this.#fill(job, mounts, sandbox && { sandbox, sources });
     };
     const version = this.#engine.factsNow?.engineVersion ?? '';
-    const isBound = mounts.some(hasSubpath) && unmetRequirement([{ what: '', major: SUBPATH_MAJOR }], version) !== undefined;
+    const isBound =
+      mounts.some(hasSubpath) &&
+      unmetRequirement([{ what: '', major: SUBPATH_MAJOR }], version) !== undefined;
     const final = isBound ? withBoundSubpaths(mounts, this.#placesOf(task.id)) : mounts;
     return {
       task: { ...task, spec: { ...task.spec, container: { ...container, mounts: final } } },
@@ -146,7 +173,8 @@ export class TaskStorage {
     if (this.#created.get(taskId) !== false) {
       await removeHelper(this.#engine, taskId, signal);
       await removePlaces(this.#placesOf(taskId));
-      for (const volume of await this.#list(`${OWNER_LABEL}=${taskId}`, signal)) await this.#removeVolume(volume, signal);
+      for (const volume of await this.#list(`${OWNER_LABEL}=${taskId}`, signal))
+        await this.#removeVolume(volume, signal);
     }
     this.#created.delete(taskId);
     this.#memory.delete(taskId);
@@ -185,8 +213,14 @@ export class TaskStorage {
     const body = {
       Name,
       Driver: 'local',
-      Labels: { ...labels, [OWNER_LABEL]: owner, [NODE_LABEL]: this.#nodeId, ...(isOwnMount ? { [MEMORY_LABEL]: '' } : {}) },
-      DriverOpts: memory === undefined || isOwnMount ? {} : { type: 'tmpfs', device: 'tmpfs', o: memoryOptions(mount) },
+      Labels: {
+        ...labels,
+        [OWNER_LABEL]: owner,
+        [NODE_LABEL]: this.#nodeId,
+        ...(isOwnMount ? { [MEMORY_LABEL]: '' } : {}),
+      },
+      DriverOpts:
+        memory === undefined || isOwnMount ? {} : { type: 'tmpfs', device: 'tmpfs', o: memoryOptions(mount) },
     };
     const request = { path: '/volumes/create', query: {}, body };
     const { Mountpoint } = await this.#engine.post<Volume>(`create volume ${Name}`, job.signal, request);
@@ -215,22 +249,35 @@ export class TaskStorage {
       for (const [name, { volume: { uid, gid, mode } = {} }] of owned) {
         const isWhole = uid !== undefined && gid !== undefined && mode !== undefined;
         const now = isWhole ? { uid, gid, mode } : await helper.permissions(name);
-        await helper.setPermissions(name, { uid: uid ?? now.uid, gid: gid ?? now.gid, mode: mode ?? now.mode });
+        await helper.setPermissions(name, {
+          uid: uid ?? now.uid,
+          gid: gid ?? now.gid,
+          mode: mode ?? now.mode,
+        });
       }
       if (artifacts !== undefined)
-        await helper.write(artifacts.sandbox.source ?? '', artifactEntries(artifacts.sources, artifactOwner(artifacts.sandbox, artifacts.sources.container)));
+        await helper.write(
+          artifacts.sandbox.source ?? '',
+          artifactEntries(artifacts.sources, artifactOwner(artifacts.sandbox, artifacts.sources.container)),
+        );
     });
     return warnings;
   }
 
   async #maskedPaths(job: HelperJob, isPrivileged: boolean): Promise<string[]> {
     if (!(await this.#canMount(job)))
-      throw new SwarmdError('FAILED_PRECONDITION', `a subpath needs engine ${SUBPATH_MAJOR} or later, or ${NEEDS_MOUNTS}`);
+      throw new SwarmdError(
+        'FAILED_PRECONDITION',
+        `a subpath needs engine ${SUBPATH_MAJOR} or later, or ${NEEDS_MOUNTS}`,
+      );
     if (isPrivileged) return [MASKED_VOLUMES];
     const usual = await withHelper(job, [], (helper) => helper.maskedPaths());
     // A list of our own would leave the container less protected than others.
     if (usual.length === 0)
-      throw new SwarmdError('FAILED_PRECONDITION', `a subpath needs engine ${SUBPATH_MAJOR} or later on this node`);
+      throw new SwarmdError(
+        'FAILED_PRECONDITION',
+        `a subpath needs engine ${SUBPATH_MAJOR} or later on this node`,
+      );
     return [...usual, MASKED_VOLUMES];
   }
 
@@ -241,7 +288,10 @@ export class TaskStorage {
     const Source = join(directory, 'test', 'seen');
     try {
       await createDirectory(join(directory, 'test'));
-      const isMounted = await mountMemory(join(directory, 'test'), 'size=4k').then(() => true, () => false);
+      const isMounted = await mountMemory(join(directory, 'test'), 'size=4k').then(
+        () => true,
+        () => false,
+      );
       if (isMounted) await mkdir(Source, { recursive: true });
       await withHelper(job, [{ Type: 'bind', Source, Target: '/swarmd-test' }], () => Promise.resolve());
       this.#seesMounts = true;
@@ -270,9 +320,16 @@ export class TaskStorage {
   async #removeVolume({ Name, Labels, Mountpoint }: Volume, signal: AbortSignal): Promise<void> {
     if (Labels?.[MEMORY_LABEL] !== undefined) await unmount(Mountpoint);
     await this.#engine
-      .call(`remove volume ${Name}`, signal, (abortSignal) => this.#engine.changes.getVolume(Name).remove({ abortSignal } as object), ENGINE_SLOW_CALL_MS)
+      .call(
+        `remove volume ${Name}`,
+        signal,
+        (abortSignal) => this.#engine.changes.getVolume(Name).remove({ abortSignal } as object),
+        ENGINE_SLOW_CALL_MS,
+      )
       // 409: another container has it; the next collection tries again.
-      .catch((error: unknown) => ([404, 409].includes(engineStatus(error) ?? 0) ? null : Promise.reject(error as Error)));
+      .catch((error: unknown) =>
+        [404, 409].includes(engineStatus(error) ?? 0) ? null : Promise.reject(error as Error),
+      );
   }
 
   async #list(label: string, signal: AbortSignal): Promise<Volume[]> {

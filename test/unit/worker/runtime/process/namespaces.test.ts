@@ -283,7 +283,7 @@ test('a setting that no process task supports is refused when the service is cre
     [{ tty: true }, /container\.tty: a process task cannot have a terminal.*use runtime docker/],
     [{ capabilityAdd: ['NET_ADMIN'] }, /has the capabilities of its user/],
     [{ sysctls: { a: 'b' } }, /shares the kernel settings of its node/],
-    [{ mounts: [volume] }, /has no volumes; bind a directory of its node/],
+    [{ mounts: [{ ...volume, source: '' }] }, /has no anonymous volumes/],
     [{ artifacts: [{ source: 'config:app' }] }, /uses no config app; add it to its configs/],
   ] as const) {
     assert.match(reasonOf(container), message);

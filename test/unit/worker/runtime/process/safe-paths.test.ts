@@ -28,7 +28,7 @@ const writers: Record<string, (work: string, target: string) => Promise<void>> =
   'an artifact': (work, target) => {
     const artifacts = [{ source: 'config:c', target }];
     const { container } = makeTask({ container: { ...withConfig('/c'), artifacts } }).spec;
-    return unpackArtifacts(root, work, { id, container }, setup, null);
+    return unpackArtifacts(work, { downloads: root, taskId: id, container, configs: payloads }, null);
   },
 };
 
