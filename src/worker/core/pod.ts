@@ -65,6 +65,11 @@ export interface PodMember {
   readonly pod?: PodPlace;
 }
 
+/** Whether a success ends the task for good. A job's first run has no iteration, and a delayed task is only `ready`. */
+function runsToEnd({ desiredState, jobIteration, spec }: Task): boolean {
+  return desiredState === 'complete' || jobIteration !== undefined || spec.restart.condition !== 'any';
+}
+
 /** One task per container: the holder first, then the main one. A task that is not a pod is returned as it is. */
 export function splitPod(task: Task): readonly PodMember[] {
   const whole = withVolumeSettings(task.spec);
@@ -79,7 +84,7 @@ export function splitPod(task: Task): readonly PodMember[] {
     sidecars: namesOf(sidecars),
     ...(early.length === 0 ? {} : { early: namesOf(early) }),
     ...(mayExit.length === 0 ? {} : { mayExit }),
-    ...(mayExit.length === 0 || task.jobIteration === undefined ? {} : { awaitsSidecars: true }),
+    ...(mayExit.length === 0 || !runsToEnd(task) ? {} : { awaitsSidecars: true }),
   };
   const { hostname, domainname, hosts, dns, ...main } = spec.container;
   // Containers that join the holder's network namespace inherit these; processes do not.
