@@ -70,6 +70,11 @@ export class Field {
       .flatMap(([item, path]) => (reader.isNull(item) ? [] : [new Field(item, path, this.report)]));
   }
 
+  /** The items of a list, with null ones, whose text is ''. */
+  allItems(): Field[] {
+    return reader.itemsOf(this.node, this.path).map(([item, path]) => new Field(item, path, this.report));
+  }
+
   /** The items of the list `key`; none if it is absent. */
   list(key: string): Field[] {
     return this.get(key)?.items() ?? [];

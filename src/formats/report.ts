@@ -12,6 +12,10 @@ export class Report {
   readonly settled = new Set<YamlNode>();
   readonly #errors: SwarmdError[] = [];
 
+  get hasErrors(): boolean {
+    return this.#errors.length > 0;
+  }
+
   /** Runs `read`. If it refuses something, the error is kept for {@link throwErrors}, and the result is undefined. */
   attempt<T>(read: () => T): T | undefined {
     try {

@@ -62,9 +62,14 @@ export class StackBuilder {
   }
 
   /** Declares a secret or config, which gets a new version when its content changes. Returns its name. */
-  payload(kind: PayloadKind, key: string, content: Uint8Array, origin: Field): string {
+  payload(kind: PayloadKind, key: string, content: Uint8Array, origin: Field, isTemplate = false): string {
     const name = this.fullName(key);
-    const spec = { name, labels: this.labels, data: Buffer.from(content).toString('base64') };
+    const spec = {
+      name,
+      labels: this.labels,
+      data: Buffer.from(content).toString('base64'),
+      ...(isTemplate && { templating: 'golang' as const }),
+    };
     const known = this.#payloads[kind].get(name);
     if (known?.spec.data === spec.data) return name;
     if (known !== undefined)

@@ -3,14 +3,14 @@ import { nearestName } from '../../base/nearest-name.ts';
 import type { Field } from '../field.ts';
 
 export const workloadKinds: ReadonlySet<string> = new Set([
-  'Pod',
+  'StatefulSet',
   'Deployment',
+  'DaemonSet',
   'ReplicaSet',
   'ReplicationController',
-  'StatefulSet',
-  'DaemonSet',
-  'Job',
   'CronJob',
+  'Job',
+  'Pod',
 ]);
 
 /** The kinds that workloads use, or that change them. */
@@ -42,7 +42,7 @@ function reasons(table: Readonly<Record<string, string>>): ReadonlyMap<string, s
 const NO_API = 'there is no Kubernetes API server';
 
 const NOT_APPLICABLE = reasons({
-  'ServiceAccount Role ClusterRole RoleBinding ClusterRoleBinding': NO_API,
+  'Role ClusterRole': NO_API,
   'CustomResourceDefinition APIService FlowSchema PriorityLevelConfiguration Lease': NO_API,
   'MutatingWebhookConfiguration ValidatingWebhookConfiguration CertificateSigningRequest': NO_API,
   'ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding PodSecurityPolicy': NO_API,
@@ -55,7 +55,7 @@ const NOT_APPLICABLE = reasons({
   PriorityClass: 'tasks have no priorities',
   RuntimeClass: "a pod's runtimeClassName names a runtime of the engine",
   PodTemplate: 'it runs nothing',
-  'ResourceQuota LimitRange': 'limit a stack with `swarmd quota`',
+  ResourceQuota: 'limit a stack with `swarmd quota`',
 });
 
 /** Custom resources that only configure an add-on, by the end of their group. The workloads run without it. */
@@ -127,6 +127,8 @@ export function dismissObject(
   const reason = isBuiltIn(apiVersion) ? NOT_APPLICABLE.get(kind) : undefined;
   const addOn = addOnOf(groupOf(apiVersion));
   if (reason !== undefined) field.notApplicable(reason);
+  else if (kind === 'LimitRange')
+    field.ignore('its defaults are not applied; set requests and limits on the containers');
   else if (addOn !== undefined && !RUNS_PODS.has(kind))
     field.ignore(`it configures ${addOn}, which swarmd does not have`);
   else if (isBuiltIn(apiVersion)) {

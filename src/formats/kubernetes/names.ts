@@ -1,7 +1,7 @@
 /** Fits the names of Kubernetes objects, which may have 253 characters, into those that swarmd allows. */
 
 /** FNV-1a. It only keeps shortened names apart, and the stack builder refuses a collision. */
-function digestOf(text: string): string {
+export function digestOf(text: string): string {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
   return (hash >>> 0).toString(36).padStart(7, '0');

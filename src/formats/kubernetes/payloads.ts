@@ -48,6 +48,13 @@ export function payloadsOf(manifests: readonly Manifest[], stack: StackBuilder):
   return instances.getOrInsertComputed(stack, () => new Payloads(manifests, stack));
 }
 
+/** The name within the stack of the secret or config that holds `key` of `owner`. */
+export function payloadKey(owner: string, key: string, stack: StackBuilder): string {
+  const lengthMax = FILE_OBJECT_NAME_LENGTH_MAX - VERSION_LENGTH - stack.fullName('').length;
+  // Key `c` of `a.b` must differ from key `b.c` of `a`.
+  return fitName(`${owner}.${key}`, lengthMax, `${owner}${owner.includes('.') ? '/' : '.'}${key}`);
+}
+
 export class Payloads {
   readonly #stack: StackBuilder;
   readonly #objects = new Map<string, PayloadObject>();
@@ -96,11 +103,7 @@ export class Payloads {
         `${kind} ${name} (${file}:${line}) has no key "${key}"; add the key, or correct its name.${hint}`,
       );
     }
-    const owner = object.manifest.key;
-    const lengthMax = FILE_OBJECT_NAME_LENGTH_MAX - VERSION_LENGTH - this.#stack.fullName('').length;
-    // Key `c` of `a.b` must differ from key `b.c` of `a`.
-    const identity = `${owner}${owner.includes('.') ? '/' : '.'}${key}`;
-    const fitted = fitName(`${owner}.${key}`, lengthMax, identity);
+    const fitted = payloadKey(object.manifest.key, key, this.#stack);
     return this.#stack.payload(LISTS[kind], fitted, entry.content, entry.field);
   }
 

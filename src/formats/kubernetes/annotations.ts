@@ -1,0 +1,26 @@
+/** Annotations: swarmd acts on very few, and reports the others. */
+import type { Field } from '../field.ts';
+
+/** Notes that tools keep for themselves. A checksum restarts pods when a file changes, as swarmd does by itself. */
+const BOOKKEEPING =
+  /^(?:(?:kubectl|deployment|pv|volume)\.kubernetes\.io\/|(?:meta\.)?helm\.sh\/|kompose\.|argocd\.argoproj\.io\/|checksum\/|(?:kubernetes\.io\/)?(?:description|change-cause)$)/;
+
+/** Annotations for which a webhook or an old kubelet would change the pod. */
+const CHANGES_POD =
+  /^(?:sidecar\.istio\.io\/inject|linkerd\.io\/inject|consul\.hashicorp\.com\/connect-inject|dapr\.io\/enabled|vault\.hashicorp\.com\/agent-inject|pod\.(?:alpha|beta)\.kubernetes\.io\/init-containers)$/;
+
+/** The annotations of an object or a template. */
+export function annotationsOf({ field }: { readonly field: Field }): [key: string, value: Field][] {
+  return field.get('metadata', 'annotations')?.entries() ?? [];
+}
+
+export function passOverAnnotation(key: string, field: Field): void {
+  if (CHANGES_POD.test(key) && !['false', 'disabled'].includes(field.text()))
+    field.ignore('nothing adds containers to the pod; list them in its spec');
+  else if (BOOKKEEPING.test(key)) field.accept();
+  else field.notApplicable('nothing in swarmd reads this annotation');
+}
+
+export function passOverAnnotations(object: { readonly field: Field }): void {
+  for (const [key, field] of annotationsOf(object)) passOverAnnotation(key, field);
+}

@@ -1,0 +1,157 @@
+/**
+ * A container's variables, and the command and arguments that refer to them.
+ *
+ * `$(NAME)` is replaced here wherever the value is known. The node expands only what it alone knows: a secret, a
+ * discovery variable, or a placeholder in a command. So no secret value is ever in a spec.
+ */
+import { isUtf8 } from 'node:buffer';
+import type { Field } from '../../field.ts';
+import type { PayloadKind, PayloadReference } from '../payloads.ts';
+import type { PodContext } from './context.ts';
+import { readFieldRef, readResourceFieldRef } from './downward.ts';
+import { expand, hasVariable, ORDINAL, plainText, type Text, written } from './text.ts';
+
+/** A variable whose value is the content of a secret or config. */
+export interface StoredVariable {
+  readonly variable: string;
+  readonly kind: PayloadKind;
+  readonly name: string;
+}
+
+const DISCOVERY_VARIABLE = /_SERVICE_(?:HOST|PORT)|_PORT(?:_\d+_(?:TCP|UDP|SCTP)|$)/;
+/** Without these, the Go runtime uses the node's capacity by itself. */
+const GO_LIMITS = ['GOMAXPROCS', 'GOMEMLIMIT'];
+
+export class Variables {
+  readonly #pod: PodContext;
+  readonly #container: Field;
+  readonly #texts = new Map<string, Text>();
+  readonly #stored = new Map<string, StoredVariable>();
+
+  constructor(container: Field, pod: PodContext) {
+    this.#pod = pod;
+    this.#container = container;
+    const { report } = container;
+    if (pod.isIndexed && pod.manifest.kind !== 'StatefulSet') this.#set('JOB_COMPLETION_INDEX', [ORDINAL]);
+    for (const source of container.list('envFrom')) report.attempt(() => this.#readSource(source));
+    for (const entry of container.list('env')) report.attempt(() => this.#readEntry(entry));
+  }
+
+  get stored(): StoredVariable[] {
+    return [...this.#stored.values()];
+  }
+
+  /** `env`, `command`, `args` and `expandVariables` of the container's spec. */
+  settings(): { env: string[]; command?: string[]; args?: string[]; expandVariables?: true } {
+    const inCommand = (name: string): Text | undefined => {
+      const value = this.valueOf(name);
+      return value === undefined || plainText(value) !== undefined ? value : [{ variable: name }];
+    };
+    const [command = [], args = []] = ['command', 'args'].map((key) =>
+      (this.#container.get(key)?.allItems() ?? []).map((word) => expand(word, inCommand)),
+    );
+    const isExpanded = [...command, ...args, ...this.#texts.values()].some(hasVariable);
+    const word = (text: Text): string => written(text, { isTemplate: false, isExpanded });
+    const names = [...this.#texts.keys()].sort();
+    return {
+      env: names.map(
+        (name) => `${name}=${written(this.#texts.get(name) ?? [], { isTemplate: true, isExpanded })}`,
+      ),
+      ...(command.length > 0 && { command: command.map(word) }),
+      ...(args.length > 0 && { args: args.map(word) }),
+      ...(isExpanded && { expandVariables: true }),
+    };
+  }
+
+  /** What `$(name)` stands for after the entries read so far. */
+  valueOf(name: string): Text | undefined {
+    const text = this.#texts.get(name);
+    if (text !== undefined) return text;
+    const isDiscovered =
+      /^[A-Z0-9_]+$/.test(name) &&
+      DISCOVERY_VARIABLE.test(name) &&
+      this.#pod.spec.get('enableServiceLinks')?.boolean() !== false;
+    return this.#stored.has(name) || isDiscovered ? [{ variable: name }] : undefined;
+  }
+
+  #set(name: string, text: Text): void {
+    this.#texts.set(name, text);
+    this.#retire(name);
+  }
+
+  /** Drops the secret or config behind `name`. If a value refers to it, it stays under another name. */
+  #retire(name: string): void {
+    const stored = this.#stored.get(name);
+    if (stored === undefined) return;
+    this.#stored.delete(name);
+    let variable = `${name}_`;
+    while (this.#stored.has(variable) || this.#texts.has(variable)) variable += '_';
+    const isUse = (part: Text[number]): boolean =>
+      typeof part !== 'string' && 'variable' in part && part.variable === name;
+    for (const [user, text] of this.#texts) {
+      if (!text.some(isUse)) continue;
+      this.#texts.set(
+        user,
+        text.map((part) => (isUse(part) ? { variable } : part)),
+      );
+      this.#stored.set(variable, { ...stored, variable });
+    }
+  }
+
+  #readSource(source: Field): void {
+    const prefix = source.get('prefix')?.text() ?? '';
+    const secret = source.get('secretRef');
+    const field = secret ?? source.get('configMapRef');
+    if (field === undefined) throw source.error('needs configMapRef or secretRef');
+    const reference = this.#referenceTo(secret === undefined ? 'ConfigMap' : 'Secret', field);
+    for (const key of this.#pod.payloads.keys(reference)) this.#readKey(prefix + key, reference, key);
+  }
+
+  #readEntry(entry: Field): void {
+    const name = entry.required('name').text();
+    if (!/^[ -<>-~]+$/.test(name)) throw entry.error(`invalid variable name "${name}"`);
+    const value = entry.get('value');
+    const from = entry.get('valueFrom');
+    if (from === undefined)
+      this.#set(name, value === undefined ? [''] : expand(value, (other) => this.valueOf(other)));
+    else if ((value?.text() ?? '') !== '') throw entry.error('has both value and valueFrom; remove one');
+    else this.#readValueFrom(name, from);
+  }
+
+  #readValueFrom(name: string, from: Field): void {
+    const secret = from.get('secretKeyRef');
+    const keyed = secret ?? from.get('configMapKeyRef');
+    const field = from.get('fieldRef');
+    const resource = from.get('resourceFieldRef');
+    if (keyed !== undefined) {
+      const reference = this.#referenceTo(secret === undefined ? 'ConfigMap' : 'Secret', keyed);
+      this.#readKey(name, reference, keyed.required('key').text());
+    } else if (field !== undefined) this.#set(name, readFieldRef(field, this.#pod, 'variable'));
+    else if (resource !== undefined) {
+      const text = readResourceFieldRef(resource, this.#pod, this.#container);
+      if (text !== undefined) this.#set(name, text);
+      else if (GO_LIMITS.includes(name)) resource.notApplicable('the container has no such limit');
+      else resource.ignore(`the container has no such limit, so ${name} is not set; add the limit`);
+    } else throw from.error('needs secretKeyRef, configMapKeyRef, fieldRef or resourceFieldRef');
+  }
+
+  #readKey(variable: string, reference: PayloadReference, key: string): void {
+    const { payloads } = this.#pod;
+    const content = reference.kind === 'ConfigMap' ? payloads.content(reference, key) : undefined;
+    if (content !== undefined && isUtf8(content) && !content.includes(0)) {
+      this.#set(variable, [content.toString()]);
+      return;
+    }
+    const name = payloads.declare(reference, key);
+    if (name === undefined) return;
+    this.#texts.delete(variable);
+    this.#retire(variable);
+    this.#stored.set(variable, { variable, kind: reference.kind, name });
+  }
+
+  #referenceTo(kind: PayloadKind, origin: Field): PayloadReference {
+    const isOptional = origin.get('optional')?.boolean() ?? false;
+    const name = origin.required('name').text();
+    return { kind, namespace: this.#pod.manifest.namespace, name, isOptional, origin };
+  }
+}

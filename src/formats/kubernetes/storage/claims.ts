@@ -1,0 +1,176 @@
+/** PersistentVolumeClaims, and the PersistentVolumes in the files that they bind. An unbound claim is a local volume. */
+import type { Field } from '../../field.ts';
+import type { StackBuilder } from '../../stack-builder.ts';
+import { passOverAnnotations } from '../annotations.ts';
+import { matchesLabels, readLabelSelector } from '../label-selector.ts';
+import { acceptServerMetadata } from '../manifests.ts';
+import type { Manifest } from '../objects.ts';
+import { type NodeTerms, readNodeTerms } from '../placement/node-selector.ts';
+import { readQuantity } from '../quantities.ts';
+import { readStorage, type Storage } from './volume-source.ts';
+
+export interface Claim {
+  readonly storage: Storage;
+  /** The nodes that have its PersistentVolume. */
+  readonly nodes?: NodeTerms;
+  /** Set if its data is in a volume of one name on whichever node uses it. */
+  readonly local?: { readonly origin: Field; readonly isForOneNode: boolean };
+}
+
+interface PersistentVolume extends Claim {
+  readonly manifest: Manifest;
+  readonly bytes: number;
+  readonly className: string;
+  /** `NAMESPACE/NAME` of the claim that it is kept for. */
+  readonly keptFor: string | undefined;
+}
+
+const CLASS_ANNOTATION = 'volume.beta.kubernetes.io/storage-class';
+
+export class Claims {
+  readonly #stack: StackBuilder;
+  readonly #claims = new Map<string, Claim>();
+  readonly #unused = new Map<string, Field>();
+  /** The PersistentVolumes that no claim has bound, by name. */
+  readonly #free = new Map<string, PersistentVolume>();
+  readonly #byClass: Map<string, PersistentVolume[]>;
+  readonly #byClaim: Map<string | undefined, PersistentVolume[]>;
+
+  constructor(manifests: readonly Manifest[], stack: StackBuilder) {
+    this.#stack = stack;
+    const each = (kind: string, read: (manifest: Manifest) => unknown): void => {
+      for (const one of manifests) if (one.kind === kind) one.field.report.attempt(() => read(one));
+    };
+    each('PersistentVolume', (one) => this.#free.set(one.name, readPersistentVolume(one, stack)));
+    const volumes = [...this.#free.values()].sort((a, b) => a.bytes - b.bytes);
+    this.#byClass = Map.groupBy(
+      volumes.filter(({ keptFor }) => keptFor === undefined),
+      ({ className }) => className,
+    );
+    this.#byClaim = Map.groupBy(volumes, ({ keptFor }) => keptFor);
+    // A claim that names its volume goes first, so that no other takes it.
+    for (const isNamed of [true, false]) {
+      each('PersistentVolumeClaim', (one) => {
+        if (((one.field.get('spec', 'volumeName')?.text() ?? '') !== '') === isNamed) this.#read(one);
+      });
+    }
+  }
+
+  /** The claim that a pod names at `origin`. One that is not in the files starts as an empty volume. */
+  use(namespace: string, name: string, origin: Field): Claim {
+    const id = `${namespace}/${name}`;
+    this.#unused.delete(id);
+    return this.#claims.getOrInsertComputed(id, () => {
+      const storage = localVolume(name, this.#stack);
+      origin.warn(
+        `the claim ${name} is not in the files; it becomes the volume ${storage.source}, which starts empty`,
+      );
+      return { storage, local: { origin, isForOneNode: true } };
+    });
+  }
+
+  reportUnused(): void {
+    for (const field of this.#unused.values()) field.notApplicable('no pod in the files uses it');
+    for (const { manifest } of this.#free.values())
+      manifest.field.ignore(
+        "no PersistentVolumeClaim in the files binds it; claim templates get volumes on the nodes' disks",
+      );
+  }
+
+  #read(manifest: Manifest): void {
+    const { namespace, name, key, field } = manifest;
+    const id = `${namespace}/${name}`;
+    const storage = localVolume(key, this.#stack);
+    // A claim that is refused stays, so that its pods report nothing more.
+    this.#claims.set(id, { storage });
+    this.#unused.set(id, field);
+    const spec = field.required('spec');
+    const volume = this.#bind(id, field, spec);
+    const isForOneNode = readClaimSpec(spec, volume !== undefined);
+    if (volume !== undefined) this.#free.delete(volume.manifest.name);
+    this.#claims.set(id, volume ?? { storage, local: { origin: field, isForOneNode } });
+  }
+
+  /** The volume that the claim names or that is kept for it; otherwise the smallest that fits. */
+  #bind(id: string, claim: Field, spec: Field): PersistentVolume | undefined {
+    const name = spec.get('volumeName')?.text() ?? '';
+    if (name !== '') return this.#free.get(name);
+    const className = classOf(claim, spec);
+    const stated = spec.get('selector');
+    const selector = stated === undefined ? [] : readLabelSelector(stated);
+    const request = spec.get('resources', 'requests', 'storage');
+    const bytes = request === undefined ? 0 : readQuantity(request);
+    const fits = (one: PersistentVolume): boolean =>
+      this.#free.has(one.manifest.name) && one.bytes >= bytes && matchesLabels(selector, one.manifest.labels);
+    return this.#byClaim.get(id)?.[0] ?? this.#byClass.get(className)?.find(fits);
+  }
+}
+
+function classOf(object: Field, spec: Field): string {
+  const annotation = object.get('metadata', 'annotations', CLASS_ANNOTATION);
+  return (spec.get('storageClassName') ?? annotation)?.text() ?? '';
+}
+
+/** The volume `key` of the stack. Like every volume in Kubernetes, it hides what the image has at its path. */
+export function localVolume(key: string, stack: StackBuilder): Storage {
+  const volume = { noCopy: true, labels: stack.labels };
+  return { type: 'volume', source: stack.fullName(key), readOnly: false, volume };
+}
+
+/** Reads the template of a StatefulSet's claims, or of an ephemeral volume. */
+export function readClaimTemplate(field: Field): void {
+  for (const key of ['apiVersion', 'kind', 'status']) field.get(key)?.accept();
+  const metadata = field.get('metadata');
+  if (metadata !== undefined) acceptServerMetadata(metadata);
+  for (const key of ['labels', 'namespace']) metadata?.get(key)?.accept();
+  passOverAnnotations({ field });
+  readClaimSpec(field.required('spec'), false);
+}
+
+/** Returns whether the claim is for one node at a time. */
+function readClaimSpec(spec: Field, isBound: boolean): boolean {
+  refuseBlockMode(spec);
+  for (const key of ['resources', 'storageClassName', 'selector', 'volumeAttributesClassName']) {
+    if (isBound) spec.get(key)?.accept();
+    else
+      spec.get(key)?.notApplicable("the volume is a directory on a node's disk, without a class or a size");
+  }
+  const volumeName = spec.get('volumeName');
+  if (!isBound && volumeName !== undefined && volumeName.text() !== '')
+    volumeName.ignore(
+      "this PersistentVolume is not in the files; the claim becomes an empty volume on a node's disk",
+    );
+  for (const key of ['dataSource', 'dataSourceRef']) spec.get(key)?.ignore('the volume starts empty');
+  return !(spec.get('accessModes')?.texts() ?? []).some((mode) => mode.endsWith('Many'));
+}
+
+function refuseBlockMode(spec: Field): void {
+  const mode = spec.get('volumeMode');
+  if (mode?.choice(['Filesystem', 'Block']) === 'Block')
+    throw mode.error('volumes are directories, not block devices; use Filesystem');
+}
+
+function readPersistentVolume(manifest: Manifest, stack: StackBuilder): PersistentVolume {
+  const spec = manifest.field.required('spec');
+  refuseBlockMode(spec);
+  spec.get('accessModes')?.accept();
+  spec.get('persistentVolumeReclaimPolicy')?.notApplicable('swarmd never deletes the data');
+  const local = spec.get('local');
+  local?.get('fsType')?.notApplicable('the path must be mounted on the node');
+  const storage: Storage =
+    local === undefined
+      ? readStorage(spec, stack, spec.get('mountOptions')?.texts())
+      : { type: 'bind', source: local.required('path').text(), readOnly: false };
+  const capacity = spec.get('capacity', 'storage');
+  const claim = spec.get('claimRef');
+  claim?.accept();
+  const required = spec.get('nodeAffinity', 'required');
+  return {
+    manifest,
+    storage,
+    ...(required !== undefined && { nodes: readNodeTerms(required) }),
+    bytes: capacity === undefined ? Number.MAX_SAFE_INTEGER : readQuantity(capacity),
+    className: classOf(manifest.field, spec),
+    keptFor: claim && `${claim.get('namespace')?.text() ?? 'default'}/${claim.get('name')?.text()}`,
+  };
+}

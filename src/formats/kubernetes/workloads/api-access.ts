@@ -1,0 +1,45 @@
+/** Service accounts and role bindings. They grant nothing here, but show which programs expect a Kubernetes API server. */
+import { idOf } from '../manifests.ts';
+import type { Manifest } from '../objects.ts';
+import { serviceAccountOf } from '../pod/downward.ts';
+import type { PodWorkload } from './workload.ts';
+
+export const accessKinds: ReadonlySet<string> = new Set([
+  'ServiceAccount',
+  'RoleBinding',
+  'ClusterRoleBinding',
+]);
+
+export function warnOfApiClients(manifests: readonly Manifest[], workloads: readonly PodWorkload[]): void {
+  const roles = new Map<string, string>();
+  const withoutToken = new Set<string>();
+  for (const manifest of manifests) {
+    const { kind, field } = manifest;
+    if (!accessKinds.has(kind)) continue;
+    field.notApplicable('there is no Kubernetes API server');
+    field.report.attempt(() => {
+      if (field.get('automountServiceAccountToken')?.boolean() === false) withoutToken.add(idOf(manifest));
+      for (const subject of field.list('subjects')) {
+        const namespace = subject.get('namespace')?.text() || manifest.namespace;
+        const id = idOf({
+          kind: subject.get('kind')?.text() ?? '',
+          namespace,
+          name: subject.get('name')?.text() ?? '',
+        });
+        roles.set(id, field.get('roleRef', 'name')?.text() ?? manifest.name);
+      }
+    });
+  }
+  for (const { manifest, podSpec } of workloads) {
+    const id = idOf({
+      kind: 'ServiceAccount',
+      namespace: manifest.namespace,
+      name: serviceAccountOf(podSpec),
+    });
+    const hasToken = podSpec.get('automountServiceAccountToken')?.boolean() ?? !withoutToken.has(id);
+    if (roles.has(id) && hasToken)
+      manifest.field.warn(
+        `its service account has the role ${roles.get(id)}, so it may call the Kubernetes API, which swarmd does not have`,
+      );
+  }
+}
