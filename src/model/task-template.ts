@@ -78,6 +78,11 @@ export function isTemplate(text: string): boolean {
   return text.includes('{{');
 }
 
+/** Whether the text refers to swarmd's data. A subpath is a template only then. */
+export function hasPlaceholder(text: string): boolean {
+  return /\{\{-?\s*\.(?:Service|Node|Task)\./.test(text);
+}
+
 /** `service.slot.taskID`, or `service.nodeID.taskID` for a task of a global service. */
 export function taskName(task: Task): string {
   return `${task.serviceAnnotations.name}.${slotName(task)}.${task.id}`;

@@ -1,6 +1,10 @@
 /** Annotations: swarmd acts on very few, and reports the others. */
 import type { Field } from '../field.ts';
 
+/** Asks for a certificate from an ACME issuer. */
+export const ISSUER_ANNOTATION =
+  /^(?:(?:acme\.)?cert-manager\.io\/|certmanager\.k8s\.io\/|kubernetes\.io\/tls-acme$)/;
+
 /** Notes that tools keep for themselves. A checksum restarts pods when a file changes, as swarmd does by itself. */
 const BOOKKEEPING =
   /^(?:(?:kubectl|deployment|pv|volume)\.kubernetes\.io\/|(?:meta\.)?helm\.sh\/|kompose\.|argocd\.argoproj\.io\/|checksum\/|(?:kubernetes\.io\/)?(?:description|change-cause)$)/;

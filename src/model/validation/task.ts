@@ -26,7 +26,7 @@ import { checkHooks, checkProbes } from './probes.ts';
 import { checkProcessSpec } from './process.ts';
 import { checkStorage, isPathBelow } from './workload/volumes.ts';
 import { checkVariables } from './workload/variables.ts';
-import { isTemplate, templateProblem } from '../task-template.ts';
+import { hasPlaceholder, isTemplate, templateProblem } from '../task-template.ts';
 import { checkEngineRuntime, checkEngineSettings, checkMountDetails, checkSwap } from './engine-settings.ts';
 
 /** Appends the problems of a task spec, each prefixed with `path`. */
@@ -216,6 +216,8 @@ function checkMount(mount: Mount, runtime: RuntimeKind, path: string, problems: 
   const { type, source = '', target } = mount;
   checkTemplate(target, `${path}.target`, problems);
   checkTemplate(source, `${path}.source`, problems);
+  const subpath = mount.volume?.subpath ?? '';
+  if (hasPlaceholder(subpath)) checkTemplate(subpath, `${path}.volume.subpath`, problems);
   if (target !== '' && !isAbsolute(target)) {
     if (runtime === 'docker') problems.push(`${path}.target: '${target}' must be an absolute path`);
     else if (!isPathBelow(target.replace(/\/$/, '')))

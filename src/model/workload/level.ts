@@ -3,7 +3,7 @@ import { containersOf, isPod, podContainers } from '../pod.ts';
 import { unpacksByName } from './volumes.ts';
 import { hasNewerMatching } from '../routes/route.ts';
 import type { ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../spec.ts';
-import { usesStartFacts } from '../task-template.ts';
+import { hasPlaceholder, usesStartFacts } from '../task-template.ts';
 
 export const WORKLOADS_LEVEL = 6;
 
@@ -33,6 +33,8 @@ const containerSettings: Settings<ContainerSpec> = {
 
   'a directory of secrets or configs': ({ secrets, configs }) =>
     [...secrets, ...configs].some(({ directory }) => directory !== undefined),
+  'a placeholder in a subpath': (container) =>
+    hasMount(container, ({ subpath = '' }) => hasPlaceholder(subpath)),
   'a task volume': (container) => hasMount(container, ({ scope }) => scope !== undefined),
   "a volume's owner or mode": (container) =>
     hasMount(container, ({ uid, gid, mode }) => (uid ?? gid ?? mode) !== undefined),

@@ -7,11 +7,12 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
 import type { TemplateFunction } from '../../base/template.ts';
 import type { Task } from '../../model/objects.ts';
-import type { ContainerSpec, FileReference } from '../../model/spec.ts';
+import type { ContainerSpec, FileReference, Mount } from '../../model/spec.ts';
 import type { ConfigId, SecretId } from '../../model/ids.ts';
 import {
   expandTemplate,
   FILES_BUDGET,
+  hasPlaceholder,
   hasPlainBraces,
   SETTINGS_BUDGET,
   type TaskTemplateData,
@@ -39,10 +40,26 @@ export function expandTask(task: Task, data: TaskTemplateData): Task {
       ...mount,
       target: expand(mount.target, 'the target of a mount'),
       ...(mount.source === undefined ? {} : { source: expand(mount.source, 'the source of a mount') }),
+      ...withSubpath(mount, expand),
     })),
     ...(container.hostname === undefined ? {} : { hostname: expand(container.hostname, 'the host name') }),
   };
   return { ...task, spec: { ...task.spec, container: expanded } };
+}
+
+/** Validation saw only the template, so the result is checked again. */
+function withSubpath(
+  { volume }: Mount,
+  expand: (text: string, what: string) => string,
+): Pick<Mount, 'volume'> {
+  if (volume?.subpath === undefined || !hasPlaceholder(volume.subpath)) return {};
+  const subpath = expand(volume.subpath, 'the subpath of a mount');
+  if (subpath === '' || subpath.startsWith('/') || subpath.split('/').includes('..'))
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `the subpath '${subpath}' must be a relative path inside the volume`,
+    );
+  return { volume: { ...volume, subpath } };
 }
 
 /** Payloads by the id of their secret or config. */

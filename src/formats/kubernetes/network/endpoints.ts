@@ -3,7 +3,7 @@ import { parseIpAddress } from '../../../model/network/ip-address.ts';
 import type { SelectorPort } from '../../../model/workload/selector.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
-import { passOverAnnotations } from './annotations.ts';
+import { passOverAnnotations } from '../annotations.ts';
 
 export function serviceNameOf({ kind, name, labels }: Manifest): string {
   return kind === 'Endpoints' ? name : (labels['kubernetes.io/service-name'] ?? '');

@@ -3,7 +3,7 @@ import { ANY_HOST } from '../../../model/routes/normalize.ts';
 import type { CertificateSource } from '../../../model/routes/route.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
-import { annotationsOf, ISSUER_ANNOTATION, passOverAnnotation } from './annotations.ts';
+import { annotationsOf, ISSUER_ANNOTATION, passOverAnnotation } from '../annotations.ts';
 import { readIngressClass } from './ingress-annotations.ts';
 import type { Pods } from './pods.ts';
 import type { RouteSecrets } from './route-secrets.ts';

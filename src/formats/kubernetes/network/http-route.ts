@@ -4,7 +4,7 @@ import { ROUTE_DURATION_MS_MAX } from '../../../model/routes/limits.ts';
 import { ANY_HOST } from '../../../model/routes/normalize.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
-import { passOverAnnotations } from './annotations.ts';
+import { passOverAnnotations } from '../annotations.ts';
 import { commonHosts, type Listener } from './gateway.ts';
 import { type PathMatch, readPath } from './paths.ts';
 import { type Backend, closeRoute, readHost, type RouteOptions, type RouteSet } from './route-set.ts';

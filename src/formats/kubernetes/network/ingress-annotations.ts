@@ -8,7 +8,7 @@ import { parseBytes } from '../../../model/quantities.ts';
 import { ROUTE_DURATION_MS_MAX } from '../../../model/routes/limits.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
-import { annotationsOf, ISSUER_ANNOTATION, passOverAnnotation } from './annotations.ts';
+import { annotationsOf, ISSUER_ANNOTATION, passOverAnnotation } from '../annotations.ts';
 import { closeRoute, type RouteOptions } from './route-set.ts';
 import type { RouteSecrets } from './route-secrets.ts';
 

@@ -11,7 +11,7 @@ import {
 } from '../../../model/workload/network-policy.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest, Workload } from '../objects.ts';
-import { passOverAnnotations } from './annotations.ts';
+import { passOverAnnotations } from '../annotations.ts';
 import { isOnHostNetwork, type Pods } from './pods.ts';
 import { isEntry } from './publishing.ts';
 import { portsOf, readPortReference, readProtocol, type Service } from './service.ts';

@@ -7,7 +7,7 @@ import type { Selector, SelectorPort } from '../../../model/workload/selector.ts
 import type { Field } from '../../field.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
 import type { Manifest, Workload } from '../objects.ts';
-import { annotationsOf, passOverAnnotation } from './annotations.ts';
+import { annotationsOf, passOverAnnotation } from '../annotations.ts';
 import { readAddresses } from './endpoints.ts';
 import type { Pods } from './pods.ts';
 

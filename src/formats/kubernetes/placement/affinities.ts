@@ -8,6 +8,7 @@ import type { AffinityTerm, ServiceSpec } from '../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
 import { matchesLabels, readLabelSelector, selectorText, type WorkloadIndex } from '../label-selector.ts';
+import { idOf } from '../manifests.ts';
 import { digestOf } from '../names.ts';
 import type { Manifest } from '../objects.ts';
 import type { Claim } from '../storage/claims.ts';
@@ -112,7 +113,7 @@ export function keepWithClaims(workloads: readonly PodWorkload[], stack: StackBu
   const users = new Map<Claim, PodWorkload[]>();
   for (const workload of workloads)
     for (const claim of workload.claims) users.getOrInsert(claim, []).push(workload);
-  for (const [{ local, storage }, members] of users) {
+  for (const [{ local }, members] of users) {
     if (local === undefined || (members.length === 1 && !members.some(({ spec }) => hasSeveralTasks(spec))))
       continue;
     const advice = 'bind it to a PersistentVolume with nfs';
@@ -123,7 +124,7 @@ export function keepWithClaims(workloads: readonly PodWorkload[], stack: StackBu
       );
       continue;
     }
-    const target = targetOf(members, storage.source ?? '', stack);
+    const target = targetOf(members, members.map(({ manifest }) => idOf(manifest)).join(' '), stack);
     for (const member of members) addTerm(member, { kind: 'affinity', ...target, required: true });
     // An affinity holds among the tasks that run, so a job that has ended draws nothing to its node.
     const isAnchored =

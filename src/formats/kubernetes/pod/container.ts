@@ -11,6 +11,7 @@ import type { PodContext } from './context.ts';
 import { readMounts } from './mounts.ts';
 import { readPorts } from './network.ts';
 import { readHooks, readProbes } from './probes.ts';
+import { readGpuRequests } from './resources.ts';
 import { type PodSecurity, readSecurity } from './security.ts';
 import { Variables } from './variables.ts';
 import type { PodVolumes } from './volumes.ts';
@@ -52,6 +53,7 @@ export function readContainer(
       tty: field.get('tty')?.boolean() || undefined,
       openStdin: field.get('stdin')?.boolean() || undefined,
       stopSignal: lifecycle?.get('stopSignal')?.text(),
+      deviceRequests: readGpuRequests(field),
       probes: readProbes(field, named, variables),
       hooks: readHooks(lifecycle, named),
       pid: spec.get('hostPID')?.boolean() === true ? ('host' as const) : undefined,

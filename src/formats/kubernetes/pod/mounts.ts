@@ -69,8 +69,7 @@ export function readMounts(
 function readSubpath(mount: Field, variables: Variables): string {
   const expression = mount.get('subPathExpr');
   const plain = mount.get('subPath');
-  if (expression === undefined)
-    return plain === undefined ? '' : relativePath(template([plain.text()]), plain);
+  if (expression === undefined) return plain === undefined ? '' : relativePath(plain.text(), plain);
   const text = expand(expression, (name) => variables.valueOf(name));
   if (hasVariable(text)) throw expression.error('a path cannot depend on a secret; use another variable');
   return relativePath(template(text), expression);

@@ -57,17 +57,18 @@ export function attachmentsOf({ stack, spec }: PodContext): NetworkAttachmentCon
   const own = { target: stack.network(spec), aliases: [] };
   return isOnHostNetwork(spec)
     ? [
-        { ...own, namesOnly: true },
         { target: 'host' as NetworkId, aliases: [] },
+        { ...own, namesOnly: true },
       ]
     : [own];
 }
 
-export function readNames(pod: PodContext): Pick<ContainerSpec, 'hostname' | 'hosts' | 'dns'> {
+export function readNames(pod: PodContext): Pick<ContainerSpec, 'hostname' | 'domainname' | 'hosts' | 'dns'> {
   const { spec } = pod;
   const stated = spec.get('hostname')?.text() ?? '';
-  // Every Service that selects the pod resolves its host name.
-  spec.get('subdomain')?.accept();
+  const { kind, namespace, field } = pod.manifest;
+  const own = spec.get('subdomain');
+  const subdomain = (kind === 'StatefulSet' ? field.get('spec', 'serviceName') : own)?.text() ?? '';
   const asFqdn = spec.get('setHostnameAsFQDN');
   if (asFqdn?.boolean() === true) asFqdn.ignore('the host name is the short one');
   const hosts = spec.list('hostAliases').flatMap((alias) => {
@@ -75,9 +76,11 @@ export function readNames(pod: PodContext): Pick<ContainerSpec, 'hostname' | 'ho
     return (alias.get('hostnames')?.texts() ?? []).map((name) => `${address} ${name}`);
   });
   // A StatefulSet sets the host name, whatever its template says.
-  const hostname = stated === '' || pod.manifest.kind === 'StatefulSet' ? pod.name : [stated];
+  const hostname = stated === '' || kind === 'StatefulSet' ? pod.name : [stated];
   return compact({
     hostname: isOnHostNetwork(spec) ? undefined : template(hostname),
+    domainname:
+      isOnHostNetwork(spec) || subdomain === '' ? undefined : `${subdomain}.${namespace}.svc.cluster.local`,
     hosts: hosts.length === 0 ? undefined : hosts,
     dns: readResolver(pod),
   });

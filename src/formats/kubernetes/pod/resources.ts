@@ -1,6 +1,6 @@
 /** Requests and limits. Each container has its own limits, and the task reserves what the pod requests. */
 import { MEMORY_BYTES_MIN } from '../../../model/defaults.ts';
-import type { ResourceAmount } from '../../../model/spec.ts';
+import type { DeviceRequest, ResourceAmount } from '../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import { readNanoCpus, readQuantity } from '../quantities.ts';
 
@@ -26,12 +26,26 @@ export function readAmounts(field: Field | undefined): Amounts {
   for (const [name, value] of field?.entries() ?? []) {
     if (value.text() === '') continue;
     if (name === 'cpu') amounts.set(name, readNanoCpus(value));
-    else if (name === 'memory') amounts.set(name, readQuantity(value));
+    else if (name === 'memory') amounts.set(name, readMemory(value));
     else if (name === 'ephemeral-storage') value.notApplicable('disk space is neither reserved nor limited');
     else if (name.includes('/')) amounts.set(genericKind(name), readQuantity(value));
     else value.ignore('swarmd knows cpu, memory and extended resources such as nvidia.com/gpu');
   }
   return amounts;
+}
+
+function readMemory(field: Field): number {
+  if (field.text().endsWith('m')) field.warn('m means thousandths of a byte; write Mi for mebibytes');
+  return readQuantity(field);
+}
+
+/** The reservation finds a node with GPUs, and this request hands them to the container. */
+export function readGpuRequests(container: Field): DeviceRequest[] | undefined {
+  const field = container.get('resources', 'limits', 'nvidia.com/gpu');
+  const count = field === undefined ? 0 : readQuantity(field);
+  return count === 0
+    ? undefined
+    : [{ driver: 'nvidia', count, deviceIds: [], capabilities: [['gpu']], options: {} }];
 }
 
 /** `nvidia.com/gpu` is the generic resource `gpu`. */

@@ -103,6 +103,7 @@ export class PodVolumes {
   }
 
   #owned(storage: Storage): Storage {
+    if (storage.type !== 'volume') return storage;
     const gid = this.#fsGroup;
     const owner = gid === undefined ? { mode: OPEN_MODE } : { gid, mode: SETGID | 0o775 };
     return { ...storage, volume: { ...storage.volume, ...owner } };

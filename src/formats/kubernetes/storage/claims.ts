@@ -13,7 +13,7 @@ export interface Claim {
   readonly storage: Storage;
   /** The nodes that have its PersistentVolume. */
   readonly nodes?: NodeTerms;
-  /** Set if its data is in a volume of one name on whichever node uses it. */
+  /** Set if its data is in a volume or directory of one name on whichever node uses it. */
   readonly local?: { readonly origin: Field; readonly isForOneNode: boolean };
 }
 
@@ -88,7 +88,13 @@ export class Claims {
     const volume = this.#bind(id, field, spec);
     const isForOneNode = readClaimSpec(spec, volume !== undefined);
     if (volume !== undefined) this.#free.delete(volume.manifest.name);
-    this.#claims.set(id, volume ?? { storage, local: { origin: field, isForOneNode } });
+    const local = { origin: field, isForOneNode };
+    if (volume?.storage.type === 'bind' && volume.nodes === undefined) {
+      volume.manifest.field.warn(
+        'each node has its own directory, and a task that moves leaves its data behind; add a nodeAffinity',
+      );
+      this.#claims.set(id, { ...volume, local });
+    } else this.#claims.set(id, volume ?? { storage, local });
   }
 
   /** The volume that the claim names or that is kept for it; otherwise the smallest that fits. */

@@ -18,7 +18,7 @@ export function readBudget(
   if (minAvailable !== undefined && maxUnavailable !== undefined)
     throw spec.error('has both minAvailable and maxUnavailable; remove one');
   if ((minAvailable ?? maxUnavailable) === undefined) return field.notApplicable('it sets no limit');
-  spec.get('unhealthyPodEvictionPolicy')?.notApplicable('a task that is not ready may always be moved');
+  spec.get('unhealthyPodEvictionPolicy')?.notApplicable('a budget counts the tasks that are ready');
   const stated = spec.get('selector');
   const selector = stated === undefined ? [] : readLabelSelector(stated);
   // An empty selector selects all pods only since policy/v1.

@@ -67,8 +67,6 @@ function readDaemonUpdate(spec: Field): UpdateConfig {
 }
 
 function readStatefulSet(spec: Field, apiVersion: string, replicas: number): Settings {
-  // Every Service that selects the pods resolves their host names.
-  spec.get('serviceName')?.accept();
   for (const key of ['whenDeleted', 'whenScaled']) {
     const policy = spec.get('persistentVolumeClaimRetentionPolicy', key);
     if (policy?.choice(['Retain', 'Delete']) === 'Delete') policy.ignore('the volumes are kept');

@@ -9,6 +9,7 @@ import type { Manifest } from '../objects.ts';
 import { readSeconds } from '../quantities.ts';
 
 const BACKOFF_LIMIT = 6;
+const BACKOFF = { factor: 2, maxDelayMs: 360_000 };
 /** The first and last value of each field of a schedule. */
 const CRON_RANGES = [
   [0, 59],
@@ -50,7 +51,7 @@ export function readJob(
     restart:
       maxAttempts === 0
         ? { ...restart, condition: 'none' }
-        : { ...restart, condition: 'on-failure', maxAttempts },
+        : { ...restart, condition: 'on-failure', maxAttempts, backoff: BACKOFF },
   };
 }
 
