@@ -26,6 +26,7 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
       'x-artifacts',
       'x-artifacts-directory',
       'x-init-containers',
+      'x-network-policy',
       'x-probes',
       'x-expose',
       'x-routes',

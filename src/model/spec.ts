@@ -305,7 +305,7 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   /** Replicated services only. */
   readonly identity?: IdentityConfig;
   readonly disruptionBudget?: DisruptionBudget;
-  /** Changing it restarts no task. */
+  /** Changing it restarts no task. `service.update` keeps it if it is absent, and removes it if it is empty. */
   readonly networkPolicy?: NetworkPolicy;
 }
 

@@ -12,6 +12,7 @@ import type { Timer } from '../base/clock.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
 import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
+import { isRequired } from '../model/workload/network-policy.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import { AttachedContainers } from './attached-containers.ts';
 import type { EngineNetwork } from './engine-networks.ts';
@@ -131,7 +132,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   /** Sets the routing state and applies it in the background. */
   update(routing: RoutingState): void {
     // Routes and certificates do not concern the kernel.
-    const tables = ['networks', 'services', 'endpoints'] as const;
+    const tables = ['networks', 'services', 'endpoints', 'members'] as const;
     if (tables.every((table) => routing[table] === this.#routing[table])) return;
     // A network that left the routing state is no longer needed here, and its subnet may be reallocated.
     for (const id of this.#prepared.keys()) {
@@ -174,6 +175,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       gatewayDns: this.#options.gatewayDns ?? this.#settings.overlay,
       mtuOf: (network) => networkMtu(network, this.#settings),
     });
+    await this.#awaitPolicy(task, signal);
     const { attachments, dnsServers, namespace } = networking;
     if (attachments.length + dnsServers.length === 0 && namespace === undefined) return networking;
     this.#remember(assigned);
@@ -185,6 +187,16 @@ export class OverlayNetworks implements TaskNetworkProvider {
       if (failed !== null) throw failed;
     }
     return networking;
+  }
+
+  /** A task must not get its interfaces before the rules of its network policy are loaded. */
+  async #awaitPolicy({ id, serviceId }: Task, signal: AbortSignal): Promise<void> {
+    const policy = this.#routing.services.get(serviceId)?.networkPolicy;
+    if (policy === undefined || this.#services?.protects(id) === true) return;
+    await abortable(this.#request(), signal);
+    if (this.#services?.protects(id) === true || !isRequired(policy)) return;
+    const cause = this.#services?.error || 'it needs nftables and br_netfilter';
+    throw new SwarmdError('UNAVAILABLE', `this node cannot enforce the service's network policy: ${cause}`);
   }
 
   /** Requests a pass, to pick up a change in the dependencies. Before the first `update` it would remove what is in use. */
@@ -375,7 +387,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       foreignPorts: this.#deps.foreignPorts?.() ?? new Set<string>(),
       translated: this.#firewall?.translated ?? { ip: [], ip6: [] },
     };
-    await this.#services?.apply({ ...this.#routing, networks }, host, check, signal);
+    await this.#services?.apply({ ...this.#routing, networks }, this.#routing, host, check, signal);
     if (this.virtualIps !== before) this.#deps.onChange?.();
     return ready;
   }

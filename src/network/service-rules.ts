@@ -17,7 +17,8 @@ import { KernelRules } from './kernel/nft/rules.ts';
 import type { NftSession } from './kernel/nft/session.ts';
 import type { KernelView } from './kernel/view.ts';
 import { LoopbackRoute } from './loopback-route.ts';
-import { planRules, type RulePlan } from './plan/services.ts';
+import { NO_POLICIES, planPolicies, type PolicyPlan, withPolicies } from './plan/policy.ts';
+import { planRules, type RulePlan, TABLE } from './plan/services.ts';
 import type { RuleSettings } from './plan/types.ts';
 import { groupTasks, type TaskGroups } from './plan/endpoints.ts';
 import { bareAddress, bridgeName } from './plan/family.ts';
@@ -42,6 +43,8 @@ export class ServiceRules {
   readonly #hairpinPorts = new Map<string, string>();
   readonly #connections: TrackedConnections;
   readonly #loopback: LoopbackRoute;
+  /** The policies that are in the kernel. */
+  #policies: PolicyPlan = NO_POLICIES;
   #state: 'new' | 'working' | SwarmdError = 'new';
 
   constructor(settings: RuleSettings, deps: ServiceRulesDependencies) {
@@ -62,14 +65,20 @@ export class ServiceRules {
     return this.#state instanceof SwarmdError ? this.#state.message : '';
   }
 
+  /** Whether the rules of the task's network policy are loaded. */
+  protects(taskId: string): boolean {
+    return this.#policies.tasks.has(taskId);
+  }
+
   /** Whether any of these entries (see `entryId`) belongs to the applied plan. */
   isAnyDesired(entryIds: ReadonlySet<string>): boolean {
     return this.#rules.routes.some((entry) => entryIds.has(entryId(entry)));
   }
 
-  /** Applies the rules for `routing`. With `check`, also repairs drift. */
+  /** Applies the rules for `routing`, and the policies of `whole`, which also has unbuilt networks. `check` repairs drift. */
   async apply(
     routing: RoutingState,
+    whole: RoutingState,
     host: Pick<RuleSettings, 'foreignPorts' | 'translated'>,
     check: boolean,
     signal: AbortSignal,
@@ -79,8 +88,11 @@ export class ServiceRules {
       this.#tasks = groupTasks(routing.endpoints.values(), this.#tasks);
       const ingress = [...routing.networks.values()].find((network) => network.ingress);
       await this.#loopback.setBridge(ingress === undefined ? '' : bridgeName(ingress), check, signal);
-      const planned = (): RulePlan =>
-        planRules(routing, { ...this.#settings, ...host, loopback: this.#loopback.isOpen }, this.#tasks);
+      const policies = await this.#planPolicies(whole, check, signal);
+      const planned = (): RulePlan => {
+        const rules = planRules(routing, { ...this.#settings, ...host, loopback: this.#loopback.isOpen }, this.#tasks);
+        return { ...rules, tables: withPolicies(rules.tables, policies, TABLE) };
+      };
       const plan = planned();
       if (check && this.working && !(await this.#rules.verify(plan, signal))) {
         logger.warn('service rules were changed by another program; restoring them');
@@ -89,6 +101,7 @@ export class ServiceRules {
       const removed = await this.#rules.apply(plan, signal);
       if (await this.#loopback.open(signal)) await this.#rules.apply(planned(), signal);
       this.#state = 'working';
+      this.#policies = policies;
       this.#dropConnections(removed, routing, signal);
     } catch (error) {
       if (signal.aborted) return;
@@ -101,6 +114,18 @@ export class ServiceRules {
       }
       this.#state = failure;
     }
+  }
+
+  /** Bridged packets bypass the rules unless these keys are set, and other programs reset them. */
+  async #planPolicies(routing: RoutingState, check: boolean, signal: AbortSignal): Promise<PolicyPlan> {
+    const { features, nodeId } = this.#settings;
+    const policies = features.bridgeNetfilter ? planPolicies(routing, nodeId) : NO_POLICIES;
+    if (policies === NO_POLICIES || (!check && this.#policies.parts.size === policies.parts.size)) return policies;
+    const keys = policies.parts.has('ip6') ? ['iptables', 'ip6tables'] : ['iptables'];
+    const argv = ['sysctl', '-qw', ...keys.map((key) => `net.bridge.bridge-nf-call-${key}=1`)];
+    const { exitCode, stderr } = await this.#deps.commands(argv, { signal });
+    if (exitCode !== 0) throw new SwarmdError('RUNTIME', `network policies need br_netfilter: ${stderr}`);
+    return policies;
   }
 
   /** Enables hairpin mode on a new bridge port, so that a task's connection to its own service can come back to it. */
@@ -138,6 +163,7 @@ export class ServiceRules {
   async removeAll(signal: AbortSignal): Promise<void> {
     await this.#loopback.close(signal);
     this.#state = 'new';
+    this.#policies = NO_POLICIES;
     await this.#rules.removeAll(signal);
   }
 

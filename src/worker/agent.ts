@@ -270,6 +270,8 @@ export class Agent {
         if (change === null) break;
         const { complete, putTasks, removedTasks, kinds, unrouted } = change;
         if (ROUTING_KINDS.some((kind) => kinds.has(kind))) this.#publishRouting();
+        // A daemon that restarted with an older state would remove the rules of these tasks' network policies.
+        if (putTasks.some(({ id }) => this.#assignments.tables.member.has(id))) this.#storeRouting();
         if (complete || putTasks.length + removedTasks.length + unrouted.length > 0) {
           this.#dispatch({ kind: 'assignments', complete, put: putTasks, remove: removedTasks, unrouted });
         }
@@ -303,11 +305,12 @@ export class Agent {
   #storeRouting(): void {
     this.#routingTimer?.cancel();
     this.#routingTimer = null;
-    const { network, service, endpoint } = this.#assignments.tables;
+    const { network, service, endpoint, member } = this.#assignments.tables;
     this.#store.putRouting({
       networks: [...network.values()],
       services: [...service.values()],
       endpoints: [...endpoint.values()],
+      ...(member.size > 0 && { members: [...member.values()] }),
     });
   }
 
@@ -461,6 +464,7 @@ function restoredAssignments(stored: Awaited<ReturnType<WorkerStore['load']>>): 
       network: new Map(stored.routing.networks.map((network) => [network.id, network])),
       service: new Map(stored.routing.services.map((service) => [service.id, service])),
       endpoint: new Map(stored.routing.endpoints.map((endpoint) => [endpoint.taskId, endpoint])),
+      member: new Map(stored.routing.members?.map((member) => [member.taskId, member])),
     },
   };
 }

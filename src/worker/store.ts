@@ -34,6 +34,7 @@ export interface StoredRouting {
   readonly networks: readonly AssignedNetwork[];
   readonly services: readonly ServiceRecord[];
   readonly endpoints: readonly EndpointRecord[];
+  readonly members?: readonly MemberRecord[];
 }
 
 export interface StoredWorker {

@@ -7,6 +7,7 @@
 import type { Mount, RuntimeKind } from '../model/spec.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { ContainerStatus, NodeDescription, PortMapping, Task } from '../model/objects.ts';
+import type { MemberRecord } from '../model/network/policy-members.ts';
 import type { CertificateRecord, RoutedService, RouterRecord } from '../model/routes/records.ts';
 import type { TaskId } from '../model/ids.ts';
 import type { ChannelPurpose, LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
@@ -199,6 +200,8 @@ export interface RoutingState {
   readonly networks: ReadonlyMap<string, AssignedNetwork>;
   readonly services: ReadonlyMap<string, ServiceRecord>;
   readonly endpoints: ReadonlyMap<string, EndpointRecord>;
+  /** By task id. The data plane does not get it. */
+  readonly members?: ReadonlyMap<string, MemberRecord>;
   /** This table and the next two are absent or empty on a node that serves no routes. Its only id is `ROUTER_ID`. */
   readonly router?: ReadonlyMap<string, RouterRecord>;
   readonly routedServices?: ReadonlyMap<string, RoutedService>;

@@ -32,6 +32,7 @@ import { changePreferences, whenCutOffOf } from './placement.ts';
 import { withApiAccess } from './process.ts';
 import { probesOf } from './probe.ts';
 import { rebalanceOf } from './rebalance.ts';
+import { policyOf } from './network-policy.ts';
 import { routesOf } from './routes.ts';
 import { scheduleOf } from './schedule.ts';
 import {
@@ -79,6 +80,7 @@ export function changeSpec(input: ChangeInput): ServiceSpec {
       identity: identityOf(flags, identity),
       disruptionBudget: budgetOf(flags, disruptionBudget),
       rebalance: rebalanceOf(flags, rebalance),
+      networkPolicy: policyOf(flags, spec.networkPolicy),
       routes: routesOf(flags, routes, input.ids),
       schedule: scheduleOf(flags, schedule),
       autoscale,

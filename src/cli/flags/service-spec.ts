@@ -36,6 +36,7 @@ import { changePreferences, whenCutOffOf } from './placement.ts';
 import { withApiAccess } from './process.ts';
 import { probesOf } from './probe.ts';
 import { rebalanceOf } from './rebalance.ts';
+import { policyOf } from './network-policy.ts';
 import { routesOf } from './routes.ts';
 import { scheduleOf } from './schedule.ts';
 import {
@@ -86,6 +87,7 @@ function plainSpec(input: CreateInput): ServiceSpec {
       identity: identityOf(flags, undefined),
       disruptionBudget: budgetOf(flags, undefined),
       rebalance: rebalanceOf(flags, undefined),
+      networkPolicy: policyOf(flags, undefined),
       routes: routesOf(flags, undefined, input.ids),
       schedule: scheduleOf(flags, undefined),
       autoscale,

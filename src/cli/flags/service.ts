@@ -1,6 +1,7 @@
 /** The flags of `service create` and `service update`. */
 import { routeOptionNames } from '../../model/routes/parse-options.ts';
 import type { SwarmdCommand } from '../command.ts';
+import { addPolicyFlags } from './network-policy.ts';
 import { addPlacementFlags, placementLists } from './placement.ts';
 import { addScheduleFlags } from './schedule.ts';
 import { addCanaryFlags } from './canary.ts';
@@ -45,6 +46,7 @@ export function addServiceFlags(command: SwarmdCommand, mode: Mode): void {
     .value('--endpoint-mode <mode>', 'vip or dnsrr')
     .value('--session-affinity <kind>', 'none, or client-ip to route each client to the same task');
   addListFlags(command, update, networkLists);
+  addPolicyFlags(command, update);
   addSelectorFlags(command, update);
   command.optionsGroup('Containers:');
   addContainerFlags(command);

@@ -1,6 +1,8 @@
 /** Formats objects as labelled lines for `inspect --pretty`. */
 import { escapeValue } from '../../base/control-characters.ts';
 import { routeText } from '../../compose/export/routes.ts';
+import type { NetworkPolicy, PolicyRule } from '../../model/workload/network-policy.ts';
+import { NO_RULE, policyRuleText } from '../../model/workload/policy-syntax.ts';
 import type { NodeView } from '../../model/api.ts';
 import type { Network } from '../../model/objects.ts';
 import type {
@@ -170,6 +172,7 @@ export function serviceLines(
         .join(', '),
     ],
     ...(spec.routes ?? []).map((route): Line => ['Route:', routeText(route)]),
+    ...policyLines(spec.networkPolicy ?? {}),
     ['Created:', new Date(service.meta.createdAt).toISOString()],
   ]);
 }
@@ -240,4 +243,11 @@ export function nodeLines(node: NodeView): NonEmptyLines {
     ['Plugins:', pluginsText(description.plugins)],
     ['swarmd:', description.swarmdVersion],
   ]);
+}
+
+function policyLines({ ingress, egress, optional }: NetworkPolicy): Line[] {
+  const lines = (label: string, rules: readonly PolicyRule[] | undefined): Line[] =>
+    (rules?.length === 0 ? [NO_RULE] : (rules ?? []).map(policyRuleText)).map((text) => [label, text]);
+  const note: Line[] = optional === true ? [['Network policy:', 'optional']] : [];
+  return [...lines('Allow from:', ingress), ...lines('Allow to:', egress), ...note];
 }

@@ -8,6 +8,7 @@ import type { DependencyCondition } from '../../model/stack/dependencies.ts';
 import { containerKeys, deviceRequests } from './container.ts';
 import type { Declarations } from './declarations.ts';
 import { deployKeys } from './deploy.ts';
+import { policyKeys } from './network-policy.ts';
 import { routeEntry } from './routes.ts';
 import { bytes, cpus, type Keys, section, some, unless } from './values.ts';
 import { selectorKeys } from './selector.ts';
@@ -36,6 +37,7 @@ export function serviceKeys(spec: ServiceSpec, declared: Declarations, relations
     ...selectorKeys(spec),
     'x-routes': some(spec.routes?.map((route) => routeEntry(route, declared))),
     ...networkKeys(spec, declared),
+    'x-network-policy': spec.networkPolicy && policyKeys(spec.networkPolicy, (name) => (relations.exported.has(name) ? declared.service(name) : undefined)),
     ...shareKeys(task.shares ?? [], declared),
     depends_on: dependencyKeys(spec, declared, relations),
     logging:

@@ -52,6 +52,7 @@ import { loggingKeys, portKeys, serviceKeys } from './keys.ts';
 import { portsOnNode, readNetworkMode, readServiceNetworks, withNamesOnly } from './networks.ts';
 import { readAutoUpdate } from './auto-update.ts';
 import { readPod } from './pod.ts';
+import { readNetworkPolicy } from './network-policy.ts';
 import { readRoutes } from './routes.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { withoutSharedModes } from './sharing.ts';
@@ -129,6 +130,7 @@ export function readService(
       disruptionBudget: readDisruptionBudget(deploy, path, context),
       rebalance: readRebalance(deploy, path, context),
       selector,
+      networkPolicy: readNetworkPolicy(service, path, context),
       routes: readRoutes(service, path, context, declared),
       schedule: readSchedule(deploy, path, context),
       autoscale,

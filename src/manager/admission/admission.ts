@@ -12,6 +12,7 @@ import { checkConfinement } from './confinement.ts';
 import { refuseMaskedValues } from './masked-values.ts';
 import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
 import { refuseWaitingSharers } from './waiting-sharers.ts';
+import { checkNetworkPolicies } from './network-policy.ts';
 import { checkRoutes } from './route-claims.ts';
 
 /** In order; the first refusal ends the call. */
@@ -20,6 +21,7 @@ const checks: readonly AdmissionCheck[] = [
   refuseWaitingSharers,
   refuseMaskedValues,
   checkRoutes,
+  checkNetworkPolicies,
   quotaRefusal,
 ];
 

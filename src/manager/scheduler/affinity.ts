@@ -19,6 +19,7 @@ export interface SchedulingContext {
   nodesOf(serviceId: ServiceId): Iterable<NodeInfo>;
   /** Must be iterable more than once. */
   readonly services: Iterable<Service>;
+  service(id: ServiceId): Service | undefined;
   /** Services with a required anti-affinity. */
   readonly repellers: ReadonlyMap<ServiceId, Service>;
 }

@@ -117,6 +117,10 @@ export class ClusterUsage implements Follower {
     return this.#view.all('service');
   }
 
+  service(id: ServiceId): Service | undefined {
+    return this.#view.get('service', id);
+  }
+
   get(nodeId: string): NodeInfo | undefined {
     return this.#byId.get(nodeId);
   }

@@ -21,6 +21,8 @@ import type {
 } from '../objects.ts';
 import { taskStateRank } from '../task-state.ts';
 import type { CertificateRecord, RoutedService, RouterRecord } from '../routes/records.ts';
+import type { MemberRecord } from '../network/policy-members.ts';
+import type { NetworkPolicy } from '../workload/network-policy.ts';
 import type { Draining } from '../routes/task-ports.ts';
 import type { Selection, SelectorRecord } from '../network/selected-endpoints.ts';
 
@@ -111,6 +113,7 @@ export interface ServiceRecord {
   readonly draining?: Draining;
   /** Set for a selector service. Its endpoints are those that name it in `selectedBy`. */
   readonly selector?: SelectorRecord;
+  readonly networkPolicy?: NetworkPolicy;
 }
 
 /**
@@ -149,6 +152,7 @@ export type AssignmentItem =
   | { readonly kind: 'network'; readonly id: NetworkId; readonly value: NetworkRecord }
   | { readonly kind: 'peer'; readonly id: NodeId; readonly value: PeerRecord }
   | { readonly kind: 'service'; readonly id: ServiceId; readonly value: ServiceRecord }
+  | { readonly kind: 'member'; readonly id: TaskId; readonly value: MemberRecord }
   | { readonly kind: 'endpoint'; readonly id: TaskId; readonly value: EndpointRecord }
   | {
       readonly kind: 'secret';

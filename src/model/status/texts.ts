@@ -27,6 +27,7 @@ export const filterPhrases = {
   affinity: 'affinity to other services not satisfied',
   volumes: 'no data of volume',
   sharing: 'too old to share namespaces and volumes',
+  'network-policy': 'network policy cannot be enforced',
   group: 'one node must take',
 } as const;
 

@@ -13,6 +13,7 @@ import { checkNetworks, checkTaskSpec } from './task.ts';
 import { checkNodePorts } from './workload/variables.ts';
 import { checkShares } from './sharing.ts';
 import { withCheckedRoutes } from './routes/rules.ts';
+import { withCheckedPolicy } from './workload/network-policy.ts';
 import { checkCanary } from './routes/canary.ts';
 import { checkExposedPorts, checkSelectorService } from './workload/selector.ts';
 import { checkRollout } from './workload/rollout.ts';
@@ -44,7 +45,7 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkNodePorts(spec, problems);
   checkAutoUpdate(spec, problems);
   checkShares(spec, problems);
-  return resultOf(withCheckedRoutes(spec, problems), problems);
+  return resultOf(withCheckedRoutes(withCheckedPolicy(spec, problems), problems), problems);
 }
 
 function checkAutoUpdate({ autoUpdate, task }: ServiceSpec, problems: Problems): void {

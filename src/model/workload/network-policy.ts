@@ -36,3 +36,17 @@ export interface NetworkPolicy {
   /** The tasks may also run, unfiltered, on nodes that cannot enforce it. */
   readonly optional?: boolean;
 }
+
+/** Of the rules, peers, excepted ranges and ports of one policy together. */
+export const POLICY_ENTRIES_MAX = 5_000;
+
+/** The services that the policy names. */
+export function peerServices(policy: NetworkPolicy | undefined): Set<string> {
+  const peers = DIRECTIONS.flatMap((direction) => policy?.[direction] ?? []).flatMap((rule) => rule.peers ?? []);
+  return new Set(peers.flatMap(({ service = ANY_SERVICE }) => (service === ANY_SERVICE ? [] : service)));
+}
+
+/** Whether tasks must not run without it. */
+export function isRequired(policy: NetworkPolicy | undefined): boolean {
+  return policy !== undefined && policy.optional !== true;
+}

@@ -20,7 +20,7 @@ export interface TablePart {
 }
 
 /** Neighbour discovery and multicast listener reports are bridged, and so pass the forward hook. */
-const LINK_CONTROL = 'icmpv6 type 130-143 accept';
+export const LINK_CONTROL = 'icmpv6 type 130-143 accept';
 
 /** The forward hook of one family. `rejectRules` reject connections to virtual IPs that have no task. */
 export function forwardFilter(

@@ -29,6 +29,7 @@ const opaqueKinds = [
   'network',
   'service',
   'endpoint',
+  'member',
   'secret',
   'config',
   'credential',

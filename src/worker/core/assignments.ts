@@ -24,6 +24,7 @@ import type {
   ServiceRecord,
   SessionMessage,
 } from '../../model/session/messages.ts';
+import type { MemberRecord } from '../../model/network/policy-members.ts';
 import type { Needs, RoutingState } from '../types.ts';
 import type { CertificateRecord, RoutedService, RouterRecord } from '../../model/routes/records.ts';
 
@@ -38,6 +39,7 @@ export interface AssignmentTables {
   readonly peer: ReadonlyMap<string, PeerRecord>;
   readonly service: ReadonlyMap<string, ServiceRecord>;
   readonly endpoint: ReadonlyMap<string, EndpointRecord>;
+  readonly member: ReadonlyMap<string, MemberRecord>;
   readonly secret: ReadonlyMap<string, AssignedFile>;
   readonly config: ReadonlyMap<string, AssignedFile>;
   readonly credential: ReadonlyMap<string, Pick<Credential, 'auths'>>;
@@ -72,6 +74,7 @@ export const ROUTING_KINDS: readonly AssignmentKind[] = [
   'network',
   'service',
   'endpoint',
+  'member',
   'router',
   'routedService',
   'certificate',
@@ -97,6 +100,7 @@ function emptyTables(): AssignmentTables {
     peer: new Map(),
     service: new Map(),
     endpoint: new Map(),
+    member: new Map(),
     secret: new Map(),
     config: new Map(),
     credential: new Map(),
@@ -159,6 +163,7 @@ function applied(
     peer,
     service: changed(base.service, 'service', set, kinds),
     endpoint: changed(base.endpoint, 'endpoint', set, kinds),
+    member: changed(base.member, 'member', set, kinds),
     secret: changed(base.secret, 'secret', set, kinds),
     config: changed(base.config, 'config', set, kinds),
     credential: changed(base.credential, 'credential', set, kinds),
@@ -217,6 +222,7 @@ export function routingOf(tables: AssignmentTables): RoutingState {
     networks: tables.network,
     services: tables.service,
     endpoints: tables.endpoint,
+    members: tables.member,
     router: tables.router,
     routedServices: tables.routedService,
     certificates: tables.certificate,

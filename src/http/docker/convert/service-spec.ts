@@ -74,6 +74,7 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
     autoUpdate: stored?.autoUpdate,
     dependsOn: stored?.dependsOn,
     routes: stored?.routes,
+    networkPolicy: stored?.networkPolicy,
     selector: stored?.selector,
     schedule: stored?.schedule,
     autoscale: stored?.autoscale,

@@ -29,6 +29,7 @@ import type {
 } from '../../../model/session/messages.ts';
 import { PartsWriter } from '../../../model/shared-parts.ts';
 import type { StateView } from '../../state/view.ts';
+import { memberOf } from './members.ts';
 import { drainingOf } from '../../../model/routes/task-ports.ts';
 import { markedEndpoint } from '../../../model/canary/endpoints.ts';
 import { UNREADY } from '../../../model/network/selected-endpoints.ts';
@@ -108,6 +109,7 @@ export function serviceItem(service: Service): AssignmentItem {
 /** A service as DNS and ingress see it. */
 function serviceRecordOf(service: Service): ServiceRecord {
   const { sessionAffinity } = service.spec.endpoint;
+  const { networkPolicy } = service.spec;
   const draining = drainingOf(service.spec);
   return {
     id: service.id,
@@ -118,6 +120,7 @@ function serviceRecordOf(service: Service): ServiceRecord {
     virtualIps: service.endpoint.virtualIps,
     ...(sessionAffinity === undefined ? {} : { sessionAffinity }),
     images: imagesOf(service),
+    ...(networkPolicy && { networkPolicy }),
     ...(draining === null ? {} : { draining }),
     ...selectorRecordOf(service.spec),
   };
@@ -252,13 +255,12 @@ export function sentFiles(view: StateView, nodeId: NodeId): SentFiles {
   return files;
 }
 
-/** The services of the tasks in `items`. */
+/** The services of the tasks in `items`, and the tasks' records for network policies. */
 export function servicesOf(view: StateView, items: readonly AssignmentItem[]): AssignmentItem[] {
   const ids = new Set(items.flatMap((item) => (item.kind === 'task' ? [item.value.serviceId] : [])));
-  return [...ids].flatMap((id) => {
-    const service = view.get('service', id);
-    return service === undefined ? [] : [serviceItem(service)];
-  });
+  const services = [...ids].flatMap((id) => view.get('service', id) ?? []).map(serviceItem);
+  const members = items.flatMap(({ kind, id }) => (kind === 'task' && memberOf(view, view.get('task', id) ?? null)) || []);
+  return [...services, ...members];
 }
 
 /** The changes that take a node from the files `sent` to the files `next`; see {@link sentFiles}. */
@@ -300,6 +302,8 @@ export function commonSet(view: StateView): AssignmentItem[] {
   for (const task of view.all('task')) {
     const endpoint = endpointOf(view, task);
     if (endpoint !== null) items.push({ kind: 'endpoint', id: task.id, value: endpoint });
+    const member = memberOf(view, task);
+    if (member !== null) items.push(member);
   }
   return items;
 }

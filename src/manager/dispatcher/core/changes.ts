@@ -16,6 +16,7 @@ import {
   serviceItem,
   assignedTask,
 } from './assignments.ts';
+import { changedMembers } from './members.ts';
 import { canaryWeightOf, isCanary } from '../../../model/canary/status.ts';
 import { selectedTasks, selectorsOfTask } from '../../state/selector-index.ts';
 
@@ -80,6 +81,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
     }
   }
   for (const task of selections) selectionChanged(sink, view, task);
+  for (const [id, item] of changedMembers(view, changes)) sink.broadcast(`member/${id}`, item, true);
   return networks;
 }
 

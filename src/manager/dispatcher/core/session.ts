@@ -1,11 +1,14 @@
 /** The leader's state for one node's session, including the pending changes specific to that node. */
 import type { Liveness } from '../../../model/session/liveness.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
-import type { AssignmentItem } from '../../../model/session/messages.ts';
+import type { AssignmentItem, SessionMessage } from '../../../model/session/messages.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Part } from './broadcasts.ts';
 import type { Silence } from './grace-period.ts';
-import { fileChanges, sentFiles, type SentFiles } from './assignments.ts';
+import { fileChanges, sentFiles, type SentFiles, withPeersInside } from './assignments.ts';
+import { withoutMembers } from './members.ts';
+
+type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
 const ownKinds = ['network', 'task', 'router', 'routedService', 'certificate'] as const;
 export type OwnKind = (typeof ownKinds)[number];
@@ -15,6 +18,8 @@ export interface Session {
   readonly nodeId: NodeId;
   /** @see SessionRequest.takesPeers */
   readonly takesPeers: boolean;
+  /** Whether its swarmd knows the kind `member`. */
+  readonly takesMembers: boolean;
   liveness: Liveness;
   hasKeepalive: boolean;
   /** While its heartbeats may be keepalive bytes: how far apart they are, and by when the node sends the next. */
@@ -48,6 +53,12 @@ export function nothingPending(): Session['pending'] {
     routedService: new Map(),
     certificate: new Map(),
   };
+}
+
+/** The messages in the form that the session's version of swarmd takes. */
+export function convertedFor(view: StateView, { nodeId, takesPeers, takesMembers }: Pick<Session, 'nodeId' | 'takesPeers' | 'takesMembers'>, list: AssignmentMessage[]): AssignmentMessage[] {
+  const known = takesMembers ? list : list.map(withoutMembers);
+  return takesPeers ? known : known.map((message) => withPeersInside(view, nodeId, message));
 }
 
 /** Whether node-specific changes are pending. */

@@ -39,7 +39,7 @@ import {
 } from './heartbeat-period.ts';
 import { Broadcasts, messages, partsOf } from './broadcasts.ts';
 import { type ChangeSink, isLeaving, markNetwork, routeChanges } from './changes.ts';
-import { hasOwnUpdates, nothingPending, type OwnKind, type Session, takePending } from './session.ts';
+import { convertedFor, hasOwnUpdates, nothingPending, type OwnKind, type Session, takePending } from './session.ts';
 import {
   afterPause,
   expiryOf,
@@ -49,7 +49,9 @@ import {
   unreachableManagerMs,
 } from './grace-period.ts';
 import { type LeavingTask, Withdrawals } from './withdrawals.ts';
-import { commonSet, ownSet, sentFiles, servicesOf, withPeersInside } from './assignments.ts';
+import { commonSet, ownSet, sentFiles, servicesOf } from './assignments.ts';
+import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
+import { reportedLevel } from '../../state/feature-levels.ts';
 import { Routers } from './routers.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
@@ -139,10 +141,10 @@ export class DispatcherCore {
     this.#release(this.#withdrawals.seal());
     this.#withdrawals.join(node.id);
     const { version } = this.#withdrawals;
+    const form = { nodeId: node.id, takesPeers, takesMembers: reportedLevel(node) >= WORKLOADS_LEVEL };
     this.#sessions.set(node.id, {
       id: sessionId,
-      nodeId: node.id,
-      takesPeers,
+      ...form,
       liveness: { lastSeenMs: nowMs, keepaliveGraceMs: 0 },
       hasKeepalive: false,
       keepalive: null,
@@ -163,7 +165,7 @@ export class DispatcherCore {
     );
     const parts = [...this.#broadcasts.fullSet(() => commonSet(view)), ...partsOf(items, [])];
     const list = messages('complete', 1, parts, { withdrawal: version, unrouted });
-    return takesPeers ? list : list.map((message) => withPeersInside(view, node.id, message));
+    return convertedFor(view, form, list);
   }
 
   get heartbeatMs(): number {
@@ -378,8 +380,7 @@ export class DispatcherCore {
         oldestSent = Math.min(oldestSent, session.broadcastVersion);
         continue;
       }
-      let list = this.#difference(view, session, broadcast);
-      if (!session.takesPeers) list = list.map((message) => withPeersInside(view, nodeId, message));
+      const list = convertedFor(view, session, this.#difference(view, session, broadcast));
       out.push({ nodeId, sessionId: session.id, messages: list });
     }
     this.#due.clear();

@@ -53,6 +53,7 @@ test('a path has one spelling, and none that servers read in different ways', ()
     '%',
     '%ff',
     '%00',
+    '*',
     '\ud800',
   ];
   for (const text of [
