@@ -90,7 +90,11 @@ export class ServiceRules {
       await this.#loopback.setBridge(ingress === undefined ? '' : bridgeName(ingress), check, signal);
       const policies = await this.#planPolicies(whole, check, signal);
       const planned = (): RulePlan => {
-        const rules = planRules(routing, { ...this.#settings, ...host, loopback: this.#loopback.isOpen }, this.#tasks);
+        const rules = planRules(
+          routing,
+          { ...this.#settings, ...host, loopback: this.#loopback.isOpen },
+          this.#tasks,
+        );
         return { ...rules, tables: withPolicies(rules.tables, policies, TABLE) };
       };
       const plan = planned();
@@ -120,7 +124,8 @@ export class ServiceRules {
   async #planPolicies(routing: RoutingState, check: boolean, signal: AbortSignal): Promise<PolicyPlan> {
     const { features, nodeId } = this.#settings;
     const policies = features.bridgeNetfilter ? planPolicies(routing, nodeId) : NO_POLICIES;
-    if (policies === NO_POLICIES || (!check && this.#policies.parts.size === policies.parts.size)) return policies;
+    if (policies === NO_POLICIES || (!check && this.#policies.parts.size === policies.parts.size))
+      return policies;
     const keys = policies.parts.has('ip6') ? ['iptables', 'ip6tables'] : ['iptables'];
     const argv = ['sysctl', '-qw', ...keys.map((key) => `net.bridge.bridge-nf-call-${key}=1`)];
     const { exitCode, stderr } = await this.#deps.commands(argv, { signal });

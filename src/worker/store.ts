@@ -23,6 +23,7 @@ import type {
   ManagerPeer,
   ServiceRecord,
 } from '../model/session/messages.ts';
+import type { MemberRecord } from '../model/network/policy-members.ts';
 import { isTaskState } from '../model/task-state.ts';
 
 export interface StoredTask {

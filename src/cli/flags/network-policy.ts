@@ -6,7 +6,9 @@ import { type SwarmdCommand, UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
 
 export function addPolicyFlags(command: SwarmdCommand, update: boolean): void {
-  const rest = update ? `; replaces the rules; ${NO_RULE} for nothing, ${ANY_RULE} for no limit` : `; ${NO_RULE} for nothing`;
+  const rest = update
+    ? `; replaces the rules; ${NO_RULE} for nothing, ${ANY_RULE} for no limit`
+    : `; ${NO_RULE} for nothing`;
   command
     .list('--allow-from <rule>', `accept only such connections: web,10.0.0.0/8,port=5432${rest}`)
     .list('--allow-to <rule>', `open only such connections: db,port=5432${rest}`)
@@ -24,7 +26,11 @@ export function policyOf(flags: FlagReader, before: NetworkPolicy | undefined): 
   return before && {};
 }
 
-function rulesOf(flags: FlagReader, flag: string, before: readonly PolicyRule[] | undefined): readonly PolicyRule[] | undefined {
+function rulesOf(
+  flags: FlagReader,
+  flag: string,
+  before: readonly PolicyRule[] | undefined,
+): readonly PolicyRule[] | undefined {
   const texts = flags.list(flag);
   if (texts.length === 0) return before;
   const word = texts.find((text) => text === NO_RULE || text === ANY_RULE);

@@ -37,7 +37,11 @@ export function serviceKeys(spec: ServiceSpec, declared: Declarations, relations
     ...selectorKeys(spec),
     'x-routes': some(spec.routes?.map((route) => routeEntry(route, declared))),
     ...networkKeys(spec, declared),
-    'x-network-policy': spec.networkPolicy && policyKeys(spec.networkPolicy, (name) => (relations.exported.has(name) ? declared.service(name) : undefined)),
+    'x-network-policy':
+      spec.networkPolicy &&
+      policyKeys(spec.networkPolicy, (name) =>
+        relations.exported.has(name) ? declared.service(name) : undefined,
+      ),
     ...shareKeys(task.shares ?? [], declared),
     depends_on: dependencyKeys(spec, declared, relations),
     logging:

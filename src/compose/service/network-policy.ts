@@ -1,17 +1,39 @@
 /** Reads `x-network-policy`. */
 import { didYouMean } from '../../base/nearest-name.ts';
-import { ANY_SERVICE, type NetworkPolicy, type PolicyPeer, type PolicyRule } from '../../model/workload/network-policy.ts';
+import {
+  ANY_SERVICE,
+  type NetworkPolicy,
+  type PolicyPeer,
+  type PolicyRule,
+} from '../../model/workload/network-policy.ts';
 import { asRange, isRange, parsePolicyPort } from '../../model/workload/policy-syntax.ts';
 import type { LoadContext } from '../load-context.ts';
-import { bool, checkKeys, compact, itemsOf, mapping, optional, parsed, text, textList, warn } from '../yaml/reader.ts';
+import {
+  bool,
+  checkKeys,
+  compact,
+  itemsOf,
+  mapping,
+  optional,
+  parsed,
+  text,
+  textList,
+  warn,
+} from '../yaml/reader.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 
-export function readNetworkPolicy(service: MappingNode, path: string, context: LoadContext): NetworkPolicy | undefined {
+export function readNetworkPolicy(
+  service: MappingNode,
+  path: string,
+  context: LoadContext,
+): NetworkPolicy | undefined {
   const policy = optional(service, path, 'x-network-policy', (value, at) => {
     const node = mapping(value, at);
     checkKeys(node, at, { known: ['ingress', 'egress', 'optional'] }, context.warnings);
     const rules = (direction: string, key: string): PolicyRule[] | undefined =>
-      optional(node, at, direction, itemsOf)?.map(([item, place]) => readRule(mapping(item, place), place, key, context));
+      optional(node, at, direction, itemsOf)?.map(([item, place]) =>
+        readRule(mapping(item, place), place, key, context),
+      );
     return compact({
       ingress: rules('ingress', 'from'),
       egress: rules('egress', 'to'),
@@ -25,7 +47,9 @@ function readRule(node: MappingNode, path: string, key: string, context: LoadCon
   checkKeys(node, path, { known: [key, 'ports'] }, context.warnings);
   return compact({
     peers: optional(node, path, key, itemsOf)?.map(([item, at]) => readPeer(item, at, context)),
-    ports: optional(node, path, 'ports', itemsOf)?.map(([item, at]) => parsed(parsePolicyPort(text(item, at)), item.mark, at)),
+    ports: optional(node, path, 'ports', itemsOf)?.map(([item, at]) =>
+      parsed(parsePolicyPort(text(item, at)), item.mark, at),
+    ),
   });
 }
 
@@ -43,6 +67,11 @@ function readPeer(node: YamlNode, path: string, { stack, services, warnings }: L
   if (isRange(word)) return { cidr: asRange(word) };
   // A profile may leave the service out.
   if (!services.has(word))
-    warn(warnings, node.mark, path, `the stack has no service ${word}; name one outside it as {service: NAME}.${didYouMean(word, services)}`);
+    warn(
+      warnings,
+      node.mark,
+      path,
+      `the stack has no service ${word}; name one outside it as {service: NAME}.${didYouMean(word, services)}`,
+    );
   return { service: `${stack}_${word}` };
 }

@@ -17,10 +17,13 @@ export function checkNetworkPolicies({ view, changes }: Proposal): SwarmdError |
     const hasNewNetworks = !deepEqual(before?.spec.task.networks, after.spec.task.networks);
     if (!becomesRequired && !hasNewNetworks && before?.spec.networkPolicy !== undefined) continue;
     state ??= new ProposedState(view, changes);
-    const problem = networkProblem(state, after.spec.task) ?? (becomesRequired ? nodeProblem(state, after) : null);
+    const problem =
+      networkProblem(state, after.spec.task) ?? (becomesRequired ? nodeProblem(state, after) : null);
     if (problem === null) continue;
     const { name } = after.spec;
-    return new SwarmdError('FAILED_PRECONDITION', `service ${name}: ${problem}`, { details: { service: name } });
+    return new SwarmdError('FAILED_PRECONDITION', `service ${name}: ${problem}`, {
+      details: { service: name },
+    });
   }
   return null;
 }

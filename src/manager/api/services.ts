@@ -50,9 +50,9 @@ export function required<T>(result: Parsed<T>): T {
 /** Resolves the names of pushed images for clients that do not know them, such as Docker's. */
 function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
   if (view.count('image') === 0) return spec;
-  const parsed = required(parseServiceSpec(current === undefined ? spec : withKeptRoutes(spec, current)));
-  // Parsing drops an empty list, without which the routes would be kept.
-  return { routes: [], ...withExactImages(parsed, [...view.all('image')], current) };
+  const parsed = required(parseServiceSpec(current === undefined ? spec : withKeptSettings(spec, current)));
+  // Parsing drops these when they are empty, and without them the current ones would be kept.
+  return { routes: [], networkPolicy: {}, ...withExactImages(parsed, [...view.all('image')], current) };
 }
 
 export async function createService(
@@ -116,7 +116,7 @@ export function updatedService(
   keepsReplicas = false,
 ): Service {
   const { view } = context;
-  const parsed = required(parseServiceSpec(withKeptRoutes(requested, current.spec)));
+  const parsed = required(parseServiceSpec(withKeptSettings(requested, current.spec)));
   const spec = resolveReferences(view, keepsReplicas ? keepScaledReplicas(parsed, current.spec) : parsed);
   if (spec.name !== current.spec.name) {
     throw new SwarmdError(
@@ -142,10 +142,11 @@ export function updatedService(
   return startUpdate(current, spec, context.nowMs());
 }
 
-/** A client that does not know routes sends none, which must not take a site offline. An empty list removes them. */
-function withKeptRoutes(requested: ServiceSpec, { routes }: ServiceSpec): ServiceSpec {
-  const isOmitted = routes !== undefined && isObject(requested) && requested.routes === undefined;
-  return isOmitted ? { ...requested, routes } : requested;
+/** An older client sends no routes and no policy, which must neither close a site nor open a service. Empty ones remove them. */
+function withKeptSettings(requested: ServiceSpec, current: ServiceSpec): ServiceSpec {
+  if (!isObject(requested)) return requested;
+  const { routes = current.routes, networkPolicy = current.networkPolicy } = requested;
+  return { ...requested, ...(routes && { routes }), ...(networkPolicy && { networkPolicy }) };
 }
 
 export async function rollbackService(

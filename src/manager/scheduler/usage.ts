@@ -9,6 +9,7 @@ import type { ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
 import { taskStateRank } from '../../model/task-state.ts';
+import { isRequired } from '../../model/workload/network-policy.ts';
 import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
 import {
@@ -291,6 +292,8 @@ export class ClusterUsage implements Follower {
       // Tasks that it excluded may now be schedulable.
       this.unschedulable.clear();
     }
+    if (isRequired(before?.spec.networkPolicy) && !isRequired(after?.spec.networkPolicy))
+      this.unschedulable.clear();
     if (after !== null && hasRequiredAntiAffinity(after)) this.repellers.set(after.id, after);
   }
 

@@ -20,5 +20,7 @@ export interface MemberRecord {
 export function enforcementProblem({ featureLevel = 1, serviceRung }: NodeDescription): string | null {
   if (featureLevel < WORKLOADS_LEVEL) return 'its swarmd is too old';
   if (serviceRung?.virtualIps === 'direct') return null;
-  return serviceRung?.virtualIps === 'translated' ? 'it lacks br_netfilter' : 'it lacks root, VXLAN or nftables';
+  return serviceRung?.virtualIps === 'translated'
+    ? 'it lacks br_netfilter'
+    : 'it lacks root, VXLAN or nftables';
 }

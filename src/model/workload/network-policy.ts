@@ -42,7 +42,9 @@ export const POLICY_ENTRIES_MAX = 5_000;
 
 /** The services that the policy names. */
 export function peerServices(policy: NetworkPolicy | undefined): Set<string> {
-  const peers = DIRECTIONS.flatMap((direction) => policy?.[direction] ?? []).flatMap((rule) => rule.peers ?? []);
+  const peers = DIRECTIONS.flatMap((direction) => policy?.[direction] ?? []).flatMap(
+    (rule) => rule.peers ?? [],
+  );
   return new Set(peers.flatMap(({ service = ANY_SERVICE }) => (service === ANY_SERVICE ? [] : service)));
 }
 

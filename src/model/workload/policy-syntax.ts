@@ -22,7 +22,8 @@ export function asRange(text: string): string {
 /** `80`, `53/udp`, `8000-8100`, or a protocol alone for all its ports. */
 export function parsePolicyPort(text: string): Result<PolicyPort> {
   if (text === 'tcp' || text === 'udp' || text === 'sctp') return ok({ protocol: text });
-  const [, first, last, protocol = 'tcp'] = /^(\d{1,5})(?:-(\d{1,5}))?(?:\/(tcp|udp|sctp))?$/.exec(text) ?? [];
+  const [, first, last, protocol = 'tcp'] =
+    /^(\d{1,5})(?:-(\d{1,5}))?(?:\/(tcp|udp|sctp))?$/.exec(text) ?? [];
   const [port, endPort] = [Number(first), Number(last ?? first)];
   if (!(port >= 1 && port <= endPort && endPort <= 65_535))
     return refuse(`invalid port "${text}": write it like 80, 53/udp, 8000-8100 or udp`);

@@ -9,7 +9,14 @@
 import { formatIpAddress, parseIpPrefix, prefixStart } from '../../model/network/ip-address.ts';
 import type { MemberRecord } from '../../model/network/policy-members.ts';
 import { selectedEndpoints } from '../../model/network/selected-endpoints.ts';
-import { ANY_SERVICE, type Direction, type NetworkPolicy, type PolicyPeer, type PolicyPort, type PolicyRule } from '../../model/workload/network-policy.ts';
+import {
+  ANY_SERVICE,
+  type Direction,
+  type NetworkPolicy,
+  type PolicyPeer,
+  type PolicyPort,
+  type PolicyRule,
+} from '../../model/workload/network-policy.ts';
 import type { RoutingState } from '../../worker/types.ts';
 import { bareAddress, type FamilyNetwork, familyNetworks, taskMac } from './family.ts';
 import { LINK_CONTROL, type TablePart } from './filter.ts';
@@ -40,10 +47,12 @@ const hook = (name: string): string => `type filter hook ${name} priority -20`;
 
 export function planPolicies(routing: RoutingState, nodeId: string): PolicyPlan {
   const local = [...(routing.members?.values() ?? [])].filter((member) => member.nodeId === nodeId);
-  const subjects = [...Map.groupBy(local, ({ serviceId }) => serviceId)].flatMap(([id, tasks]): Subject | [] => {
-    const policy = routing.services.get(id)?.networkPolicy;
-    return policy === undefined ? [] : { id, policy, tasks };
-  });
+  const subjects = [...Map.groupBy(local, ({ serviceId }) => serviceId)].flatMap(
+    ([id, tasks]): Subject | [] => {
+      const policy = routing.services.get(id)?.networkPolicy;
+      return policy === undefined ? [] : { id, policy, tasks };
+    },
+  );
   if (subjects.length === 0) return NO_POLICIES;
   const peers = tasksByService(routing);
   const parts = new Map<NftTable['family'], TablePart>([['bridge', linkLocalPart(subjects)]]);
@@ -51,12 +60,20 @@ export function planPolicies(routing: RoutingState, nodeId: string): PolicyPlan 
     const networks = familyNetworks(routing.networks.values(), family);
     if (networks.length > 0) parts.set(family, new FamilyRules(family, networks, peers).plan(subjects));
   }
-  const isCovered = ({ networks }: MemberRecord): boolean => networks.every(({ networkId }) => routing.networks.has(networkId));
-  return { tasks: new Set(subjects.flatMap(({ tasks }) => tasks.filter(isCovered).map(({ taskId }) => taskId))), parts };
+  const isCovered = ({ networks }: MemberRecord): boolean =>
+    networks.every(({ networkId }) => routing.networks.has(networkId));
+  return {
+    tasks: new Set(subjects.flatMap(({ tasks }) => tasks.filter(isCovered).map(({ taskId }) => taskId))),
+    parts,
+  };
 }
 
 /** By the service's name. A selector service stands for its endpoints. */
-function tasksByService({ members, endpoints, services }: RoutingState): ReadonlyMap<string, readonly Placed[]> {
+function tasksByService({
+  members,
+  endpoints,
+  services,
+}: RoutingState): ReadonlyMap<string, readonly Placed[]> {
   const tasks: Map<string, Placed[]> = Map.groupBy(members?.values() ?? [], ({ service }) => service);
   for (const endpoint of endpoints.values()) {
     for (const selected of selectedEndpoints(endpoint))
@@ -67,13 +84,18 @@ function tasksByService({ members, endpoints, services }: RoutingState): Readonl
 
 /** No policy names IPv6 link-local addresses, at which tasks could otherwise reach one another. */
 function linkLocalPart(subjects: readonly Subject[]): TablePart {
-  const addresses = subjects.flatMap(({ tasks }) => tasks.flatMap(({ networks }) => networks.map(({ address }) => bareAddress(address))));
+  const addresses = subjects.flatMap(({ tasks }) =>
+    tasks.flatMap(({ networks }) => networks.map(({ address }) => bareAddress(address))),
+  );
   const macs = addresses.filter((address) => address !== '').map(taskMac);
   const toLinkLocal = ['ip6 saddr fe80::/10 goto policy_link', 'ip6 daddr fe80::/10 goto policy_link'];
   return {
     sets: [['policy_macs', plainSet('ether_addr', macs)]],
     chains: [
-      ['policy_link', { hook: '', rules: [LINK_CONTROL, 'ether saddr @policy_macs drop', 'ether daddr @policy_macs drop'] }],
+      [
+        'policy_link',
+        { hook: '', rules: [LINK_CONTROL, 'ether saddr @policy_macs drop', 'ether daddr @policy_macs drop'] },
+      ],
       ['policy', { hook: hook('prerouting'), rules: toLinkLocal }],
     ],
   };
@@ -87,7 +109,11 @@ class FamilyRules {
   readonly #sets: [string, NftSet][] = [];
   readonly #chains: [string, NftChain][] = [];
 
-  constructor(family: Family, networks: readonly FamilyNetwork[], peers: ReadonlyMap<string, readonly Placed[]>) {
+  constructor(
+    family: Family,
+    networks: readonly FamilyNetwork[],
+    peers: ReadonlyMap<string, readonly Placed[]>,
+  ) {
     this.#family = family;
     this.#type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
     this.#networks = new Map(networks.map((network) => [network.id, network]));
@@ -99,9 +125,28 @@ class FamilyRules {
     const networks = [...this.#networks.values()];
     const own = subjects.flatMap(({ tasks }) => this.#addresses(tasks));
     this.#sets.push(
-      ['policy_gateways', plainSet(type, networks.map(({ gateway }) => gateway))],
-      ['policy_networks', plainSet(type, networks.map(({ subnet }) => subnet), 'flags interval')],
-      ['policy_itself', plainSet(`${type} . ${type}`, own.map((address) => `${address} . ${address}`))],
+      [
+        'policy_gateways',
+        plainSet(
+          type,
+          networks.map(({ gateway }) => gateway),
+        ),
+      ],
+      [
+        'policy_networks',
+        plainSet(
+          type,
+          networks.map(({ subnet }) => subnet),
+          'flags interval',
+        ),
+      ],
+      [
+        'policy_itself',
+        plainSet(
+          `${type} . ${type}`,
+          own.map((address) => `${address} . ${address}`),
+        ),
+      ],
     );
     const always = [
       ESTABLISHED,
@@ -113,11 +158,17 @@ class FamilyRules {
     ];
     if (this.#addDirection('ingress', subjects)) {
       const hostPort = `ct status dnat ct original ${ip} daddr != @policy_networks accept`;
-      this.#chains.push(['policy_in', { hook: hook('forward'), rules: [...always, hostPort, `${ip} daddr vmap @policy_ingress`] }]);
+      this.#chains.push([
+        'policy_in',
+        { hook: hook('forward'), rules: [...always, hostPort, `${ip} daddr vmap @policy_ingress`] },
+      ]);
     }
     if (this.#addDirection('egress', subjects)) {
       const rules = [...always, `${ip} saddr vmap @policy_egress`];
-      this.#chains.push(['policy_out', { hook: hook('forward'), rules }], ['policy_node', { hook: hook('input'), rules }]);
+      this.#chains.push(
+        ['policy_out', { hook: hook('forward'), rules }],
+        ['policy_node', { hook: hook('input'), rules }],
+      );
     }
     return { sets: this.#sets, chains: this.#chains };
   }
@@ -132,10 +183,14 @@ class FamilyRules {
       const end = `${this.#family} ${direction === 'ingress' ? 'saddr' : 'daddr'}`;
       const allowed = rules.flatMap((rule, index) => this.#rule(rule, `${name}_${index}`, end, tasks));
       this.#chains.push([name, { hook: '', rules: [...allowed, 'drop'] }]);
-      for (const address of this.#addresses(tasks, direction === 'egress')) elements.set(address, `goto ${name}`);
+      for (const address of this.#addresses(tasks, direction === 'egress'))
+        elements.set(address, `goto ${name}`);
     }
     if (!subjects.some(({ policy }) => policy[direction] !== undefined)) return false;
-    this.#sets.push([`policy_${direction}`, { kind: 'map', options: [`type ${this.#type} : verdict`], elements }]);
+    this.#sets.push([
+      `policy_${direction}`,
+      { kind: 'map', options: [`type ${this.#type} : verdict`], elements },
+    ]);
     return true;
   }
 
@@ -147,8 +202,11 @@ class FamilyRules {
     const matches = peers.flatMap((peer) => this.#rangeMatch(peer, end));
     const services = peers.flatMap(({ service }) => service ?? []);
     if (services.includes(ANY_SERVICE)) {
-      const networks = new Set(own.flatMap((task) => task.networks.map(({ networkId }) => this.#networks.get(networkId))));
-      for (const network of networks) if (network?.ingress === false) matches.push(`${end} ${network.subnet}`);
+      const networks = new Set(
+        own.flatMap((task) => task.networks.map(({ networkId }) => this.#networks.get(networkId))),
+      );
+      for (const network of networks)
+        if (network?.ingress === false) matches.push(`${end} ${network.subnet}`);
     }
     if (services.some((service) => service !== ANY_SERVICE)) {
       const tasks = services.flatMap((service) => this.#peers.get(service) ?? []);
@@ -160,7 +218,9 @@ class FamilyRules {
 
   #rangeMatch({ cidr = '', except = [] }: PolicyPeer, end: string): string[] {
     const [range, ...excepted] = [cidr, ...except].map((text) => rangeIn(this.#family, text));
-    return range === undefined ? [] : [[`${end} ${range}`, ...excepted.map((one) => `${end} != ${one}`)].join(' ')];
+    return range === undefined
+      ? []
+      : [[`${end} ${range}`, ...excepted.map((one) => `${end} != ${one}`)].join(' ')];
   }
 
   /** A task on its node's own network calls from that node's gateway. */
@@ -169,7 +229,10 @@ class FamilyRules {
       networks.flatMap((attachment) => {
         const network = this.#networks.get(attachment.networkId);
         if (network === undefined || (network.ingress && !withIngress)) return [];
-        return network.addressOf(attachment) || (network.peers.find((peer) => peer.nodeId === nodeId)?.gateway ?? []);
+        return (
+          network.addressOf(attachment) ||
+          (network.peers.find((peer) => peer.nodeId === nodeId)?.gateway ?? [])
+        );
       }),
     );
   }
@@ -189,7 +252,11 @@ function portRule({ protocol, port, endPort = port }: PolicyPort): string {
 }
 
 /** `tables` with the rules of the policies, which stay also while their networks are not built. */
-export function withPolicies(tables: readonly NftTable[], { parts }: PolicyPlan, name: string): readonly NftTable[] {
+export function withPolicies(
+  tables: readonly NftTable[],
+  { parts }: PolicyPlan,
+  name: string,
+): readonly NftTable[] {
   const byFamily = new Map(tables.map((table) => [table.family, table]));
   for (const [family, { sets, chains }] of parts) {
     const table = byFamily.get(family);

@@ -2,6 +2,7 @@
 import type { LoadStackInput, StackPlan } from '../../../compose/load-stack.ts';
 import type { Manifests } from '../../../formats/detect.ts';
 import type { ClusterFacts } from '../../../formats/stack-builder.ts';
+import { routerDefaults } from '../../../model/routes/settings.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import type { Annotations } from '../../../model/spec.ts';
 import type { SwarmdCommand } from '../../command.ts';
@@ -50,8 +51,11 @@ export async function manifestsOf(
 
 async function factsOf(cli: CliEnv, api: ApiConnection, stack: string): Promise<ClusterFacts> {
   const signal = cli.interrupt;
-  const [services, configs, secrets] = await Promise.all([
-    api.call('service.list', { stack }, { signal }),
+  const [all, cluster, configs, secrets] = await Promise.all([
+    api.call('service.list', { stack: null }, { signal }),
+    mayCall(api, 'cluster.inspect', signal).then((may) =>
+      may ? api.call('cluster.inspect', {}, { signal }) : undefined,
+    ),
     listConfigs(api, null, signal),
     mayCall(api, 'secret.list', signal).then((may) =>
       may ? api.call('secret.list', { stack: null }, { signal }) : [],
@@ -59,8 +63,21 @@ async function factsOf(cli: CliEnv, api: ApiConnection, stack: string): Promise<
   ]);
   const namesOf = (objects: readonly { readonly spec: Annotations }[]): string[] =>
     objects.filter(({ spec }) => spec.labels[STACK_LABEL] === undefined).map(({ spec }) => spec.name);
+  const services = all.filter(({ pendingDelete }) => !pendingDelete);
+  const others = services.filter(({ spec }) => spec.labels[STACK_LABEL] !== stack);
+  const { httpPort, httpsPort } = { ...routerDefaults, ...cluster?.spec.router };
+  const routerPorts = [httpPort, httpsPort];
+  const ports = new Map<string, string>();
+  for (const { spec, endpoint } of others) {
+    for (const { publishedPort, protocol } of [...spec.endpoint.ports, ...endpoint.ports])
+      ports.set(`${publishedPort}/${protocol}`, `service ${spec.name}`);
+    if (spec.routes !== undefined)
+      for (const port of routerPorts) ports.set(`${port}/tcp`, 'the HTTP router');
+  }
   return {
-    isUpgrade: services.some(({ pendingDelete }) => !pendingDelete),
+    isUpgrade: others.length < services.length,
+    ports,
+    routerPorts,
     secrets: namesOf(secrets),
     configs: namesOf(configs),
   };

@@ -259,7 +259,9 @@ export function sentFiles(view: StateView, nodeId: NodeId): SentFiles {
 export function servicesOf(view: StateView, items: readonly AssignmentItem[]): AssignmentItem[] {
   const ids = new Set(items.flatMap((item) => (item.kind === 'task' ? [item.value.serviceId] : [])));
   const services = [...ids].flatMap((id) => view.get('service', id) ?? []).map(serviceItem);
-  const members = items.flatMap(({ kind, id }) => (kind === 'task' && memberOf(view, view.get('task', id) ?? null)) || []);
+  const members = items.flatMap(
+    ({ kind, id }) => (kind === 'task' && memberOf(view, view.get('task', id) ?? null)) || [],
+  );
   return [...services, ...members];
 }
 

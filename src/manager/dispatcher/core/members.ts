@@ -3,6 +3,7 @@
  * Invariant: a task has one exactly while it is assigned and has not ended, and its service has a policy or is a peer in
  * one. A cluster without policies sends none.
  */
+import type { NodeId } from '../../../model/ids.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { AssignmentItem, SessionMessage } from '../../../model/session/messages.ts';
@@ -45,21 +46,32 @@ function concernedBy(service: Service | null): Set<string> {
   return peerServices(service.spec.networkPolicy).add(service.spec.name);
 }
 
-function mayRun(task: Task | null): task is Task {
+function mayRun(task: Task | null): task is Task & { readonly nodeId: NodeId } {
   if (task === null || task.nodeId === '') return false;
-  return compareTaskStates(task.status.state, 'assigned') >= 0 && compareTaskStates(task.status.state, 'running') <= 0;
+  return (
+    compareTaskStates(task.status.state, 'assigned') >= 0 &&
+    compareTaskStates(task.status.state, 'running') <= 0
+  );
 }
 
 export function memberOf(view: StateView, task: Task | null): AssignmentItem | null {
   if (!mayRun(task)) return null;
-  const { id, serviceId, nodeId, serviceAnnotations: { name: service } } = task;
+  const {
+    id,
+    serviceId,
+    nodeId,
+    serviceAnnotations: { name: service },
+  } = task;
   if (!view.derived(policyIndex).counts.has(service)) return null;
   const networks = task.networks.map(({ aliases: _, ...attachment }) => attachment);
   return { kind: 'member', id, value: { taskId: id, serviceId, service, nodeId, networks } };
 }
 
 /** The records that a batch changes, by task id; null for a removal. `view` is the state after it. */
-export function changedMembers(view: StateView, changes: readonly Change[]): Map<string, AssignmentItem | null> {
+export function changedMembers(
+  view: StateView,
+  changes: readonly Change[],
+): Map<string, AssignmentItem | null> {
   const names = new Set<string>();
   for (const { table, before, after } of changes) {
     if (table !== 'service' || before?.spec.networkPolicy === after?.spec.networkPolicy) continue;

@@ -56,7 +56,11 @@ export function nothingPending(): Session['pending'] {
 }
 
 /** The messages in the form that the session's version of swarmd takes. */
-export function convertedFor(view: StateView, { nodeId, takesPeers, takesMembers }: Pick<Session, 'nodeId' | 'takesPeers' | 'takesMembers'>, list: AssignmentMessage[]): AssignmentMessage[] {
+export function convertedFor(
+  view: StateView,
+  { nodeId, takesPeers, takesMembers }: Pick<Session, 'nodeId' | 'takesPeers' | 'takesMembers'>,
+  list: AssignmentMessage[],
+): AssignmentMessage[] {
   const known = takesMembers ? list : list.map(withoutMembers);
   return takesPeers ? known : known.map((message) => withPeersInside(view, nodeId, message));
 }

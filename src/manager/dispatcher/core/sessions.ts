@@ -39,7 +39,14 @@ import {
 } from './heartbeat-period.ts';
 import { Broadcasts, messages, partsOf } from './broadcasts.ts';
 import { type ChangeSink, isLeaving, markNetwork, routeChanges } from './changes.ts';
-import { convertedFor, hasOwnUpdates, nothingPending, type OwnKind, type Session, takePending } from './session.ts';
+import {
+  convertedFor,
+  hasOwnUpdates,
+  nothingPending,
+  type OwnKind,
+  type Session,
+  takePending,
+} from './session.ts';
 import {
   afterPause,
   expiryOf,

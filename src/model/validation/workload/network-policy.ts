@@ -2,7 +2,13 @@
 import { parseIpPrefix, prefixesOverlap } from '../../network/ip-address.ts';
 import { networkProvider } from '../../placement/sharing.ts';
 import type { ServiceSpec } from '../../spec.ts';
-import { ANY_SERVICE, DIRECTIONS, POLICY_ENTRIES_MAX, type PolicyPeer, type PolicyRule } from '../../workload/network-policy.ts';
+import {
+  ANY_SERVICE,
+  DIRECTIONS,
+  POLICY_ENTRIES_MAX,
+  type PolicyPeer,
+  type PolicyRule,
+} from '../../workload/network-policy.ts';
 import { checkDnsName } from '../names.ts';
 import type { Problems } from '../schema.ts';
 
@@ -18,7 +24,9 @@ export function withCheckedPolicy(spec: ServiceSpec, problems: Problems): Servic
   if (provider !== undefined)
     problems.push(`networkPolicy: the task uses the network of ${provider}; set this on that service`);
   else if (spec.task.networks.length === 0)
-    problems.push('networkPolicy: it applies to overlay networks, and the service has none; attach it to one');
+    problems.push(
+      'networkPolicy: it applies to overlay networks, and the service has none; attach it to one',
+    );
   const rules = DIRECTIONS.flatMap((direction) =>
     (policy[direction] ?? []).map((rule, index) => [rule, `networkPolicy.${direction}[${index}]`] as const),
   );
@@ -44,7 +52,8 @@ function checkRule({ peers, ports }: PolicyRule, at: string, problems: Problems)
 }
 
 function checkPeer({ service, cidr, except }: PolicyPeer, at: string, problems: Problems): void {
-  if ((service === undefined) === (cidr === undefined)) problems.push(`${at}: needs exactly one of service and cidr`);
+  if ((service === undefined) === (cidr === undefined))
+    problems.push(`${at}: needs exactly one of service and cidr`);
   if (service !== undefined && service !== ANY_SERVICE) checkDnsName(service, `${at}.service`, problems);
   if (cidr === undefined) {
     if (except !== undefined) problems.push(`${at}.except: only a range has exceptions`);
