@@ -26,6 +26,8 @@ export interface IngressOptions {
 type Reader = (field: Field, result: IngressOptions) => RouteOptions | undefined;
 
 const NGINX = /^(?:(?:nginx\.)?ingress\.kubernetes\.io|nginx\.org)\//;
+/** The cloud's load balancer would serve the hosts over TLS. */
+const CLOUD_CERTIFICATE = /\/(?:managed-certificates|pre-shared-cert|certificate-arn|appgw-ssl-certificate)$/;
 const RESTRICTING_NAME =
   /auth|(?:white|allow|deny|black|block)-?list|source-range|cidrs|security-groups|middlewares|plugins|policies|modsecurity|waf|app-protect|jwt|oidc/i;
 const RESTRICTING_SNIPPET =
@@ -128,6 +130,7 @@ export function readIngressAnnotations(manifest: Manifest, secrets: RouteSecrets
     const options = readers.get(name)?.(field, result);
     if (options !== undefined) result.options = { ...result.options, ...options };
     else if (ISSUER_ANNOTATION.test(key)) result.hasIssuer ||= field.text() !== 'false';
+    else if (CLOUD_CERTIFICATE.test(key)) result.forcesHttps = true;
     else if (key === 'kubernetes.io/ingress.class') readIngressClass(field);
     else if (TUNING.test(name)) field.notApplicable('the router has no such setting');
     else if (restricts(key, field.text()))

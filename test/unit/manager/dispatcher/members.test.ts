@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
+import type { Action } from '../../../../src/manager/state/actions.ts';
+import type { Service, Task } from '../../../../src/model/objects.ts';
+import { WORKLOADS_LEVEL } from '../../../../src/model/workload/level.ts';
+import { HEARTBEAT, Mirror } from '../../../support/fixtures/dispatcher.ts';
+import { makeNode, makeService, makeStore, makeTask } from '../../../support/fixtures/planner.ts';
+
+test('nodes that know the kind get the tasks that policies concern, from assignment to end', () => {
+  const services = ['db', 'web', 'other'].map((id) => makeService(id));
+  const [db, web] = services as [Service, Service];
+  const tasks = services.map(({ id, spec }) =>
+    makeTask(id, {
+      service: id,
+      node: 'new',
+      status: { state: 'assigned' },
+      serviceAnnotations: { name: spec.name, labels: {} },
+    }),
+  );
+  const nodes = [
+    makeNode('new', { description: { featureLevel: WORKLOADS_LEVEL } }),
+    makeNode('old', { description: { featureLevel: 5 } }),
+  ];
+  const store = makeStore({ nodes, services, tasks });
+  const core = new DispatcherCore(store, HEARTBEAT);
+  const mirrors = new Map(nodes.map(({ id }) => [id, new Mirror()]));
+  for (const node of nodes)
+    for (const message of core.open(store, node, node.id, 0)) mirrors.get(node.id)?.take(message);
+  const put = (...objects: (Service | Task)[]): string[][] => {
+    const actions = objects.map((object) => {
+      const table = 'serviceId' in object ? 'task' : 'service';
+      return { kind: 'update', table, object, expect: store.get(table, object.id)?.meta.version } as Action;
+    });
+    const { result, changes } = store.apply(store.index + 1, { at: 1, actions });
+    assert.ok(result.ok);
+    core.changed(store, changes);
+    for (const { nodeId, messages } of core.flush(store, () => true, true))
+      for (const message of messages) mirrors.get(nodeId)?.take(message);
+    return [...mirrors.values()].map(({ items }) =>
+      [...items.values()].flatMap(({ kind, id }) => (kind === 'member' ? id : [])).sort(),
+    );
+  };
+  const failed = (task: Task): Task => ({ ...task, status: { ...task.status, state: 'failed' } });
+  const guarded = {
+    ...db,
+    spec: { ...db.spec, networkPolicy: { ingress: [{ peers: [{ service: web.spec.name }] }] } },
+  };
+  assert.deepEqual(put(guarded), [['db', 'web'], []]);
+  assert.deepEqual(put(failed(tasks[1] as Task)), [['db'], []]);
+  assert.deepEqual(put(db, failed(tasks[0] as Task)), [[], []]);
+});
