@@ -96,7 +96,7 @@ function linkLocalPart(subjects: readonly Subject[]): TablePart {
         'policy_link',
         { hook: '', rules: [LINK_CONTROL, 'ether saddr @policy_macs drop', 'ether daddr @policy_macs drop'] },
       ],
-      ['policy', { hook: hook('prerouting'), rules: toLinkLocal }],
+      ['policy_bridge', { hook: hook('prerouting'), rules: toLinkLocal }],
     ],
   };
 }
