@@ -58,6 +58,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/traffic/**',
       'manager/quotas/**',
       'manager/routes/**',
+      'manager/selectors/**',
       'manager/webhooks/**',
       'manager/certificates/**',
       'manager/stacks/**',

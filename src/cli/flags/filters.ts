@@ -9,7 +9,7 @@ export type Filters = ReadonlyMap<string, readonly string[]>;
 const WORDS: Readonly<Record<string, readonly string[]>> = {
   'desired-state': ['running', 'ready', 'complete', 'shutdown', 'remove', 'accepted'],
   membership: ['accepted', 'pending'],
-  mode: ['replicated', 'global', 'replicated-job', 'global-job'],
+  mode: ['replicated', 'global', 'replicated-job', 'global-job', 'selector'],
   role: ['manager', 'worker'],
 };
 

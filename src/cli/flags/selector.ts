@@ -41,7 +41,11 @@ export function hasSelector(flags: FlagReader): boolean {
 }
 
 /** Applies these flags of `service create` or `service update`. */
-export function withSelectorFlags(flags: FlagReader, spec: ServiceSpec): ServiceSpec {
+export function withSelectorFlags(flags: FlagReader, spec: ServiceSpec, isUpdate = false): ServiceSpec {
+  if (hasSelector(flags) && spec.selector === undefined && isUpdate)
+    throw new UsageError(
+      `service ${spec.name} runs tasks and cannot become a selector service; create another one`,
+    );
   const { exposed: before = [], ...endpoint } = spec.endpoint;
   const exposed = changedPorts(flags, 'expose', before, (flag, text) => unwrap(flag, parseExposedPort(text)));
   return {

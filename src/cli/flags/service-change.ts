@@ -59,7 +59,7 @@ export interface ChangeInput {
 
 export function changeSpec(input: ChangeInput): ServiceSpec {
   const { flags } = input;
-  const spec = withSelectorFlags(flags, input.spec);
+  const spec = withSelectorFlags(flags, input.spec, true);
   const {
     autoUpdate,
     canary,

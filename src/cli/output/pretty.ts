@@ -107,6 +107,7 @@ export function serviceLines(
   const { running, desired } = service.taskCounts;
   const { limits, reservations } = task.resources;
   const { placement } = task;
+  const ofTasks = (...lines: Line[]): Line[] => (spec.selector === undefined ? lines : []);
   return nonEmpty([
     ['ID:', service.id],
     ['Name:', spec.name],
@@ -124,7 +125,7 @@ export function serviceLines(
     ['Last update:', service.updateStatus?.message || service.updateStatus?.state],
     ['Update started:', timeText(service.updateStatus?.startedAt)],
     ['Update completed:', timeText(service.updateStatus?.completedAt)],
-    ['Runtime:', task.engineRuntime ?? task.runtime],
+    ...ofTasks(['Runtime:', task.engineRuntime ?? task.runtime]),
     ['Privileged:', container.privileged === true ? 'yes' : undefined],
     ['Pull policy:', container.pullPolicy],
     ['Init containers:', task.initContainers?.map(podText).join(', ')],
@@ -145,7 +146,7 @@ export function serviceLines(
     ['Entrypoint:', task.runtime === 'docker' ? container.command?.join(' ') : ''],
     ['Image digest:', container.image.split('@')[1]],
     ['API access:', task.apiAccess === true ? 'true' : ''],
-    ...containerLines(container),
+    ...ofTasks(...containerLines(container)),
     ['Networks:', networksText(task, networks)],
     [
       'Log driver:',
@@ -156,10 +157,12 @@ export function serviceLines(
     ['Placement:', placement.constraints.join(', ')],
     ['Preferences:', placement.preferences.map(({ spread }) => `spread=${spread}`).join(', ')],
     ['Max per node:', placement.maxReplicasPerNode || ''],
-    ['Restart:', `${task.restart.condition}, after ${formatDuration(task.restart.delayMs)}`],
-    ...rolloutFacts(spec),
-    ...updateLines('Update config:', spec.update, spec),
-    ...updateLines('Rollback config:', spec.rollback, spec),
+    ...ofTasks(
+      ['Restart:', `${task.restart.condition}, after ${formatDuration(task.restart.delayMs)}`],
+      ...rolloutFacts(spec),
+      ...updateLines('Update config:', spec.update, spec),
+      ...updateLines('Rollback config:', spec.rollback, spec),
+    ),
     ['Endpoint mode:', spec.endpoint.mode],
     [
       'Ports:',

@@ -99,7 +99,8 @@ function slotsView(
     (task) => task.desiredState === 'running' && !isTerminalState(task.status.state),
   ).length;
   const settled = done === desired && surplus <= desired;
-  const lines = [`overall progress: ${done} out of ${desired} ${hasCanaries ? 'canaries' : 'tasks'}`];
+  const overall = `overall progress: ${done} out of ${desired} ${hasCanaries ? 'canaries' : 'tasks'}`;
+  const lines = service.spec.selector === undefined ? [overall] : [];
   if (slots.length <= SLOT_LINES_MAX) {
     for (const slot of slots)
       lines.push(slotLine(slot, mode.kind === 'replicated' ? `${slot.name}/${desired}` : slot.name));

@@ -249,10 +249,12 @@ export function nodePageOf(
 function serviceActions({ spec, previousSpec }: ServiceView): ActionOffer[] {
   const { mode } = spec;
   const isJob = mode.kind === 'replicated-job' || mode.kind === 'global-job';
+  const rollback = previousSpec === undefined ? [] : [{ kind: 'rollback', label: 'Roll back' } as const];
+  if (spec.selector !== undefined) return rollback;
   return [
     ...(mode.kind === 'replicated' ? [{ kind: 'scale', label: 'Scale', count: mode.replicas } as const] : []),
     isJob ? { kind: 'run', label: 'Run now' } : { kind: 'restart', label: 'Restart' },
-    ...(previousSpec === undefined ? [] : [{ kind: 'rollback', label: 'Roll back' } as const]),
+    ...rollback,
   ];
 }
 

@@ -18,6 +18,7 @@ import type { RpcConnection, RpcStream } from '../../rpc/types.ts';
 import type { ChangeListener } from '../state-machine.ts';
 import type { StateView } from '../state/view.ts';
 import { findLogSource, hasContainer, originOf, requireContainer } from './task-lookup.ts';
+import { selectsTask } from '../../model/workload/selection.ts';
 
 export interface LogSources {
   readonly view: StateView;
@@ -90,10 +91,11 @@ function withContainer(
   return (task) => selects(task) && hasContainer(task, container);
 }
 
-/** Selects the tasks of a service, or one task. */
+/** Selects the tasks of a service, those that it selects, or one task. */
 function selectTasks(view: StateView, ref: string): (task: Task) => boolean {
   const source = findLogSource(view, ref);
-  return 'serviceId' in source ? (task) => task.id === source.id : (task) => task.serviceId === source.id;
+  if ('serviceId' in source) return (task) => task.id === source.id;
+  return (task) => task.serviceId === source.id || selectsTask(source.spec, task);
 }
 
 interface OpenTask {

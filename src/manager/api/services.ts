@@ -36,7 +36,7 @@ import { mapRouteFiles } from '../../model/routes/files.ts';
 import { startPromotion } from '../update/canary-changes.ts';
 import { Serving } from '../routes/serving.ts';
 import { isCanary } from '../../model/canary/status.ts';
-import { selectionStatusOf, selectorHealth } from '../routes/selector-status.ts';
+import { selectionStatusOf, selectorHealth } from '../selectors/status.ts';
 import { drainHold } from '../orchestrator/budget.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
 

@@ -40,6 +40,8 @@ import { drainHold } from '../orchestrator/budget.ts';
 
 /** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for one more task. */
 export function explainService(view: StateView, service: Service, nowMs: number): ServiceExplanation {
+  if (service.spec.selector !== undefined)
+    return { service: service.spec.name, mode: 'selector', tasks: [], nodes: [] };
   const nodes = explainNodes(view, hypotheticalTask(service), null, nowMs);
   const isShared = view.derived(sharerIndex).includes(service);
   const tasks = isJob(service.spec)

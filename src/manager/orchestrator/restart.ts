@@ -38,6 +38,7 @@ import { runsOnce } from '../state/dependency-index.ts';
 import { drainingOf, taskDraining } from '../../model/routes/task-ports.ts';
 import { BACKOFF_RESET_MS, hasLimits, restartDelayMs } from '../../model/workload/rollout-limits.ts';
 import { asPartitioned, numbering, slotInTurn } from './identity.ts';
+import { withSelectorDraining } from '../state/selected-ports.ts';
 
 /** Why an active task needs a replacement. */
 export type RestartCause = 'ended' | 'node-drained' | 'node-lost';
@@ -270,7 +271,8 @@ function startWhenDue(builder: PlanBuilder, view: StateView, service: Service, t
     }
     // Two tasks must not write to one volume, however long the old one takes to stop.
     if ((task.nodeId === '' || task.nodeId === before.nodeId) && sharesLocalVolume(task, before)) return;
-    const waitMs = STOP_WAIT_MS + (taskDraining(before.endpointSpec, drainingOf(service.spec))?.drainMs ?? 0);
+    const { endpointSpec } = withSelectorDraining(view, before);
+    const waitMs = STOP_WAIT_MS + (taskDraining(endpointSpec, drainingOf(service.spec))?.drainMs ?? 0);
     if (!isDue(createdAt, waitMs, context.nowMs)) {
       wakeBy(builder, createdAt + waitMs);
       return;

@@ -12,7 +12,7 @@ import { routeIndex, routesOf } from '../state/route-index.ts';
 import type { StateView } from '../state/view.ts';
 import { Serving, type ServingContext } from './serving.ts';
 import { isUnready } from '../../model/network/selected-endpoints.ts';
-import { selectionStatusOf } from './selector-status.ts';
+import { selectionStatusOf } from '../selectors/status.ts';
 
 /** Of each route, so that the result does not grow with routes times nodes. */
 export const NODE_PROBLEMS_MAX = 10;

@@ -20,6 +20,7 @@ import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affin
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
 import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 import { ROUTES_LEVEL } from '../../model/routes/route.ts';
+import { unpublishedPorts } from '../../model/routes/task-ports.ts';
 
 /** Whether a node passes a filter, for the task that the check was prepared for. */
 export type NodeCheck = (info: NodeInfo) => boolean;
@@ -76,7 +77,9 @@ const hostIpFilter: Filter = {
 const routesFilter: Filter = {
   name: 'settings',
   prepare: ({ endpointSpec }) =>
-    endpointSpec?.routedPorts === undefined ? null : ({ node }) => reportedLevel(node) >= ROUTES_LEVEL,
+    endpointSpec === undefined || unpublishedPorts(endpointSpec).length === 0
+      ? null
+      : ({ node }) => reportedLevel(node) >= ROUTES_LEVEL,
   explain: (count) => `a route ${phrases.settings} on ${nodesText(count)}`,
 };
 

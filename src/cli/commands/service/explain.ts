@@ -27,6 +27,11 @@ export function registerServiceExplain(parent: SwarmdCommand, run: Run): void {
       const service = await viewService(cli, api, ref);
       const found = await api.call('service.explain', { ref: service.id }, { signal: cli.interrupt });
       if (isJson(self)) printLine(cli, JSON.stringify(found));
+      else if (service.spec.selector !== undefined)
+        printLine(
+          cli,
+          `A selector service runs no task. See what it selects: swarmd service ps ${found.service}`,
+        );
       else {
         const nowMs = cli.clock.nowMs();
         for (const fact of [

@@ -24,6 +24,7 @@ import {
 } from '../../output/rows.ts';
 import { prettyService } from '../../output/pretty.ts';
 import { lastRunText, nextRunText } from '../../output/schedule.ts';
+import { selectsTask } from '../../../model/workload/selection.ts';
 
 interface ListFlags {
   readonly filter: readonly string[];
@@ -131,9 +132,10 @@ export function registerServicePs(parent: SwarmdCommand, run: Run): void {
         async (ref) => {
           const service = await viewService(cli, api, ref);
           notes.push(...notesOf(service, cli.clock.nowMs()));
-          tasks.push(
-            ...(await api.call('task.list', { service: service.id, node: null, stack: null }, { signal })),
-          );
+          for (const owner of service.selection?.services ?? [service.id]) {
+            const own = await api.call('task.list', { service: owner, node: null, stack: null }, { signal });
+            tasks.push(...own.filter((task) => owner === service.id || selectsTask(service.spec, task)));
+          }
         },
         (error) => printFailure(cli, error),
       );

@@ -33,7 +33,8 @@ import { memberOf } from './members.ts';
 import { drainingOf } from '../../../model/routes/task-ports.ts';
 import { markedEndpoint } from '../../../model/canary/endpoints.ts';
 import { UNREADY } from '../../../model/network/selected-endpoints.ts';
-import { includingSelectors, selectionsOf, selectorRecordOf, withSelectorDraining } from './selections.ts';
+import { includingSelectors, selectionsOf, selectorRecordOf } from './selections.ts';
+import { withSelectorDraining } from '../../state/selected-ports.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 

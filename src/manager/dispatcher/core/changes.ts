@@ -156,7 +156,9 @@ function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, aft
 
 /** Whether the task could have a record, under any selector services and whatever became of its node. */
 function mayHaveEndpoint(task: Task): boolean {
-  return task.status.state === 'running' || (isLive(task) && task.nodeId !== '' && task.networks.length > 0);
+  return (
+    task.status.state === 'running' || (isLive(task) && task.nodeId !== '' && task.spec.networks.length > 0)
+  );
 }
 
 function endpointChanged(sink: ChangeSink, view: StateView, id: string, task: Task | null): void {

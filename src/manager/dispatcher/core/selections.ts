@@ -3,19 +3,18 @@ import { canaryWeightOf, isCanary } from '../../../model/canary/status.ts';
 import { mappingOf, recordPorts } from '../../../model/network/port-addresses.ts';
 import type { PortTarget, Selection } from '../../../model/network/selected-endpoints.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { drainingOf } from '../../../model/routes/task-ports.ts';
-import { awaitsUnrouting, type EndpointRecord, type ServiceRecord } from '../../../model/session/messages.ts';
+import type { EndpointRecord, ServiceRecord } from '../../../model/session/messages.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { isUpToDate } from '../../../model/task-currency.ts';
 import {
   frontPorts,
   isOpenToIngress,
   resolveTarget,
   selectorPortOf,
 } from '../../../model/workload/selection.ts';
-import { type ExposedPort, isExternal, type SelectorPort } from '../../../model/workload/selector.ts';
+import { isExternal, type SelectorPort } from '../../../model/workload/selector.ts';
 import { selectorsOfTask } from '../../state/selector-index.ts';
 import type { StateView } from '../../state/view.ts';
+import { exposedPortsOf } from '../../state/selected-ports.ts';
 
 /** The members of a service's record that its selector decides. */
 export function selectorRecordOf({ selector, task }: ServiceSpec): Partial<ServiceRecord> {
@@ -45,17 +44,6 @@ export function includingSelectors(view: StateView, task: Task, isReady: boolean
   const isSetApart =
     service !== undefined && canaryWeightOf(service) !== undefined && isCanary(service, task);
   return isSetApart ? [] : selectors;
-}
-
-/** Exposed ports change without new tasks, so a task has those of the newest spec that it runs. */
-export function exposedPortsOf(view: StateView, task: Task): readonly ExposedPort[] | undefined {
-  const service = view.get('service', task.serviceId);
-  if (service !== undefined) {
-    if (isUpToDate(service, task)) return service.spec.endpoint.exposed;
-    const { previousSpec: spec, previousSpecVersion: specVersion = 0 } = service;
-    if (spec !== undefined && isUpToDate({ spec, specVersion }, task)) return spec.endpoint.exposed;
-  }
-  return task.endpointSpec?.exposed;
 }
 
 /** How each of `selectors` reaches the task whose record this is. */
@@ -103,23 +91,4 @@ export function selectionsOf(
       ...(hostname === undefined ? {} : { hostname }),
     };
   });
-}
-
-/** Tells the node of a stopping task at which ports the routes of selector services may still have requests. */
-export function withSelectorDraining(view: StateView, task: Task): Task {
-  const { endpointSpec } = task;
-  if (endpointSpec === undefined || !awaitsUnrouting(task)) return task;
-  const drains = selectorsOfTask(view, task).flatMap(({ spec }) => {
-    const draining = drainingOf(spec);
-    if (draining === null) return [];
-    const entries = draining.ports.map((port) => selectorPortOf(spec, { protocol: 'tcp', port }));
-    const exposed = exposedPortsOf(view, task);
-    return [{ ...draining, ports: entries.flatMap((entry) => resolveTarget(entry, exposed) ?? []) }];
-  });
-  if (drains.length === 0) return task;
-  const selectorDraining = {
-    ports: drains.flatMap(({ ports }) => ports),
-    drainMs: Math.max(...drains.map(({ drainMs }) => drainMs)),
-  };
-  return { ...task, endpointSpec: { ...endpointSpec, selectorDraining } };
 }

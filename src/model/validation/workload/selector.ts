@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { defaultContainerSpec } from '../../defaults.ts';
 import { formatIpAddress, parseIpAddress } from '../../network/ip-address.ts';
-import type { ServiceSpec } from '../../spec.ts';
+import type { ContainerSpec, ServiceSpec } from '../../spec.ts';
 import type { Selector } from '../../workload/selector.ts';
 import { checkDnsLabel, checkLabels } from '../names.ts';
 import type { Problems } from '../schema.ts';
@@ -67,13 +67,12 @@ function checkRunsNothing(spec: ServiceSpec, problems: Problems): void {
   const isSet: Readonly<Record<string, boolean>> = {
     'task.runtime': task.runtime !== 'docker',
     ...Object.fromEntries(
-      (['image', 'env', 'mounts', 'secrets', 'configs'] as const).map((key) => [
+      Object.entries(container).map(([key, value]) => [
         `task.container.${key}`,
-        !deepEqual(container[key], defaultContainerSpec[key]),
+        key !== 'labels' && !deepEqual(value, defaultContainerSpec[key as keyof ContainerSpec]),
       ]),
     ),
-    'task.container.command': [...(container.command ?? []), ...(container.args ?? [])].length > 0,
-    'task.container.probes': container.probes !== undefined,
+    'task.resources': Object.keys({ ...task.resources.limits, ...task.resources.reservations }).length > 0,
     'task.initContainers': (task.initContainers ?? []).length > 0,
     'task.sidecars': (task.sidecars ?? []).length > 0,
     'task.shares': task.shares !== undefined,

@@ -429,6 +429,8 @@ networks: {all-overlay: {external: true}, all-bridge: {external: true}}`;
       joining('app', 'AUTH'),
       joining('app', 'web.1'),
       joining('app', 'next_db'),
+      // A selector service's name would win over the neighbour's short name.
+      joining('web').replace('image: a', 'x-selector: a=b'),
     ])
       await cluster.denies(
         () => cluster.deployAs(DEPLOYER, text),

@@ -19,10 +19,10 @@ export function selectionStatusOf(view: StateView, { spec }: Service): Selection
   const ready = tasks.filter(
     (task) => isServing(task) && view.get('node', task.nodeId)?.status.state !== 'down',
   );
-  const names = [
-    ...selectedServices(view, spec).map((service) => service.spec.name),
-    ...tasks.map(({ serviceAnnotations }) => serviceAnnotations.name),
-  ];
+  const owners = tasks.flatMap(({ serviceId }) => view.get('service', serviceId) ?? []);
+  const names = [...selectedServices(view, spec), ...owners]
+    .filter(({ pendingDelete }) => !pendingDelete)
+    .map((service) => service.spec.name);
   return { services: [...new Set(names)].sort(), selected: tasks.length, ready: ready.length };
 }
 
