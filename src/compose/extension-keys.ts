@@ -53,7 +53,16 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
   [
     placementKeys,
     'deploy.placement.',
-    ['x-affinities', 'x-preferred-constraints', 'x-strategy', 'x-volume-affinity'],
+    [
+      'x-affinities',
+      'x-any-of',
+      'x-preferred-constraints',
+      'x-replica-limits',
+      'x-spread-limits',
+      'x-strategy',
+      'x-tolerations',
+      'x-volume-affinity',
+    ],
   ],
   [restartKeys, 'deploy.restart_policy.', ['x-backoff']],
   [rollbackKeys, 'deploy.rollback_config.', ['x-max-surge', 'x-max-unavailable']],

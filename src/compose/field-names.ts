@@ -76,6 +76,10 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   'task.placement': { key: 'deploy.placement' },
   'task.placement.constraints': both('constraint', 'deploy.placement.constraints'),
   'task.placement.preferences': both('placement-pref', 'deploy.placement.preferences'),
+  'task.placement.anyOf': both('any-of', 'deploy.placement.x-any-of'),
+  'task.placement.tolerations': both('toleration', 'deploy.placement.x-tolerations'),
+  'task.placement.spreadLimits': both('spread-limit', 'deploy.placement.x-spread-limits'),
+  'task.placement.replicaLimits': both('replica-limit', 'deploy.placement.x-replica-limits'),
   'task.placement.maxReplicasPerNode': both(
     'replicas-max-per-node',
     'deploy.placement.max_replicas_per_node',

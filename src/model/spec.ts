@@ -318,6 +318,7 @@ export interface NodeSpec extends DockerEcho {
   readonly availability: NodeAvailability;
   /** The drain ignores disruption budgets. It is dropped when the drain ends. */
   readonly forceDrain?: boolean;
+  /** Absent if there are none. `node.update` keeps them if it is absent, and removes them if it is empty. */
   readonly taints?: readonly Taint[];
 }
 

@@ -4,6 +4,7 @@ import { compact } from '../../compose/yaml/reader.ts';
 import type { SwarmdCommand } from '../command.ts';
 import { UsageError } from '../command.ts';
 import { commaPairs, type FlagReader } from './values.ts';
+import { changeRules, ruleLists } from './placement-rules.ts';
 
 /** Adds the flags that `service create` and `service update` share. */
 export function addPlacementFlags(command: SwarmdCommand): void {
@@ -24,11 +25,12 @@ export const placementLists: readonly (readonly [name: string, value: string, te
   ['prefer', 'expression', 'preferred constraint: nodes that meet it are used first'],
   ['affinity', 'term', 'run near tasks of service=NAME or label=KEY[=VALUE][,topology=KEY][,required=false]'],
   ['anti-affinity', 'term', 'avoid such tasks; same syntax as --affinity'],
+  ...ruleLists,
 ];
 
 /** Applies the placement flags of `create` or `update` to `before`. */
 export function changePreferences(flags: FlagReader, before: Placement): Placement {
-  const { affinities = [], preferredConstraints = [], ...rest } = before;
+  const { affinities = [], preferredConstraints = [], ...rest } = changeRules(flags, before);
   const removed = new Set(flags.list('prefer-rm'));
   const constraints = [
     ...preferredConstraints.filter((text) => !removed.has(text)),

@@ -25,6 +25,8 @@ import { sourceFacts } from './source.ts';
 import { canaryFacts } from './canary.ts';
 import { selectorFacts } from './selector.ts';
 import { limitsText, rolloutFacts } from './rollout.ts';
+import { placementRuleLines } from './pretty-placement.ts';
+import { taintText } from '../../model/workload/taints.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */
@@ -157,6 +159,7 @@ export function serviceLines(
     ['Placement:', placement.constraints.join(', ')],
     ['Preferences:', placement.preferences.map(({ spread }) => `spread=${spread}`).join(', ')],
     ['Max per node:', placement.maxReplicasPerNode || ''],
+    ...placementRuleLines(placement),
     ...ofTasks(
       ['Restart:', `${task.restart.condition}, after ${formatDuration(task.restart.delayMs)}`],
       ...rolloutFacts(spec),
@@ -229,6 +232,7 @@ export function nodeLines(node: NodeView): NonEmptyLines {
     ['Joined:', new Date(node.meta.createdAt).toISOString()],
     ['State:', `${status.state} ${status.message}`.trim()],
     ['Availability:', spec.forceDrain === true ? 'drain (forced)' : spec.availability],
+    ['Taints:', (spec.taints ?? []).map(taintText).join(', ')],
     ['Address:', status.address],
     ['Role:', spec.role],
     [

@@ -139,6 +139,12 @@ function placementKeys(placement: Placement): Keys | undefined {
     preferences: some(placement.preferences),
     max_replicas_per_node: unless(placement.maxReplicasPerNode, 0),
     'x-preferred-constraints': placement.preferredConstraints,
+    'x-any-of': placement.anyOf,
+    'x-tolerations': placement.tolerations,
+    'x-spread-limits': placement.spreadLimits?.map(({ key, maxSkew, minDomains }) =>
+      section({ key, max_skew: unless(maxSkew, 1), min_domains: minDomains }),
+    ),
+    'x-replica-limits': placement.replicaLimits,
     'x-strategy': placement.strategy,
     'x-volume-affinity': placement.volumeAffinity,
     // A full name means the same whether or not the service is in the file.

@@ -62,6 +62,7 @@ import {
 } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { readBackoff, taskCount } from './rollout.ts';
+import { readPlacementRules } from './placement-rules.ts';
 
 /** The deploy mapping of a service (empty when absent), its keys checked. */
 export function deploySection(service: MappingNode, path: string, context: LoadContext): MappingNode {
@@ -370,7 +371,11 @@ export function readPlacement(
       ),
       maxReplicasPerNode: optional(placement, at, 'max_replicas_per_node', integer(0)),
       platforms: optional(service, path, 'platform', readPlatform),
+      anyOf: optional(placement, at, 'x-any-of', (node, path) =>
+        itemsOf(node, path).map((one) => readConstraints(...one)),
+      ),
     }),
+    ...readPlacementRules(placement, at, context.warnings),
   };
 }
 

@@ -25,7 +25,7 @@ export interface Membership {
 }
 
 function labelOf(key: string): string {
-  return `swarmd.marathon.${key}`;
+  return `marathon.${key}`;
 }
 
 /** The selector services of a stack. Several apps may be behind one VIP, each at a port of its own. */

@@ -154,7 +154,8 @@ const placementRules: Rules<Placement, null> = {
   preferredConstraints: 'safe',
   volumeAffinity: 'safe',
   anyOf: 'safe',
-  tolerations: 'safe',
+  tolerations: (list) =>
+    each(list, ({ key = '*', effect }) => when(effect !== 'prefer-no-schedule', need('toleration', key))),
   spreadLimits: 'safe',
   replicaLimits: 'safe',
 };

@@ -111,7 +111,7 @@ function currentSlots(
     const needed = condition === 'completed' ? total : Math.min(total, maxConcurrent || total);
     return { slots: [...slots.values()], needed };
   }
-  const verdictOf = nodeVerdict(service);
+  const verdictOf = nodeVerdict(view, service);
   // A node that joined after a scheduled run has no part in it.
   const hasEnded = service.scheduleStatus?.lastRun?.endedAt !== undefined;
   const nodes = [...view.all('node')]

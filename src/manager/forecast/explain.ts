@@ -24,7 +24,8 @@ import { findCondition } from '../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { awaitsDependency } from '../../model/status/texts.ts';
 import { byCreation, canarySlotsOf, slotsOf } from '../orchestrator/slots.ts';
-import { preparePipeline, type Filter } from '../scheduler/filters.ts';
+import { type Filter, requiredOf } from '../scheduler/filters.ts';
+import { preparePipeline } from '../scheduler/pipeline.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
@@ -37,6 +38,7 @@ import { filtersIn } from '../../model/status/texts.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { taskEndpointSpec } from '../../model/routes/task-ports.ts';
 import { drainHold } from '../orchestrator/budget.ts';
+import { spreadKeysOf } from '../../model/placement/requirements.ts';
 
 /** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for one more task. */
 export function explainService(view: StateView, service: Service, nowMs: number): ServiceExplanation {
@@ -124,7 +126,7 @@ function evaluateNodes(
   const binding = task.id === '' ? null : volumeBinding(view, task, { nowMs });
   const pipeline = preparePipeline(task, usage, replaced, binding?.nodes);
   const { placement } = task.spec;
-  const keys = placement.preferences.map((preference) => preference.spread);
+  const keys = spreadKeysOf(placement);
   const branches = branchCounts(nodes, keys, task);
   const version = versionKey(task);
 
@@ -149,7 +151,10 @@ function evaluateNodes(
       const failures = recentFailures(info, version, nowMs);
       const own = pipeline
         .failedFilters(info)
-        .map((filter) => ({ filter: filter.name, ...detailOf(filter, task, info) }));
+        .map((filter) => ({
+          filter: filter.name,
+          ...detailOf(filter, task, info, pipeline.describe(filter, info)),
+        }));
       return {
         nodeId: info.node.id,
         hostname: info.node.description.hostname,
@@ -198,7 +203,7 @@ function branchCounts(
 type Detail = Pick<NodeRefusal, 'reason' | 'help'>;
 
 /** Describes why this node fails the filter. Falls back to the filter's generic explanation. */
-function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
+function detailOf(filter: Filter, task: Task, info: NodeInfo, reason = ''): Detail {
   const { placement } = task.spec;
   switch (filter.name) {
     case 'ready':
@@ -229,18 +234,20 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
     case 'resources':
       return shortOf(task, info);
     case 'constraints': {
-      const broken = placement.constraints.filter(
-        (constraint) =>
-          filter.prepare({
-            ...task,
-            spec: { ...task.spec, placement: { ...placement, constraints: [constraint] } },
-          })?.(info) === false,
-      );
+      const broken = requiredOf(task).flatMap(({ holds, text }) => (holds(info.node) ? [] : text));
       return {
         reason: `does not meet ${broken.join(', ')}`,
         help: 'change the constraint, or label the node with "swarmd node update --label-add"',
       };
     }
+    case 'taints':
+      return {
+        reason,
+        help: 'change the tolerations of the service, or the taints with "swarmd node update"',
+      };
+    case 'replica-limit':
+    case 'spread-limit':
+      return { reason, help: 'relax the limit, or add nodes with other values of the label' };
     case 'platform': {
       const { os, architecture } = info.node.description.platform;
       return { reason: `is ${os}/${architecture}`, help: 'use an image built for this platform' };

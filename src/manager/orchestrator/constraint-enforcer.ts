@@ -2,10 +2,10 @@
  * Rejects tasks whose node no longer meets their requirements, so that they are replaced.
  * Invariants:
  * - Only the observed state is set. Changing the desired state and replacing the task is the orchestrators' job.
- * - Paused and drained nodes are skipped.
+ * - Drained nodes are skipped, and on paused ones only taints count.
  * - If a node's resources shrank, its oldest tasks stay, deterministically.
  */
-import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
+import { constraintsHold } from '../../model/placement/constraint.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import {
   claimFits,
@@ -20,6 +20,8 @@ import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
+import { requiredConstraints } from '../../model/placement/requirements.ts';
+import { evictingTaint, taintText } from '../../model/workload/taints.ts';
 
 /** Status message of a task that the enforcer rejected. */
 export const REJECTED_MESSAGE = 'task rejected by constraint enforcer';
@@ -28,7 +30,8 @@ export const REJECTED_MESSAGE = 'task rejected by constraint enforcer';
 export function planEnforcement(view: StateView, context: PlanContext): Plan {
   const actions: Action[] = [];
   for (const node of nodesOf(view, context)) {
-    if (node.spec.availability !== 'active') continue;
+    const { availability, taints } = node.spec;
+    if (availability === 'drain' || (availability === 'pause' && taints === undefined)) continue;
     for (const { task, error } of unsuited(node, view.tasksOfNode(node.id))) {
       const status = {
         ...task.status,
@@ -61,6 +64,7 @@ function unsuited(
     if (error === null) kept.push(task);
     else rejected.push({ task, error });
   }
+  if (node.spec.availability === 'pause') return rejected;
   kept.sort(byAge);
   for (const task of kept) {
     if (takeIfFits(available, task)) continue;
@@ -82,10 +86,13 @@ function takeIfFits(available: AvailableResources, task: Task): boolean {
 }
 
 function nodeMismatch(node: ClusterNode, task: Task): string | null {
+  const taint = evictingTaint(node.spec.taints, task.spec.placement.tolerations);
+  if (taint !== undefined) return `${NODE_CHANGED} takes it: it has the taint ${taintText(taint)}`;
+  if (node.spec.availability === 'pause') return null;
   if (!node.description.runtimes.includes(task.spec.runtime)) {
     return `${NODE_CHANGED} offers runtime ${task.spec.runtime}`;
   }
-  const constraints = parseConstraints(task.spec.placement.constraints);
+  const constraints = requiredConstraints(task.spec.placement);
   // Invalid constraints are rejected when a spec is written; they are no reason to kill a running task.
   if (!constraints.ok || constraintsHold(constraints.value, node)) return null;
   return `${NODE_CHANGED} meets constraints`;

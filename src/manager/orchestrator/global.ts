@@ -2,8 +2,8 @@
  * The orchestrator for global services: one task on each eligible node.
  * Invariants:
  * - A task has slot 0, and its node is set at creation.
- * - The task is shut down on a node that is DOWN, drained, or excluded by constraints or platforms.
- * - A node that is paused or lacks the runtime keeps its running task but gets no new one.
+ * - The task is shut down on a node that is DOWN, drained, or excluded by constraints, platforms or `no-execute`.
+ * - A node that is paused, lacks the runtime or is ruled out by other taints keeps its running task but gets no new one.
  */
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
@@ -24,16 +24,24 @@ import { superviseSlot } from './restart.ts';
 import { isOccupied, slotsOf, type Slot } from './slots.ts';
 import { newTask } from './task-factory.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
+import { barringTaint, evictingTaint, matchesExclusive } from '../../model/workload/taints.ts';
+import { taintIndex } from '../state/taint-index.ts';
 
 /** What a global service does on a node: run a task, keep an existing task but add none, or stop its task. */
 export type NodeVerdict = 'run' | 'keep' | 'stop';
 
 /** Returns a function that gives the service's verdict for a node. */
-export function nodeVerdict(service: Service): (node: ClusterNode) => NodeVerdict {
+export function nodeVerdict(view: StateView, service: Service): (node: ClusterNode) => NodeVerdict {
   const { placement, runtime } = releasedTemplate(service).task;
   const fits = placementCheck(placement);
+  const { tolerations } = placement;
+  const isExclusive =
+    tolerations !== undefined && matchesExclusive(view.derived(taintIndex).taints, tolerations);
   return (node) => {
-    if (isLost(node) || isDrained(node) || !fits(node)) return 'stop';
+    const { taints } = node.spec;
+    if (isLost(node) || isDrained(node) || !fits(node) || evictingTaint(taints, tolerations)) return 'stop';
+    if (barringTaint(taints, tolerations) || (isExclusive && !matchesExclusive(taints, tolerations)))
+      return 'keep';
     if (node.spec.availability === 'pause' || !node.description.runtimes.includes(runtime)) return 'keep';
     return 'run';
   };
@@ -50,7 +58,7 @@ export function planGlobal(view: StateView, context: PlanContext): Plan {
 }
 
 function planService(builder: PlanBuilder, view: StateView, service: Service): void {
-  const verdictOf = nodeVerdict(service);
+  const verdictOf = nodeVerdict(view, service);
   const slots = new Map<string, Slot>(slotsOf(view, service).map((slot) => [slot.key, slot]));
   for (const node of view.all('node')) {
     const slot = slots.get(node.id);

@@ -117,7 +117,7 @@ function planGlobalJob(
   runs: ReadonlyMap<string, Run>,
 ): boolean {
   let isInProgress = false;
-  const verdictOf = nodeVerdict(service);
+  const verdictOf = nodeVerdict(view, service);
   const nodes = new Map<string, ClusterNode>([...view.all('node')].map((node) => [node.id, node]));
   for (const node of nodes.values()) {
     const run = runs.get(node.id);

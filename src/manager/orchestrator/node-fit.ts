@@ -1,8 +1,9 @@
 /** Node predicates for the orchestrators. */
-import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
+import { constraintsHold } from '../../model/placement/constraint.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import { platformMatches } from '../../model/placement/platform.ts';
 import type { Placement } from '../../model/spec.ts';
+import { requiredConstraints } from '../../model/placement/requirements.ts';
 
 /** Whether the node is DOWN or was removed. */
 export function isLost(node: ClusterNode | undefined): boolean {
@@ -15,7 +16,7 @@ export function isDrained(node: ClusterNode | undefined): boolean {
 
 /** Compiles constraints and platforms into a predicate on nodes. An invalid constraint matches no node. */
 export function placementCheck(placement: Placement): (node: ClusterNode) => boolean {
-  const constraints = parseConstraints(placement.constraints);
+  const constraints = requiredConstraints(placement);
   return (node) =>
     constraints.ok &&
     constraintsHold(constraints.value, node) &&

@@ -16,7 +16,7 @@ import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { RebalanceConfig } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { preparePipeline } from '../scheduler/filters.ts';
+import { preparePipeline } from '../scheduler/pipeline.ts';
 import { recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
@@ -39,6 +39,7 @@ import { sharerIndex } from '../state/sharer-index.ts';
 import { taskSpecOf } from '../../model/workload/identity.ts';
 import { spendBudget } from './budget.ts';
 import { asPartitioned } from './identity.ts';
+import { spreadKeysOf } from '../../model/placement/requirements.ts';
 
 /** Completes the moves in progress, and starts new ones. */
 export function planRebalancing(view: StateView, context: PlanContext): Plan {
@@ -177,7 +178,7 @@ function bestTarget({ builder, usage, service, config }: Work, sample: Task): No
     wakeBy(builder, since + config.cooldownMs);
     return false;
   };
-  const keys = probe.spec.placement.preferences.map((preference) => preference.spread);
+  const keys = spreadKeysOf(probe.spec.placement);
   const { unmet } = pipeline;
   const group = { serviceId: service.id, version, keys, strategy: 'spread', nowMs, accepts, unmet } as const;
   return rankAll(usage.nodes, group).best();
@@ -186,8 +187,20 @@ function bestTarget({ builder, usage, service, config }: Work, sample: Task): No
 /** How far the source's task count exceeds the target's, at the outermost level where they differ. */
 function gainOf({ usage, service }: Work, source: NodeInfo, target: NodeInfo): number {
   if (source === target) return 0;
+  const { placement } = service.spec.task;
+  const inDomain = (key: string, { node }: NodeInfo): number =>
+    usage.nodes.reduce(
+      (all, info) =>
+        all + (spreadValue(key, info.node) === spreadValue(key, node) ? tasksOf(info, service.id) : 0),
+      0,
+    );
+  // The filters check the target's domain, but a move out of a small domain would widen the skew too.
+  for (const { key } of placement.spreadLimits ?? []) {
+    const isAcross = spreadValue(key, source.node) !== spreadValue(key, target.node);
+    if (isAcross && inDomain(key, source) <= inDomain(key, target)) return 0;
+  }
   let peers = usage.nodes;
-  for (const { spread } of service.spec.task.placement.preferences) {
+  for (const spread of spreadKeysOf(placement)) {
     const from = spreadValue(spread, source.node);
     const to = spreadValue(spread, target.node);
     const sum = (value: string): number =>

@@ -10,6 +10,7 @@ import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { canarySlotsOf, isActive, type Slot } from './slots.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
+import { spreadKeysOf } from '../../model/placement/requirements.ts';
 
 /** A slot, represented by its running task or else its newest. */
 interface Entry {
@@ -49,7 +50,7 @@ function placementOrder(view: StateView, service: Service, slots: readonly Slot[
     return isPacked ? fullestFirst(view, groups) : roundRobin([...groups.values()]);
   };
   const placed = entries.filter((entry): entry is Placed => entry.node !== undefined);
-  const keys = placement.preferences.map(({ spread }) => spread);
+  const keys = spreadKeysOf(placement);
   return [...order(placed, keys), ...entries.filter(({ node }) => node === undefined)].map(
     ({ slot }) => slot,
   );

@@ -11,12 +11,16 @@ import { spreadValue } from '../../model/placement/constraint.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { AffinityTerm } from '../../model/spec.ts';
+import type { Taint } from '../../model/workload/taints.ts';
 import { tasksOf, type NodeInfo } from './node-info.ts';
 
 /** The cluster state that affinity terms are evaluated against. */
 export interface SchedulingContext {
   /** A superset of the nodes that have tasks of the service. */
   nodesOf(serviceId: ServiceId): Iterable<NodeInfo>;
+  readonly nodes: readonly NodeInfo[];
+  /** The distinct taints of all nodes. */
+  readonly taints: readonly Taint[];
   /** Must be iterable more than once. */
   readonly services: Iterable<Service>;
   service(id: ServiceId): Service | undefined;

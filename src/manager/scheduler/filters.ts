@@ -14,28 +14,41 @@ import { containersOf, earlySidecars, isPod } from '../../model/pod.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../model/placement/resource-claims.ts';
 import { localVolumes } from '../../model/placement/local-volumes.ts';
-import { type FilterName, filterPhrases as phrases, unschedulableText } from '../../model/status/texts.ts';
+import { type FilterName, filterPhrases as phrases } from '../../model/status/texts.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
-import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
+import type { PreparedTerm } from './affinity.ts';
+import type { PreparedLimit } from './limits.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
 import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 import { ROUTES_LEVEL } from '../../model/routes/route.ts';
 import { unpublishedPorts } from '../../model/routes/task-ports.ts';
+import { requiredConstraints } from '../../model/placement/requirements.ts';
+import { barringTaint, matchesExclusive, type Taint, taintText } from '../../model/workload/taints.ts';
 
 /** Whether a node passes a filter, for the task that the check was prepared for. */
 export type NodeCheck = (info: NodeInfo) => boolean;
 
+/** What filters need to know of the cluster. */
+export interface FilterInputs {
+  /** The affinity terms that apply to the task. */
+  readonly terms?: readonly PreparedTerm[];
+  /** The nodes that its volumes restrict it to. */
+  readonly holders?: ReadonlySet<NodeInfo> | undefined;
+  /** The distinct taints of all nodes. */
+  readonly taints?: readonly Taint[];
+  readonly replicaLimits?: readonly PreparedLimit[];
+  readonly spreadLimits?: readonly PreparedLimit[];
+}
+
 /** One placement requirement. */
 export interface Filter {
   readonly name: FilterName;
-  /**
-   * Returns the check for this task, or null if the filter does not apply to it.
-   * @param terms the affinity terms that apply to the task.
-   * @param holders the nodes that its volumes restrict it to.
-   */
-  prepare(task: Task, terms?: readonly PreparedTerm[], holders?: ReadonlySet<NodeInfo>): NodeCheck | null;
+  /** Returns the check for this task, or null if the filter does not apply to it. */
+  prepare(task: Task, inputs?: FilterInputs): NodeCheck | null;
   /** Describes the rejection of `count` nodes (at least 1). */
   explain(count: number, task: Task): string;
+  /** Describes the rejection of one node, where that depends on other nodes. */
+  describe?(info: NodeInfo, task: Task, inputs: FilterInputs): string;
 }
 
 export function nodesText(count: number): string {
@@ -179,14 +192,43 @@ const pluginFilter: Filter = {
 const constraintFilter: Filter = {
   name: 'constraints',
   prepare(task) {
-    if (task.spec.placement.constraints.length === 0) return null;
-    const parsed = parseConstraints(task.spec.placement.constraints);
+    const parsed = requiredConstraints(task.spec.placement);
     // Specs are validated on write. If a constraint is invalid anyway, match no node rather than all.
     if (!parsed.ok) return () => false;
-    return (info) => constraintsHold(parsed.value, info.node);
+    return parsed.value.length === 0 ? null : (info) => constraintsHold(parsed.value, info.node);
   },
   explain: (count) => `${phrases.constraints} on ${nodesText(count)}`,
 };
+
+const taintFilter: Filter = {
+  name: 'taints',
+  prepare({ spec: { placement } }, { taints = [] } = {}) {
+    const { tolerations } = placement;
+    const isExclusive = matchesExclusive(taints, tolerations);
+    if (!isExclusive && barringTaint(taints, tolerations) === undefined) return null;
+    return ({ node: { spec } }) =>
+      barringTaint(spec.taints, tolerations) === undefined &&
+      (!isExclusive || matchesExclusive(spec.taints, tolerations));
+  },
+  explain: (count) => `${nodesText(count)} ${phrases.taints}`,
+  describe({ node }, { spec }) {
+    const taint = barringTaint(node.spec.taints, spec.placement.tolerations);
+    return taint === undefined
+      ? 'lacks the taint of an exclusive toleration'
+      : `has the taint ${taintText(taint)}`;
+  },
+};
+
+function limitFilter(name: FilterName, list: 'replicaLimits' | 'spreadLimits'): Filter {
+  return {
+    name,
+    prepare: (_task, { [list]: limits = [] } = {}) =>
+      limits.length === 0 ? null : (info) => limits.every((limit) => limit.holds(info)),
+    explain: (count) => `${phrases[name]} on ${nodesText(count)}`,
+    describe: (info, _task, { [list]: limits = [] }) =>
+      limits.flatMap((limit) => (limit.holds(info) ? [] : limit.describe(info))).join('; '),
+  };
+}
 
 const platformFilter: Filter = {
   name: 'platform',
@@ -218,7 +260,7 @@ const maxReplicasFilter: Filter = {
 
 const affinityFilter: Filter = {
   name: 'affinity',
-  prepare(_task, terms = []) {
+  prepare(_task, { terms = [] } = {}) {
     const required = terms.filter(({ term }) => term.required);
     return required.length === 0 ? null : (info) => required.every((term) => term.holds(info));
   },
@@ -228,7 +270,7 @@ const affinityFilter: Filter = {
 /** Keeps a task on the nodes that hold the data of its local volumes (volume-affinity.ts). */
 const volumeFilter: Filter = {
   name: 'volumes',
-  prepare: (_task, _terms, holders) => (holders === undefined ? null : (info) => holders.has(info)),
+  prepare: (_task, { holders } = {}) => (holders === undefined ? null : (info) => holders.has(info)),
   explain(count, task) {
     const names = localVolumes(task).map(({ name }) => name);
     return `${phrases.volumes} ${names.join(', ')} on ${nodesText(count)}`;
@@ -250,15 +292,19 @@ export const filters: readonly Filter[] = [
   resourceFilter,
   pluginFilter,
   constraintFilter,
+  taintFilter,
   platformFilter,
   hostPortFilter,
   maxReplicasFilter,
+  limitFilter('replica-limit', 'replicaLimits'),
+  limitFilter('spread-limit', 'spreadLimits'),
   affinityFilter,
   volumeFilter,
 ];
 
 /** Filters whose result is the same for all nodes of a class, except those that an affinity term singles out. */
-const classFilters: ReadonlySet<Filter> = new Set([
+export const classFilters: ReadonlySet<Filter> = new Set([
+  taintFilter,
   runtimeFilter,
   podFilter,
   engineFilter,
@@ -268,97 +314,24 @@ const classFilters: ReadonlySet<Filter> = new Set([
   affinityFilter,
 ]);
 
+/** Filters that decide which nodes a spread limit waits for: those that could run the task if they had room. */
+export const eligibilityFilters: readonly Filter[] = [
+  readyFilter,
+  runtimeFilter,
+  constraintFilter,
+  taintFilter,
+  platformFilter,
+];
+
+/** The constraints that must hold, with the alternatives as one of them; empty if any is invalid. */
+export function requiredOf({ spec }: Task): readonly Constraint[] {
+  const parsed = requiredConstraints(spec.placement);
+  return parsed.ok ? parsed.value : [];
+}
+
 /** Parses constraints; empty if any is invalid. */
 export function constraintsOf(texts: readonly string[]): readonly Constraint[] {
   if (texts.length === 0) return [];
   const parsed = parseConstraints(texts);
   return parsed.ok ? parsed.value : [];
-}
-
-/** The filters and preferences of one task, prepared once and evaluated for many nodes. */
-export interface Pipeline {
-  accepts(info: NodeInfo): boolean;
-  /** Given a node that is not singled out: whether all such nodes of its class are rejected. */
-  rejectsClass(info: NodeInfo): boolean;
-  /** Counts the preferred constraints and affinities that a node does not meet. Null if the task has none. */
-  readonly unmet: ((info: NodeInfo) => number) | null;
-  /** The affinity terms. If there are any, placing one task can change where others may go. */
-  readonly terms: readonly PreparedTerm[];
-  /** Records that such a task was placed. Returns true if that changes the result for other nodes. */
-  placed(info: NodeInfo): boolean;
-  /** Explains why no node accepts the task: `no suitable node (...)`, most frequent reason first. */
-  explain(nodes: Iterable<NodeInfo>): string;
-  /** The filters the node does not pass, in order. */
-  failedFilters(info: NodeInfo): readonly Filter[];
-}
-
-/** Prepares the filters for a task, or a group of tasks with the same spec. For `replaced` see {@link prepareTerms}. */
-export function preparePipeline(
-  task: Task,
-  context: SchedulingContext,
-  replaced?: ReadonlyMap<string, number>,
-  holders?: ReadonlySet<NodeInfo>,
-): Pipeline {
-  const terms = prepareTerms(task, context, replaced);
-  const own = terms.filter((term) => term.isOwn);
-  const active: ActiveFilter[] = [];
-  for (const filter of filters) {
-    const check = filter.prepare(task, terms, holders);
-    if (check !== null) active.push({ filter, check });
-  }
-  const checks = active.map((entry) => entry.check);
-  return {
-    accepts: (info) => {
-      for (const check of checks) if (!check(info)) return false;
-      return true;
-    },
-    rejectsClass: (info) =>
-      active.some(({ filter, check }) => classFilters.has(filter) && !check(info)) ||
-      constraintsOf(task.spec.placement.constraints).some(
-        (one) => !one.identifiesNode && !one.holds(info.node),
-      ),
-    unmet: preparePreferences(task, terms),
-    terms,
-    placed: (info) => {
-      let changed = false;
-      for (const term of own) if (term.placed(info)) changed = true;
-      return changed;
-    },
-    explain: (nodes) => explainNodes(active, nodes, task),
-    failedFilters: (info) => active.flatMap(({ filter, check }) => (check(info) ? [] : [filter])),
-  };
-}
-
-function preparePreferences(task: Task, terms: readonly PreparedTerm[]): Pipeline['unmet'] {
-  const { preferredConstraints = [] } = task.spec.placement;
-  if (terms.length + preferredConstraints.length === 0) return null;
-  const preferred = terms.filter(({ term }) => !term.required);
-  const preferences = [
-    ...preferred.map((term) => term.holds),
-    ...constraintsOf(preferredConstraints).map(
-      (constraint) => (info: NodeInfo) => constraint.holds(info.node),
-    ),
-  ];
-  if (preferences.length === 0) return null;
-  return (info) => {
-    let unmet = 0;
-    for (const isMet of preferences) if (!isMet(info)) unmet++;
-    return unmet;
-  };
-}
-
-type ActiveFilter = { readonly filter: Filter; readonly check: NodeCheck };
-
-function explainNodes(active: readonly ActiveFilter[], nodes: Iterable<NodeInfo>, task: Task): string {
-  const counts = active.map(() => 0);
-  for (const info of nodes) {
-    const failed = active.findIndex(({ check }) => !check(info));
-    if (failed >= 0) counts[failed] = (counts[failed] ?? 0) + 1;
-  }
-  const reasons = active
-    .map(({ filter }, index) => ({ filter, count: counts[index] ?? 0 }))
-    .filter(({ count }) => count > 0)
-    .toSorted((a, b) => b.count - a.count)
-    .map(({ filter, count }) => filter.explain(count, task));
-  return unschedulableText(reasons);
 }

@@ -65,6 +65,7 @@ function classNameOf({ spec, description }: ClusterNode): string {
   return JSON.stringify([
     spec.role,
     spec.labels,
+    spec.taints,
     engineLabels,
     platform,
     runtimes,

@@ -32,6 +32,8 @@ export interface RankedGroup {
   readonly strategy: PlacementStrategy;
   readonly nowMs: number;
   readonly accepts: (info: NodeInfo) => boolean;
+  /** A further check, made when a node is the best one, whose result changes with placements on other nodes. */
+  readonly admits?: ((info: NodeInfo) => boolean) | undefined;
   /** Counts the preferred constraints and affinities that a node does not meet. Null if there are none. */
   readonly unmet: ((info: NodeInfo) => number) | null;
   /** Tasks of the service to ignore, counted by node id (see replaced.ts). */
@@ -174,9 +176,15 @@ function buildTree(nodes: readonly NodeInfo[], keys: readonly string[], group: R
   return { tasks, best: children[0]?.best ?? null, children, candidates: [] };
 }
 
-/** Updates the path to the best node after a task was placed on it. `next` is added to that node's leaf. */
-function updatePath(branch: Branch, fits: boolean, next: NodeInfo | undefined, group: RankedGroup): void {
-  branch.tasks++;
+/** Updates the path to the best node after `added` tasks were placed on it. `next` is added to that node's leaf. */
+function updatePath(
+  branch: Branch,
+  added: 0 | 1,
+  fits: boolean,
+  next: NodeInfo | undefined,
+  group: RankedGroup,
+): void {
+  branch.tasks += added;
   const { children, candidates } = branch;
   if (children === null) {
     if (fits) {
@@ -188,7 +196,7 @@ function updatePath(branch: Branch, fits: boolean, next: NodeInfo | undefined, g
     return;
   }
   const child = children[0] as Branch;
-  updatePath(child, fits, next, group);
+  updatePath(child, added, fits, next, group);
   if (child.best === null) removeTop(children, compareBranches);
   else siftDown(children, 0, compareBranches);
   branch.best = children[0]?.best ?? null;
@@ -198,13 +206,30 @@ function updatePath(branch: Branch, fits: boolean, next: NodeInfo | undefined, g
 export function rankSome(list: () => Shortlist, group: RankedGroup): Ranking {
   let shortlist = list();
   let root = buildTree(shortlist.nodes, group.keys, group);
+  /** Nodes that were not admitted leave the tree. `stale`: a task was placed since, so they may be admitted now. */
+  let skipped: 'none' | 'some' | 'stale' = 'none';
+  const rebuild = (): void => {
+    shortlist = list();
+    root = buildTree(shortlist.nodes, group.keys, group);
+    skipped = 'none';
+  };
+  const best = (): NodeInfo | null => {
+    for (let top = root.best; top !== null; top = root.best) {
+      if (group.admits?.(top.info) !== false) return top.info;
+      updatePath(root, 0, false, shortlist.successor(top.info), group);
+      if (skipped === 'none') skipped = 'some';
+    }
+    if (skipped !== 'stale') return null;
+    rebuild();
+    return best();
+  };
   return {
-    best: () => root.best?.info ?? null,
-    placed: (fits) => updatePath(root, fits, shortlist.successor((root.best as Candidate).info), group),
-    othersChanged: () => {
-      shortlist = list();
-      root = buildTree(shortlist.nodes, group.keys, group);
+    best,
+    placed(fits) {
+      updatePath(root, 1, fits, shortlist.successor((root.best as Candidate).info), group);
+      if (skipped === 'some') skipped = 'stale';
     },
+    othersChanged: rebuild,
   };
 }
 

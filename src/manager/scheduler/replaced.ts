@@ -9,7 +9,7 @@ import type { ServiceId, TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { preparePipeline } from './filters.ts';
+import { preparePipeline } from './pipeline.ts';
 import { countsAsLoad } from './node-info.ts';
 import { clusterUsage, holdsPlace } from './usage.ts';
 import { volumeBinding } from './volume-affinity.ts';
@@ -44,17 +44,18 @@ export function blocksReplacement(view: StateView, old: Task, task: Task, contex
   const usage = view.derived(clusterUsage);
   const home = usage.get(old.nodeId);
   if (home === undefined) return false;
-  const fits = (): boolean => {
-    const pipeline = preparePipeline(task, usage, undefined, volumeBinding(view, task, context)?.nodes);
-    // A task affects other nodes only through affinity terms.
-    const nodes = task.nodeId === '' && pipeline.terms.length > 0 ? usage.nodes : [home];
+  const fits = (without?: TaskId): boolean => {
+    const isSpread = task.spec.placement.spreadLimits !== undefined;
+    const replaced = isSpread ? replacedTasks(view, task.serviceId, without) : undefined;
+    const pipeline = preparePipeline(task, usage, replaced, volumeBinding(view, task, context)?.nodes);
+    const nodes = task.nodeId === '' && pipeline.isCoupled ? usage.nodes : [home];
     return nodes.some((info) => pipeline.accepts(info));
   };
   return (
     !fits() &&
     usage.attempt(() => {
       usage.displace(home, old);
-      return fits();
+      return fits(old.id);
     })
   );
 }

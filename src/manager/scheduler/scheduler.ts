@@ -22,7 +22,7 @@ import {
 } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
-import { preparePipeline, type Pipeline } from './filters.ts';
+import { preparePipeline, type Pipeline } from './pipeline.ts';
 import { chooseNames, versionKey, type NodeInfo } from './node-info.ts';
 import { rankAll, type Ranking } from './ranking.ts';
 import { replacedTasks } from './replaced.ts';
@@ -38,6 +38,7 @@ import {
 import { recordPlacement } from './volume-records.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { isCanary } from '../../model/canary/status.ts';
+import { spreadKeysOf } from '../../model/placement/requirements.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
@@ -253,7 +254,7 @@ function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
     const changesOthers = assign(draft, task, info, pipeline);
     if (index === tasks.length - 1) return;
     if (changesOthers) ranking.othersChanged();
-    else ranking.placed(pipeline.accepts(info));
+    else ranking.placed(pipeline.mayAccept(info));
   }
 }
 
@@ -322,7 +323,7 @@ function awaitingPlaces(
       chosen.add(info);
       usage.place(info, task);
       if (pipeline.placed(info)) ranking.othersChanged();
-      else ranking.placed(pipeline.accepts(info));
+      else ranking.placed(pipeline.mayAccept(info));
     }
   });
   return blocked.filter(({ home }) => chosen.has(home)).map(({ task }) => task);
@@ -347,10 +348,11 @@ function rank(
   const group = {
     serviceId,
     version: versionKey(first),
-    keys: spec.placement.preferences.map((preference) => preference.spread),
+    keys: spreadKeysOf(spec.placement),
     strategy: strategyOf(view, spec.placement),
     nowMs,
-    accepts: (info: NodeInfo) => pipeline.accepts(info),
+    accepts: (info: NodeInfo) => pipeline.mayAccept(info),
+    admits: pipeline.isCoupled ? (info: NodeInfo) => pipeline.accepts(info) : undefined,
     unmet: pipeline.unmet,
     replaced,
   };
@@ -392,7 +394,7 @@ function explainGroup(draft: Draft, { key, tasks, pipeline, node, binding }: Unp
   for (const task of tasks) refreshAt = earlier(refreshAt, explainTask(task, reason, draft));
   draft.wakeAt = earlier(draft.wakeAt, refreshAt);
   // Cache only if this plan assigned nothing: if the plan is lost, the capacity it took is free again.
-  if (node === null && pipeline.terms.length === 0 && draft.assigned === 0)
+  if (node === null && !pipeline.isCoupled && draft.assigned === 0)
     draft.usage.unschedulable.set(key, { at: draft.usage.changes, refreshAt });
 }
 

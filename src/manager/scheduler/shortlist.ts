@@ -8,7 +8,8 @@
  */
 import type { Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
-import { constraintsOf, type Pipeline } from './filters.ts';
+import { constraintsOf } from './filters.ts';
+import type { Pipeline } from './pipeline.ts';
 import type { NodeInfo } from './node-info.ts';
 import { rankAll, type RankedGroup, type Ranking, rankSome, type Shortlist } from './ranking.ts';
 import type { ClusterUsage } from './usage.ts';
@@ -26,7 +27,7 @@ export function rankFor(
   group: RankedGroup,
 ): Ranking {
   const task = tasks[0] as Task;
-  const { constraints, preferredConstraints = [], platforms } = task.spec.placement;
+  const { constraints, preferredConstraints = [] } = task.spec.placement;
   for (const { pinnedTo } of constraintsOf(constraints)) {
     if (pinnedTo === null) continue;
     // The service's other nodes are included because they count towards the spread.
@@ -39,8 +40,7 @@ export function rankFor(
   const needsClasses = group.keys.length > 0 || group.unmet !== null || pipeline.terms.length > 0;
   if (tasks.length > few || prefersByName || (needsClasses && classCount() > few))
     return rankAll(usage.nodes, group);
-  const isSelective = constraints.length + platforms.length > 0;
-  const isByClass = needsClasses || (isSelective && classCount() <= FEW_CLASSES_MAX);
+  const isByClass = needsClasses || (pipeline.isSelective && classCount() <= FEW_CLASSES_MAX);
   return rankSome(() => shortlist(usage, task, pipeline, group, isByClass), group);
 }
 

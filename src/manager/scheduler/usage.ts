@@ -10,6 +10,7 @@ import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
 import { taskStateRank } from '../../model/task-state.ts';
 import { isRequired } from '../../model/workload/network-policy.ts';
+import type { Taint } from '../../model/workload/taints.ts';
 import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
 import {
@@ -22,6 +23,7 @@ import {
   type NodeInfo,
 } from './node-info.ts';
 import { NodeOrder, type OrderedNodes } from './node-order.ts';
+import { taintIndex } from '../state/taint-index.ts';
 
 /** Whether the task occupies its node: it is assigned and has not ended. */
 export function holdsPlace(task: Task | null): task is Task {
@@ -120,6 +122,10 @@ export class ClusterUsage implements Follower {
 
   service(id: ServiceId): Service | undefined {
     return this.#view.get('service', id);
+  }
+
+  get taints(): readonly Taint[] {
+    return this.#view.derived(taintIndex).taints;
   }
 
   get(nodeId: string): NodeInfo | undefined {

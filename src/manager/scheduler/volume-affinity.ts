@@ -17,7 +17,8 @@ import type { Task, VolumeLocation } from '../../model/objects.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { constraintsOf, preparePipeline } from './filters.ts';
+import { constraintsOf, requiredOf } from './filters.ts';
+import { preparePipeline } from './pipeline.ts';
 import { countsAsLoad, type NodeInfo, tasksOf } from './node-info.ts';
 import { clusterUsage, holdsPlace } from './usage.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
@@ -189,7 +190,7 @@ function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null
 /** Replicas that share a name still spread: each takes a copy that no other one uses. */
 function isCandidate(task: Task, info: NodeInfo): boolean {
   if (tasksOf(info, task.serviceId) > 0 && task.slot > 1) return false;
-  return constraintsHold(constraintsOf(task.spec.placement.constraints), info.node);
+  return constraintsHold(requiredOf(task), info.node);
 }
 
 /**

@@ -10,6 +10,7 @@ import { clusterUsage } from '../scheduler/usage.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import type { Candidate, GroupFit } from './group-fit.ts';
+import { spreadKeysOf } from '../../model/placement/requirements.ts';
 
 interface LastChoice {
   readonly key: string;
@@ -69,7 +70,7 @@ export class GroupRanking {
     const group = {
       serviceId,
       version: versionKey(task),
-      keys: spec.placement.preferences.map(({ spread }) => spread),
+      keys: spreadKeysOf(spec.placement),
       strategy: strategyOf(view, spec.placement),
       nowMs: this.#nowMs,
       accepts,
@@ -86,7 +87,7 @@ export class GroupRanking {
 function keyOf({ candidates }: GroupFit): string | null {
   const isAlike = candidates.every(
     ({ task, pipeline, home }) =>
-      home === undefined && pipeline.terms.length === 0 && localVolumes(task).length === 0,
+      home === undefined && !pipeline.isCoupled && localVolumes(task).length === 0,
   );
   return isAlike ? candidates.map(({ task }) => versionKey(task)).join() : null;
 }

@@ -11,7 +11,7 @@ import { isJob } from '../../model/placement/service-mode.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
 import { AWAITS_PLACE_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../model/status/texts.ts';
 import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
-import { preparePipeline } from '../scheduler/filters.ts';
+import { preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
 import type { Placer } from '../scheduler/scheduler.ts';
 import { clusterUsage, holdsPlace } from '../scheduler/usage.ts';

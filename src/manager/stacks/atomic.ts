@@ -137,7 +137,7 @@ function isReady(view: StateView, service: Service, tasks: readonly Task[], nowM
   const done = new Set(tasks.filter(isDone).map((task) => slotKey(service, task)));
   if (mode.kind === 'replicated') return done.size >= mode.replicas;
   if (mode.kind === 'replicated-job') return done.size >= mode.totalCompletions;
-  const verdictOf = nodeVerdict(service);
+  const verdictOf = nodeVerdict(view, service);
   return [...view.all('node')].every(
     (node) => !isNodeUp(node) || verdictOf(node) !== 'run' || done.has(node.id),
   );

@@ -16,9 +16,15 @@ import { isBelowPartition, taskSpecOf } from '../../model/workload/identity.ts';
 
 type SpecDifference = 'none' | 'placement' | 'more';
 
+/** A task's node does not show whether it meets new limits, and a task is evicted by its own tolerations. */
+function withoutNodeChoice(spec: TaskSpec): unknown {
+  const { tolerations = [], spreadLimits = [], replicaLimits = [] } = spec.placement;
+  return { ...spec, placement: [tolerations, spreadLimits, replicaLimits] };
+}
+
 function compareSpecs(a: TaskSpec, b: TaskSpec): SpecDifference {
   if (deepEqual(a, b)) return 'none';
-  return deepEqual({ ...a, placement: null }, { ...b, placement: null }) ? 'placement' : 'more';
+  return deepEqual(withoutNodeChoice(a), withoutNodeChoice(b)) ? 'placement' : 'more';
 }
 
 /**

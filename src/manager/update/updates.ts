@@ -62,7 +62,7 @@ function updatableSlots(view: StateView, service: Service): Slot[] {
   if (identity !== undefined && mode.kind === 'replicated')
     return slots.filter(({ number }) => number <= mode.replicas);
   if (mode.kind !== 'global') return slots;
-  const verdictOf = nodeVerdict(service);
+  const verdictOf = nodeVerdict(view, service);
   return slots.filter((slot) => {
     const node = view.get('node', slot.nodeId);
     return node !== undefined && verdictOf(node) === 'run';

@@ -63,6 +63,7 @@ export const grantKinds = {
   runtime: 'NAME',
   sysctl: 'NAME',
   priority: null,
+  toleration: 'KEY',
   'volume-driver': 'NAME',
   'volume-type': 'TYPE',
   'log-driver': 'NAME',

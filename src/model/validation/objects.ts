@@ -35,6 +35,7 @@ import type { ClusterSpec, ConfigSpec, NetworkSpec, NodeSpec, SecretSpec } from 
 import { payloadTemplateProblem } from '../task-template.ts';
 import { AUDIT_AGE_MS, AUDIT_BYTES } from '../audit/record.ts';
 import { checkRouterSettings } from './routes/rules.ts';
+import { checkTaints } from './workload/placement.ts';
 
 /** Prefix lengths a network's own subnet may have. */
 const SUBNET_PREFIX_MIN = 8;
@@ -69,6 +70,7 @@ export const nodeSpecSchema = object<NodeSpec>({
 });
 
 function checkNodeSpec(spec: NodeSpec, problems: Problems): void {
+  checkTaints(spec.taints ?? [], 'taints', problems);
   checkLabels(spec.labels, 'labels', problems);
 }
 

@@ -110,6 +110,9 @@ function checkGlobalPlacement({ maxReplicasPerNode, ...placement }: Placement, p
       `${at}.maxReplicasPerNode: a global service has one task per node; use it with mode replicated`,
     );
   }
+  for (const name of ['spreadLimits', 'replicaLimits'] as const)
+    if ((placement[name] ?? []).length > 0)
+      problems.push(`${at}.${name}: a global service has one task per node; use it with mode replicated`);
   const { strategy, preferredConstraints = [], affinities = [] } = placement;
   if (strategy !== undefined) problems.push(`${at}.strategy: a global service runs on every node that fits`);
   if (preferredConstraints.length > 0)

@@ -28,6 +28,7 @@ import { checkStorage, isPathBelow } from './workload/volumes.ts';
 import { checkVariables } from './workload/variables.ts';
 import { hasPlaceholder, isTemplate, templateProblem } from '../task-template.ts';
 import { checkEngineRuntime, checkEngineSettings, checkMountDetails, checkSwap } from './engine-settings.ts';
+import { checkPlacementRules } from './workload/placement.ts';
 
 /** Appends the problems of a task spec, each prefixed with `path`. */
 export function checkTaskSpec(spec: TaskSpec, path: string, problems: Problems): void {
@@ -286,6 +287,7 @@ function checkAmount(amount: ResourceAmount, path: string, problems: Problems): 
 }
 
 function checkPlacement(placement: Placement, path: string, problems: Problems): void {
+  checkPlacementRules(placement, path, problems);
   for (const [index, text] of placement.constraints.entries()) {
     const parsed = parseConstraint(text);
     if (!parsed.ok) problems.push(`${path}.constraints[${index}]: ${parsed.reason.message}`);

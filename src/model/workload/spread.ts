@@ -14,3 +14,9 @@ export interface ReplicaLimit {
   readonly key: string;
   readonly max: number;
 }
+
+/** The keys of limits that make each node a group of its own. All others are spread keys. */
+export const nodeLimitKeys: readonly string[] = ['node.hostname', 'node.id'];
+
+/** The most spread limits, and the most replica limits, of a service. */
+export const PLACEMENT_LIMITS_MAX = 16;

@@ -16,6 +16,7 @@ import { prettyNode } from '../../output/pretty.ts';
 import { nodeColumns, nodeRow } from '../../output/rows.ts';
 import { printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { drainHolds, followDrain } from './drain.ts';
+import { changeTaints } from '../../flags/placement-rules.ts';
 
 export function registerNode(program: SwarmdCommand, run: Run): void {
   const node = program.sub(
@@ -194,11 +195,16 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
 
 function registerUpdate(parent: SwarmdCommand, run: Run): void {
   const command = parent
-    .sub('update', 'update the labels, availability or role of a node')
+    .sub('update', 'update the labels, taints, availability or role of a node')
     .argument('<node>', 'name, id or "self"')
     .value('--availability <state>', 'active, pause (no new tasks) or drain (tasks move away)')
     .list('--label-add <name=value>', 'add or change a label')
     .list('--label-rm <name>', 'remove a label')
+    .list(
+      '--taint-add <taint>',
+      'keep tasks off the node: KEY[=VALUE][:no-schedule|prefer-no-schedule|no-execute]',
+    )
+    .list('--taint-rm <taint>', 'remove the taints that match KEY[=VALUE][:EFFECT]')
     .flag('--dry-run', 'with --availability drain: show where its tasks would go; nothing is changed')
     .flag('--force', 'with --availability drain: ignore disruption budgets')
     .flag('--wait', 'with --availability drain: wait until its tasks have stopped')
@@ -208,9 +214,15 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     const flags = new FlagReader(self.opts());
     const availability = flags.oneOf('availability', ['active', 'pause', 'drain']);
     const role = flags.oneOf('role', ['worker', 'manager']);
-    if ((availability ?? role) === undefined && !flags.has('label-add') && !flags.has('label-rm')) {
+    const changesTaints = flags.has('taint-add') || flags.has('taint-rm');
+    if (
+      (availability ?? role) === undefined &&
+      !changesTaints &&
+      !flags.has('label-add') &&
+      !flags.has('label-rm')
+    ) {
       throw new UsageError(
-        'nothing to change; specify --availability, --role, --label-add or --label-rm',
+        'nothing to change; specify --availability, --role, --label-add, --label-rm, --taint-add or --taint-rm',
         fullName(self),
         1,
       );
@@ -239,6 +251,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
           ...(flags.bool('force') === true && { forceDrain: true }),
           role: role ?? before.role,
           labels: { ...Object.fromEntries(kept), ...added },
+          ...(changesTaints && { taints: changeTaints(flags, before.taints ?? []) }),
         };
         return await api.call(
           'node.update',

@@ -242,6 +242,10 @@ function placementFromDocker(placement: DockerPlacement = {}, stored: Placement 
     volumeAffinity: stored?.volumeAffinity,
     strategy: stored?.strategy,
     preferredConstraints: stored?.preferredConstraints,
+    anyOf: stored?.anyOf,
+    tolerations: stored?.tolerations,
+    spreadLimits: stored?.spreadLimits,
+    replicaLimits: stored?.replicaLimits,
   });
 }
 

@@ -1,7 +1,7 @@
 /** Why a task was created, and why it is stopped. */
 import { counted, type EventCause } from '../../../model/history/event.ts';
 import type { Service, Task, TaskStatus } from '../../../model/objects.ts';
-import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
+import { constraintsHold } from '../../../model/placement/constraint.ts';
 import { isGlobal, isJob } from '../../../model/placement/service-mode.ts';
 import { TASK_ORIGIN_LEVEL, type TaskOrigin } from '../../../model/status/task-origin.ts';
 import { exitIn, isNodeChangedError, NODE_CHANGED } from '../../../model/status/texts.ts';
@@ -11,6 +11,8 @@ import type { StateView } from '../../state/view.ts';
 import { brief } from './entry.ts';
 import { downText, hostnameOf } from './nodes.ts';
 import { isCanary } from '../../../model/canary/status.ts';
+import { requiredConstraints } from '../../../model/placement/requirements.ts';
+import { evictingTaint, taintText } from '../../../model/workload/taints.ts';
 
 /** The host name of a node, or the start of its id if it was removed. */
 export function nodeNameOf(view: StateView, id: string): string {
@@ -135,7 +137,11 @@ function nodeCause(view: StateView, service: Service, { nodeId }: Task): EventCa
   if (node.status.state === 'down') return { kind: 'node-down', message: downText(where, node.status) };
   if (node.spec.availability === 'drain') return { kind: 'node-drained', message: `${where} drained` };
   if (!isGlobal(service)) return undefined;
-  const constraints = parseConstraints(service.spec.task.placement.constraints);
+  const { placement } = service.spec.task;
+  const taint = evictingTaint(node.spec.taints, placement.tolerations);
+  if (taint !== undefined)
+    return { kind: 'constraint', message: `${where} has the taint ${taintText(taint)}` };
+  const constraints = requiredConstraints(placement);
   if (!constraints.ok || constraintsHold(constraints.value, node)) return undefined;
   return { kind: 'constraint', message: `${where} no longer meets constraints` };
 }

@@ -40,7 +40,7 @@ const verdicts: readonly [
 for (const [title, node, task, expected] of verdicts) {
   test(`${title}: ${expected}`, () => {
     const service = makeService('svc', { spec: { mode: { kind: 'global' }, task: makeTaskSpec(task) } });
-    assert.equal(nodeVerdict(service)(makeNode('n', node)), expected);
+    assert.equal(nodeVerdict(view, service)(makeNode('n', node)), expected);
   });
 }
 

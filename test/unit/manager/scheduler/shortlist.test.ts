@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { preparePipeline } from '../../../../src/manager/scheduler/filters.ts';
+import { preparePipeline } from '../../../../src/manager/scheduler/pipeline.ts';
 import { rankAll, type RankedGroup } from '../../../../src/manager/scheduler/ranking.ts';
 import { rankFor } from '../../../../src/manager/scheduler/shortlist.ts';
 import { clusterUsage } from '../../../../src/manager/scheduler/usage.ts';
