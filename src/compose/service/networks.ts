@@ -138,6 +138,8 @@ export function portsOnNode(
   path: string,
   context: LoadContext,
 ): PortConfig[] {
+  // A task that is known on the cluster's networks by its node's address can be balanced to as well.
+  if (mode === 'host' && get(service, 'networks') !== undefined) return [...ports];
   const kept = ports.filter(({ publishMode }) => publishMode === 'host' && mode === 'host');
   if (kept.length < ports.length) {
     const why = mode === 'host' ? 'the task listens directly on its node' : 'the task is unreachable';
