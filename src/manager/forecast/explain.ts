@@ -149,12 +149,10 @@ function evaluateNodes(
   return nodes
     .map((info): NodeExplanation => {
       const failures = recentFailures(info, version, nowMs);
-      const own = pipeline
-        .failedFilters(info)
-        .map((filter) => ({
-          filter: filter.name,
-          ...detailOf(filter, task, info, pipeline.describe(filter, info)),
-        }));
+      const own = pipeline.failedFilters(info).map((filter) => ({
+        filter: filter.name,
+        ...detailOf(filter, task, info, pipeline.describe(filter, info)),
+      }));
       return {
         nodeId: info.node.id,
         hostname: info.node.description.hostname,
