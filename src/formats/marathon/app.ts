@@ -144,7 +144,7 @@ function readVolumes(
     const [persistent, external] = [volume.get('persistent'), volume.get('external')];
     const path = pathOf(volume);
     if (persistent !== undefined) sources.set(path, persistentVolume(persistent, `${key}-${path}`, stack));
-    else if (external !== undefined) sources.set(path, externalVolume(external));
+    else if (external !== undefined) sources.set(path, externalVolume(external, stack));
   }
   for (const volume of volumes) {
     const path = pathOf(volume);

@@ -71,12 +71,13 @@ function serviceOf(workload: Workload, needed: readonly string[], connections: C
     name: stack.fullName(key),
     labels: workload.labels,
     mode: { kind: 'replicated' as const, replicas },
-    task: { ...task, container, networks },
+    // In the order of a compose file, so that deploying the converted file replaces no task.
+    task: { ...task, container, networks: networks.sort((a, b) => (a.target < b.target ? -1 : 1)) },
     update,
     rollback: update,
     endpoint: compact({
       mode: 'vip' as const,
-      ports: [...hostPortConfigs(workload.ports), ...ports],
+      ports: [...hostPortConfigs(workload.ports), ...ports].sort((a, b) => a.publishedPort - b.publishedPort),
       exposed: nonEmpty(membership.exposed),
     }),
     routes: nonEmpty(routes),

@@ -28,7 +28,7 @@ export function persistentVolume(settings: Field, key: string, stack: StackBuild
   return { type: 'volume', source, volume: { noCopy: true, labels: stack.labels } };
 }
 
-export function externalVolume(external: Field): Source {
+export function externalVolume(external: Field, { labels }: StackBuilder): Source {
   const provider = external.get('provider');
   if (provider !== undefined && provider.text() !== 'dvdi')
     throw provider.error(`swarmd has no ${provider.text()} volumes; use a Docker volume driver through dvdi`);
@@ -39,7 +39,7 @@ export function externalVolume(external: Field): Source {
   const driverOptions = Object.fromEntries(
     options.map(([key, value]) => [key.replace(/^dvdi\//, ''), value]),
   );
-  const volume = options.length === 0 ? { driver } : { driver, driverOptions };
+  const volume = options.length === 0 ? { labels, driver } : { labels, driver, driverOptions };
   return { type: 'volume', source: external.required('name').text(), volume };
 }
 

@@ -66,11 +66,15 @@ export class Vips {
 
   addServices(stack: StackBuilder): void {
     for (const [key, { origin, aliases, ports }] of this.#byKey) {
+      const own = fittedKey(key, stack);
       const spec = {
         ...defaultServiceSpec,
-        name: stack.fullName(fittedKey(key, stack)),
+        name: stack.fullName(own),
         mode: { kind: 'replicated' as const, replicas: 0 },
-        task: { ...defaultTaskSpec, networks: [{ target: stack.network(origin), aliases }] },
+        task: {
+          ...defaultTaskSpec,
+          networks: [{ target: stack.network(origin), aliases: [...aliases, own] }],
+        },
         selector: { labels: { [labelOf(key)]: 'true' }, ports: [...ports.values()] },
       };
       origin.report.attempt(() => stack.service(spec, origin));

@@ -155,7 +155,7 @@ test('apps behind one VIP may listen at different ports', () => {
   const member = (id: string, containerPort: number) =>
     script(id, bridged({ containerPort, labels: { VIP_0: '/shop/db:5432' } }));
   const [one, vip, two] = read([member('one', 1), member('two', 2)]).services;
-  assert.deepEqual(vip?.task.networks[0]?.aliases, ['shopdb.marathon.l4lb.thisdcos.directory']);
+  assert.deepEqual(vip?.task.networks[0]?.aliases, ['shopdb.marathon.l4lb.thisdcos.directory', 'shopdb_vip']);
   const [{ port, target } = assert.fail()] = vip.selector?.ports ?? [];
   assert.deepEqual(
     [port, ...[one, two].map((spec) => spec?.endpoint.exposed?.find(({ name }) => name === target)?.port)],
