@@ -147,8 +147,11 @@ function requestedNetworks(
     task.endpointSpec !== undefined &&
     unpublishedPorts(task.endpointSpec).length > 0 &&
     !requested.values().some(({ network }) => network.spec.driver === 'host');
+  // So does a published port, if the task is known by that address.
+  const isKnownByNode = task.spec.networks.some(({ namesOnly }) => namesOnly === true);
   if (
     ingress !== null &&
+    !isKnownByNode &&
     joinsNetworks(task.spec) &&
     (isInMesh(service) || isRouted) &&
     !requested.has(ingress.id)
