@@ -3,6 +3,7 @@
  * Invariants:
  * 1. A task is started beside an old one only while fewer than `surge` extra tasks may be running. Stopping ones count.
  * 2. A ready task is stopped first only while fewer than `unavailable` slots lack a ready task, for whatever reason.
+ *    If the service's own replica limit leaves no room for a surge, one may be stopped, or the update would never end.
  * 3. An outdated slot without a ready task is replaced at once, since that takes nothing away. A bad update therefore
  *    never blocks its own repair.
  */
@@ -21,6 +22,7 @@ import {
 import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../state/view.ts';
 import { replaceSlot } from './slot-step.ts';
+import { filtersIn } from '../../model/status/texts.ts';
 
 export interface LimitedWork {
   readonly status: UpdateStatus;
@@ -68,7 +70,8 @@ export function stepWithinLimits(
     const old = slot.active.find(
       (one) => isDirty(one) && blocksReplacement(view, one, task, builder.context),
     );
-    if (old === undefined || (isReady(slot) && (missing >= unavailable || !hasPlace()))) isUnplaced = true;
+    const mayStop = (missing < unavailable && hasPlace()) || (missing + resting === 0 && isAtOwnLimit(task));
+    if (old === undefined || (isReady(slot) && !mayStop)) isUnplaced = true;
     else {
       raiseDesired(builder, old, 'shutdown');
       missing += Number(isReady(slot));
@@ -89,6 +92,10 @@ export function stepWithinLimits(
   const counts = `${missing} of ${total} tasks not ready, ${unavailable} allowed`;
   if (isUnplaced) return { isOpen, waitsFor: `a new task cannot be placed beside the old ones (${counts})` };
   return { isOpen, waitsFor: isQueued && missing > 0 && missing >= unavailable ? counts : null };
+}
+
+function isAtOwnLimit({ status }: Task): boolean {
+  return filtersIn(status.error).some((name) => name === 'max-replicas' || name === 'replica-limit');
 }
 
 /** The tasks that run, or are about to, beyond one for each slot; and those of removed slots. */
