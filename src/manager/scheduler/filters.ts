@@ -19,6 +19,8 @@ import { reportedLevel } from '../state/feature-levels.ts';
 import type { PreparedTerm } from './affinity.ts';
 import type { PreparedLimit } from './limits.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
+import { enforcementProblem } from '../../model/network/policy-members.ts';
+import { isRequired, type NetworkPolicy } from '../../model/workload/network-policy.ts';
 import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 import { ROUTES_LEVEL } from '../../model/routes/route.ts';
 import { unpublishedPorts } from '../../model/routes/task-ports.ts';
@@ -34,6 +36,8 @@ export interface FilterInputs {
   readonly terms?: readonly PreparedTerm[];
   /** The nodes that its volumes restrict it to. */
   readonly holders?: ReadonlySet<NodeInfo> | undefined;
+  /** That of the task's service, as it is now. */
+  readonly policy?: NetworkPolicy | undefined;
   /** The distinct taints of all nodes. */
   readonly taints?: readonly Taint[];
   readonly replicaLimits?: readonly PreparedLimit[];
@@ -104,6 +108,14 @@ const settingsFilter: Filter = {
     return setting === undefined ? null : ({ node }) => reportedLevel(node) >= setting.level;
   },
   explain: (count, { spec }) => `${newerTaskSetting(spec)?.name} ${phrases.settings} on ${nodesText(count)}`,
+};
+
+const policyFilter: Filter = {
+  name: 'network-policy',
+  prepare: (_task, { policy } = {}) =>
+    isRequired(policy) ? ({ node }) => enforcementProblem(node.description) === null : null,
+  explain: (count) => `${phrases['network-policy']} on ${nodesText(count)}`,
+  describe: ({ node }) => `${phrases['network-policy']}: ${enforcementProblem(node.description)}`,
 };
 
 const engineRuntimeFilter: Filter = {
@@ -286,6 +298,7 @@ export const filters: readonly Filter[] = [
   clusterImageFilter,
   settingsFilter,
   routesFilter,
+  policyFilter,
   sharingFilter,
   engineFilter,
   engineRuntimeFilter,

@@ -57,7 +57,8 @@ export function preparePipeline(
   // A task returns to its data whatever the skew: it can run nowhere else.
   const spreadLimits = holders === undefined ? prepareSpread(task, context, replaced) : [];
   const limits = [...replicaLimits, ...spreadLimits];
-  const inputs: FilterInputs = { terms, holders, taints, replicaLimits, spreadLimits };
+  const policy = context.service(task.serviceId)?.spec.networkPolicy;
+  const inputs: FilterInputs = { policy, terms, holders, taints, replicaLimits, spreadLimits };
   const active: ActiveFilter[] = [];
   for (const filter of filters) {
     const check = filter.prepare(task, inputs);
