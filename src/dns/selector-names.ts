@@ -90,9 +90,22 @@ export class SelectorNames {
 
   #ofService(service: ServiceRecord, viewpoint: Viewpoint): NameTarget[] {
     const virtual = viewpoint.virtualIp(service);
-    if (virtual !== undefined) return [serviceTarget(service, addressesOf(virtual), viewpoint)];
+    if (virtual !== undefined) {
+      const addresses = addressesOf(virtual);
+      const isDualStack = addresses.length > 1 && this.#takesIpv6(service, viewpoint);
+      return [serviceTarget(service, isDualStack ? addresses : addresses.slice(0, 1), viewpoint)];
+    }
     const fixed = service.selector?.addresses?.map((address) => canonicalAddress(address)) ?? [];
     return [serviceTarget(service, fixed, viewpoint), ...this.#tasks(service, service.id, viewpoint)];
+  }
+
+  /** Tasks that are all at their nodes' IPv4 addresses do not, and many clients try only the first address. */
+  #takesIpv6({ id }: ServiceRecord, viewpoint: Viewpoint): boolean {
+    const endpoints = this.endpoints.get(id);
+    return (
+      endpoints.size === 0 ||
+      endpoints.values().some((one) => viewpoint.addresses(one).some((address) => address.includes(':')))
+    );
   }
 
   #tasks(service: ServiceRecord, key: string, viewpoint: Viewpoint): NameTarget[] {

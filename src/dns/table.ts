@@ -9,6 +9,7 @@
  * - Every lookup has a scope: one network, or the whole cluster for the host's listener.
  */
 import { type IpPrefix, parseIpPrefix } from '../model/network/ip-address.ts';
+import { UNREADY } from '../model/network/selected-endpoints.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
 import type {
   AssignedNetwork,
@@ -196,7 +197,7 @@ export class NameTable implements Names {
       const { networks } = endpoint;
       // The index also lists tasks under their node's address.
       if (!networks.some((attachment) => addressesOf(attachment).includes(address))) continue;
-      const stack = this.#routing.services.get(ownerOf(endpoint))?.stack.toLowerCase() ?? '';
+      const stack = this.#ownerOf(endpoint)?.stack.toLowerCase() ?? '';
       return { networkIds: networks.map(({ networkId }) => networkId), stack };
     }
     return undefined;
@@ -214,6 +215,10 @@ export class NameTable implements Names {
     if (others.length === 0) return whole;
     const hiding = this.#servicesByName.get(name).size > 0 ? whole : [];
     return [...whole, ...others.flat().filter(({ stack }) => !hiding.some((one) => one.stack === stack))];
+  }
+
+  #ownerOf(endpoint: EndpointRecord): ServiceRecord | undefined {
+    return this.#routing.services.get(ownerOf(endpoint).replace(UNREADY, ''));
   }
 
   /** A service's full name is its own, whatever aliases a selector service has. */
@@ -251,7 +256,7 @@ export class NameTable implements Names {
     if (services.length > 0 || name.startsWith('@')) return services;
     const tasks = this.#tasksNamed(name).flatMap((endpoint) => {
       const addresses = addressesIn(endpoint, network.id);
-      const { ports = [], stack = '' } = this.#routing.services.get(ownerOf(endpoint)) ?? {};
+      const { ports = [], stack = '' } = this.#ownerOf(endpoint) ?? {};
       return addresses.length === 0 ? [] : [{ addresses, endpoint, ports, stack: stack.toLowerCase() }];
     });
     const containers = [...containersOn(network).get(name)];

@@ -6,6 +6,7 @@
  */
 import { readFileSync } from 'node:fs';
 import type { DnsSettings } from '../dns/settings.ts';
+import { isNamesOnly } from '../model/network/names-only.ts';
 import type { Task } from '../model/objects.ts';
 import { parseEngineDns, parseResolvConf } from '../model/network/resolv-conf.ts';
 import { taskStateRank } from '../model/task-state.ts';
@@ -72,7 +73,10 @@ export class TaskResolvers implements TaskNetworkProvider {
     networks: ReadonlyMap<string, AssignedNetwork>,
     signal: AbortSignal,
   ): Promise<TaskNetworking> {
-    const networking = await this.#deps.networks.prepare(task, networks, signal);
+    const prepared = await this.#deps.networks.prepare(task, networks, signal);
+    // Without swarmd's rules, the engine masquerades the node's own queries and the server would drop them.
+    const isUnserved = !this.#isRedirected && task.spec.networks.some(isNamesOnly);
+    const networking = isUnserved ? { ...prepared, dnsServers: [] } : prepared;
     const usesGateway = networking.dnsServers.length > 0 || networking.namespace !== undefined;
     if (usesGateway) {
       this.#engine = parseEngineDns(readOrEmpty(ENGINE_CONFIG));

@@ -52,7 +52,16 @@ function dnsChains(networks: Iterable<AssignedNetwork>, family: NftTable['family
   const rules = overlays.map(
     ({ gateway }) => `ip daddr ${gateway} ${TRANSPORTS} th dport 53 dnat to ${gateway}:${NODE_DNS_PORT}`,
   );
-  return [...ofContainers, ['dns_node', { hook: 'type nat hook output priority -120', rules }]];
+  // The source identifies the client. Translating it to itself forestalls the masquerading of the network's subnet.
+  const sources = overlays.map(
+    ({ gateway }) =>
+      `ip saddr ${gateway} ip daddr ${gateway} ${TRANSPORTS} th dport ${NODE_DNS_PORT} snat to ${gateway}`,
+  );
+  return [
+    ...ofContainers,
+    ['dns_node', { hook: 'type nat hook output priority -120', rules }],
+    ['dns_node_source', { hook: 'type nat hook postrouting priority 80', rules: sources }],
+  ];
 }
 
 /** `table` with the chains for DNS. */

@@ -24,7 +24,11 @@ function selector(name: string, record: Partial<SelectorRecord>, virtualIp = '')
     stack: 'k',
     mode: virtualIp === '' ? 'dnsrr' : 'vip',
     virtualIps: virtualIp === '' ? [] : [{ networkId: app.id, address: `${virtualIp}/24` }],
-    selector: { networks: [{ networkId: app.id, aliases: [name, `${name}.${DOMAIN}`] }], ports: [], ...record },
+    selector: {
+      networks: [{ networkId: app.id, aliases: [name, `${name}.${DOMAIN}`] }],
+      ports: [],
+      ...record,
+    },
   });
 }
 
@@ -59,7 +63,11 @@ const parts = {
 };
 
 function text(record: AnswerRecord): string {
-  return 'address' in record ? record.address : 'port' in record ? `${record.target}:${record.port}` : record.target;
+  return 'address' in record
+    ? record.address
+    : 'port' in record
+      ? `${record.target}:${record.port}`
+      : record.target;
 }
 
 function lookUp(table: NameTable, name: string, type: keyof typeof recordTypes = 'A', stack = 'k'): string {
@@ -100,7 +108,12 @@ test("a selector service hides short names in its stack only, and no service's f
 });
 
 test('nothing under cluster.local is forwarded', () => {
-  for (const name of [`etcd-7.etcd.${DOMAIN}`, `example.com.${DOMAIN}`, 'cluster.local', `_x._tcp.gone.${DOMAIN}`])
+  for (const name of [
+    `etcd-7.etcd.${DOMAIN}`,
+    `example.com.${DOMAIN}`,
+    'cluster.local',
+    `_x._tcp.gone.${DOMAIN}`,
+  ])
     assert.equal(lookUp(table, name), 'unknown-name', name);
   assert.equal(lookUp(table, `web.${DOMAIN}`, 'PTR'), '');
   assert.equal(lookUp(table, 'mycluster.local'), 'forward');
@@ -129,6 +142,16 @@ test("a task's name follows its replacement, and without virtual IPs names lead 
   assert.equal(lookUp(changing, '_peer._tcp.web', 'SRV'), 'etcd-1.web:2382');
 });
 
+test("a virtual IP has no IPv6 address while its tasks are all at their nodes' IPv4 addresses", () => {
+  const virtualIps = [{ networkId: app.id, address: '10.16.1.100/24', address6: 'fd00::64/64' }];
+  const dual = new NameTable();
+  const services = [{ ...web, virtualIps }];
+  dual.update(routing({ networks: [app], services }));
+  assert.equal(lookUp(dual, 'web', 'AAAA'), 'fd00::64');
+  dual.update(routing({ networks: [app], services, endpoints: [member(1, '', [web])] }));
+  assert.deepEqual([lookUp(dual, 'web'), lookUp(dual, 'web', 'AAAA')], ['10.16.1.100', '']);
+});
+
 test('an alias of an outside name comes with the addresses that the upstream server has', async (t) => {
   const upstream = createSocket('udp4');
   t.after(() => upstream.close());
@@ -141,7 +164,10 @@ test('an alias of an outside name comes with the addresses that the upstream ser
   });
   await once(upstream.bind(0, '127.0.0.1'), 'listening');
   const server = new DnsServer(
-    { host: { host: '127.0.0.1', port: 0 }, upstreams: [{ host: '127.0.0.1', port: upstream.address().port }] },
+    {
+      host: { host: '127.0.0.1', port: 0 },
+      upstreams: [{ host: '127.0.0.1', port: upstream.address().port }],
+    },
     { clock: systemClock(), random: seededRandom(1), logger: silentLogger },
   );
   t.after(() => server.close());

@@ -20,7 +20,10 @@ const VIP = 'd_10_16_1_254';
 function task(slot: number, target: Partial<PortTarget>, isOnNode = false): EndpointRecord {
   const on = isOnNode
     ? ([[app, '']] as const)
-    : ([[app, `10.16.1.1${slot}`], [ingress, `10.16.0.1${slot}`]] as const);
+    : ([
+        [app, `10.16.1.1${slot}`],
+        [ingress, `10.16.0.1${slot}`],
+      ] as const);
   const targets = [{ protocol: 'tcp', port: 80, target: 8000 + slot, ...target } as const];
   return { ...endpoint('web', slot, { on }), selectedBy: [{ serviceId: front.id, targets }] };
 }
@@ -30,13 +33,19 @@ function plan(endpoints: readonly EndpointRecord[], changes: Partial<ServiceReco
   return planRules(state, { nodeId: 'node-a', address: '192.0.2.1', features });
 }
 
-const rules = ({ tables }: RulePlan, chain: string): string => tables[0]?.chains.get(chain)?.rules.join('\n') ?? '';
-const keys = ({ tables }: RulePlan, set: string): string[] => [...(tables[0]?.sets.get(set)?.elements.keys() ?? [])];
+const rules = ({ tables }: RulePlan, chain: string): string =>
+  tables[0]?.chains.get(chain)?.rules.join('\n') ?? '';
+const keys = ({ tables }: RulePlan, set: string): string[] => [
+  ...(tables[0]?.sets.get(set)?.elements.keys() ?? []),
+];
 
 test("each port of a virtual IP leads to each task's own port", () => {
   const planned = plan([task(1, {}), task(2, { nodePort: 21_000 }, true), task(3, { protocol: 'udp' })]);
   assert.equal(rules(planned, VIP), `tcp dport 80 goto ${VIP}_tcp_80\nudp dport 80 goto ${VIP}_udp_80`);
-  assert.match(rules(planned, `${VIP}_tcp_80`), /\{ 0 : 10\.16\.1\.11 \. 8001, 1 : 192\.0\.2\.1 \. 21000 \}$/);
+  assert.match(
+    rules(planned, `${VIP}_tcp_80`),
+    /\{ 0 : 10\.16\.1\.11 \. 8001, 1 : 192\.0\.2\.1 \. 21000 \}$/,
+  );
   assert.equal(rules(planned, `${VIP}_udp_80`), 'meta l4proto udp dnat to 10.16.1.13:8003');
   assert.deepEqual(keys(planned, 'itself'), ['10.16.1.11 . 10.16.1.11', '10.16.1.13 . 10.16.1.13']);
 });
@@ -66,7 +75,10 @@ test('a published port leads only to ports that are exposed for it', () => {
 
 test("a task at the node's address has its port opened to the network, and loses only that port's flows", () => {
   const planned = plan([task(1, { nodePort: 21_001 }, true)]);
-  assert.deepEqual([keys(planned, 'node_ports_4097'), keys(planned, 'node_peers_4097')], [['tcp . 21001'], ['192.0.2.2']]);
+  assert.deepEqual(
+    [keys(planned, 'node_ports_4097'), keys(planned, 'node_peers_4097')],
+    [['tcp . 21001'], ['192.0.2.2']],
+  );
   assert.equal(rules(plan([task(1, {})]), 'node_tasks'), '');
   assert.deepEqual([...removedBackends(planned, plan([])).keys()], ['192.0.2.1 21001']);
 });

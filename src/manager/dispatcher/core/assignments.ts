@@ -32,6 +32,7 @@ import type { StateView } from '../../state/view.ts';
 import { memberOf } from './members.ts';
 import { drainingOf } from '../../../model/routes/task-ports.ts';
 import { markedEndpoint } from '../../../model/canary/endpoints.ts';
+import { isNamesOnly } from '../../../model/network/names-only.ts';
 import { UNREADY } from '../../../model/network/selected-endpoints.ts';
 import { includingSelectors, selectionsOf, selectorRecordOf } from './selections.ts';
 import { withSelectorDraining } from '../../state/selected-ports.ts';
@@ -69,7 +70,7 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
   const selectors = includingSelectors(view, task, isReady);
   // A replacement that waits for its predecessor has the same host name, and must not answer for it yet.
   const hasBegun = task.desiredState === 'running' && compareTaskStates(task.status.state, 'assigned') >= 0;
-  if (!isReady && (selectors.length === 0 || !hasBegun)) return null;
+  if (!isReady && !(hasBegun && (selectors.length > 0 || isNamedEarly(view, task)))) return null;
   const node = view.get('node', task.nodeId);
   if (node === undefined || node.status.state === 'down') return null;
   const record: EndpointRecord = {
@@ -92,15 +93,32 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
   return selectors.length === 0 ? own : { ...own, selectedBy: selectionsOf(view, task, record, selectors) };
 }
 
-/** A container on its node's own network has no port mappings, and listens on its routed ports themselves. */
-function hostNetworkPorts(view: StateView, { endpointSpec, networks }: Task): EndpointRecord['ports'] {
-  const ports = endpointSpec?.routedPorts;
-  if (
-    ports === undefined ||
-    !networks.some(({ networkId }) => view.get('network', networkId)?.spec.driver === 'host')
-  )
-    return [];
-  return ports.map((port) => ({ protocol: 'tcp', targetPort: port, hostPort: port }));
+/** Tasks with a stable identity must find each other by their host names before they are ready. */
+function isNamedEarly(view: StateView, { serviceId, spec, networks }: Task): boolean {
+  const hasName = spec.container.hostname !== undefined && networks.length > 0;
+  return hasName && view.get('service', serviceId)?.spec.identity !== undefined;
+}
+
+/**
+ * A container on its node's own network has no port mappings, and listens on its routed ports themselves. With a network
+ * for names only, its published ports are listed too, so that its node opens them to that network.
+ */
+function hostNetworkPorts(
+  view: StateView,
+  { endpointSpec, endpointPorts, networks, spec }: Task,
+): EndpointRecord['ports'] {
+  const routed = (endpointSpec?.routedPorts ?? []).map(
+    (targetPort) => ({ protocol: 'tcp', targetPort }) as const,
+  );
+  const published = spec.networks.some(isNamesOnly)
+    ? endpointPorts.filter(({ publishMode, dynamic }) => publishMode === 'host' && dynamic !== true)
+    : [];
+  if (!networks.some(({ networkId }) => view.get('network', networkId)?.spec.driver === 'host')) return [];
+  return [...routed, ...published].map(({ protocol, targetPort }) => ({
+    protocol,
+    targetPort,
+    hostPort: targetPort,
+  }));
 }
 
 export function serviceItem(service: Service): AssignmentItem {

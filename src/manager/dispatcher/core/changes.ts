@@ -85,7 +85,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
   return networks;
 }
 
-/** The tasks whose records may follow from this change of a selector service, or of a service's exposed ports. */
+/** The tasks whose records may follow from this change of a selector service, or of a service's exposed ports or identity. */
 function reselected(view: StateView, before: Service | null, after: Service | null): Task[] {
   if (before?.spec === after?.spec && before?.pendingDelete === after?.pendingDelete) return [];
   const specs = [before?.spec, after?.spec].filter((spec) => spec !== undefined);
@@ -94,6 +94,7 @@ function reselected(view: StateView, before: Service | null, after: Service | nu
   if (before === null || after === null) return [];
   const { exposed } = after.spec.endpoint;
   const tasks = [...view.tasksOfService(after.id)];
+  if ((before.spec.identity === undefined) !== (after.spec.identity === undefined)) return tasks;
   const earlier = [
     before.spec.endpoint,
     before.previousSpec?.endpoint,
