@@ -54,8 +54,12 @@ export function readServiceNetworks(
     const aliases = NODE_NETWORKS.has(target) ? given.aliases : [...new Set([...given.aliases, name])];
     return { ...given, target: target as NetworkId, aliases };
   });
-  // Sorted, so that reordering the file does not change the spec.
-  return attachments.sort((a, b) => (a.target < b.target ? -1 : 1));
+  return sorted(attachments);
+}
+
+/** Sorted, so that reordering the file does not change the spec. */
+function sorted(attachments: readonly NetworkAttachmentConfig[]): NetworkAttachmentConfig[] {
+  return attachments.toSorted((a, b) => (a.target < b.target ? -1 : 1));
 }
 
 /** The attachments of a predefined `network_mode`, with the `listed` networks, which must be for names only. */
@@ -66,7 +70,7 @@ export function withNamesOnly(
   path: string,
 ): NetworkAttachmentConfig[] {
   const mode = optional(service, path, 'network_mode', text);
-  if (mode === 'host' && listed.every(isNamesOnly)) return [...onNode, ...listed];
+  if (mode === 'host' && listed.every(isNamesOnly)) return sorted([...onNode, ...listed]);
   const advice = mode === 'host' ? 'remove them, or give them `x-names-only: true`' : 'remove them';
   throw composeError(
     service.entries.get('network_mode')?.mark ?? service.mark,
