@@ -55,12 +55,13 @@ export function readHostPorts({ containers, spec }: PodContext): PortConfig[] {
 /** A pod on the node's network still joins the stack's by name, so that Services can select it. */
 export function attachmentsOf({ stack, spec }: PodContext): NetworkAttachmentConfig[] {
   const own = { target: stack.network(spec), aliases: [] };
-  return isOnHostNetwork(spec)
-    ? [
-        { target: 'host' as NetworkId, aliases: [] },
-        { ...own, namesOnly: true },
-      ]
-    : [own];
+  if (!isOnHostNetwork(spec)) return [own];
+  const both = [
+    { target: 'host' as NetworkId, aliases: [] },
+    { ...own, namesOnly: true },
+  ];
+  // In the order of a compose file, so that deploying the converted file replaces no task.
+  return both.sort((a, b) => (a.target < b.target ? -1 : 1));
 }
 
 export function readNames(pod: PodContext): Pick<ContainerSpec, 'hostname' | 'domainname' | 'hosts' | 'dns'> {
