@@ -5,6 +5,7 @@
 import { nearestName } from '../base/nearest-name.ts';
 import {
   deployKeys,
+  fileReferenceKeys,
   type KeyTable,
   placementKeys,
   portKeys,
@@ -72,7 +73,9 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
     ['x-canary', 'x-canary-analysis', 'x-canary-weight', 'x-max-surge', 'x-max-unavailable'],
   ],
   [volumeOptionKeys, 'volumes[].volume.', ['x-gid', 'x-memory', 'x-mode', 'x-scope', 'x-uid']],
-  [portKeys, 'ports[].', ['x-proxy-protocol']],
+  [portKeys, 'ports[].', ['x-dynamic', 'x-proxy-protocol']],
+  [serviceKeys, '', ['x-discovery-variables', 'x-expand-variables', 'x-hooks']],
+  [fileReferenceKeys, 'secrets[].', ['x-variable']],
 ];
 
 /** Why extension `key` has no effect in a mapping of `table`; null if it has one or is not swarmd's. */

@@ -26,6 +26,8 @@ import {
 import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { acknowledge, forget, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
+import { concealedEvent } from './core/variables/messages.ts';
+import { compareTaskStates } from '../model/task-state.ts';
 import { reattachNetworks } from './tasks/detached-networks.ts';
 import { ManagerLink } from './connection/manager-link.ts';
 import { ReverseDialer } from './connection/reverse-dialer.ts';
@@ -82,6 +84,8 @@ export class Agent {
       runtimes: dependencies.runtimes,
       networks: dependencies.networks,
       clock: dependencies.clock,
+      random: dependencies.random,
+      log: dependencies.log,
       sockets: dependencies.sockets,
       drain: dependencies.drain,
       nodeAddress: options.nodeAddress,
@@ -98,7 +102,9 @@ export class Agent {
     });
     this.#probes = new TaskProbes({
       clock: dependencies.clock,
-      probesOf: (taskId) => this.#state.tasks.get(taskId)?.task?.spec.container.probes,
+      specOf: (taskId) => this.#state.tasks.get(taskId)?.task?.spec,
+      hasStarted: (taskId) =>
+        compareTaskStates(this.#state.tasks.get(taskId)?.status.state ?? 'new', 'running') >= 0,
       changed: (taskId) => this.#dispatch({ kind: 'changed', taskId }),
     });
   }
@@ -317,7 +323,11 @@ export class Agent {
   #dispatch(event: WorkerEvent): void {
     if (this.#abort.signal.aborted) return;
     const { clock } = this.#dependencies;
-    const step = reconcile(this.#state, event, clock.nowMs());
+    const step = reconcile(
+      this.#state,
+      concealedEvent(event, this.#state, this.#assignments.tables),
+      clock.nowMs(),
+    );
     this.#state = step.state;
     for (const effect of step.effects) this.#runEffect(effect);
     this.#wakeTimer?.cancel();

@@ -16,7 +16,14 @@ import type { AssignmentTables } from './core/assignments.ts';
 import type { Observation, Operation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { splitPod } from './core/pod.ts';
 import { failureCode } from './core/rebuild.ts';
-import { expandTask, taskFiles } from './core/task-expansion.ts';
+import { expandHostname, expandTask, taskFiles } from './core/task-expansion.ts';
+import { discoveredServices } from './core/variables/discovery.ts';
+import { resolveVariables } from './core/variables/environment.ts';
+import { isOnHostNetwork, startFacts, withKnownHostname } from './core/variables/start-facts.ts';
+import { StopHooks } from './tasks/hooks.ts';
+import { NodePorts } from './tasks/node-ports.ts';
+import type { Logger } from '../base/log.ts';
+import type { Random } from '../base/random.ts';
 import { awaitsUnrouting } from '../model/session/messages.ts';
 import { listenPortOf, type TaskSockets } from './tasks/listening-sockets.ts';
 import type { Runtime, RuntimeTaskState, TaskNetworking, TaskNetworkProvider } from './types.ts';
@@ -29,6 +36,8 @@ export interface OperationDependencies {
   readonly runtimes: readonly Runtime[];
   readonly networks: TaskNetworkProvider;
   readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
   readonly nodeAddress: string;
   readonly hostname: string;
   platform(): Platform;
@@ -76,8 +85,12 @@ export class OperationRunner {
   readonly #networking = new Map<TaskId, TaskNetworking>();
   readonly #semaphores = new Map<string, Semaphore>();
   readonly #settled = new Set<Promise<void>>();
+  readonly #ports: NodePorts;
+  readonly #stopHooks: StopHooks;
 
   constructor(dependencies: OperationDependencies) {
+    this.#ports = new NodePorts(dependencies.random, () => dependencies.assignments().task.values());
+    this.#stopHooks = new StopHooks(dependencies);
     this.#dependencies = dependencies;
   }
 
@@ -192,17 +205,19 @@ export class OperationRunner {
         await this.#create(runtime, required(task), signal);
         break;
       case 'start':
-        await runtime.start(taskId, signal);
+        await this.#ports.start(runtime, required(task), signal);
         break;
       case 'listen':
         return applyProbes(runtime, taskId, await this.#listen(runtime, required(task), signal));
       case 'stop':
         if (task !== null) await this.#accept(runtime, task, signal);
-        await runtime.stop(taskId, signal);
+        await (task === null ? runtime.stop(taskId, signal) : this.#stopHooks.stop(runtime, task, signal));
         break;
       case 'remove':
         await runtime.remove(taskId, signal);
         this.#networking.delete(taskId);
+        this.#ports.release(taskId);
+        this.#stopHooks.forget(taskId);
         return null;
       case 'inspect':
         return applyProbes(runtime, taskId, await runtime.inspect(taskId, signal));
@@ -241,16 +256,27 @@ export class OperationRunner {
   async #create(runtime: Runtime, task: Task, signal: AbortSignal): Promise<void> {
     const { nodeAddress, hostname, assignments, platform } = this.#dependencies;
     const data = taskTemplateData(task, { hostname, platform: platform() });
-    const containers = splitPod(task).map(({ task: one, ...place }) => {
-      const expanded = expandTask(one, data);
-      return { expanded, own: { ...place, ...taskFiles(expanded, data, assignments()) } };
-    });
+    const services = discoveredServices(task, assignments());
     const {
       networking: joined,
       mounts = [],
       ...namespaces
     } = task.providers === undefined ? {} : await this.#borrow(runtime, task, signal);
     const networking = joined ?? this.#networking.get(task.id) ?? (await this.#prepareNetworks(task, signal));
+    const ports = await this.#ports.choose(runtime, task, isOnHostNetwork(networking), signal);
+    const named = withKnownHostname(task, networking);
+    const node = { hostname: expandHostname(named, data) ?? hostname, nodeAddress, networking, ports };
+    const facts = startFacts(task, node, assignments());
+    const containers = splitPod(named).map(({ task: one, ...place }) => {
+      const filled = expandTask(one, data, facts);
+      const files = taskFiles(filled, data, assignments());
+      const { container, ...concealed } = resolveVariables(filled.spec.container, files, services);
+      const expanded = { ...filled, spec: { ...filled.spec, container } };
+      return {
+        expanded,
+        own: { ...place, ...files, ...concealed, ...(ports.length > 0 && { earlyPorts: ports }) },
+      };
+    });
     for (const { expanded, own } of containers) {
       const setup = { networking, ...own, nodeAddress, hostname };
       if (expanded.id !== task.id) await runtime.create(expanded, setup, signal);

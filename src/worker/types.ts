@@ -11,6 +11,7 @@ import type { MemberRecord } from '../model/network/policy-members.ts';
 import type { CertificateRecord, RoutedService, RouterRecord } from '../model/routes/records.ts';
 import type { TaskId } from '../model/ids.ts';
 import type { ChannelPurpose, LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
+import type { Concealed } from '../model/variables/concealed.ts';
 import type { Observation } from './core/local-task.ts';
 
 /** What garbage collection must keep, for running tasks and for rollbacks. */
@@ -43,7 +44,8 @@ export interface PodPlace {
 }
 
 /** A task's state as reported by its runtime. */
-export interface RuntimeTaskState extends Pick<Observation, 'reason' | 'needs' | 'waitsFor' | 'main'> {
+export interface RuntimeTaskState
+  extends Pick<Observation, 'reason' | 'needs' | 'waitsFor' | 'main' | 'running'> {
   readonly taskId: TaskId;
   readonly phase: 'created' | 'running' | 'exited';
   readonly container: ContainerStatus;
@@ -63,6 +65,15 @@ export interface RuntimeTaskState extends Pick<Observation, 'reason' | 'needs' |
   readonly pod?: { readonly shape: PodShape; readonly volumes: ReadonlyMap<string, string> };
 }
 
+/** A port of the node that is settled before the task is created. */
+export interface EarlyPort extends PortMapping {
+  /** The task listens at `hostPort` itself. */
+  readonly dynamic: boolean;
+}
+
+/** Resolves, once a container may get its stop signal, with what is left of its grace period; undefined for all of it. */
+export type GraceOf = (container: string) => Promise<number | undefined>;
+
 /** Files and networking a task gets from the node. */
 export interface TaskSetup {
   readonly networking: TaskNetworking;
@@ -72,6 +83,10 @@ export interface TaskSetup {
   /** This node's address and host name, for the environment of process tasks. */
   readonly nodeAddress: string;
   readonly hostname: string;
+  /** The same for all containers of a pod. The runtime reports them among the task's ports from its creation on. */
+  readonly earlyPorts?: readonly EarlyPort[];
+  /** What must not be shown, or written to a disk. */
+  readonly concealed?: Concealed;
   /** Set if the task represents one container of a pod. */
   readonly pod?: PodPlace;
   /** The ids of the containers whose namespaces it joins. */
@@ -116,7 +131,7 @@ export interface Runtime {
   /**
    * Sends the stop signal, then SIGKILL after the grace period. Resolves once the task has exited or if it is absent.
    */
-  stop(taskId: TaskId, signal: AbortSignal): Promise<void>;
+  stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf): Promise<void>;
   /** Kills the task if it is running, and removes it. Succeeds if it is absent. */
   remove(taskId: TaskId, signal: AbortSignal): Promise<void>;
   inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null>;

@@ -1,10 +1,10 @@
 /**
- * Parses `--startup-probe`, `--readiness-probe` and `--liveness-probe`.
+ * Parses `--startup-probe`, `--readiness-probe` and `--liveness-probe`, and the hooks `--post-start` and `--pre-stop`.
  *
  * Options precede the action, so that a command may contain commas: `interval=5s,http:8080/health`, `tcp:5432`,
  * `timeout=3s,exec:pg_isready -U app`. `off` removes a probe.
  */
-import type { Probe, ProbeAction, Probes } from '../../model/spec.ts';
+import type { HookAction, Hooks, Probe, ProbeAction, Probes } from '../../model/spec.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
 import { splitShellWords } from '../../compose/service/shell-words.ts';
 import { UsageError } from '../command.ts';
@@ -31,6 +31,32 @@ export function probesOf(flags: FlagReader, before: Probes | undefined): Probes 
     else probes[kind] = parseProbe(flag, value);
   }
   return Object.keys(probes).length === 0 ? undefined : probes;
+}
+
+/** Applies the hook flags to `before`; undefined if no hook remains. */
+export function hooksOf(flags: FlagReader, before: Hooks | undefined): Hooks | undefined {
+  const hooks: { postStart?: HookAction; preStop?: HookAction } = { ...before };
+  for (const [kind, flag] of [
+    ['postStart', 'post-start'],
+    ['preStop', 'pre-stop'],
+  ] as const) {
+    const value = flags.text(flag);
+    if (value === 'off') delete hooks[kind];
+    else if (value !== undefined) hooks[kind] = parseHook(flag, value);
+  }
+  return Object.keys(hooks).length === 0 ? undefined : hooks;
+}
+
+function parseHook(flag: string, value: string): HookAction {
+  if (value.startsWith('sleep:'))
+    return { kind: 'sleep', durationMs: unwrap(flag, parseDurationMs(value.slice('sleep:'.length))) };
+  if (/^(?:(?:header|status)=[^,]*,)*(?:https?:\d|tcp:\d|exec:)/.test(value)) {
+    const { action } = parseProbe(flag, value);
+    if (action.kind !== 'grpc') return action;
+  }
+  throw new UsageError(
+    `--${flag}: invalid hook "${value}": must be one of exec:COMMAND, http:8080/path, tcp:5432, sleep:5s, off`,
+  );
 }
 
 /** Parses one probe. Throws a UsageError that names the flag. */
@@ -80,10 +106,13 @@ function parseAction(flag: string, value: string, http: object): ProbeAction {
   const isPlain = Object.keys(http).length === 0;
   const port = /^tcp:(\d{1,5})$/.exec(value);
   if (port !== null && isPlain) return { kind: 'tcp', port: Number(port[1]) };
+  const grpc = /^grpc:(\d{1,5})(?:\/(.+))?$/.exec(value);
+  if (grpc !== null && isPlain)
+    return { kind: 'grpc', port: Number(grpc[1]), ...(grpc[2] === undefined ? {} : { service: grpc[2] }) };
   if (value.startsWith('exec:') && isPlain) {
     return { kind: 'exec', command: unwrap(flag, splitShellWords(value.slice('exec:'.length))) };
   }
   throw new UsageError(
-    `--${flag}: invalid probe "${value}": must be one of http:8080/path, tcp:5432, exec:COMMAND, off`,
+    `--${flag}: invalid probe "${value}": must be one of http:8080/path, tcp:5432, grpc:9090, exec:COMMAND, off`,
   );
 }

@@ -30,6 +30,7 @@ import {
 } from './values.ts';
 import { changePreferences, whenCutOffOf } from './placement.ts';
 import { withApiAccess } from './process.ts';
+import { withVariableFlags } from './variables.ts';
 import { probesOf } from './probe.ts';
 import { rebalanceOf } from './rebalance.ts';
 import { policyOf } from './network-policy.ts';
@@ -95,7 +96,7 @@ export function changeSpec(input: ChangeInput): ServiceSpec {
       mode: flags.oneOf('endpoint-mode', ['vip', 'dnsrr']) ?? spec.endpoint.mode,
       ports: changePorts(flags, spec.endpoint.ports),
     },
-    task: changeTask(input),
+    task: withVariableFlags(flags, input.ids, changeTask(input)),
   };
 }
 

@@ -33,6 +33,7 @@ import { autoscaleOf, withinAutoscale } from './autoscale.ts';
 import { withEngineFlags } from './engine.ts';
 import { UsageError } from '../command.ts';
 import { changePreferences, whenCutOffOf } from './placement.ts';
+import { withVariableFlags } from './variables.ts';
 import { withApiAccess } from './process.ts';
 import { probesOf } from './probe.ts';
 import { rebalanceOf } from './rebalance.ts';
@@ -104,7 +105,7 @@ function plainSpec(input: CreateInput): ServiceSpec {
       mode: flags.oneOf('endpoint-mode', ['vip', 'dnsrr']) ?? 'vip',
       ports: mergeHostIps(flags.list('publish').flatMap((text) => parsePublish('publish', text))),
     },
-    task: {
+    task: withVariableFlags(flags, input.ids, {
       ...withApiAccess(flags, defaultTaskSpec),
       ...runtimes,
       container,
@@ -121,7 +122,7 @@ function plainSpec(input: CreateInput): ServiceSpec {
       ...(logDriver === undefined && Object.keys(logOptions).length === 0
         ? {}
         : { logDriver: { name: logDriver ?? '', options: logOptions } }),
-    },
+    }),
   };
 }
 

@@ -98,6 +98,8 @@ function addContainerFlags(command: SwarmdCommand): void {
       '--pull <policy>',
       'when nodes pull the image: always, missing, never, daily, weekly, every_12h or default',
     )
+    .flag('--expand-variables', 'replace $(NAME) in variables and in the command')
+    .flag('--discovery-variables', 'set NAME_SERVICE_HOST and its relatives for selector services')
     .flag('--api-access', "process runtime: give the tasks their node's API socket")
     .flag('--init', 'run an init inside each container')
     .value('--stop-signal <signal>', 'signal that stops a task')
@@ -123,8 +125,13 @@ function addHealthFlags(command: SwarmdCommand): void {
     )
     .value(
       '--readiness-probe <probe>',
-      'probe that a task must pass to receive traffic: interval=5s,http:8080/health, tcp:5432, exec:CMD',
+      'probe that a task must pass to receive traffic: interval=5s,http:8080/health, tcp:5432, grpc:9090, exec:CMD',
     )
+    .value(
+      '--post-start <hook>',
+      'action after a task starts: exec:CMD, http:8080/path, tcp:5432, sleep:5s, off',
+    )
+    .value('--pre-stop <hook>', 'action before the stop signal (syntax of --post-start)')
     .value('--liveness-probe <probe>', 'probe whose failure replaces the task (syntax of --readiness-probe)');
 }
 
@@ -195,6 +202,8 @@ const commonLists: readonly List[] = [
     'publish a port: 8080:80, 127.0.0.1:8080:80 or published=8080,target=80,mode=host',
   ],
   ['-e', 'env', 'name=value', 'environment variable'],
+  ['', 'env-secret', 'name=secret', 'environment variable with the content of a secret'],
+  ['', 'env-config', 'name=config', 'environment variable with the content of a config'],
   ['', 'mount', 'mount', 'type=bind|volume|tmpfs,source=…,target=…'],
   ['', 'network', 'network', 'attach to a network: NAME or name=NAME,alias=OTHER,names-only=true'],
   ['', 'secret', 'secret', 'mount a secret: NAME or source=NAME,target=FILE'],

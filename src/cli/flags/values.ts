@@ -137,7 +137,7 @@ export function commaPairs(flag: string, text: string): Map<string, string> {
 export function parsePublish(flag: string, text: string): readonly PortConfig[] {
   if (!text.includes('=')) return unwrap(flag, parsePortShort(text));
   const pairs = commaPairs(flag, text);
-  const known = ['published', 'target', 'protocol', 'mode', 'name', 'proxy-protocol', 'host-ip'];
+  const known = ['published', 'target', 'protocol', 'mode', 'name', 'proxy-protocol', 'host-ip', 'dynamic'];
   for (const key of pairs.keys()) {
     if (!known.includes(key)) throw new UsageError(`--${flag}: "${key}" is not one of ${known.join(', ')}`);
   }
@@ -156,6 +156,9 @@ export function parsePublish(flag: string, text: string): readonly PortConfig[] 
   if (protocol === null) throw new UsageError(`--${flag}: protocol must be tcp, udp or sctp`);
   if (mode !== 'ingress' && mode !== 'host') throw new UsageError(`--${flag}: mode must be ingress or host`);
   const name = pairs.get('name');
+  const dynamic = pairs.get('dynamic') ?? 'false';
+  if (!['', 'true', 'false'].includes(dynamic))
+    throw new UsageError(`--${flag}: dynamic must be true or false`);
   const proxyProtocol = pairs.get('proxy-protocol');
   if (proxyProtocol !== undefined && proxyProtocol !== 'v1' && proxyProtocol !== 'v2')
     throw new UsageError(`--${flag}: proxy-protocol must be v1 or v2`);
@@ -168,6 +171,7 @@ export function parsePublish(flag: string, text: string): readonly PortConfig[] 
       publishMode: mode,
       ...unwrap(flag, parseHostIp(pairs.get('host-ip') ?? '')),
       ...(proxyProtocol === undefined ? {} : { proxyProtocol }),
+      ...(dynamic === 'false' ? {} : { dynamic: true }),
     },
   ];
 }

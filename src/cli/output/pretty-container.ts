@@ -1,6 +1,6 @@
 /** Formats the settings of a task's main container for `service inspect --pretty`. */
 import { maskUrl } from '../../model/access/masks.ts';
-import type { ContainerSpec, Mount, HealthCheck, Labels, Probe } from '../../model/spec.ts';
+import type { ContainerSpec, Mount, HealthCheck, HookAction, Labels, Probe } from '../../model/spec.ts';
 import { formatBytes, formatDuration } from '../../model/quantities.ts';
 
 /** A label and its value; one that is absent or empty is not shown. */
@@ -36,21 +36,24 @@ function healthText(check: HealthCheck | undefined): string {
   ]);
 }
 
+function actionText(action: Probe['action'] | HookAction): string {
+  if (action.kind === 'exec') return `exec:${action.command.join(' ')}`;
+  if (action.kind === 'sleep') return `sleep:${formatDuration(action.durationMs)}`;
+  if (action.kind === 'http') return `http:${action.port}${action.path ?? '/'}`;
+  return `${action.kind}:${action.port}${action.kind === 'grpc' && action.service ? `/${action.service}` : ''}`;
+}
+
 function probeText(probe: Probe | undefined): string {
-  if (probe === undefined) return '';
-  const { action } = probe;
-  const target =
-    action.kind === 'exec'
-      ? action.command.join(' ')
-      : `${action.port}${action.kind === 'http' ? (action.path ?? '/') : ''}`;
-  return withDetails(`${action.kind}:${target}`, [duration('interval', probe.intervalMs)]);
+  return probe === undefined
+    ? ''
+    : withDetails(actionText(probe.action), [duration('interval', probe.intervalMs)]);
 }
 
 function filesText(files: ContainerSpec['secrets'] | ContainerSpec['configs']): string {
   return files
-    .map(({ name, directory, file }) =>
+    .map(({ name, directory, file, variable }) =>
       withDetails(name, [
-        file.name !== name && `as ${file.name}`,
+        variable === true ? `as variable ${file.name}` : file.name !== name && `as ${file.name}`,
         directory !== undefined && `in ${directory}`,
       ]),
     )
@@ -74,6 +77,7 @@ export function containerLines(container: ContainerSpec): Line[] {
   const { mounts, probes, dns } = container;
   return [
     ['Environment:', container.env.join(' ')],
+    ['Expand variables:', container.expandVariables === true ? 'true' : ''],
     ['User:', container.user],
     ['Groups:', container.groups?.join(', ')],
     ['Directory:', container.dir],
@@ -97,6 +101,8 @@ export function containerLines(container: ContainerSpec): Line[] {
     ['Hosts:', container.hosts?.join(', ')],
     ['DNS servers:', dns?.nameservers.join(', ')],
     ['Health check:', healthText(container.healthCheck)],
+    ['Post-start hook:', container.hooks?.postStart && actionText(container.hooks.postStart)],
+    ['Pre-stop hook:', container.hooks?.preStop && actionText(container.hooks.preStop)],
     ['Startup probe:', probeText(probes?.startup)],
     ['Readiness probe:', probeText(probes?.readiness)],
     ['Liveness probe:', probeText(probes?.liveness)],

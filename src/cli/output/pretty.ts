@@ -147,6 +147,7 @@ export function serviceLines(
     ],
     ['Entrypoint:', task.runtime === 'docker' ? container.command?.join(' ') : ''],
     ['Image digest:', container.image.split('@')[1]],
+    ['Discovery variables:', task.discoveryVariables === true ? 'true' : ''],
     ['API access:', task.apiAccess === true ? 'true' : ''],
     ...ofTasks(...containerLines(container)),
     ['Networks:', networksText(task, networks)],
@@ -172,7 +173,8 @@ export function serviceLines(
       service.endpoint.ports
         .flatMap((p) =>
           (p.hostIps?.map((ip) => hostAndPort(ip, p.publishedPort)) ?? [p.publishedPort]).map(
-            (place) => `${place}->${p.targetPort}/${p.protocol} (${p.publishMode})`,
+            (place) =>
+              `${place}->${p.targetPort}/${p.protocol} (${p.publishMode}${p.dynamic === true ? ', dynamic' : ''})`,
           ),
         )
         .join(', '),

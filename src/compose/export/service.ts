@@ -50,6 +50,7 @@ export function serviceKeys(spec: ServiceSpec, declared: Declarations, relations
     ...swapKeys(task.resources.limits),
     deploy: deployKeys(spec, relations.providers.has(spec.name)),
     'x-api-access': task.apiAccess,
+    'x-discovery-variables': task.discoveryVariables,
     'x-init-containers': podKeys(task.initContainers, declared),
     'x-sidecars': podKeys(task.sidecars, declared),
   });
@@ -79,6 +80,7 @@ function portEntries(port: PortConfig): unknown[] {
       protocol: unless(protocol, 'tcp'),
       mode: unless(publishMode, 'ingress'),
       'x-proxy-protocol': proxyProtocol,
+      'x-dynamic': port.dynamic,
     }),
   );
 }

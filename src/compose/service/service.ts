@@ -100,6 +100,7 @@ export function readService(
     placement: readPlacement(service, deploy, path, context),
     networks,
     ...compact({
+      discoveryVariables: optional(service, path, 'x-discovery-variables', bool) || undefined,
       apiAccess: optional(service, path, 'x-api-access', bool) || undefined,
       whenCutOff: readWhenCutOff(deploy, path),
       logDriver: optional(service, path, 'logging', (node, at) => readLogging(node, at, context)),
@@ -221,6 +222,7 @@ function readPort(node: YamlNode, path: string, context: LoadContext): readonly 
     publishedPort,
     publishMode: optional(node, path, 'mode', choice(['ingress', 'host'])) ?? 'ingress',
     ...parsed(parseHostIp(optional(node, path, 'host_ip', text) ?? ''), node.mark, `${path}.host_ip`),
+    ...compact({ dynamic: optional(node, path, 'x-dynamic', bool) || undefined }),
     ...compact({ proxyProtocol: optional(node, path, 'x-proxy-protocol', choice(['v1', 'v2'])) }),
   }));
 }

@@ -13,9 +13,10 @@ import type { Caller } from '../../model/access/caller.ts';
 import { isPermitted } from '../../model/access/permissions.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import type { Gate } from '../access/gate.ts';
-import { ENGINE_ROUTE } from '../access/operations.ts';
+import { ENGINE_ROUTE, enginePath } from '../access/operations.ts';
 import { isAccessLost } from '../active-requests.ts';
 import { createOnClusterNetworks } from './routes/attached-create.ts';
+import { describesContainers, withoutConcealed } from './routes/concealed-values.ts';
 import { disconnectAfterRemoval, withClusterNetworks } from './routes/container-networks.ts';
 import { type EngineProxy, NO_ENGINE, type ResponseHook } from './engine-proxy.ts';
 import { DockerError, toDockerError } from './errors.ts';
@@ -371,9 +372,12 @@ async function proxyToEngine(
   await gate.admitToEngine(request.raw);
   const version = versionOf(request.originalUrl);
   const body = Buffer.isBuffer(request.body) ? request.body : request.raw;
+  // By the path as the engine reads it, since other spellings reach the catch-all route.
+  const conceals = request.method === 'GET' && describesContainers(enginePath(request.url));
+  const concealing: ResponseHook = async (text) => withoutConcealed((await hook?.(text)) ?? text);
   reply.hijack();
   try {
-    await engine.forward(request.raw, body, request.url, reply.raw, version, hook);
+    await engine.forward(request.raw, body, request.url, reply.raw, version, conceals ? concealing : hook);
   } catch (error) {
     writeError(reply.raw, toDockerError(error));
   }

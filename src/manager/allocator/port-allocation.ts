@@ -61,6 +61,7 @@ function agrees(allocated: PortConfig, requested: PortConfig): boolean {
   return (
     satisfies(allocated, requested) &&
     allocated.hostIps?.join() === requested.hostIps?.join() &&
+    allocated.dynamic === requested.dynamic &&
     allocated.proxyProtocol === requested.proxyProtocol
   );
 }

@@ -221,7 +221,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo, reason = ''): Deta
       };
     case 'settings':
       return {
-        reason: `has a swarmd that is too old for ${newerTaskSetting(task.spec)?.name}`,
+        reason: `has a swarmd that is too old for ${newerTaskSetting(task.spec, task.endpointPorts)?.name}`,
         help: 'upgrade swarmd there',
       };
     case 'engine-runtime':

@@ -103,11 +103,12 @@ const routesFilter: Filter = {
 /** An older worker would ignore the setting. */
 const settingsFilter: Filter = {
   name: 'settings',
-  prepare: ({ spec }) => {
-    const setting = newerTaskSetting(spec);
+  prepare: ({ spec, endpointPorts }) => {
+    const setting = newerTaskSetting(spec, endpointPorts);
     return setting === undefined ? null : ({ node }) => reportedLevel(node) >= setting.level;
   },
-  explain: (count, { spec }) => `${newerTaskSetting(spec)?.name} ${phrases.settings} on ${nodesText(count)}`,
+  explain: (count, { spec, endpointPorts }) =>
+    `${newerTaskSetting(spec, endpointPorts)?.name} ${phrases.settings} on ${nodesText(count)}`,
 };
 
 const policyFilter: Filter = {

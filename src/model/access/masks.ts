@@ -2,7 +2,16 @@
 import type { Labels } from '../meta.ts';
 import type { Service } from '../objects.ts';
 import { mapContainers } from '../pod.ts';
-import type { ContainerSpec, DockerEcho, Mount, NetworkSpec, Probe, ServiceSpec, TaskSpec } from '../spec.ts';
+import type {
+  ContainerSpec,
+  DockerEcho,
+  HookAction,
+  Mount,
+  NetworkSpec,
+  Probe,
+  ServiceSpec,
+  TaskSpec,
+} from '../spec.ts';
 import type { DependencyStatus } from '../status/dependency-status.ts';
 
 /** Stands for a hidden value. The cluster accepts no spec that has it. */
@@ -36,6 +45,10 @@ function maskProbe(probe: Probe): Probe {
   return action.kind === 'http' ? { ...probe, action: changing(action, 'headers', maskValues) } : probe;
 }
 
+function maskHook(action: HookAction): HookAction {
+  return action.kind === 'http' ? changing(action, 'headers', maskValues) : action;
+}
+
 function maskContainer(container: ContainerSpec): ContainerSpec {
   let masked: ContainerSpec = {
     ...container,
@@ -44,6 +57,9 @@ function maskContainer(container: ContainerSpec): ContainerSpec {
   };
   masked = changing(masked, 'probes', (probes) =>
     Object.fromEntries(Object.entries(probes).map(([name, probe]) => [name, maskProbe(probe as Probe)])),
+  );
+  masked = changing(masked, 'hooks', (hooks) =>
+    changing(changing(hooks, 'postStart', maskHook), 'preStop', maskHook),
   );
   masked = changing(masked, 'deviceRequests', (all) =>
     all.map((one) => changing(one, 'options', maskValues)),

@@ -1,6 +1,6 @@
 /** Settings of a task that older workers would ignore or misread. */
 import { containersOf } from '../pod.ts';
-import type { ContainerSpec, TaskSpec } from '../spec.ts';
+import type { ContainerSpec, PortConfig, TaskSpec } from '../spec.ts';
 import { hasPlainBraces } from '../task-template.ts';
 import { workerSettings, WORKLOADS_LEVEL } from '../workload/level.ts';
 
@@ -30,7 +30,10 @@ const settingsByLevel = [
 /** The task's setting that needs the newest worker, and the feature level of that worker. */
 export function newerTaskSetting(
   spec: TaskSpec,
+  ports: readonly PortConfig[] = [],
 ): { readonly name: string; readonly level: number } | undefined {
+  if (ports.some(({ dynamic }) => dynamic === true))
+    return { name: 'a dynamic port', level: WORKLOADS_LEVEL };
   return settingsByLevel.find(({ isUsed }) => isUsed(spec));
 }
 

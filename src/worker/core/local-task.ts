@@ -27,6 +27,8 @@ export interface Observation {
   readonly waitsFor?: string;
   /** Pods only: the main container has not started, or no longer exists. */
   readonly main?: 'created' | 'missing';
+  /** Pods only: the names of the containers that run. The main one's is ''. */
+  readonly running?: readonly string[];
   readonly error: string;
   readonly note?: string;
   /** From `listen` only: the routed ports on which nothing listens. */

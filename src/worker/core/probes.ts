@@ -19,6 +19,8 @@ export const PROBE_FAILURES = 3;
 export interface ProbeResult {
   readonly passed: boolean;
   readonly output: string;
+  /** It failed because the runtime is unreachable. */
+  readonly isOutage?: boolean;
 }
 
 interface ProbeState {

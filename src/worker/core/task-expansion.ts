@@ -11,10 +11,12 @@ import type { ContainerSpec, FileReference, Mount } from '../../model/spec.ts';
 import type { ConfigId, SecretId } from '../../model/ids.ts';
 import {
   expandTemplate,
+  expandVariableTemplate,
   FILES_BUDGET,
   hasPlaceholder,
   hasPlainBraces,
   SETTINGS_BUDGET,
+  type StartFacts,
   type TaskTemplateData,
 } from '../../model/task-template.ts';
 import type { AssignedFile } from '../../model/session/messages.ts';
@@ -24,8 +26,14 @@ function filled(result: Result<string>, what: string): string {
   throw new SwarmdError('INVALID_ARGUMENT', `${what} cannot be expanded: ${result.reason}`);
 }
 
+/** The host name that a task sets; undefined if it has none. */
+export function expandHostname({ spec }: Task, data: TaskTemplateData): string | undefined {
+  const { hostname } = spec.container;
+  return hostname ? filled(expandTemplate(hostname, data), 'the host name') : undefined;
+}
+
 /** Expands the templates in environment values, host name and mounts. */
-export function expandTask(task: Task, data: TaskTemplateData): Task {
+export function expandTask(task: Task, data: TaskTemplateData, facts?: StartFacts): Task {
   const { container } = task.spec;
   const budget = { left: SETTINGS_BUDGET };
   const expand = (text: string, what: string): string => filled(expandTemplate(text, data, {}, budget), what);
@@ -34,7 +42,11 @@ export function expandTask(task: Task, data: TaskTemplateData): Task {
     env: container.env.map((entry) => {
       const value = entry.indexOf('=') + 1;
       if (hasPlainBraces(entry.slice(value))) return entry;
-      return entry.slice(0, value) + expand(entry.slice(value), `the variable ${entry.slice(0, value - 1)}`);
+      const text = entry.slice(value);
+      const result = facts
+        ? expandVariableTemplate(text, data, facts, budget)
+        : expandTemplate(text, data, {}, budget);
+      return entry.slice(0, value) + filled(result, `the variable ${entry.slice(0, value - 1)}`);
     }),
     mounts: container.mounts.map((mount) => ({
       ...mount,

@@ -22,7 +22,15 @@ import {
   podState,
   sidecarsOf,
 } from '../core/pod.ts';
-import type { Needs, PodShape, Runtime, RuntimeTaskState, TaskPurpose, TaskSetup } from '../types.ts';
+import type {
+  GraceOf,
+  Needs,
+  PodShape,
+  Runtime,
+  RuntimeTaskState,
+  TaskPurpose,
+  TaskSetup,
+} from '../types.ts';
 import { namespaceOf } from '../core/sharing.ts';
 
 type Containers = Runtime & {
@@ -94,13 +102,14 @@ export class PodRuntime implements Runtime {
     }
   }
 
-  async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
+  async stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf): Promise<void> {
     // Stop the main container first: it may need its sidecars until it exits.
-    await this.#containers.stop(taskId, signal);
+    await this.#containers.stop(taskId, signal, graceOf);
     const shape = this.#shapes.get(taskId);
     if (shape === undefined) return;
     const { early = [] } = shape;
-    const stop = (name: string): Promise<void> => this.#containers.stop(memberId(shape, name), signal);
+    const stop = (name: string): Promise<void> =>
+      this.#containers.stop(memberId(shape, name), signal, graceOf && (() => graceOf(name)));
     await Promise.all([...shape.init, ...shape.sidecars].filter((name) => !early.includes(name)).map(stop));
     for (const name of early.toReversed()) await stop(name);
   }
@@ -120,7 +129,9 @@ export class PodRuntime implements Runtime {
       shape = this.#register(state.pod.shape);
     }
     const states = await this.#states(shape, signal);
-    const state = podState(shape, states);
+    const whole = podState(shape, states);
+    const running = [...states].flatMap(([name, { phase }]) => (phase === 'running' ? [name] : []));
+    const state = whole?.phase === 'running' ? { ...whole, running } : whole;
     if (state?.phase === 'exited')
       await this.#containers.release?.(this.#holder(taskId), [taskId, ...this.#others(taskId)]);
     const notes = new Set([...states.values()].flatMap(({ note }) => note ?? []));

@@ -10,6 +10,7 @@ import { type Clock, sleep } from '../../base/clock.ts';
 import type { Task } from '../../model/objects.ts';
 import type { Draining } from '../../model/routes/task-ports.ts';
 import type { AssignedNetwork } from '../../model/session/messages.ts';
+import { ownPortOf } from '../../model/variables/node-ports.ts';
 import type { RuntimeTaskState } from '../types.ts';
 import { readTcpTables } from './listening-sockets.ts';
 
@@ -68,7 +69,10 @@ export function routerConnectionCheck(
     ports.map((port) => {
       const mapped = mappings.find(({ protocol, targetPort }) => protocol === 'tcp' && targetPort === port);
       if (mapped === undefined) return [port, gateways];
-      return [task.spec.runtime === 'process' ? mapped.hostPort : port, null];
+      return [
+        task.spec.runtime === 'process' ? mapped.hostPort : ownPortOf(task, mappings, 'tcp', port),
+        null,
+      ];
     }),
   );
   return ({ localPort, peer }) => sources.has(localPort) && (sources.get(localPort)?.has(peer) ?? true);

@@ -7,6 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { backoffMs } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import type { Task } from '../../model/objects.ts';
+import { ownPortOf } from '../../model/variables/node-ports.ts';
 import type { RuntimeTaskState } from '../types.ts';
 
 /** The accept queue length of each listening port in a process's network namespace; null if unknown. */
@@ -47,7 +48,7 @@ export const readListeners: ReadListeners = async (pid) => {
 
 /** The port on which a task should listen for a target port. A process task uses the host port allocated to it. */
 export function listenPortOf(task: Task, { ports }: RuntimeTaskState, target: number): number {
-  if (task.spec.runtime !== 'process') return target;
+  if (task.spec.runtime !== 'process') return ownPortOf(task, ports, 'tcp', target);
   return (
     ports.find(({ protocol, targetPort }) => protocol === 'tcp' && targetPort === target)?.hostPort ?? target
   );

@@ -1,4 +1,4 @@
-/** Runs one probe. It always returns within its timeout, and closes whatever it opened. */
+/** Runs the action of one probe or hook. It always returns within its timeout, and closes whatever it opened. */
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { connect } from 'node:net';
@@ -16,20 +16,47 @@ const OUTPUT_CHARACTERS_MAX = 200;
 export type Probed = Pick<Runtime, 'open' | 'addressOf'>;
 
 /** Runs a probe against a task. Never rejects. */
-export async function runProbe(
+export function runProbe(
   runtime: Probed,
   taskId: TaskId,
   probe: Probe,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<ProbeResult> {
-  const { action, timeoutMs = PROBE_TIMEOUT_MS } = probe;
+  return runAction(runtime, taskId, probe.action, probe.timeoutMs ?? PROBE_TIMEOUT_MS, clock, signal);
+}
+
+/** Makes commands run in one container of a pod. The main container's name is ''. */
+export function inContainer(runtime: Probed, container: string): Probed {
+  return {
+    open: (taskId, purpose, signal) =>
+      runtime.open(
+        taskId,
+        container !== '' && purpose.kind === 'exec' ? { ...purpose, container } : purpose,
+        signal,
+      ),
+    addressOf: (...args) => runtime.addressOf(...args),
+  };
+}
+
+/** Like {@link runProbe}. A `timeoutMs` of null sets no limit. */
+export async function runAction(
+  runtime: Probed,
+  taskId: TaskId,
+  action: ProbeAction,
+  timeoutMs: number | null,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<ProbeResult> {
   const inner = new AbortController();
   const onAbort = (): void => inner.abort(signal.reason);
   signal.addEventListener('abort', onAbort, { once: true });
-  const timer = clock.setTimer(timeoutMs, () =>
-    inner.abort(new SwarmdError('TIMEOUT', `no answer in ${timeoutMs} ms`)),
-  );
+  const timer =
+    timeoutMs === null
+      ? null
+      : clock.setTimer(timeoutMs, () =>
+          inner.abort(new SwarmdError('TIMEOUT', `no answer in ${timeoutMs} ms`)),
+        );
   // Race against the abort, in case the action ignores its signal.
   const ended = new Promise<never>((_, reject) => {
     inner.signal.addEventListener('abort', () => reject(inner.signal.reason as Error), { once: true });
@@ -39,9 +66,10 @@ export async function runProbe(
     return failure === '' ? { passed: true, output: '' } : { passed: false, output: named(action, failure) };
   } catch (error) {
     const reason = inner.signal.aborted ? inner.signal.reason : error;
-    return { passed: false, output: named(action, errorMessage(reason)) };
+    const isOutage = reason instanceof SwarmdError && reason.details['waits'] === true;
+    return { passed: false, output: named(action, errorMessage(reason)), ...(isOutage && { isOutage }) };
   } finally {
-    timer.cancel();
+    timer?.cancel();
     signal.removeEventListener('abort', onAbort);
     inner.abort();
     ended.catch(() => {});
@@ -133,6 +161,8 @@ async function runCommand(
     signal.removeEventListener('abort', onAbort);
   }
   if (code === 0) return '';
-  const last = output.trim().split('\n').at(-1) ?? '';
+  // A word that was cut may be the end of a secret, which could no longer be recognized and removed.
+  const whole = output.length < OUTPUT_CHARACTERS_MAX ? output : output.replace(/^\S*/, '…');
+  const last = whole.trim().split('\n').at(-1) ?? '';
   return last === '' ? `exit code ${code}` : `exit code ${code}, ${last}`;
 }

@@ -1,14 +1,15 @@
 /**
- * Runs the probes of this node's tasks, and merges their results into the runtimes' observations.
+ * Runs the start hooks and probes of this node's containers, and merges their results into the runtimes' observations.
  *
- * Probe state is kept in memory only. When a task stops running, or on `stop`, its probes are aborted.
+ * Their state is kept in memory only. When a container stops running, or on `stop`, they are aborted.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
-import type { Probes } from '../../model/spec.ts';
+import type { HookAction, Probes, TaskSpec } from '../../model/spec.ts';
 import type { Observation } from '../core/local-task.ts';
 import { isSettled } from '../core/pod.ts';
+import { type ContainerHealth, namedContainers, runningNames, withHealth } from '../core/pod-checks.ts';
 import {
   afterProbe,
   dueProbes,
@@ -17,21 +18,28 @@ import {
   type ProbeKind,
   type ProbesState,
 } from '../core/probes.ts';
-import { type Probed, runProbe } from './probe-actions.ts';
+import { runStartHook } from './hooks.ts';
+import { inContainer, type Probed, runProbe } from './probe-actions.ts';
 import type { Runtime, TaskAddress } from '../types.ts';
 
 export interface TaskProbesDependencies {
   readonly clock: Clock;
-  /** The probes in a task's spec, if any. */
-  probesOf(taskId: TaskId): Probes | undefined;
-  /** Called when a task's probe health or its reason changes. */
+  specOf(taskId: TaskId): TaskSpec | undefined;
+  /** Whether the task has reached RUNNING, which shows that its start hooks have passed. */
+  hasStarted(taskId: TaskId): boolean;
+  /** Called when a task's health or its reason changes. */
   changed(taskId: TaskId): void;
 }
 
+/** One running container. */
 interface Watched {
+  readonly taskId: TaskId;
+  readonly name: string;
   readonly runtime: Probed;
   readonly abort: AbortController;
   readonly running: Set<ProbeKind>;
+  /** Set until the start hook has passed; `failure` is empty while it runs. */
+  hook: { readonly failure: string } | null;
   state: ProbesState;
   timer: Timer | null;
 }
@@ -49,85 +57,120 @@ function cachingAddresses(runtime: Runtime): Probed {
   };
 }
 
-/** The probes of all tasks of a worker. */
+function healthOf({ name, hook, state }: Watched): ContainerHealth {
+  const base = { name, hasProbes: Object.keys(state.probes).length > 0 };
+  if (hook === null) return { ...base, ...probeHealth(state), isStarted: state.states.startup === undefined };
+  if (hook.failure === '') return { ...base, health: 'starting', reason: '', isStarted: false };
+  return {
+    ...base,
+    health: 'unhealthy',
+    reason: `post-start hook failed: ${hook.failure}`,
+    isStarted: false,
+  };
+}
+
+/** The start hooks and probes of all tasks of a worker. */
 export class TaskProbes {
   readonly #dependencies: TaskProbesDependencies;
-  readonly #watched = new Map<TaskId, Watched>();
+  readonly #watched = new Map<TaskId, Map<string, Watched>>();
   #stopped = false;
 
   constructor(dependencies: TaskProbesDependencies) {
     this.#dependencies = dependencies;
   }
 
-  /** Adds probe health to an observation. Also starts and stops the task's probes as its phase changes. */
+  /** Adds their results to an observation. Also starts and stops them as the task's containers do. */
   apply(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
-    if (seen?.phase !== 'running' || !isSettled(seen)) {
-      this.#end(taskId);
-      return seen;
-    }
-    const watched = this.#watched.get(taskId) ?? this.#begin(runtime, taskId);
-    if (watched === null) return seen;
-    const { health, reason } = probeHealth(watched.state);
-    // The runtime's own health check counts too; the worse result wins.
-    if (seen.health === 'unhealthy' || (seen.health === 'starting' && health !== 'unhealthy')) return seen;
-    return { ...seen, health, ...(reason === '' ? {} : { reason }) };
+    const names =
+      seen === null || seen.needs === 'stop'
+        ? []
+        : runningNames(seen).filter((name) => name !== '' || isSettled(seen));
+    for (const watched of this.#watched.get(taskId)?.values() ?? [])
+      if (!names.includes(watched.name)) this.#end(watched);
+    const containers = names.flatMap(
+      (name) => this.#watched.get(taskId)?.get(name) ?? this.#begin(runtime, taskId, name) ?? [],
+    );
+    return seen && withHealth(seen, containers.map(healthOf));
   }
 
-  /** Aborts all probes. */
+  /** Aborts all hooks and probes. */
   stop(): void {
     this.#stopped = true;
-    for (const taskId of [...this.#watched.keys()]) this.#end(taskId);
+    for (const containers of this.#watched.values())
+      for (const watched of containers.values()) this.#end(watched);
   }
 
-  #begin(runtime: Runtime, taskId: TaskId): Watched | null {
-    const probes = this.#stopped ? undefined : this.#dependencies.probesOf(taskId);
-    if (probes === undefined || Object.keys(probes).length === 0) return null;
+  #begin(runtime: Runtime, taskId: TaskId, name: string): Watched | null {
+    const { clock, specOf, hasStarted } = this.#dependencies;
+    const spec = this.#stopped ? undefined : specOf(taskId);
+    const { probes = {}, hooks } = (spec && namedContainers(spec).get(name)) ?? {};
+    const hook = hasStarted(taskId) ? undefined : hooks?.postStart;
+    if (hook === undefined && Object.keys(probes).length === 0) return null;
     const watched: Watched = {
-      runtime: cachingAddresses(runtime),
+      taskId,
+      name,
+      runtime: inContainer(cachingAddresses(runtime), name),
       abort: new AbortController(),
       running: new Set(),
-      state: initialProbes(probes, this.#dependencies.clock.nowMs()),
+      hook: hook === undefined ? null : { failure: '' },
+      state: initialProbes(probes, clock.nowMs()),
       timer: null,
     };
-    this.#watched.set(taskId, watched);
-    this.#schedule(taskId, watched);
+    this.#watched.getOrInsert(taskId, new Map()).set(name, watched);
+    if (hook === undefined) this.#schedule(watched);
+    else void this.#runHook(watched, hook, probes);
     return watched;
   }
 
-  #end(taskId: TaskId): void {
-    const watched = this.#watched.get(taskId);
-    if (watched === undefined) return;
-    this.#watched.delete(taskId);
-    watched.timer?.cancel();
-    watched.abort.abort(new SwarmdError('CANCELLED', 'the task has ended'));
+  #end({ taskId, name, timer, abort }: Watched): void {
+    const containers = this.#watched.get(taskId);
+    containers?.delete(name);
+    if (containers?.size === 0) this.#watched.delete(taskId);
+    timer?.cancel();
+    abort.abort(new SwarmdError('CANCELLED', 'the task has ended'));
+  }
+
+  async #runHook(watched: Watched, hook: HookAction, probes: Probes): Promise<void> {
+    const { clock, changed } = this.#dependencies;
+    const { runtime, taskId, abort } = watched;
+    const { passed, output } = await runStartHook(hook, { runtime, taskId, clock, signal: abort.signal });
+    if (abort.signal.aborted) return;
+    watched.hook = passed ? null : { failure: output };
+    watched.state = initialProbes(probes, clock.nowMs());
+    if (passed) this.#schedule(watched);
+    changed(taskId);
   }
 
   /** Starts the probes that are due, and sets a timer for the next. Runs of one probe never overlap. */
-  #schedule(taskId: TaskId, watched: Watched): void {
+  #schedule(watched: Watched): void {
     const { clock } = this.#dependencies;
     const nowMs = clock.nowMs();
     const { due, nextAtMs } = dueProbes(watched.state, nowMs);
-    for (const kind of due) if (!watched.running.has(kind)) void this.#run(taskId, watched, kind);
+    for (const kind of due) if (!watched.running.has(kind)) void this.#run(watched, kind);
     watched.timer?.cancel();
     watched.timer =
-      nextAtMs === null
-        ? null
-        : clock.setTimer(Math.max(1, nextAtMs - nowMs), () => this.#schedule(taskId, watched));
+      nextAtMs === null ? null : clock.setTimer(Math.max(1, nextAtMs - nowMs), () => this.#schedule(watched));
   }
 
-  async #run(taskId: TaskId, watched: Watched, kind: ProbeKind): Promise<void> {
+  async #run(watched: Watched, kind: ProbeKind): Promise<void> {
     const probe = watched.state.probes[kind];
     if (probe === undefined) return;
     const { clock, changed } = this.#dependencies;
+    const { taskId, abort } = watched;
     watched.running.add(kind);
     const startedAtMs = clock.nowMs();
-    const result = await runProbe(watched.runtime, taskId, probe, clock, watched.abort.signal);
+    const result = await runProbe(watched.runtime, taskId, probe, clock, abort.signal);
     watched.running.delete(kind);
-    if (this.#watched.get(taskId) !== watched) return;
-    const before = probeHealth(watched.state);
+    if (abort.signal.aborted) return;
+    const before = healthOf(watched);
     watched.state = afterProbe(watched.state, kind, result, { startedAtMs, nowMs: clock.nowMs() });
-    const after = probeHealth(watched.state);
-    if (after.health !== before.health || after.reason !== before.reason) changed(taskId);
-    this.#schedule(taskId, watched);
+    const after = healthOf(watched);
+    if (
+      after.health !== before.health ||
+      after.reason !== before.reason ||
+      after.isStarted !== before.isStarted
+    )
+      changed(taskId);
+    this.#schedule(watched);
   }
 }

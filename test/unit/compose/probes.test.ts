@@ -75,7 +75,7 @@ test('a service keeps, changes and loses its probes', async () => {
 test('invalid probes are rejected by name', () => {
   for (const [yaml, message] of [
     ['{ready: {tcp: 80}}', /unknown key "services\.web\.x-probes\.ready"/],
-    ['{liveness: {}}', /needs one of `http`, `tcp` and `exec`/],
+    ['{liveness: {}}', /needs one of `http`, `tcp`, `grpc` and `exec`/],
     ['{liveness: {tcp: 80, http: 80}}', /needs one of/],
     ['{liveness: {http: {path: /}}}', /needs a `port`/],
     ['{liveness: {http: {port: 80, status: ok}}}', /a status or a range/],

@@ -102,6 +102,11 @@ import { DOCTOR_NODES_MAX } from '../../../src/model/doctor.ts';
 import { REPORTED_VOLUMES_MAX, VOLUME_WAIT_MS } from '../../../src/model/placement/local-volumes.ts';
 import { TEMPLATE_DEPTH_MAX } from '../../../src/base/template-parse.ts';
 import { FILES_BUDGET, SETTINGS_BUDGET } from '../../../src/model/task-template.ts';
+import {
+  DISCOVERY_BYTES_MAX,
+  ENVIRONMENT_BYTES_MAX,
+  VARIABLE_BYTES_MAX,
+} from '../../../src/worker/core/variables/environment.ts';
 import { POD_CONTAINERS_MAX } from '../../../src/model/pod.ts';
 import { reconnectBoundMs } from '../../../src/model/session/reconnect.ts';
 import {
@@ -210,6 +215,8 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'secrets and configs in `snapshot save`': size(CHECKPOINT_BYTES_MAX),
     'an artifact, unpacked': size(UNPACKED_BYTES_MAX),
     'init containers and sidecars of a task': count(POD_CONTAINERS_MAX),
+    'a variable or argument of a task with variables from secrets, discovery or `$(NAME)`': `below ${size(VARIABLE_BYTES_MAX + 1)} each, ${size(ENVIRONMENT_BYTES_MAX)} together`,
+    'discovery variables of a container': size(DISCOVERY_BYTES_MAX),
     'nesting in a template': `${TEMPLATE_DEPTH_MAX} levels`,
     'text that the templates of a container handle, beyond 16 times their length': `${size(SETTINGS_BUDGET)} in its settings, ${size(FILES_BUDGET)} in its secrets and configs`,
     'namespaces and `volumes_from` entries that a service shares': count(SHARES_MAX),

@@ -119,10 +119,11 @@ export function containerFromDocker(
       ? { nameservers: dns.Nameservers ?? [], search: dns.Search ?? [], options: dns.Options ?? [] }
       : undefined,
     mounts: (spec.Mounts ?? []).map(mountFromDocker),
-    secrets: (spec.Secrets ?? []).map(secretFromDocker),
-    configs: (spec.Configs ?? [])
-      .filter((reference) => !isCredentialSpec(spec, reference))
-      .map(configFromDocker),
+    secrets: asStored((spec.Secrets ?? []).map(secretFromDocker), stored?.secrets),
+    configs: asStored(
+      (spec.Configs ?? []).filter((reference) => !isCredentialSpec(spec, reference)).map(configFromDocker),
+      stored?.configs,
+    ),
     capabilityAdd: omitEmptyList(spec.CapabilityAdd),
     capabilityDrop: omitEmptyList(spec.CapabilityDrop),
     sysctls: omitEmptyObject(spec.Sysctls),
@@ -138,7 +139,28 @@ export function containerFromDocker(
     ipc: stored?.ipc,
     pid: stored?.pid,
     probes: stored?.probes,
+    hooks: stored?.hooks,
+    expandVariables: stored?.expandVariables,
     artifacts: stored?.artifacts,
+  });
+}
+
+/** Docker's API shows every reference as a plain file. One with the same target stays a variable, or in its directory. */
+function asStored<Use extends FileReference<SecretId | ConfigId>>(
+  uses: readonly Use[],
+  stored: readonly Use[] = [],
+): Use[] {
+  const byTarget = Map.groupBy(stored, ({ file }) => file.name);
+  return uses.map((use) => {
+    const candidates = byTarget.get(use.file.name) ?? [];
+    const [before] = candidates.splice(
+      Math.max(
+        0,
+        candidates.findIndex(({ name }) => name === use.name),
+      ),
+      1,
+    );
+    return { ...before, ...use };
   });
 }
 

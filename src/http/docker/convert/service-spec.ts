@@ -220,5 +220,11 @@ function portFromDocker(port: DockerPort, stored: EndpointSpec | undefined): Por
     publishMode: port.PublishMode === 'host' ? 'host' : 'ingress',
     hostIps: before?.hostIps,
     proxyProtocol: before?.proxyProtocol,
+    dynamic:
+      port.PublishMode === 'host'
+        ? stored?.ports.find(
+            (one) => one.dynamic && one.protocol === protocol && one.targetPort === targetPort,
+          )?.dynamic
+        : undefined,
   });
 }

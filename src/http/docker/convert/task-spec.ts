@@ -95,6 +95,7 @@ export function taskSpecFromDocker(
     forceUpdate: spec.ForceUpdate ?? 0,
     whenCutOff: stored?.whenCutOff,
     shares: stored?.shares,
+    discoveryVariables: stored?.discoveryVariables,
     apiAccess: container.image === '' ? stored?.apiAccess : undefined,
   });
 }

@@ -28,6 +28,7 @@ import type {
   SessionMessage,
 } from '../../../model/session/messages.ts';
 import { PartsWriter } from '../../../model/shared-parts.ts';
+import { hasSameTarget } from '../../../model/variables/node-ports.ts';
 import type { StateView } from '../../state/view.ts';
 import { memberOf } from './members.ts';
 import { drainingOf } from '../../../model/routes/task-ports.ts';
@@ -84,7 +85,7 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
       task.spec.runtime === 'docker' || node.description.networkRung === 'overlay'
         ? task.networks
         : task.networks.map(({ networkId, aliases }) => ({ networkId, aliases, address: '' })),
-    ports: task.status.ports ?? hostNetworkPorts(view, task),
+    ports: withHostNetworkPorts(view, task),
     ...endpointNames(task, node),
   };
   const own = isReady
@@ -119,6 +120,15 @@ function hostNetworkPorts(
     targetPort,
     hostPort: targetPort,
   }));
+}
+
+/** The mappings that the task reports, which on the node's network are only those that were settled early, and the rest. */
+function withHostNetworkPorts(view: StateView, task: Task): EndpointRecord['ports'] {
+  const { ports: mapped = [] } = task.status;
+  const others = hostNetworkPorts(view, task).filter(
+    (port) => !mapped.some((one) => hasSameTarget(one, port)),
+  );
+  return others.length === 0 ? mapped : [...mapped, ...others];
 }
 
 export function serviceItem(service: Service): AssignmentItem {

@@ -422,7 +422,14 @@ export class DispatcherCore {
     const { unrouted } = session;
     session.unrouted = [];
     const own = unrouted.length === 0 ? {} : { unrouted };
-    if (!broadcast) {
+    // A task's discovery variables are set once, so every service must reach its node no later than the task.
+    const discovers = put.some(
+      (item) =>
+        item.kind === 'task' &&
+        item.value.spec.discoveryVariables === true &&
+        item.value.status.state === 'assigned',
+    );
+    if (!broadcast && !discovers) {
       const parts = partsOf([...servicesOf(view, put), ...put], remove);
       return messages('incremental', session.sequence, parts, own);
     }

@@ -25,6 +25,9 @@ import { mountSettings, shortBind } from './mounts.ts';
 import { resolvConfFiles } from './resolv-conf.ts';
 import { isolationSettings } from './security.ts';
 import { withDirectories } from './storage/directories.ts';
+import { CONCEALED_LABEL } from '../../../model/variables/concealed.ts';
+import { hasSameTarget } from '../../../model/variables/node-ports.ts';
+import { isOnHostNetwork } from '../../core/variables/start-facts.ts';
 import type { TaskNetworking, TaskSetup } from '../../types.ts';
 
 /** Labels that identify swarmd's containers. */
@@ -34,6 +37,8 @@ export const CLUSTER_LABEL = 'swarmd.cluster';
 export const POD_LABEL = 'swarmd.pod';
 /** `HOSTNAME:PATH` of the data directory of the node that created the container. */
 export const DATA_DIR_LABEL = 'swarmd.data-dir';
+/** The ports that were settled before its creation: `20417:80/tcp,20033:1/udp/dynamic`. */
+export const PORTS_LABEL = 'swarmd.ports';
 export const NODE_LABEL = 'com.docker.swarm.node.id';
 
 export interface ContainerIdentity {
@@ -71,7 +76,7 @@ export function containerCreateOptions(
     [...resolvConfFiles(task, setup.networking), ...secretFiles(task, setup), ...configFiles(task, setup)],
     container.mounts,
   );
-  const ports = portBindings(task, setup.networking.publishOnNode);
+  const ports = portBindings(task, setup);
   const { pod } = setup;
   const whole = pod === undefined ? task : { ...task, id: pod.shape.taskId };
   const podLabels =
@@ -81,7 +86,7 @@ export function containerCreateOptions(
   const body: Dockerode.ContainerCreateOptions = {
     Image: engineImage(container.image),
     Env: [...container.env, ...genericResourceEnv(task)],
-    Labels: { ...containerLabels(whole, identity), ...podLabels, ...origin },
+    Labels: { ...containerLabels(whole, identity), ...podLabels, ...origin, ...setupLabels(setup) },
     StopTimeout: Math.ceil(container.stopGraceMs / 1_000),
     ExposedPorts: Object.fromEntries(Object.keys(ports).map((port) => [port, {}])),
     ...(container.command === undefined ? {} : { Entrypoint: [...container.command] }),
@@ -123,6 +128,18 @@ function containerLabels(task: Task, identity: ContainerIdentity): Record<string
     'com.docker.swarm.task.name': name,
     [TASK_LABEL]: task.id,
     [CLUSTER_LABEL]: identity.clusterId,
+  };
+}
+
+/** The label of the ports is always set: one from the image or the service would direct traffic to any port of the node. */
+function setupLabels({ earlyPorts = [], concealed }: TaskSetup): Record<string, string> {
+  const ports = earlyPorts.map(
+    ({ hostPort, targetPort, protocol, dynamic }) =>
+      `${hostPort}:${targetPort}/${protocol}${dynamic ? '/dynamic' : ''}`,
+  );
+  return {
+    [PORTS_LABEL]: ports.join(),
+    ...(concealed === undefined ? {} : { [CONCEALED_LABEL]: JSON.stringify(concealed) }),
   };
 }
 
@@ -228,12 +245,17 @@ function extraHosts(line: string): string[] {
 }
 
 /** Host port bindings: for host-mode ports, and with `publishOnNode` for ingress ports too. */
-function portBindings(task: Task, publishOnNode: boolean): Record<string, PortBinding[]> {
+function portBindings(task: Task, { networking, earlyPorts = [] }: TaskSetup): Record<string, PortBinding[]> {
   const bindings: Record<string, PortBinding[]> = {};
   for (const port of task.endpointPorts) {
-    if (port.publishMode === 'ingress' && !publishOnNode) continue;
-    const list = (bindings[`${port.targetPort}/${port.protocol}`] ??= []);
-    for (const binding of bindingsOf(port, task.endpointPorts)) {
+    const early = earlyPorts.find((one) => hasSameTarget(one, port));
+    if (port.publishMode === 'ingress' && (!networking.publishOnNode || early?.dynamic === true)) continue;
+    if (early !== undefined && isOnHostNetwork(networking)) continue;
+    const publishedPort = port.publishedPort || (early?.hostPort ?? 0);
+    const list = (bindings[
+      `${early?.dynamic === true ? early.hostPort : port.targetPort}/${port.protocol}`
+    ] ??= []);
+    for (const binding of bindingsOf({ ...port, publishedPort }, task.endpointPorts)) {
       const isKnown = list.some(
         ({ HostIp, HostPort }) => HostIp === binding.HostIp && HostPort === binding.HostPort,
       );

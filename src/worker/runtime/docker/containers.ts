@@ -41,7 +41,7 @@ export class DockerContainers {
   async stop(taskId: TaskId, id: string, graceMs: number, signal: AbortSignal): Promise<void> {
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
       this.#container(id)
-        .stop({ abortSignal } as object)
+        .stop({ t: Math.ceil(graceMs / 1_000), abortSignal } as object)
         // 304: already stopped; 404: already removed.
         .catch((error: unknown) =>
           [304, 404].includes(statusOf(error) ?? 0) ? null : Promise.reject(error as Error),

@@ -29,13 +29,14 @@ import { DockerImages } from './image.ts';
 import { DockerLiveness, hasProcess, seesProcessesOf } from './liveness.ts';
 import { logBatches, parsePosition, sinceOf } from './logs.ts';
 import { eventLogPath } from './exit-recorder.ts';
-import { isUp, taskState } from './state.ts';
+import { isUp, listeningPort, taskState } from './state.ts';
 import { ContainerDownloads } from './storage/artifacts.ts';
 import { TaskStorage } from './storage/task-storage.ts';
 import { DockerTaskFiles } from './task-files.ts';
 import { DockerVolumes } from './volumes.ts';
 import type { TaskApi } from '../api-socket.ts';
 import type {
+  GraceOf,
   Needs,
   Runtime,
   RuntimeTaskState,
@@ -289,13 +290,14 @@ export class DockerRuntime implements Runtime {
     }
   }
 
-  async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
+  async stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf): Promise<void> {
+    const leftMs = await graceOf?.('');
     const found = await this.#known(taskId, signal);
     if (found === null) return;
     const info = await this.#containers.inspect(found.id, signal);
     if (info === null || !isUp(info)) return;
     this.#exits.stopping(taskId);
-    const graceMs = ((info.Config as { StopTimeout?: number }).StopTimeout ?? 10) * 1_000;
+    const graceMs = leftMs ?? ((info.Config as { StopTimeout?: number }).StopTimeout ?? 10) * 1_000;
     await this.#containers.stop(taskId, found.id, graceMs, signal);
   }
 
@@ -413,7 +415,8 @@ export class DockerRuntime implements Runtime {
 
   async addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress> {
     const info = await this.#required(taskId, signal);
-    return containerAddress(await networkOwner(info, (id) => this.#containers.inspect(id, signal)), port);
+    const owner = await networkOwner(info, (id) => this.#containers.inspect(id, signal));
+    return containerAddress(owner, listeningPort(info, port));
   }
 
   async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {

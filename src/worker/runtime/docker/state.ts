@@ -3,8 +3,9 @@ import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
 import type { PortMapping } from '../../../model/objects.ts';
 import { parseShape } from '../../core/pod.ts';
-import { POD_LABEL } from './container-options.ts';
-import type { RuntimeTaskState } from '../../types.ts';
+import { hasSameTarget } from '../../../model/variables/node-ports.ts';
+import { POD_LABEL, PORTS_LABEL } from './container-options.ts';
+import type { EarlyPort, RuntimeTaskState } from '../../types.ts';
 import { sharedMounts } from './shared.ts';
 
 /** Whether the container has processes. */
@@ -43,6 +44,26 @@ export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo):
   };
 }
 
+function earlyPortsOf({ Config }: Dockerode.ContainerInspectInfo): EarlyPort[] {
+  const label = Config.Labels?.[PORTS_LABEL] ?? '';
+  return [...label.matchAll(/(\d+):(\d+)\/(tcp|udp|sctp)(\/dynamic)?/g)].map(
+    ([, host, target, protocol, dynamic]) => ({
+      protocol: protocol as EarlyPort['protocol'],
+      targetPort: Number(target),
+      hostPort: Number(host),
+      dynamic: dynamic !== undefined,
+    }),
+  );
+}
+
+/** The TCP port at which the container listens for a target port. */
+export function listeningPort(info: Dockerode.ContainerInspectInfo, targetPort: number): number {
+  const early = earlyPortsOf(info).find(
+    (one) => one.dynamic && hasSameTarget(one, { protocol: 'tcp', targetPort }),
+  );
+  return early?.hostPort ?? targetPort;
+}
+
 function portMappings(info: Dockerode.ContainerInspectInfo): PortMapping[] {
   const mappings = new Map<string, PortMapping>();
   for (const [key, bindings] of Object.entries(info.NetworkSettings.Ports ?? {})) {
@@ -56,6 +77,11 @@ function portMappings(info: Dockerode.ContainerInspectInfo): PortMapping[] {
       // Deduplicate: the engine lists the IPv4 and IPv6 bindings separately.
       mappings.set(`${key} ${HostPort}`, mapping);
     }
+  }
+  // The engine does not know the target of a dynamic port, nor any port before the start or on the host's network.
+  for (const { protocol, targetPort, hostPort } of earlyPortsOf(info)) {
+    mappings.delete(`${hostPort}/${protocol} ${hostPort}`);
+    mappings.set(`${targetPort}/${protocol} ${hostPort}`, { protocol, targetPort, hostPort });
   }
   return [...mappings.values()];
 }

@@ -10,6 +10,7 @@ import { insideNamespace } from './sandbox/network.ts';
 import { enterableProcess } from './session.ts';
 import { sendSignal, sessionOf } from './shim.ts';
 import { asUser, enterCommand } from './sandbox/namespaces.ts';
+import { throughShells, valuesOf } from './variables.ts';
 import { userOf } from './sandbox/user.ts';
 
 /** A command ready to be started. */
@@ -58,7 +59,7 @@ export async function execCommand(
   argv: readonly string[],
   overrides: CommandOverrides = {},
 ): Promise<Command> {
-  const env: Record<string, string> = { ...record.env };
+  const env: Record<string, string> = { ...(await valuesOf(record)).env };
   for (const entry of overrides.env ?? []) {
     const equals = entry.indexOf('=');
     if (equals < 0) delete env[entry];
@@ -78,9 +79,10 @@ export async function execCommand(
   const { taskId, noNewPrivileges = false } = record;
   const groups = other === null ? (record.groups ?? []) : [];
   const joins = cgroups.joinFiles(taskId);
-  const words = [...asUser({ uid, gid, groups, noNewPrivileges }), ...argv];
+  const carried = throughShells({ argv, env });
+  const words = [...asUser({ uid, gid, groups, noNewPrivileges }), ...carried.argv];
   const [shell = '', ...rest] = enterCommand(inside, directory, joins, words);
-  return { file: shell, args: rest, env, cwd: '/', uid: null, gid: null, isNsenter: true };
+  return { file: shell, args: rest, env: carried.env, cwd: '/', uid: null, gid: null, isNsenter: true };
 }
 
 /** Spawns a command in a new session. Rejects with INVALID_ARGUMENT if that fails. */

@@ -41,6 +41,7 @@ import { mapPorts, portEnvironment, type PortRange } from './ports.ts';
 import type { Sandbox, TaskMount } from './sandbox/namespaces.ts';
 import { groupIds, type ProcessUser, userOf } from './sandbox/user.ts';
 import { logBytesOf } from './log-options.ts';
+import { storeConcealed, VARIABLES_SUFFIX } from './variables.ts';
 import { signalName } from '../signal-name.ts';
 import type { TaskSetup } from '../../types.ts';
 
@@ -160,7 +161,7 @@ export async function createTaskDirectory(
     stopGraceMs: container.stopGraceMs,
     ...(task.spec.apiAccess === true ? { apiAccess: true } : {}),
     // Even an empty directory keeps its parent from being removed, and with it the mount that hides all secrets.
-    ...(container.secrets.length > 0 || options.isolate ? { secretsFolder: secrets } : {}),
+    ...(container.secrets.length > 0 || options.isolate || setup.concealed ? { secretsFolder: secrets } : {}),
     downloads: downloadsOf(container, task.id),
     ...(container.ulimits === undefined ? {} : { ulimits: container.ulimits }),
     ...(container.oomScoreAdj === undefined ? {} : { oomScoreAdj: container.oomScoreAdj }),
@@ -175,7 +176,11 @@ export async function createTaskDirectory(
       ? { resolvConf: setup.networking.resolvConf }
       : {}),
   };
-  await writeRecord(partial, record);
+  const { concealed } = setup;
+  await writeRecord(
+    partial,
+    concealed ? await storeConcealed(record, concealed, secrets + VARIABLES_SUFFIX) : record,
+  );
   await rename(partial, directory);
 }
 

@@ -25,6 +25,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { ContainerSpec } from '../../../model/spec.ts';
 import type { ProcessUser } from './sandbox/user.ts';
 import { requireInside } from './safe-paths.ts';
+import { VARIABLES_SUFFIX } from './variables.ts';
 import type { TaskSetup } from '../../types.ts';
 
 /** The statfs type of a tmpfs. */
@@ -54,13 +55,15 @@ export async function secretsRoot(root: string): Promise<string> {
 /** Removes the secrets of tasks that no longer exist, which a crash can leave behind. */
 export async function removeStraySecrets(root: string, taskIds: readonly string[]): Promise<void> {
   for (const name of await readdir(root).catch(() => [])) {
-    if (!taskIds.includes(name)) await rm(join(root, name), { recursive: true, force: true });
+    if (!taskIds.includes(name.split('.', 1)[0] ?? ''))
+      await rm(join(root, name), { recursive: true, force: true });
   }
   await rmdir(root).catch(() => {});
 }
 
 /** Removes a task's secrets, and the parent directory if it is then empty. */
 export async function removeSecrets(directory: string): Promise<void> {
+  await rm(directory + VARIABLES_SUFFIX, { force: true });
   await rm(directory, { recursive: true, force: true });
   await rmdir(dirname(directory)).catch(() => {});
 }

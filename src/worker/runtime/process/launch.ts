@@ -15,6 +15,7 @@ import { withHiddenFiles } from './sandbox/hidden-paths.ts';
 import { logPath } from './logs.ts';
 import { insideNamespace, createNamespace, hasNamespace, withResolver } from './sandbox/network.ts';
 import { startShim, supervised, type WaitingShim } from './shim.ts';
+import { throughShells, valuesOf } from './variables.ts';
 import { asUser } from './sandbox/namespaces.ts';
 
 export interface LaunchOptions {
@@ -36,6 +37,7 @@ export async function prepareLaunch(
   record: ProcessRecord,
   { clock, cgroups, socketPath }: LaunchOptions,
 ): Promise<Launch> {
+  const { argv, env } = throughShells(await valuesOf(record));
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND;
   const outputs = (['stdout', 'stderr'] as const).map((stream) =>
     record.logBytesMax === 0 ? '/dev/null' : logPath(directory, stream),
@@ -53,7 +55,7 @@ export async function prepareLaunch(
     if (isolated && record.secretsFolder !== undefined)
       await mkdir(record.secretsFolder, { recursive: true, mode: 0o711 });
     const prefix = isolated ? asUser({ uid, gid, groups, noNewPrivileges }) : [];
-    const plain = supervised([...prefix, ...record.argv], sandbox, record.cwd);
+    const plain = supervised([...prefix, ...argv], sandbox, record.cwd);
     const { namespace, resolvConf, taskId, pod } = record;
     const command = resolvConf === undefined ? plain : await withResolver(taskId, resolvConf, plain);
     const holder = holderId(taskId, pod);
@@ -67,7 +69,7 @@ export async function prepareLaunch(
     shim = await startShim({
       command: namespace === undefined ? command : insideNamespace(holder, command, late),
       cwd: record.cwd,
-      env: record.env,
+      env,
       uid: isRoot ? null : uid,
       gid: isRoot ? null : gid,
       stdoutFd,

@@ -5,6 +5,7 @@
 import type { Random } from '../../../base/random.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import type { PortMapping, Task } from '../../../model/objects.ts';
+import { hasSameTarget } from '../../../model/variables/node-ports.ts';
 import { portsOf, withPorts } from './create.ts';
 import type { ProcessRecord } from './task-directory.ts';
 import { isPortFree, type PortRange } from './ports.ts';
@@ -37,10 +38,14 @@ export class PortRegistry {
     this.#ports.delete(taskId);
   }
 
-  /** Allocates ports for a new task. */
-  take(task: Task): Promise<TakenPorts> {
+  /** Allocates ports for a new task. The `early` ones count as fixed, since its variables may name them. */
+  take(task: Task, early: readonly PortMapping[] = []): Promise<TakenPorts> {
+    const endpointPorts = task.endpointPorts.map((port) => ({
+      ...port,
+      publishedPort: port.publishedPort || (early.find((one) => hasSameTarget(one, port))?.hostPort ?? 0),
+    }));
     return this.#serialized(async () => {
-      const taken = await portsOf(task, this.#range, this.#taken(), this.#random);
+      const taken = await portsOf({ ...task, endpointPorts }, this.#range, this.#taken(), this.#random);
       this.register(task.id, taken.ports);
       return taken;
     });

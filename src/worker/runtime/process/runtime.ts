@@ -47,7 +47,7 @@ import { isAlive } from './shim.ts';
 import { usageOf } from './stats.ts';
 import { canIsolate } from './sandbox/namespaces.ts';
 import { type OnProgress, SingleFlight } from '../single-flight.ts';
-import type { Runtime, RuntimeTaskState, TaskAddress, TaskPurpose, TaskSetup } from '../../types.ts';
+import type { GraceOf, Runtime, RuntimeTaskState, TaskAddress, TaskPurpose, TaskSetup } from '../../types.ts';
 
 export interface ProcessRuntimeOptions {
   readonly dataDir: string;
@@ -139,7 +139,9 @@ export class ProcessRuntime implements Runtime {
     if ((await readRelocatedRecord(taskDirectory(this.#root, task.id))) !== null) return;
     const facts = await this.#initialize();
     const hasNode = setup.networking.namespace === undefined;
-    const { ports, fixed } = hasNode ? await this.#ports.take(task) : { ports: [], fixed: [] };
+    const { ports, fixed } = hasNode
+      ? await this.#ports.take(task, setup.earlyPorts)
+      : { ports: [], fixed: [] };
     try {
       await createTaskDirectory(this.#root, task, setup, {
         ...facts,
@@ -190,12 +192,13 @@ export class ProcessRuntime implements Runtime {
     await shim.release();
   }
 
-  async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
+  async stop(taskId: TaskId, signal: AbortSignal, graceOf?: GraceOf): Promise<void> {
+    const leftMs = await graceOf?.('');
     const directory = taskDirectory(this.#root, taskId);
     const [record, run] = [await readRelocatedRecord(directory), await readRun(directory)];
     if (record === null || run === null) return;
     const { clock } = this.#dependencies;
-    const deadline = clock.monotonicMs() + record.stopGraceMs;
+    const deadline = clock.monotonicMs() + (leftMs ?? record.stopGraceMs);
     let isSignalled = false;
     while (isAlive(run) && clock.monotonicMs() < deadline) {
       // A task that has just started may have no process to signal yet.

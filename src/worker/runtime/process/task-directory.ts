@@ -25,8 +25,10 @@ import { decodeWorkerFile, encodeWorkerFile, writeFileAtomically } from '../../s
 export interface ProcessRecord {
   readonly taskId: TaskId;
   readonly argv: readonly string[];
-  /** Complete environment. */
+  /** The environment, without the values in `variablesFile`. */
   readonly env: Readonly<Record<string, string>>;
+  /** The file, normally on a tmpfs, with what `env` and `argv` have from secrets and configs (variables.ts). */
+  readonly variablesFile?: string;
   readonly cwd: string;
   readonly uid: number | null;
   readonly gid: number | null;

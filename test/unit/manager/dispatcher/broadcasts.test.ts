@@ -44,6 +44,16 @@ describe('dispatcher: while a broadcast is delayed', () => {
     assert.deepEqual([core.isBehind, core.isUrgent], [true, false]);
   });
 
+  it('sends every new service along with a task that has discovery variables', () => {
+    const { store, core, announce, apply } = leader();
+    announce();
+    const task = aTask('t', 'web', 'assigned', { nodeId: 'n2' as NodeId });
+    apply(created({ ...task, spec: { ...task.spec, discoveryVariables: true } }));
+    const sent = core.flush(store, () => true, false);
+    const kinds = sent.flatMap(({ messages }) => messages.flatMap(({ put }) => put.map(({ kind }) => kind)));
+    assert.deepEqual([sent.length, kinds], [1, ['service', 'task']]);
+  });
+
   it('treats a missed endpoint as urgent only once the node accepts messages', () => {
     const { store, core, place } = leader();
     place('n1' as NodeId, 'running');

@@ -3,6 +3,8 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { silentLogger } from '../../../../src/base/log.ts';
+import { seededRandom } from '../../../../src/base/random.ts';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import { noAssignments } from '../../../../src/worker/core/assignments.ts';
@@ -74,6 +76,8 @@ test('a stop waits for requests to its own task only, and for the drain time at 
     runtimes: [runtime],
     networks: noTaskNetworks,
     clock,
+    random: seededRandom(1),
+    log: silentLogger,
     nodeAddress: '',
     hostname: '',
     platform: () => plainDescription.platform,

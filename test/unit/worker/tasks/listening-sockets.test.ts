@@ -14,6 +14,8 @@ import type { RuntimeTaskState } from '../../../../src/worker/types.ts';
 import { waitFor } from '../../../support/wait.ts';
 import { noAssignments } from '../../../../src/worker/core/assignments.ts';
 import type { WorkerEvent } from '../../../../src/worker/core/local-task.ts';
+import { silentLogger } from '../../../../src/base/log.ts';
+import { seededRandom } from '../../../../src/base/random.ts';
 import { OperationRunner } from '../../../../src/worker/operations.ts';
 import { FakeRuntime, noTaskNetworks } from '../../../support/fakes/runtime.ts';
 import { makeTask, plainDescription, plainSetup } from '../../../support/fixtures/worker.ts';
@@ -132,6 +134,8 @@ test('of the ports that stay closed, only the routed ones are waited for again',
     runtimes: [runtime],
     networks: noTaskNetworks,
     clock,
+    random: seededRandom(1),
+    log: silentLogger,
     nodeAddress: '',
     hostname: '',
     platform: () => plainDescription.platform,

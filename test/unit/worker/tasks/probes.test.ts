@@ -146,7 +146,12 @@ test('the worker merges probe results into observations, and stops the probes wi
   const runtime = new FakeRuntime({ clock });
   const taskId = await startedTask(runtime, probes);
   let changes = 0;
-  const watch = new TaskProbes({ clock, probesOf: () => probes, changed: () => (changes += 1) });
+  const watch = new TaskProbes({
+    clock,
+    specOf: () => makeTask({ container: { probes } }).spec,
+    hasStarted: () => false,
+    changed: () => (changes += 1),
+  });
   t.after(() => watch.stop());
   const look = async (): Promise<Observation | null> =>
     watch.apply(runtime, taskId, await runtime.inspect(taskId, AbortSignal.timeout(30_000)));

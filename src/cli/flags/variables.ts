@@ -1,0 +1,60 @@
+/** The flags for variables from secrets and configs, `$(NAME)`, discovery variables and hooks. */
+import { compact } from '../../compose/yaml/reader.ts';
+import type { ConfigId, SecretId } from '../../model/ids.ts';
+import type { FileReference, TaskSpec } from '../../model/spec.ts';
+import type { IdsByName } from '../../stack/resolve.ts';
+import { UsageError } from '../command.ts';
+import { hooksOf } from './probe.ts';
+import type { FlagReader } from './values.ts';
+
+/** `task` with these flags of `create` or `update` applied. Off is stored as absent, so that it does not count as a change. */
+export function withVariableFlags(flags: FlagReader, ids: IdsByName, task: TaskSpec): TaskSpec {
+  const { discoveryVariables, ...rest } = task;
+  const { expandVariables, hooks, ...container } = task.container;
+  const secrets = addedVariables(flags, 'secret', ids.secrets);
+  const configs = addedVariables(flags, 'config', ids.configs);
+  const added = new Set([...secrets, ...configs].map(({ file }) => file.name));
+  const nameOf = (entry: string): string => entry.split('=', 1)[0] ?? '';
+  const plain = new Set([...flags.list('env'), ...flags.list('env-add')].map(nameOf));
+  const kept = <Use extends FileReference<SecretId | ConfigId>>(
+    kind: string,
+    uses: readonly Use[],
+  ): Use[] => {
+    const removed = new Set([...flags.list(`env-${kind}-rm`), ...added, ...plain]);
+    return uses.filter(({ variable, file }) => variable !== true || !removed.has(file.name));
+  };
+  return {
+    ...rest,
+    ...compact({
+      discoveryVariables: (flags.bool('discovery-variables') ?? discoveryVariables) || undefined,
+    }),
+    container: {
+      ...container,
+      ...compact({
+        expandVariables: (flags.bool('expand-variables') ?? expandVariables) || undefined,
+        hooks: hooksOf(flags, hooks),
+      }),
+      // A plain value that is already there would win over the one that is added now.
+      env: container.env.filter((entry) => plain.has(nameOf(entry)) || !added.has(nameOf(entry))),
+      secrets: [...kept('secret', container.secrets), ...secrets],
+      configs: [...kept('config', container.configs), ...configs],
+    },
+  };
+}
+
+function addedVariables<Id extends SecretId | ConfigId>(
+  flags: FlagReader,
+  kind: 'secret' | 'config',
+  ids: ReadonlyMap<string, Id>,
+): FileReference<Id>[] {
+  return [`env-${kind}`, `env-${kind}-add`].flatMap((flag) =>
+    flags.list(flag).map((text) => {
+      const [, variable, name] = /^([^=]+)=(.+)$/.exec(text) ?? [];
+      if (variable === undefined || name === undefined)
+        throw new UsageError(`--${flag}: "${text}" is not NAME=${kind.toUpperCase()}`);
+      const id = ids.get(name);
+      if (id === undefined) throw new UsageError(`--${flag}: ${kind} not found: ${name}`, '', 1);
+      return { id, name, file: { name: variable, uid: '0', gid: '0', mode: 0o444 }, variable: true };
+    }),
+  );
+}

@@ -1,0 +1,79 @@
+/** Hides the values of variables from secrets and configs in the engine's descriptions of containers (ADR 75). */
+import {
+  CONCEALED,
+  CONCEALED_LABEL,
+  type Concealed,
+  withoutValues,
+} from '../../../model/variables/concealed.ts';
+
+type Labels = Readonly<Record<string, string>> | null;
+
+/** A container as the engine lists it, or as it inspects it. */
+interface Container {
+  readonly Labels?: Labels;
+  Command?: string;
+  Path?: string;
+  Args?: string[] | null;
+  readonly Config?: {
+    readonly Labels?: Labels;
+    Env?: string[] | null;
+    Entrypoint?: string[] | null;
+    Cmd?: string[] | null;
+  };
+  readonly State?: { Error?: string; readonly Health?: { readonly Log?: { Output?: string }[] | null } };
+}
+
+/** Whether the response to a GET of this path of the engine describes containers. */
+export function describesContainers(path: string): boolean {
+  return /^\/(?:containers\/(?:.+\/)?json|system\/df)\/?$/.test(path);
+}
+
+/** The response without those values. */
+export function withoutConcealed(json: string): string {
+  if (!json.includes(`"${CONCEALED_LABEL}"`)) return json;
+  const { rawJSON } = JSON as unknown as { rawJSON(this: void, text: string): unknown };
+  const revive = (_key: string, value: unknown, context?: { readonly source?: string }): unknown => {
+    // Parsing would round 64-bit integers.
+    if (typeof value === 'number') return rawJSON(context?.source ?? String(value));
+    if (typeof value === 'object' && value !== null && 'Id' in value) conceal(value as Container);
+    return value;
+  };
+  return `${JSON.stringify(JSON.parse(json, revive))}\n`;
+}
+
+/** Images and users can set the label too, so it may be anything. */
+function concealedOf(labels: Labels | undefined): Concealed | null {
+  try {
+    const { env, command, args } = JSON.parse(labels?.[CONCEALED_LABEL] ?? '') as Concealed;
+    return [env, command, args].every(Array.isArray) ? { env, command, args } : null;
+  } catch {
+    return null;
+  }
+}
+
+function conceal(container: Container): void {
+  const { Config: config, State: state } = container;
+  const concealed = concealedOf(config?.Labels ?? container.Labels);
+  if (concealed === null) return;
+  if (container.Command !== undefined && concealed.command.length + concealed.args.length > 0)
+    container.Command = CONCEALED;
+  if (config === undefined) return;
+  const values: string[] = [];
+  const hide = (value: string): string => {
+    values.push(value);
+    return CONCEALED;
+  };
+  const hideAt = (words: string[], indexes: readonly number[]): string[] =>
+    words.map((word, index) => (indexes.includes(index) ? hide(word) : word));
+  config.Entrypoint &&= hideAt(config.Entrypoint, concealed.command);
+  config.Cmd &&= hideAt(config.Cmd, concealed.args);
+  const shown = (word: string): string => (values.includes(word) ? CONCEALED : word);
+  container.Path &&= shown(container.Path);
+  container.Args &&= container.Args.map(shown);
+  config.Env &&= config.Env.map((entry) => {
+    const name = entry.split('=', 1)[0] ?? '';
+    return concealed.env.includes(name) ? `${name}=${hide(entry.slice(name.length + 1))}` : entry;
+  });
+  if (state?.Error) state.Error = withoutValues(state.Error, values);
+  for (const run of state?.Health?.Log ?? []) run.Output &&= withoutValues(run.Output, values);
+}

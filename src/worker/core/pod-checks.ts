@@ -1,0 +1,55 @@
+/**
+ * Combines the start hooks and probes of a task's containers into its health.
+ *
+ * Invariants:
+ * - No container starts after an early sidecar whose start hook or startup probe has not passed.
+ * - The task is ready only while all its containers are, and a failure of any of them fails it.
+ */
+import { podContainers } from '../../model/pod.ts';
+import type { ContainerSpec, TaskSpec } from '../../model/spec.ts';
+import type { Observation } from './local-task.ts';
+import type { ProbeHealth } from './probes.ts';
+
+/** The result of one container's start hook and probes. */
+export interface ContainerHealth extends ProbeHealth {
+  /** The main container's is ''. */
+  readonly name: string;
+  /** Its start hook and its startup probe have passed. */
+  readonly isStarted: boolean;
+  readonly hasProbes: boolean;
+}
+
+/** The containers of a task by name. The main one's is ''. */
+export function namedContainers(spec: TaskSpec): ReadonlyMap<string, ContainerSpec> {
+  return new Map([
+    ['', spec.container],
+    ...podContainers(spec).map(({ name, container }) => [name, container] as const),
+  ]);
+}
+
+/** The names of the containers that run. */
+export function runningNames(seen: Observation | null): readonly string[] {
+  return seen?.phase === 'running' ? (seen.running ?? ['']) : [];
+}
+
+const WORST_FIRST = ['unhealthy', 'unready', 'starting'] as const;
+
+/** `seen` with the health of its running containers. The runtime's own health check counts too; the worse result wins. */
+export function withHealth(seen: Observation, containers: readonly ContainerHealth[]): Observation {
+  if (containers.length === 0 || seen.health === 'unhealthy') return seen;
+  const worst = WORST_FIRST.flatMap((health) => containers.filter((one) => one.health === health))[0];
+  const { needs, waitsFor, ...settled } = seen;
+  const reason = worst?.reason
+    ? { reason: worst.name === '' ? worst.reason : `sidecar ${worst.name}: ${worst.reason}` }
+    : {};
+  if (worst?.health === 'unhealthy') return { ...settled, health: 'unhealthy', ...reason };
+  const starting = seen.main === 'created' ? containers.find(({ isStarted }) => !isStarted) : undefined;
+  if (starting !== undefined && needs === 'start')
+    return { ...settled, waitsFor: `sidecar ${starting.name}` };
+  if ((needs ?? waitsFor) !== undefined || seen.health === 'starting') return seen;
+  if (worst !== undefined) return { ...seen, health: worst.health, ...reason };
+  // Without probes of its own, the main container is still awaited at its ports.
+  return containers.some(({ name, hasProbes }) => name === '' && hasProbes)
+    ? { ...seen, health: 'healthy' }
+    : seen;
+}

@@ -1,0 +1,40 @@
+/** Removes the values of variables from secrets and configs from the texts that become a task's status. */
+import { Buffer } from 'node:buffer';
+import type { TaskId } from '../../../model/ids.ts';
+import { containersOf } from '../../../model/pod.ts';
+import { CONCEALED, withoutValues } from '../../../model/variables/concealed.ts';
+import type { AssignmentTables } from '../assignments.ts';
+import type { Observation, WorkerEvent, WorkerState } from '../local-task.ts';
+
+/** Engines quote a command that they cannot run, and probes and hooks quote a program's output. */
+export function concealedEvent(
+  event: WorkerEvent,
+  { tasks }: WorkerState,
+  tables: Pick<AssignmentTables, 'secret' | 'config'>,
+): WorkerEvent {
+  const conceal = (taskId: TaskId, text: string): string => {
+    const spec = text === '' ? undefined : tasks.get(taskId)?.task?.spec;
+    const payloads = (spec === undefined ? [] : containersOf(spec)).flatMap((container) =>
+      (['secret', 'config'] as const).flatMap((kind) =>
+        container[`${kind}s`].flatMap(({ id, variable }) =>
+          variable === true ? [tables[kind].get(id)?.data] : [],
+        ),
+      ),
+    );
+    // A restarted daemon has no payloads until it reaches the managers. Only the start of a message is swarmd's own.
+    if (payloads.includes(undefined)) return text.replace(/: .*/s, `: ${CONCEALED}`);
+    return withoutValues(
+      text,
+      payloads.map((data = '') => Buffer.from(data, 'base64').toString()),
+    );
+  };
+  const observation = (seen: Observation): Observation => {
+    const { taskId, error, reason } = seen;
+    if (error === '' && reason === undefined) return seen;
+    return { ...seen, error: conceal(taskId, error), ...(reason && { reason: conceal(taskId, reason) }) };
+  };
+  if (event.kind === 'listed') return { ...event, tasks: event.tasks.map(observation) };
+  if (event.kind === 'done') return { ...event, observed: event.observed && observation(event.observed) };
+  if (event.kind !== 'failed') return event;
+  return { ...event, failure: { ...event.failure, message: conceal(event.taskId, event.failure.message) } };
+}

@@ -1,0 +1,103 @@
+/**
+ * Runs the hooks of containers. Nothing about them is stored: one that a daemon did not see to its end runs again.
+ */
+import { type Clock, sleep } from '../../base/clock.ts';
+import type { Logger } from '../../base/log.ts';
+import type { TaskId } from '../../model/ids.ts';
+import type { Task } from '../../model/objects.ts';
+import type { HookAction } from '../../model/spec.ts';
+import { namedContainers, runningNames } from '../core/pod-checks.ts';
+import type { ProbeResult } from '../core/probes.ts';
+import type { Runtime } from '../types.ts';
+import { inContainer, type Probed, runAction } from './probe-actions.ts';
+
+/** How long a start hook waits for its port to open. */
+export const HOOK_CONNECT_WAIT_MS = 30_000;
+const RETRY_MS = 250;
+/** What a container has after the stop signal even if its hook used up the grace period. */
+export const GRACE_AFTER_HOOK_MIN_MS = 2_000;
+
+interface HookRun {
+  readonly runtime: Probed;
+  readonly taskId: TaskId;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+async function runHook(action: HookAction, limitMs: number | null, run: HookRun): Promise<ProbeResult> {
+  const { runtime, taskId, clock, signal } = run;
+  if (action.kind === 'sleep') {
+    await sleep(clock, Math.min(action.durationMs, limitMs ?? Infinity), signal).catch(() => {});
+    return { passed: true, output: '' };
+  }
+  // As in Kubernetes, the request only has to be answered.
+  const isAnyStatus = action.kind === 'http' && (action.statusMin ?? action.statusMax) === undefined;
+  const lenient = isAnyStatus ? { ...action, statusMin: 100, statusMax: 999 } : action;
+  return await runAction(runtime, taskId, lenient, limitMs, clock, signal);
+}
+
+/** Runs a start hook, without a time limit. Never rejects. An outage of the runtime is no failure of the hook. */
+export async function runStartHook(action: HookAction, run: HookRun): Promise<ProbeResult> {
+  const { clock, signal } = run;
+  const deadlineMs = clock.monotonicMs() + HOOK_CONNECT_WAIT_MS;
+  for (;;) {
+    const result = await runHook(action, null, run);
+    const isEarly =
+      action.kind !== 'exec' && result.output.includes('ECONNREFUSED') && clock.monotonicMs() < deadlineMs;
+    if (signal.aborted || !(isEarly || result.isOutage === true)) return result;
+    await sleep(clock, RETRY_MS, signal).catch(() => {});
+  }
+}
+
+/** Stops tasks after their stop hooks. The hooks of a pod start together, and each container waits only for its own. */
+export class StopHooks {
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  /** What the hooks that have ended left of their containers' grace periods. A stop that is retried does not repeat them. */
+  readonly #ended = new Map<TaskId, Map<string, number>>();
+
+  constructor({ clock, log }: { readonly clock: Clock; readonly log: Logger }) {
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  async stop(runtime: Runtime, task: Task, signal: AbortSignal): Promise<void> {
+    const hooked = [...namedContainers(task.spec)].flatMap(([name, { hooks, stopGraceMs }]) =>
+      hooks?.preStop === undefined || stopGraceMs === 0 ? [] : [{ name, action: hooks.preStop, stopGraceMs }],
+    );
+    if (hooked.length === 0) return await runtime.stop(task.id, signal);
+    const running = runningNames(await runtime.inspect(task.id, signal));
+    const ended = this.#ended.getOrInsert(task.id, new Map());
+    const stopped = new AbortController();
+    const run = { taskId: task.id, clock: this.#clock, signal: AbortSignal.any([signal, stopped.signal]) };
+    const graces = new Map<string, Promise<number>>();
+    for (const { name, action, stopGraceMs } of hooked) {
+      if (ended.has(name) || !running.includes(name)) continue;
+      const deadlineMs = this.#clock.monotonicMs() + stopGraceMs;
+      const left = runHook(action, stopGraceMs, { ...run, runtime: inContainer(runtime, name) }).then(
+        (result) => {
+          const leftMs = Math.max(GRACE_AFTER_HOOK_MIN_MS, deadlineMs - this.#clock.monotonicMs());
+          if (run.signal.aborted) return leftMs;
+          // The output is not logged: it may hold the value of a secret.
+          if (!result.passed) this.#log.warn('the pre-stop hook failed', { task: task.id, container: name });
+          ended.set(name, leftMs);
+          return leftMs;
+        },
+      );
+      graces.set(name, left);
+    }
+    try {
+      await runtime.stop(task.id, signal, async (name) => {
+        const leftMs = (await graces.get(name)) ?? ended.get(name);
+        signal.throwIfAborted();
+        return leftMs;
+      });
+    } finally {
+      stopped.abort();
+    }
+  }
+
+  forget(taskId: TaskId): void {
+    this.#ended.delete(taskId);
+  }
+}
