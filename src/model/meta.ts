@@ -11,3 +11,6 @@ export interface Meta {
 export const NEW_META: Meta = { version: 0, createdAt: 0, updatedAt: 0 };
 
 export type Labels = Readonly<Record<string, string>>;
+
+/** Label that groups the objects of a stack. */
+export const STACK_LABEL = 'com.docker.stack.namespace';

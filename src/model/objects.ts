@@ -439,8 +439,7 @@ export const tableNames = [
   'acmeAccount',
 ] as const satisfies TableName[];
 
-/** Label that groups the objects of a stack. */
-export const STACK_LABEL = 'com.docker.stack.namespace';
+export { STACK_LABEL } from './meta.ts';
 
 /** Whether the node may be running tasks: its daemon is connected or restarting. */
 export function isNodeUp({ status }: Pick<ClusterNode, 'status'>): boolean {

@@ -19,9 +19,8 @@ import {
   type Slot,
   slotKey,
 } from '../orchestrator/slots.ts';
-import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../state/view.ts';
-import { replaceSlot } from './slot-step.ts';
+import { blockingTask, replaceSlot } from './slot-step.ts';
 import { filtersIn } from '../../model/status/texts.ts';
 
 export interface LimitedWork {
@@ -67,10 +66,7 @@ export function stepWithinLimits(
   for (const slot of remaining) {
     const task = slot.active.find((one) => !isDirty(one));
     if (task?.status.state !== 'pending' || task.status.error === '') continue;
-    const old = slot.active.find(
-      (one) => isDirty(one) && blocksReplacement(view, one, task, builder.context),
-    );
-    const mayStop = (missing < unavailable && hasPlace()) || (missing + resting === 0 && isAtOwnLimit(task));
+    const old = blockingTask(builder, view, slot, task);
     if (old === undefined || (isReady(slot) && !mayStop)) isUnplaced = true;
     else {
       raiseDesired(builder, old, 'shutdown');

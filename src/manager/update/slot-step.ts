@@ -44,6 +44,16 @@ export function replaceSlot(
   }
 }
 
+/** The slot's other task whose place `task` needs, if it cannot be scheduled without it. */
+export function blockingTask(
+  builder: PlanBuilder,
+  view: StateView,
+  slot: Slot,
+  task: Task,
+): Task | undefined {
+  return slot.active.find((old) => old !== task && blocksReplacement(view, old, task, builder.context));
+}
+
 /** Keeps and returns one task, preferring up, then not terminated, then oldest. Stops the others. */
 export function keepBest(builder: PlanBuilder, tasks: readonly Task[]): Task | undefined {
   const ordered = tasks.toSorted(byCreation);

@@ -1,10 +1,16 @@
 /** What stable identity gives a task: its ordinal and its host name. */
-import { STACK_LABEL, type Task } from '../objects.ts';
+import { STACK_LABEL } from '../meta.ts';
 import { networkProvider } from '../placement/sharing.ts';
 import type { ServiceSpec, TaskSpec } from '../spec.ts';
 
+/** The members of a task that number it. */
+interface InSlot {
+  readonly slot: number;
+  readonly firstOrdinal?: number;
+}
+
 /** The slot less one, plus the first ordinal. For a replicated job it is the completion index, and for a global task 0. */
-export function taskOrdinal({ slot, firstOrdinal = 0 }: Pick<Task, 'slot' | 'firstOrdinal'>): number {
+export function taskOrdinal({ slot, firstOrdinal = 0 }: InSlot): number {
   return Math.max(0, slot - 1 + firstOrdinal);
 }
 
@@ -33,7 +39,7 @@ export function taskSpecOf(spec: Named): TaskSpec {
 }
 
 /** Whether updates leave the task's slot as it is. */
-export function isBelowPartition({ identity }: ServiceSpec, { slot }: Pick<Task, 'slot'>): boolean {
+export function isBelowPartition({ identity }: ServiceSpec, { slot }: InSlot): boolean {
   return identity?.partition !== undefined && slot <= identity.partition;
 }
 
