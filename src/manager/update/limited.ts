@@ -67,6 +67,7 @@ export function stepWithinLimits(
     const task = slot.active.find((one) => !isDirty(one));
     if (task?.status.state !== 'pending' || task.status.error === '') continue;
     const old = blockingTask(builder, view, slot, task);
+    const mayStop = (missing < unavailable && hasPlace()) || (missing + resting === 0 && isAtOwnLimit(task));
     if (old === undefined || (isReady(slot) && !mayStop)) isUnplaced = true;
     else {
       raiseDesired(builder, old, 'shutdown');
