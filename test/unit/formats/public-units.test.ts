@@ -48,9 +48,13 @@ for (const format of ['kubernetes', 'marathon'] as const) {
         for (const kind of ['secret', 'config'] as const)
           for (const name of plan.external[`${kind}s`])
             if (![...node.log.store.all(kind)].some(({ spec }) => spec.name === name))
-              await api.call(`${kind}.create`, { spec: { name, labels: {}, data: btoa('x') } });
+              await api.call(
+                `${kind}.create`,
+                { spec: { name, labels: {}, data: btoa('x') } },
+                { signal: t.signal },
+              );
         const target = { stack: 'shop', definition: toDefinition(plan), revision: null, prune: false };
-        const { changes } = await api.call('stack.plan', target);
+        const { changes } = await api.call('stack.plan', target, { signal: t.signal });
         assert.equal(changes.filter(({ kind }) => kind === 'service').length, plan.services.length);
       });
     assert.ok(refused.length <= units.size / 10, `refused: ${refused.join(', ')}`);
