@@ -24,7 +24,7 @@ import type { CertificateRecord, RoutedService, RouterRecord } from '../routes/r
 import type { MemberRecord } from '../network/policy-members.ts';
 import type { NetworkPolicy } from '../workload/network-policy.ts';
 import type { Draining } from '../routes/task-ports.ts';
-import type { Selection, SelectorRecord } from '../network/selected-endpoints.ts';
+import type { Selection, SelectorRecord } from '../network/selector-records.ts';
 
 export interface SessionRequest {
   readonly description: NodeDescription;

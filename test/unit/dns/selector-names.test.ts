@@ -12,7 +12,8 @@ import { type AnswerRecord, recordTypes, resolveName } from '../../../src/dns/re
 import { DnsServer } from '../../../src/dns/server.ts';
 import { NameTable } from '../../../src/dns/table.ts';
 import type { ServiceId } from '../../../src/model/ids.ts';
-import { type SelectorRecord, UNREADY } from '../../../src/model/network/selected-endpoints.ts';
+import { UNREADY } from '../../../src/model/network/selected-endpoints.ts';
+import type { SelectorRecord } from '../../../src/model/network/selector-records.ts';
 import type { EndpointRecord, ServiceRecord } from '../../../src/model/session/messages.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 

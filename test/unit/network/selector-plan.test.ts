@@ -1,7 +1,7 @@
 /** The kernel's rules for selector services, and for tasks that are known by their node's address. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { PortTarget } from '../../../src/model/network/selected-endpoints.ts';
+import type { PortTarget } from '../../../src/model/network/selector-records.ts';
 import type { EndpointRecord, ServiceRecord } from '../../../src/model/session/messages.ts';
 import { planIptables } from '../../../src/network/plan/iptables.ts';
 import { planRules, removedBackends, type RulePlan } from '../../../src/network/plan/services.ts';

@@ -166,6 +166,10 @@ import { ORDERS_AT_ONCE } from '../../../src/manager/certificates/keeper.ts';
 import { QUOTAS_MAX } from '../../../src/model/access/quota.ts';
 import { WEBHOOKS_MAX } from '../../../src/model/history/webhook.ts';
 import { defaultCanaryAnalysis as analysis } from '../../../src/model/canary/config.ts';
+import {
+  SELECTOR_ADDRESSES_MAX,
+  SELECTOR_PORTS_MAX,
+} from '../../../src/model/validation/workload/selector.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -285,6 +289,8 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     "a task's published ports to open": time(LISTEN_WAIT_MS),
     "a task's routed ports to open": time(LISTEN_ROUNDS_MAX * LISTEN_WAIT_MS),
     'routes of a service': count(routeLimits.SERVICE_ROUTES_MAX),
+    'ports of a selector, and exposed ports of a service': count(SELECTOR_PORTS_MAX),
+    'addresses of a selector': count(SELECTOR_ADDRESSES_MAX),
     'routes of a cluster': count(routeLimits.CLUSTER_ROUTES_MAX),
     'host and path of a route': `${HOST_LENGTH_MAX} and ${count(PATH_LENGTH_MAX)} characters`,
     'a duration of a route': time(routeLimits.ROUTE_DURATION_MS_MAX),

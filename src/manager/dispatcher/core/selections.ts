@@ -1,7 +1,7 @@
 /** What selector services add to the records that nodes get (ADR 71). */
 import { canaryWeightOf, isCanary } from '../../../model/canary/status.ts';
 import { mappingOf, recordPorts } from '../../../model/network/port-addresses.ts';
-import type { PortTarget, Selection } from '../../../model/network/selected-endpoints.ts';
+import type { PortTarget, Selection } from '../../../model/network/selector-records.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { EndpointRecord, ServiceRecord } from '../../../model/session/messages.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
