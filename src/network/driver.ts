@@ -12,7 +12,7 @@ import type { Timer } from '../base/clock.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
 import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
-import { isRequired } from '../model/workload/network-policy.ts';
+import { isRequired, type NetworkPolicy } from '../model/workload/network-policy.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import { AttachedContainers } from './attached-containers.ts';
 import type { EngineNetwork } from './engine-networks.ts';
@@ -175,7 +175,8 @@ export class OverlayNetworks implements TaskNetworkProvider {
       gatewayDns: this.#options.gatewayDns ?? this.#settings.overlay,
       mtuOf: (network) => networkMtu(network, this.#settings),
     });
-    await this.#awaitPolicy(task, signal);
+    const policy = this.#routing.services.get(task.serviceId)?.networkPolicy;
+    if (policy !== undefined) await this.#awaitPolicy(task, policy, signal);
     const { attachments, dnsServers, namespace } = networking;
     if (attachments.length + dnsServers.length === 0 && namespace === undefined) return networking;
     this.#remember(assigned);
@@ -190,9 +191,8 @@ export class OverlayNetworks implements TaskNetworkProvider {
   }
 
   /** A task must not get its interfaces before the rules of its network policy are loaded. */
-  async #awaitPolicy({ id, serviceId }: Task, signal: AbortSignal): Promise<void> {
-    const policy = this.#routing.services.get(serviceId)?.networkPolicy;
-    if (policy === undefined || this.#services?.protects(id) === true) return;
+  async #awaitPolicy({ id }: Task, policy: NetworkPolicy, signal: AbortSignal): Promise<void> {
+    if (this.#services?.protects(id) === true) return;
     await abortable(this.#request(), signal);
     if (this.#services?.protects(id) === true || !isRequired(policy)) return;
     const cause = this.#services?.error || 'it needs nftables and br_netfilter';
