@@ -30,8 +30,8 @@ import {
 } from './values.ts';
 import { changePreferences, whenCutOffOf } from './placement.ts';
 import { withApiAccess } from './process.ts';
-import { withVariableFlags } from './variables.ts';
-import { probesOf } from './probe.ts';
+import { withVariableFlags } from './container/variables.ts';
+import { probesOf } from './container/probe.ts';
 import { rebalanceOf } from './rebalance.ts';
 import { policyOf } from './network-policy.ts';
 import { routesOf } from './routes.ts';

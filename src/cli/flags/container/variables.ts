@@ -1,11 +1,11 @@
 /** The flags for variables from secrets and configs, `$(NAME)`, discovery variables and hooks. */
-import { compact } from '../../compose/yaml/reader.ts';
-import type { ConfigId, SecretId } from '../../model/ids.ts';
-import type { FileReference, TaskSpec } from '../../model/spec.ts';
-import type { IdsByName } from '../../stack/resolve.ts';
-import { UsageError } from '../command.ts';
+import { compact } from '../../../compose/yaml/reader.ts';
+import type { ConfigId, SecretId } from '../../../model/ids.ts';
+import type { FileReference, TaskSpec } from '../../../model/spec.ts';
+import type { IdsByName } from '../../../stack/resolve.ts';
+import { UsageError } from '../../command.ts';
 import { hooksOf } from './probe.ts';
-import type { FlagReader } from './values.ts';
+import type { FlagReader } from '../values.ts';
 
 /** `task` with these flags of `create` or `update` applied. Off is stored as absent, so that it does not count as a change. */
 export function withVariableFlags(flags: FlagReader, ids: IdsByName, task: TaskSpec): TaskSpec {
