@@ -56,3 +56,20 @@ test('the settings of a container share one budget, and so do its files', () => 
   assert.equal(expand(20), 2_000_000);
   assert.throws(() => expand(1_000), /too much work or text/);
 });
+
+test('a subpath is expanded, and must stay inside its volume', () => {
+  const expand = (subpath: string) => {
+    const mount = {
+      type: 'volume',
+      source: 'data',
+      target: '/d',
+      readOnly: false,
+      volume: { subpath },
+    } as const;
+    const task = makeTask({ container: { mounts: [mount] } });
+    return expandTask(task, plain).spec.container.mounts[0]?.volume?.subpath;
+  };
+  assert.equal(expand('of/{{.Task.ID}}'), `of/${plain.Task.ID}`);
+  assert.equal(expand('{{ year }}'), '{{ year }}');
+  assert.throws(() => expand('{{".."}}/{{.Task.ID}}'), /must be a relative path inside the volume/);
+});

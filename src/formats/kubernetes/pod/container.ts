@@ -1,5 +1,4 @@
 /** One container of a pod. */
-import { posix } from 'node:path';
 import { compact } from '../../../compose/yaml/reader.ts';
 import { defaultContainerSpec } from '../../../model/defaults.ts';
 import { imageReferenceProblem } from '../../../model/image-reference.ts';
@@ -10,6 +9,7 @@ import { readSeconds } from '../quantities.ts';
 import type { PodContext } from './context.ts';
 import { readMounts } from './mounts.ts';
 import { readPorts } from './network.ts';
+import { absolutePath } from './paths.ts';
 import { readHooks, readProbes } from './probes.ts';
 import { readGpuRequests } from './resources.ts';
 import { type PodSecurity, readSecurity } from './security.ts';
@@ -49,7 +49,7 @@ export function readContainer(
       healthCheck: { test: ['NONE'] },
       pullPolicy:
         PULL_POLICIES[field.get('imagePullPolicy')?.choice(['', 'Always', 'IfNotPresent', 'Never']) ?? ''],
-      dir: dir === '' ? undefined : posix.resolve('/', dir),
+      dir: dir === '' ? undefined : absolutePath(dir),
       tty: field.get('tty')?.boolean() || undefined,
       openStdin: field.get('stdin')?.boolean() || undefined,
       stopSignal: lifecycle?.get('stopSignal')?.text(),

@@ -1,11 +1,11 @@
 /** What a container mounts: volumes, and the files of ConfigMaps and Secrets. */
-import { posix } from 'node:path';
 import type { ConfigId, SecretId } from '../../../model/ids.ts';
 import type { ContainerSpec, FileReference, Mount } from '../../../model/spec.ts';
 import type { Field } from '../../field.ts';
 import { digestOf } from '../names.ts';
 import type { PayloadKind } from '../payloads.ts';
 import type { Storage } from '../storage/volume-source.ts';
+import { absolutePath, parentOf } from './paths.ts';
 import { expand, hasVariable, template } from './text.ts';
 import type { Variables } from './variables.ts';
 import { emptyVolume, type PodVolumes, relativePath, type VolumeFile } from './volumes.ts';
@@ -32,7 +32,7 @@ export function readMounts(
   const files: MountedFile[] = [];
   const targets = new Set<string>();
   const read = (field: Field): void => {
-    const target = posix.resolve('/', field.required('mountPath').text());
+    const target = absolutePath(field.required('mountPath').text());
     if (TOKEN_DIRECTORY.test(target)) return field.notApplicable('there is no Kubernetes API server');
     if (targets.has(target))
       throw field.error(`another volume is mounted at ${target}; change one mountPath`);
@@ -86,7 +86,7 @@ function readMount(field: Field, storage: Storage, path: string, subpath: string
   if (storage.type === 'bind') {
     return {
       ...mount,
-      source: posix.join(template([storage.source ?? '']), subpath),
+      source: absolutePath(`${template([storage.source ?? ''])}/${subpath}`),
       ...(bindPropagation !== undefined && { bindPropagation }),
       ...(subpath !== '' && { bind: { createMountpoint: true } }),
       ...(isRecursive && readOnly && { bind: { ...storage.bind, readOnlyForceRecursive: true } }),
@@ -121,10 +121,10 @@ function filesBelow(files: ReadonlyMap<string, VolumeFile>, subpath: string, tar
 function withoutHidden(files: readonly MountedFile[], targets: ReadonlySet<string>): MountedFile[] {
   const directories = new Set(files.map(({ directory }) => directory));
   const mountOf = (path: string): string =>
-    path === '/' || targets.has(path) ? path : mountOf(posix.dirname(path));
+    path === '/' || targets.has(path) ? path : mountOf(parentOf(path));
   return files.flatMap((file) => {
     if (file.directory !== undefined) return mountOf(file.path) === file.directory ? [file] : [];
-    const directory = mountOf(posix.dirname(file.path));
+    const directory = mountOf(parentOf(file.path));
     return [directories.has(directory) ? { ...file, directory } : file];
   });
 }

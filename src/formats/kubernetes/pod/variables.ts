@@ -4,7 +4,7 @@
  * `$(NAME)` is replaced here wherever the value is known. The node expands only what it alone knows: a secret, a
  * discovery variable, or a placeholder in a command. So no secret value is ever in a spec.
  */
-import { isUtf8 } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import type { Field } from '../../field.ts';
 import type { PayloadKind, PayloadReference } from '../payloads.ts';
 import type { PodContext } from './context.ts';
@@ -21,6 +21,11 @@ export interface StoredVariable {
 const DISCOVERY_VARIABLE = /_SERVICE_(?:HOST|PORT)|_PORT(?:_\d+_(?:TCP|UDP|SCTP)|$)/;
 /** Without these, the Go runtime uses the node's capacity by itself. */
 const GO_LIMITS = ['GOMAXPROCS', 'GOMEMLIMIT'];
+
+/** Whether the content is UTF-8 that a variable can hold. */
+function isText(content: Buffer): boolean {
+  return !content.includes(0) && Buffer.from(content.toString()).equals(content);
+}
 
 export class Variables {
   readonly #pod: PodContext;
@@ -138,7 +143,7 @@ export class Variables {
   #readKey(variable: string, reference: PayloadReference, key: string): void {
     const { payloads } = this.#pod;
     const content = reference.kind === 'ConfigMap' ? payloads.content(reference, key) : undefined;
-    if (content !== undefined && isUtf8(content) && !content.includes(0)) {
+    if (content !== undefined && isText(content)) {
       this.#set(variable, [content.toString()]);
       return;
     }
