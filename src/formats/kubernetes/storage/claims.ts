@@ -7,7 +7,7 @@ import { acceptServerMetadata } from '../manifests.ts';
 import type { Manifest } from '../objects.ts';
 import { type NodeTerms, readNodeTerms } from '../placement/node-selector.ts';
 import { readQuantity } from '../quantities.ts';
-import { readStorage, type Storage } from './volume-source.ts';
+import { readNodePath, readStorage, type Storage } from './volume-source.ts';
 
 export interface Claim {
   readonly storage: Storage;
@@ -166,7 +166,7 @@ function readPersistentVolume(manifest: Manifest, stack: StackBuilder): Persiste
   const storage: Storage =
     local === undefined
       ? readStorage(spec, stack, spec.get('mountOptions')?.texts())
-      : { type: 'bind', source: local.required('path').text(), readOnly: false };
+      : { type: 'bind', source: readNodePath(local), readOnly: false };
   const capacity = spec.get('capacity', 'storage');
   const claim = spec.get('claimRef');
   claim?.accept();

@@ -35,6 +35,12 @@ export function readStorage(owner: Field, stack: StackBuilder, options: readonly
   throw owner.error(`names no storage that swarmd knows; ${advice}`);
 }
 
+export function readNodePath(owner: Field): string {
+  const path = owner.required('path');
+  if (!path.text().startsWith('/')) throw path.error('must be an absolute path on the node');
+  return path.text();
+}
+
 function readHostPath(field: Field): Storage {
   const stated = field.get('type');
   const type =
@@ -49,7 +55,7 @@ function readHostPath(field: Field): Storage {
       'BlockDevice',
     ]) ?? '';
   if (type === 'FileOrCreate') stated?.warn('the file is not created; it must exist on the node');
-  const bind = { type: 'bind', source: field.required('path').text(), readOnly: false } as const;
+  const bind = { type: 'bind', source: readNodePath(field), readOnly: false } as const;
   return type === '' || type === 'DirectoryOrCreate' ? { ...bind, bind: { createMountpoint: true } } : bind;
 }
 

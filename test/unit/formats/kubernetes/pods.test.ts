@@ -243,3 +243,9 @@ test('node selectors, affinity terms and tolerations become placement', () => {
   assert.deepEqual(placement.tolerations, [{ key: 'gpu', effect: 'no-schedule' }]);
   assert.deepEqual(placement.spreadLimits, [{ key: 'node.labels.zone', maxSkew: 1 }]);
 });
+
+test('a relative path on the node is refused', () => {
+  const volumes = [{ name: 'data', hostPath: { path: './data' } }];
+  const volumeMounts = [{ name: 'data', mountPath: '/d' }];
+  assert.throws(() => taskOf({ volumeMounts }, { volumes }), /hostPath\.path: must be an absolute path/);
+});
