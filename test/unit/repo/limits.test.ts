@@ -28,6 +28,7 @@ import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admission/refusal.ts';
 import { NODE_PROBLEMS_MAX } from '../../../src/manager/routes/list.ts';
 import * as routeLimits from '../../../src/model/routes/limits.ts';
+import { POLICY_ENTRIES_MAX } from '../../../src/model/workload/network-policy.ts';
 import { HOST_LENGTH_MAX, PATH_LENGTH_MAX } from '../../../src/model/routes/normalize.ts';
 import { GRANT_LENGTH_MAX, GRANTS_MAX } from '../../../src/model/access/grant.ts';
 import { SUBNET_PREFIX_MAX } from '../../../src/manager/allocator/network-allocation.ts';
@@ -211,6 +212,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'address pool': `${defaultClusterSpec.defaultAddressPool.join(', ')}, in /${defaultClusterSpec.subnetSize} subnets`,
     'name of a service or network': `${NAME_LENGTH_MAX} characters`,
     'name of a secret or config': `${FILE_OBJECT_NAME_LENGTH_MAX} characters`,
+    'rules, peers and ports of a network policy': `${count(POLICY_ENTRIES_MAX)} together`,
     'replicas of a service': count(REPLICAS_MAX),
     'smallest reservation or limit': `${NANO_CPUS_MIN / 1e9} CPU, ${size(MEMORY_BYTES_MIN)}`,
     'a secret': size(SECRET_BYTES_MAX),
