@@ -62,7 +62,7 @@ import {
 } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { readBackoff, taskCount } from './rollout.ts';
-import { readPlacementRules } from './placement-rules.ts';
+import { readPlacementRules } from './placement/rules.ts';
 
 /** The deploy mapping of a service (empty when absent), its keys checked. */
 export function deploySection(service: MappingNode, path: string, context: LoadContext): MappingNode {

@@ -171,6 +171,8 @@ import {
   SELECTOR_ADDRESSES_MAX,
   SELECTOR_PORTS_MAX,
 } from '../../../src/model/validation/workload/selector.ts';
+import { TAINTS_MAX } from '../../../src/model/workload/taints.ts';
+import { PLACEMENT_LIMITS_MAX } from '../../../src/model/workload/spread.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -305,6 +307,8 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'ACME hosts without a grant': `${routeLimits.ACME_HOSTS_MAX.scoped} in a caller's stacks; ${routeLimits.ACME_HOSTS_MAX.unscoped} in the cluster for an operator`,
     'ACME certificates of removed hosts without a grant': count(routeLimits.ABANDONED_ORDERS_MAX),
     'nodes with problems that a route lists': count(NODE_PROBLEMS_MAX),
+    'taints of a node, tolerations of a service': count(TAINTS_MAX),
+    'spread limits of a service, and replica limits': count(PLACEMENT_LIMITS_MAX),
     'grants of one pattern': count(GRANTS_MAX),
     'length of a grant': `${count(GRANT_LENGTH_MAX)} characters`,
     'objects that a refusal names': `${OBJECTS_SHOWN_MAX}, with ${ITEMS_SHOWN_MAX} settings each`,

@@ -1,7 +1,7 @@
 /** Reads the keys of `deploy.placement` for tolerations and limits by attribute. */
-import type { Placement } from '../../model/spec.ts';
-import { taintEffects } from '../../model/workload/taints.ts';
-import { composeError } from '../compose-error.ts';
+import type { Placement } from '../../../model/spec.ts';
+import { taintEffects } from '../../../model/workload/taints.ts';
+import { composeError } from '../../compose-error.ts';
 import {
   bool,
   checkKeys,
@@ -14,8 +14,8 @@ import {
   text,
   type Warnings,
   writtenText,
-} from '../yaml/reader.ts';
-import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+} from '../../yaml/reader.ts';
+import type { MappingNode, YamlNode } from '../../yaml/tree.ts';
 
 type Rules = Pick<Placement, 'tolerations' | 'spreadLimits' | 'replicaLimits'>;
 
