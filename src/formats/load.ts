@@ -35,7 +35,7 @@ export function convertToCompose(
   manifests: Manifests,
   name: string | null,
 ): StackExport & { readonly plan: StackPlan } {
-  const plan = loadManifests(manifests, requireStackName(name ?? 'stack'));
+  const plan = loadManifests(manifests, requireStackName(name ?? ANY_NAME));
   const { text, warnings } = exportStack({ ...plan, inlineSecrets: plan.secrets });
   const secrets =
     plan.secrets.length > 0
@@ -43,7 +43,17 @@ export function convertToCompose(
       : [];
   return {
     plan,
-    text: name === null ? text.replace(/^name: .*\n/, '') : text,
+    text: name === null ? withoutName(text) : text,
     warnings: [...warnings, ...secrets],
   };
+}
+
+/** Stands for the stack's name while files are converted without one. */
+const ANY_NAME = 'Zq0xJ';
+
+/** The name also occurs in values, such as the names of volumes. */
+function withoutName(text: string): string {
+  return text
+    .replace(/^name: .*\n/, '')
+    .replace(new RegExp(`\\b${ANY_NAME}(?=_|\\b)`, 'g'), '$${COMPOSE_PROJECT_NAME}');
 }

@@ -6,6 +6,7 @@ import type { Result } from '../base/result.ts';
 import type { NetworkId } from '../model/ids.ts';
 import { predefinedNetwork } from '../model/network/predefined-networks.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../model/objects.ts';
+import { mapContainers } from '../model/pod.ts';
 import type { ConfigSpec, Labels, NetworkSpec, ServiceSpec } from '../model/spec.ts';
 import { parseConfigSpec, parseSecretSpec } from '../model/validation/objects.ts';
 import { parseServiceSpec } from '../model/validation/service.ts';
@@ -85,16 +86,21 @@ export class StackBuilder {
     return name;
   }
 
-  /** Validates a service, and adds it with the stack's labels. Its name comes from {@link fullName}. */
+  /** Validates a service, and adds it with the stack's labels and its short name as an alias. Its name comes from {@link fullName}. */
   service(spec: ServiceSpec, origin: Field): void {
     const known = this.#services.get(spec.name);
     if (known !== undefined)
       throw origin.error(`its name in the cluster, ${spec.name}, is that of ${known.origin.place}`);
-    const { container } = spec.task;
+    const { image } = spec.task.container;
+    const key = spec.name.slice(this.fullName('').length);
+    const task = mapContainers(spec.task, (one) => ({ ...one, labels: { ...one.labels, ...this.labels } }));
+    const networks = task.networks.map((one) =>
+      predefinedNetwork(one.target) === null ? { ...one, aliases: [...new Set([...one.aliases, key])] } : one,
+    );
     const labelled = {
       ...spec,
-      labels: { ...spec.labels, [STACK_IMAGE_LABEL]: container.image, ...this.labels },
-      task: { ...spec.task, container: { ...container, labels: { ...container.labels, ...this.labels } } },
+      labels: { ...spec.labels, ...(image !== '' && { [STACK_IMAGE_LABEL]: image }), ...this.labels },
+      task: { ...task, networks },
     };
     check(parseServiceSpec(labelled), origin);
     this.#services.set(spec.name, { spec: labelled, origin });

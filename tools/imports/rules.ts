@@ -259,7 +259,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
 
 /** What a pure file may use of Node: modules and names that compute and do nothing else; null is every name. */
 export const pureBuiltins: Readonly<Record<string, readonly string[] | null>> = {
-  'node:buffer': ['Buffer'],
+  'node:buffer': ['Buffer', 'isUtf8'],
   'node:crypto': [
     'createHash',
     'createHmac',

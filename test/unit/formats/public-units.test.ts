@@ -28,7 +28,7 @@ for (const format of ['kubernetes', 'marathon'] as const) {
         let manifests, plan;
         try {
           manifests = readManifests(sources) ?? assert.fail('taken for a compose file');
-          plan = loadManifests(manifests, 'shop');
+          plan = loadManifests(manifests, 'store');
         } catch (error) {
           if (!(error instanceof SwarmdError)) throw error;
           assert.match(error.message, /\.(ya?ml|json):\d+: /);
@@ -41,7 +41,7 @@ for (const format of ['kubernetes', 'marathon'] as const) {
           warnings.filter((one) => !one.includes('values of secrets')),
           [],
         );
-        const again = load(text, { stack: 'shop' });
+        const again = load(text, { stack: 'store' });
         for (const kind of ['services', 'networks', 'secrets', 'configs'] as const)
           assert.deepEqual(byName(again[kind]), byName(plan[kind]));
         // What the files expect the cluster to have.
@@ -53,7 +53,7 @@ for (const format of ['kubernetes', 'marathon'] as const) {
                 { spec: { name, labels: {}, data: btoa('x') } },
                 { signal: t.signal },
               );
-        const target = { stack: 'shop', definition: toDefinition(plan), revision: null, prune: false };
+        const target = { stack: 'store', definition: toDefinition(plan), revision: null, prune: false };
         const { changes } = await api.call('stack.plan', target, { signal: t.signal });
         assert.equal(changes.filter(({ kind }) => kind === 'service').length, plan.services.length);
       });
