@@ -15,19 +15,21 @@ import {
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 
-/** The selectors of a stack that have the same label keys, by their values. */
-interface Shape {
-  readonly keys: readonly string[];
-  readonly byValues: Map<string, Map<ServiceId, Service>>;
+/** Selectors whose sorted labels begin alike: those that have no more labels, and the others by their next one. */
+interface Branch {
+  readonly services: Map<ServiceId, Service>;
+  readonly next: Map<string, Branch>;
 }
 
-const valuesOf = (keys: readonly string[], labels: Labels): string =>
-  JSON.stringify(keys.map((key) => labels[key] ?? null));
+const newBranch = (): Branch => ({ services: new Map(), next: new Map() });
+
+const labelKeys = (stack: string, labels: Labels): string[] =>
+  Object.entries(labels).map((label) => JSON.stringify([stack, ...label]));
 
 /** The selector services by their labels. One that is being removed selects nothing. */
 class SelectorIndex implements Follower {
-  /** By stack and label keys. A stack has few sets of keys, however many selectors it has. */
-  readonly #shapes = new Map<string, Map<string, Shape>>();
+  /** A trie, so that a lookup follows only the labels that the subject has. */
+  readonly #root = newBranch();
 
   constructor(view: StateView) {
     for (const service of view.all('service')) this.#put(service, true);
@@ -35,12 +37,13 @@ class SelectorIndex implements Follower {
 
   /** The services whose labels match, by id. */
   candidates(subject: Selectable): Service[] {
-    const shapes = this.#shapes.get(stackOf(subject));
-    if (shapes === undefined) return [];
-    const { labels } = subject.task.container;
-    return [...shapes.values()]
-      .flatMap(({ keys, byValues }) => [...(byValues.get(valuesOf(keys, labels))?.values() ?? [])])
-      .sort((a, b) => (a.id < b.id ? -1 : 1));
+    if (this.#root.next.size === 0) return [];
+    const keys = labelKeys(stackOf(subject), subject.task.container.labels);
+    const below = (branch: Branch | undefined): Service[] =>
+      branch === undefined
+        ? []
+        : [...branch.services.values(), ...keys.flatMap((key) => below(branch.next.get(key)))];
+    return below(this.#root).sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 
   changed({ table, before, after }: Change): void {
@@ -52,21 +55,16 @@ class SelectorIndex implements Follower {
   #put(service: Service, isMember: boolean): void {
     const { selector } = service.spec;
     if (selector === undefined || service.pendingDelete) return;
-    const keys = Object.keys(selector.labels).sort();
-    if (keys.length === 0) return;
-    const [stack, name, values] = [
-      stackOf(service.spec),
-      JSON.stringify(keys),
-      valuesOf(keys, selector.labels),
-    ];
-    const shapes = this.#shapes.getOrInsertComputed(stack, () => new Map());
-    const { byValues } = shapes.getOrInsertComputed(name, () => ({ keys, byValues: new Map() }));
-    const services = byValues.getOrInsertComputed(values, () => new Map());
-    if (isMember) services.set(service.id, service);
-    else services.delete(service.id);
-    if (services.size === 0) byValues.delete(values);
-    if (byValues.size === 0) shapes.delete(name);
-    if (shapes.size === 0) this.#shapes.delete(stack);
+    const visit = ({ services, next }: Branch, [key, ...rest]: readonly string[]): void => {
+      if (key !== undefined) {
+        const branch = next.getOrInsertComputed(key, newBranch);
+        visit(branch, rest);
+        if (branch.services.size + branch.next.size === 0) next.delete(key);
+      } else if (isMember) services.set(service.id, service);
+      else services.delete(service.id);
+    };
+    const keys = labelKeys(stackOf(service.spec), selector.labels).sort();
+    if (keys.length > 0) visit(this.#root, keys);
   }
 }
 
@@ -83,9 +81,6 @@ export function selectorsOfSpec(view: StateView, other: ServiceSpec): Service[] 
   const candidates = view.derived(selectorIndex).candidates(other);
   return candidates.filter(({ spec }) => selectsSpec(spec, other));
 }
-
-const labelKeys = (stack: string, labels: Labels): string[] =>
-  Object.entries(labels).map((label) => JSON.stringify([stack, ...label]));
 
 /** The services that have a container label, in their spec or in one of their tasks. Built for the first selector. */
 class LabelIndex implements Follower {
