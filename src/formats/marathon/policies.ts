@@ -94,6 +94,9 @@ export function readUpdateConfig(
     if (isStateful) maxUnavailable = 1;
     else maxSurge = 1;
   }
+  // This rounds down to 0, but lets a task make room for its replacement where Marathon would wait for good.
+  if (maxUnavailable === 0 && replicas < 100 && strategy?.get('minimumHealthCapacity') === undefined)
+    maxUnavailable = '1%';
   return { ...defaultUpdateConfig, maxSurge, maxUnavailable };
 }
 

@@ -83,9 +83,16 @@ export function drainSlot(
 ): void {
   const others = active.filter((task) => task !== leaving);
   const successor = others.at(-1);
-  if (successor === undefined) {
-    const restarts =
-      leaving.specVersion === releasedTemplate(service).specVersion ? leaving.restarts : undefined;
+  const { specVersion } = releasedTemplate(service);
+  // A budget may keep both for good. An outdated successor would take up the surge of the update that could place it.
+  const isOutdated =
+    others.length === 1 &&
+    successor?.nodeId === '' &&
+    successor.specVersion !== specVersion &&
+    isGuarded(view, service, leaving);
+  if (isOutdated) raiseDesired(builder, successor, 'shutdown');
+  if (successor === undefined || isOutdated) {
+    const restarts = leaving.specVersion === specVersion ? leaving.restarts : undefined;
     const origin = originOf(builder, view, service, leaving, { kind: 'node-drained' });
     const request = { slot: leaving.slot, nodeId: '', desiredState: 'running', ...origin } as const;
     createTask(

@@ -44,18 +44,19 @@ export function blocksReplacement(view: StateView, old: Task, task: Task, contex
   const usage = view.derived(clusterUsage);
   const home = usage.get(old.nodeId);
   if (home === undefined) return false;
-  const fits = (without?: TaskId): boolean => {
+  const fits = (isAnywhere: boolean, without?: TaskId): boolean => {
     const isSpread = task.spec.placement.spreadLimits !== undefined;
     const replaced = isSpread ? replacedTasks(view, task.serviceId, without) : undefined;
     const pipeline = preparePipeline(task, usage, replaced, volumeBinding(view, task, context)?.nodes);
-    const nodes = task.nodeId === '' && pipeline.isCoupled ? usage.nodes : [home];
+    const nodes = task.nodeId === '' && (isAnywhere || pipeline.isCoupled) ? usage.nodes : [home];
     return nodes.some((info) => pipeline.accepts(info));
   };
   return (
-    !fits() &&
     usage.attempt(() => {
       usage.displace(home, old);
-      return fits(old.id);
-    })
+      return fits(false, old.id);
+    }) &&
+    // The task's error may be older than the room that another task has just left.
+    !fits(true)
   );
 }

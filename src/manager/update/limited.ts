@@ -3,13 +3,13 @@
  * Invariants:
  * 1. A task is started beside an old one only while fewer than `surge` extra tasks may be running. Stopping ones count.
  * 2. A ready task is stopped first only while fewer than `unavailable` slots lack a ready task, for whatever reason.
- *    If the service's own replica limit leaves no room for a surge, one may be stopped, or the update would never end.
+ *    A share that rounds down to none still lets one stop if nothing else can move the update on. A plain 0 never does.
  * 3. An outdated slot without a ready task is replaced at once, since that takes nothing away. A bad update therefore
  *    never blocks its own repair.
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
-import { updateLimits } from '../../model/workload/rollout-limits.ts';
+import { isZero, updateLimits } from '../../model/workload/rollout-limits.ts';
 import { type PlanBuilder, raiseDesired } from '../orchestrator/plan-builder.ts';
 import {
   awaitsTurn,
@@ -21,7 +21,6 @@ import {
 } from '../orchestrator/slots.ts';
 import type { StateView } from '../state/view.ts';
 import { blockingTask, replaceSlot } from './slot-step.ts';
-import { filtersIn } from '../../model/status/texts.ts';
 
 export interface LimitedWork {
   readonly status: UpdateStatus;
@@ -62,13 +61,14 @@ export function stepWithinLimits(
   let extra = extraTasks(view, service, new Set([...ending, ...ended]));
   const hasPlace = (): boolean => Math.max(0, unavailable - missing) + Math.max(0, surge - extra) > resting;
   let [isUnplaced, isQueued] = [false, false];
+  const mayRoundUp = !isZero(config.maxUnavailable) && resting === 0 && isStalled(view, service, ending);
   // New tasks that found no node come first, since they hold the surge.
   for (const slot of remaining) {
     const task = slot.active.find((one) => !isDirty(one));
-    if (task?.status.state !== 'pending' || task.status.error === '') continue;
-    const old = blockingTask(builder, view, slot, task);
-    const mayStop = (missing < unavailable && hasPlace()) || (missing + resting === 0 && isAtOwnLimit(task));
-    if (old === undefined || (isReady(slot) && !mayStop)) isUnplaced = true;
+    if (task === undefined || !foundNoNode(task)) continue;
+    const mayStop = !isReady(slot) || (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp);
+    const old = mayStop ? blockingTask(builder, view, slot, task) : undefined;
+    if (old === undefined) isUnplaced = true;
     else {
       raiseDesired(builder, old, 'shutdown');
       missing += Number(isReady(slot));
@@ -91,8 +91,18 @@ export function stepWithinLimits(
   return { isOpen, waitsFor: isQueued && missing > 0 && missing >= unavailable ? counts : null };
 }
 
-function isAtOwnLimit({ status }: Task): boolean {
-  return filtersIn(status.error).some((name) => name === 'max-replicas' || name === 'replica-limit');
+function foundNoNode({ status }: Task): boolean {
+  return status.state === 'pending' && status.error !== '';
+}
+
+/** Whether no task is starting or stopping, so that none is about to make room. */
+function isStalled(view: StateView, service: Service, ending: ReadonlySet<string>): boolean {
+  return (
+    ending.size === 0 &&
+    [...view.tasksOfService(service.id)].every(
+      (task) => !mayBeRunning(view, task) || isAvailable(view, task) || foundNoNode(task),
+    )
+  );
 }
 
 /** The tasks that run, or are about to, beyond one for each slot; and those of removed slots. */

@@ -37,11 +37,24 @@ function endedByItself(task: Task): boolean {
   return state === 'failed' || state === 'rejected' || state === 'complete';
 }
 
-/** When the task counts as failed unless it progresses towards RUNNING. Pull progress reports extend the deadline. */
-function startDeadline({ status, meta }: Task, context: PlanContext): number {
+/**
+ * When the task counts as failed unless it progresses towards RUNNING. Pull progress reports extend the deadline.
+ * @param turnAt see {@link lastTurn}.
+ */
+function startDeadline({ status, meta }: Task, turnAt: number, context: PlanContext): number {
   const withWorker = taskStateRank[status.state] >= taskStateRank.assigned;
-  const since = withWorker ? Math.max(meta.createdAt, meta.updatedAt) : meta.createdAt;
+  const since = Math.max(meta.createdAt, withWorker ? meta.updatedAt : Math.min(turnAt, context.nowMs));
   return surelyDueAt(since, UPDATE_START_DEADLINE_MS, context);
+}
+
+/** A surge may have more tasks than there is room for. They take turns, so their wait restarts whenever one comes up. */
+function lastTurn(created: readonly Task[], { maxSurge, delayMs }: UpdateConfig, nowMs: number): number {
+  if (maxSurge === undefined) return 0;
+  const upAt = (task: Task): number => {
+    const { runningAt, failedAt } = task.update as TaskUpdateMark;
+    return runningAt ?? (failedAt === undefined && isUp(task) ? nowMs : -Infinity);
+  };
+  return created.reduce((last, task) => Math.max(last, upAt(task) + delayMs), 0);
 }
 
 function succeeded(mark: TaskUpdateMark, nowMs: number): TaskUpdateMark {
@@ -53,13 +66,14 @@ function nextMark(
   task: Task,
   mark: TaskUpdateMark,
   config: UpdateConfig,
+  turnAt: number,
   context: PlanContext,
 ): TaskUpdateMark {
   const { nowMs } = context;
   if (mark.failedAt !== undefined) return mark;
   if (mark.runningAt === undefined) {
     if (isUp(task)) return { ...mark, runningAt: nowMs };
-    const stuck = isActive(task) && nowMs >= startDeadline(task, context);
+    const stuck = isActive(task) && nowMs >= startDeadline(task, turnAt, context);
     return endedByItself(task) || stuck ? { ...mark, failedAt: nowMs } : mark;
   }
   if (!endedByItself(task)) return mark;
@@ -83,6 +97,7 @@ export function readProgress(
 ): UpdateProgress {
   const { nowMs } = builder.context;
   const created = [...tasks].filter((task) => isCreatedByUpdate(service, status, task)).sort(byCreation);
+  const turnAt = lastTurn(created, config, nowMs);
   const attempted = new Set<string>();
   let busy = 0;
   let resting = 0;
@@ -96,7 +111,7 @@ export function readProgress(
     const next =
       mayComplete && task.status.state === 'complete'
         ? succeeded(mark, nowMs)
-        : nextMark(task, mark, config, builder.context);
+        : nextMark(task, mark, config, turnAt, builder.context);
     if (next !== mark) patchTask(builder, task, { update: next });
     if (next.failedAt !== undefined) {
       failures++;
@@ -111,7 +126,7 @@ export function readProgress(
       wakeBy(builder, settled + config.delayMs);
     } else if (isActive(task) && !ending.has(task.id) && !isTerminalState(task.status.state)) {
       busy++;
-      wakeBy(builder, startDeadline(task, builder.context));
+      wakeBy(builder, startDeadline(task, turnAt, builder.context));
     }
   }
   return { attempted, busy, resting, failures, lastFailed, settledAt };

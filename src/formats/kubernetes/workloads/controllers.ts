@@ -2,6 +2,7 @@
 import { compact } from '../../../compose/yaml/reader.ts';
 import { defaultUpdateConfig } from '../../../model/defaults.ts';
 import type { ServiceMode, ServiceSpec, UpdateConfig } from '../../../model/spec.ts';
+import { isZero } from '../../../model/workload/rollout-limits.ts';
 import type { TaskCount } from '../../../model/workload/rollout.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
@@ -32,11 +33,11 @@ export function readController({ kind, apiVersion }: Manifest, spec: Field, hasO
     rolling?.notApplicable('the strategy is Recreate');
     return { mode, ...paced(spec, RECREATE) };
   }
-  // A second pod would start beside the first, on the same data.
-  if (hasOwnDisk && replicas <= 1 && rolling === undefined)
-    return { mode, ...paced(spec, defaultUpdateConfig) };
   const usual = apiVersion === 'extensions/v1beta1' ? 1 : '25%';
-  return { mode, ...paced(spec, readRolling(rolling, usual, usual)) };
+  const config = readRolling(rolling, usual, usual);
+  // A second pod would start beside the first, on the same data. Exports and charts spell out the default strategy.
+  const stopsFirst = hasOwnDisk && replicas <= 1 && !isZero(config.maxUnavailable);
+  return { mode, ...paced(spec, stopsFirst ? defaultUpdateConfig : config) };
 }
 
 /** A rollback is an update to an earlier template, so it has the same settings. */
@@ -51,7 +52,6 @@ function readRolling(rolling: Field | undefined, surge: TaskCount, unavailable: 
     const field = rolling?.get(key);
     return field && readTaskCount(field);
   });
-  const isZero = (count: TaskCount): boolean => count === 0 || count === '0%';
   if (rolling !== undefined && isZero(maxSurge) && isZero(maxUnavailable))
     throw rolling.error('maxSurge and maxUnavailable are both 0, so no pod could be replaced; raise one');
   if (isZero(maxSurge) && maxUnavailable === 1) return defaultUpdateConfig;

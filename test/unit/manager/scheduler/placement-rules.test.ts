@@ -136,7 +136,7 @@ for (const [name, limit] of Object.entries<Partial<Placement>>({
   'a limit per node': { maxReplicasPerNode: 1 },
   'a hard spread that lacks values': { spreadLimits: [{ key, maxSkew: 1, minDomains: 4 }] },
 })) {
-  for (const update of [{ order: 'start-first' }, { maxSurge: '100%', maxUnavailable: 0 }] as const) {
+  for (const update of [{ order: 'start-first' }, { maxSurge: '100%', maxUnavailable: '25%' }] as const) {
     test(`an update with ${JSON.stringify(update)} ends under ${name}, with one task missing at most`, () => {
       const cluster = new PlannedCluster(zoned('a1', 'b1', 'c1'));
       const spec = web(3, limit, { update: { ...defaultUpdateConfig, ...update } });

@@ -59,6 +59,44 @@ test('a surge that cannot be placed waits and says why, if no task may be unavai
   assert.deepEqual(images(cluster), Array(4).fill('v2'));
 });
 
+const apart = { kind: 'anti-affinity', service: 'svc', required: true } as const;
+for (const [name, tight] of Object.entries<Partial<ServiceSpec>>({
+  'a host port': hostPort,
+  'a limit per node': { task: makeTaskSpec({ placement: { maxReplicasPerNode: 1 } }) },
+  'an anti-affinity': { task: makeTaskSpec({ placement: { affinities: [apart] } }) },
+})) {
+  test(`under ${name}, only a share that rounds to 0 lets a task stop, and only if no node is free`, () => {
+    const outcome = (unavailable: TaskCount, nodes: number): unknown[] => {
+      const cluster = running(limits('100%', unavailable), tight, nodes);
+      let least = 4;
+      cluster.afterApply = () => (least = Math.min(least, ready(cluster).length));
+      cluster.stopsAtOnce = false;
+      cluster.updateImage('v2');
+      // In all, this takes longer than a task may take to start.
+      for (let step = 0; step < 6; step++) {
+        cluster.advance(4 * MINUTE);
+        cluster.finishStopping();
+      }
+      return [cluster.service().updateStatus?.state, least];
+    };
+    assert.deepEqual(outcome(0, 4), ['paused', 4]);
+    assert.deepEqual(outcome('1%', 4), ['completed', 3]);
+    assert.deepEqual(outcome(0, 5), ['completed', 4]);
+    assert.deepEqual(outcome('1%', 5), ['completed', 4]);
+  });
+}
+
+test('an update that makes room ends a drain that a budget holds', () => {
+  const cluster = running(limits(1, 0), { ...hostPort, disruptionBudget: { minAvailable: 4 } });
+  cluster.setNode('n1', 'ready', 'drain');
+  cluster.advance(MINUTE);
+  cluster.afterApply = () => assert.ok(ready(cluster).length >= 4);
+  cluster.update((spec) => ({ ...spec, endpoint: { mode: 'vip', ports: [] } }));
+  cluster.advance(MINUTE);
+  assert.equal(cluster.service().updateStatus?.state, 'completed');
+  assert.ok(ready(cluster).every(({ nodeId }) => nodeId !== 'n1'));
+});
+
 test('failing tasks that do not stop the update still take no more than the limits', () => {
   const cluster = running({ ...limits(1, 1), failureAction: 'continue' });
   cluster.fate = ({ spec }) => (spec.container.image === 'bad' ? 'rejected' : 'run');
