@@ -21,11 +21,15 @@ export interface TestResult {
   readonly details: { readonly type?: string };
 }
 
+/** `npm run test:corpus`, which no suite runs, and which fails by itself without its data. */
+const CORPUS_SCRIPT = 'test/corpus/run.ts';
+
 /** The files that read shared data. They are found by import, so that a misnamed test file is still found. */
 function dataTestFiles(): string[] {
   return readSources('test/**/*.ts')
     .filter(({ text }) => importsOf(text).some(({ specifier }) => specifier.endsWith('/shared-data.ts')))
-    .map(({ path }) => path);
+    .map(({ path }) => path)
+    .filter((path) => path !== CORPUS_SCRIPT);
 }
 
 function problemsOf(path: string, results: readonly TestResult[]): string[] {
