@@ -59,7 +59,7 @@ export type Resolution =
 /** The domain of names that exist only in the cluster. Search lists try it first for every name. */
 const CLUSTER_DOMAIN = /(?:^|\.)cluster\.local$/;
 /** Aliases that are followed for one question; a longer chain is taken for a loop. */
-const ALIASES_MAX = 8;
+export const ALIASES_MAX = 8;
 
 const EMPTY: Resolution = { kind: 'answer', records: [], extra: [] };
 const FORWARD: Resolution = { kind: 'forward' };

@@ -1,11 +1,12 @@
 /** Runs a front end on parsed documents. */
 import type { StackPlan } from '../compose/load-stack.ts';
+import type { StackWarning } from '../compose/yaml/reader.ts';
 import type { YamlNode } from '../compose/yaml/tree.ts';
 import { Field } from './field.ts';
 import { Report } from './report.ts';
 import { type ClusterFacts, type FrontEnd, StackBuilder } from './stack-builder.ts';
 
-/** Throws a COMPOSE error that lists all errors found. */
+/** The warnings are in the order of the files. Throws a COMPOSE error that lists all errors found. */
 export function translate(
   frontEnd: FrontEnd,
   documents: readonly YamlNode[],
@@ -17,5 +18,7 @@ export function translate(
   const fields = documents.map((node) => new Field(node, '', report));
   report.attempt(() => frontEnd(fields, stack));
   report.throwErrors();
-  return stack.plan(report.warnings);
+  const files = new Map(documents.map(({ mark }, i) => [mark.file, i]));
+  const rank = ({ file }: StackWarning): number => files.get(file) ?? 0;
+  return stack.plan(report.warnings.toSorted((a, b) => rank(a) - rank(b) || a.line - b.line));
 }

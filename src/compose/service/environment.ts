@@ -30,7 +30,7 @@ export interface ListedFile {
   readonly at: string;
 }
 
-/** `env_file` in order, then `environment` over it, sorted by name. */
+/** `env_file` in order, then `environment` over it. They are sorted by name, unless one can refer to another. */
 export function readEnvironment(service: MappingNode, path: string, context: LoadContext): string[] {
   const own = optional(service, path, 'environment', nullableMap) ?? new Map<string, string | null>();
   const known: Lookup = (name) => context.environment(name) ?? own.get(name) ?? undefined;
@@ -40,7 +40,8 @@ export function readEnvironment(service: MappingNode, path: string, context: Loa
     context,
   );
   for (const [name, value] of own) values.set(name, value ?? context.environment(name) ?? null);
-  return Array.from(values, ([name, value]) => (value === null ? name : `${name}=${value}`)).sort();
+  const entries = Array.from(values, ([name, value]) => (value === null ? name : `${name}=${value}`));
+  return optional(service, path, 'x-expand-variables', bool) === true ? entries : entries.sort();
 }
 
 /** `label_file` in order, then `labels` over it. */

@@ -198,3 +198,9 @@ test('a pinned image is exported with its digest, and deploying that changes not
     );
   }
 });
+
+test('variables that can refer to one another keep the order of the file', () => {
+  const plan = load('services: {web: {image: a, x-expand-variables: true, environment: {Z: z, A: $$(Z)}}}');
+  assert.deepEqual(plan.services[0]?.task.container.env, ['Z=z', 'A=$(Z)']);
+  assertRoundTrip(plan);
+});

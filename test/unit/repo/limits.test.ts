@@ -171,6 +171,7 @@ import {
   SELECTOR_ADDRESSES_MAX,
   SELECTOR_PORTS_MAX,
 } from '../../../src/model/validation/workload/selector.ts';
+import { ALIASES_MAX } from '../../../src/dns/resolve.ts';
 import { TAINTS_MAX } from '../../../src/model/workload/taints.ts';
 import { PLACEMENT_LIMITS_MAX } from '../../../src/model/workload/spread.ts';
 
@@ -294,6 +295,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     "a task's routed ports to open": time(LISTEN_ROUNDS_MAX * LISTEN_WAIT_MS),
     'routes of a service': count(routeLimits.SERVICE_ROUTES_MAX),
     'ports of a selector, and exposed ports of a service': count(SELECTOR_PORTS_MAX),
+    'external names that lead to one another': count(ALIASES_MAX),
     'addresses of a selector': count(SELECTOR_ADDRESSES_MAX),
     'routes of a cluster': count(routeLimits.CLUSTER_ROUTES_MAX),
     'host and path of a route': `${HOST_LENGTH_MAX} and ${count(PATH_LENGTH_MAX)} characters`,

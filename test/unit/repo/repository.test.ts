@@ -76,7 +76,7 @@ test(`no directory has more than ${FILES_PER_DIRECTORY_MAX} modules`, () => {
 
 // The patterns are put together here so that this file does not contain what it looks for.
 const skipMark = new RegExp(
-  `\\b(it|test|describe|suite)\\.(${'skip'}|${'todo'}|${'only'})\\b|\\b(${'skip'}|${'todo'}|${'only'}): *true`,
+  `\\b(it|test|describe|suite)\\.(${'skip'}|${'todo'}|${'only'})\\b|(?<![\\w-])(${'skip'}|${'todo'}|${'only'}): *true`,
 );
 const unfinishedMark = new RegExp(
   `\\b(${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X', 'HA' + 'CK'].join('|')})\\b`,

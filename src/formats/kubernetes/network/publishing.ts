@@ -21,6 +21,7 @@ export function publishPorts(
   cluster: ClusterFacts | undefined,
 ): void {
   const owners: Owners = new Map(cluster?.ports);
+  owners.set('22/tcp', 'the ssh server');
   if (hasRoutes)
     for (const port of cluster?.routerPorts ?? Object.values(routerDefaults))
       owners.set(`${port}/tcp`, 'the HTTP router');
@@ -43,6 +44,7 @@ export function publishPorts(
       else if (hostIps.length > 0) claim(owners, service, port, port.port.port, hostIps);
       if (service.type === 'NodePort' && port.nodePort === 0) publish(service, port, 0);
     }
+    service.published.sort((a, b) => a.publishedPort - b.publishedPort);
   }
 }
 

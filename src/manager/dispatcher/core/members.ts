@@ -63,7 +63,11 @@ export function memberOf(view: StateView, task: Task | null): AssignmentItem | n
     serviceAnnotations: { name: service },
   } = task;
   if (!view.derived(policyIndex).counts.has(service)) return null;
-  const networks = task.networks.map(({ aliases: _, ...attachment }) => attachment);
+  const networks = task.networks.map(({ networkId, address, address6 }) => ({
+    networkId,
+    address,
+    ...(address6 !== undefined && { address6 }),
+  }));
   return { kind: 'member', id, value: { taskId: id, serviceId, service, nodeId, networks } };
 }
 

@@ -61,7 +61,7 @@ export async function* tarEntries(chunks: Chunks): AsyncGenerator<Entry> {
     archive.destroy(error as Error),
   );
   for await (const body of archive) {
-    const { name, type, mode = 0o644, mtime = new Date(), linkname, size = 0 } = body.header;
+    const { name, type, mode, mtime, linkname, size } = body.header;
     const common = { name, mode, mtime };
     if (type === 'file' || type === 'contiguous-file') {
       yield { ...common, type: 'file', content: { size, chunks: body as Chunks } };

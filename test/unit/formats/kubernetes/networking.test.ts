@@ -64,7 +64,11 @@ test('a Service maps its port to a named one, within its namespace', () => {
     ports: [{ protocol: 'tcp', port: 80, target: 'http' }],
     includeUnready: true,
   });
-  assert.deepEqual(spec('web-svc').task.networks[0]?.aliases, ['web.default.svc.cluster.local', 'web']);
+  assert.deepEqual(spec('web-svc').task.networks[0]?.aliases, [
+    'web.default.svc.cluster.local',
+    'web',
+    'web-svc',
+  ]);
   assert.deepEqual(spec('web').endpoint.exposed, [
     { name: 'http', protocol: 'tcp', port: 8080, ingress: true },
   ]);
@@ -108,6 +112,7 @@ test('a load balancer whose port is taken gets another', () => {
   const two = read([pod('web'), balancer('a'), balancer('b')]);
   assert.deepEqual([two.ports('a-svc'), two.ports('b-svc')], [[80], [0]]);
   assert.match(two.warnings, /Service\/a has port 80\/tcp/);
+  assert.deepEqual(read([pod('web'), balancer('git', { ports: [{ port: 22 }] })]).ports('git-svc'), [0]);
   const routed = read([pod('web'), balancer('web'), object('Ingress', 'i', { defaultBackend: backend })]);
   assert.deepEqual(routed.ports('web-svc'), [0]);
   assert.match(routed.warnings, /the HTTP router has port 80/);
