@@ -3,6 +3,7 @@ import { Buffer } from 'node:buffer';
 import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../model/defaults.ts';
 import { STACK_LABEL } from '../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec } from '../model/spec.ts';
+import { payloadFields } from '../model/workload/payloads.ts';
 import { composeError } from './compose-error.ts';
 import type { LoadContext, NamedObject, StackVolume } from './load-context.ts';
 import { absolutePath } from './paths.ts';
@@ -220,6 +221,9 @@ export function readPayloads(
       return naming;
     }
     const content = readContent(node, path, context);
+    // An empty file or variable is what a failed step before the deployment leaves.
+    if (section === 'secrets' && content.byteLength === 0 && (get(node, 'file') ?? get(node, 'environment')))
+      throw composeError(node.mark, `${path} is empty; if that is intended, write content: ""`);
     const limit = section === 'secrets' ? SECRET_BYTES_MAX : CONFIG_BYTES_MAX;
     if (content.byteLength > limit) {
       throw composeError(node.mark, `${path} has ${content.byteLength} bytes; the limit is ${limit}`);
@@ -227,7 +231,7 @@ export function readPayloads(
     const labels = { ...(optional(node, path, 'labels', textMap) ?? {}), [STACK_LABEL]: context.stack };
     const data = Buffer.from(content).toString('base64');
     const templating = optional(node, path, 'template_driver', choice(['golang']));
-    return { ...naming, spec: { name: naming.name, labels, data, ...compact({ templating }) } };
+    return { ...naming, spec: { name: naming.name, labels, ...payloadFields(data), ...compact({ templating }) } };
   });
 }
 

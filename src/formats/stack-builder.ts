@@ -10,6 +10,7 @@ import { mapContainers } from '../model/pod.ts';
 import type { ConfigSpec, Labels, NetworkSpec, ServiceSpec } from '../model/spec.ts';
 import { parseConfigSpec, parseSecretSpec } from '../model/validation/objects.ts';
 import { parseServiceSpec } from '../model/validation/service.ts';
+import { payloadFields } from '../model/workload/payloads.ts';
 import type { Field } from './field.ts';
 
 /** What a front end knows of the cluster. It is absent where files are read without one. */
@@ -68,7 +69,7 @@ export class StackBuilder {
     const spec = {
       name,
       labels: this.labels,
-      data: Buffer.from(content).toString('base64'),
+      ...payloadFields(Buffer.from(content).toString('base64')),
       ...(isTemplate && { templating: 'golang' as const }),
     };
     const known = this.#payloads[kind].get(name);

@@ -348,11 +348,14 @@ export interface NetworkSpec extends Annotations, DockerEcho {
 /** Payloads are base64 in the state. */
 export interface SecretSpec extends Annotations {
   readonly data: string;
+  /** Empty data needs it, because reads return a spec with empty data where they withhold the payload. */
+  readonly allowEmpty?: boolean;
   /** `golang`: the payload is a template that is expanded for each task. */
   readonly templating?: 'golang';
 }
 export interface ConfigSpec extends Annotations {
   readonly data: string;
+  readonly allowEmpty?: boolean;
   readonly templating?: 'golang';
 }
 

@@ -5,6 +5,7 @@ import { escapeValue } from '../../base/control-characters.ts';
 import { systemErrorCode } from '../../base/errors.ts';
 import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../model/defaults.ts';
 import type { Config, Secret } from '../../model/objects.ts';
+import { payloadFields } from '../../model/workload/payloads.ts';
 import { FlagReader, keyValues } from '../flags/values.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
@@ -67,6 +68,9 @@ function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
     command.refuses({ '-d, --driver <driver>': 'the managers store secrets; plugins are not supported' });
   withConnectionFlags(command).run(run, async (args, self) => {
     const content = await readContent(cli, args[1] ?? '-', kind);
+    // Empty input is what a failed command before this one leaves.
+    if (content.length === 0 && args[1] !== '/dev/null')
+      throw new UsageError(`the ${kind} is empty; if that is intended, give /dev/null as the file`, '', 1);
     const limit = kind === 'secret' ? SECRET_BYTES_MAX : CONFIG_BYTES_MAX;
     if (content.length >= limit) {
       throw new UsageError(
@@ -81,7 +85,7 @@ function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
     const spec = {
       name: args[0] ?? '',
       labels: keyValues('label', flags.list('label')),
-      data,
+      ...payloadFields(data),
       ...(templating === undefined ? {} : { templating }),
     };
     return withApi(self, cli, async (api) => {

@@ -1,4 +1,5 @@
 /** Each kind of object as a restricted caller gets it. The caller has checked that the object is visible. */
+import { withheld } from '../../model/workload/payloads.ts';
 import { MASK, maskNetworkSpec, maskService, maskTaskSpec } from '../../model/access/masks.ts';
 import type { HistoryEvent } from '../../model/history/event.ts';
 import type { NodeView, ServiceView } from '../../model/api.ts';
@@ -47,8 +48,8 @@ export function shownNetwork(scope: CallerScope, network: Network): Network {
 }
 
 export function shownPayload<T extends Secret | Config>(scope: CallerScope, object: T): T {
-  if (!scope.owns(object)) return { ...object, spec: { ...object.spec, labels: {}, data: '' } };
-  return scope.seesValues ? object : { ...object, spec: { ...object.spec, data: '' } };
+  if (!scope.owns(object)) return { ...object, spec: { ...withheld(object.spec), labels: {} } };
+  return scope.seesValues ? object : { ...object, spec: withheld(object.spec) };
 }
 
 export function shownNode(scope: CallerScope, node: NodeView): NodeView {

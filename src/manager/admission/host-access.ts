@@ -282,6 +282,7 @@ const fileRules: Rules<SecretSpec & ConfigSpec, null> = {
   name: 'reference',
   labels: 'reference',
   data: 'safe',
+  allowEmpty: 'safe',
   // A template reads only the secrets, configs and variables of its own container.
   templating: 'safe',
 };

@@ -13,6 +13,7 @@ import { NEW_META } from '../../model/meta.ts';
 import type { Config, Secret, Service } from '../../model/objects.ts';
 import { noRoomText } from '../../model/status/texts.ts';
 import { parseConfigSpec, parseSecretSpec } from '../../model/validation/objects.ts';
+import { withheld } from '../../model/workload/payloads.ts';
 import { retainPayload } from '../stacks/revisions.ts';
 import type { Action } from '../state/actions.ts';
 import { payloadsLength } from '../state/payload-length.ts';
@@ -102,7 +103,7 @@ function requireRoom(view: StateView, data: string): void {
 
 /** Strips the payload. Reads never return a secret's, and those of configs can be too large for a list. */
 export function withoutData<T extends Secret | Config>(object: T): T {
-  return { ...object, spec: { ...object.spec, data: '' } };
+  return { ...object, spec: withheld(object.spec) };
 }
 
 export const secretMethods = methodsOf<Secret>({

@@ -5,6 +5,7 @@ import { withoutAutoUpdates } from '../../model/follow/auto-update.ts';
 import { NEW_META } from '../../model/meta.ts';
 import type { ObjectChange, RevisionSummary, StackChanges, StackView } from '../../model/stack/api.ts';
 import type { Stack, StackRevision, StoredRevision } from '../../model/stack/objects.ts';
+import { withheld } from '../../model/workload/payloads.ts';
 import { serviceFields } from '../../stack/fields.ts';
 import { sourceOf } from '../follow/source-view.ts';
 import type { Outcome } from '../state/actions.ts';
@@ -113,7 +114,7 @@ export function inspectRevision(view: StateView, stack: string, number: number):
   const revision = findRevision(view, stack, number);
   const { id, meta, cause, note } = revision;
   const definition = definitionOf(view, revision);
-  const secrets = definition.secrets.map((spec) => ({ ...spec, data: '' }));
+  const secrets = definition.secrets.map(withheld);
   return { id, meta, stack, number, cause, note, definition: { ...definition, secrets } };
 }
 

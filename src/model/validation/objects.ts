@@ -257,6 +257,7 @@ const payloadFields = {
   name: text,
   labels: labels.default({}),
   data: payloadText,
+  allowEmpty: z.boolean().optional(),
   templating: z.enum(['golang']).optional(),
 };
 export const secretSpecSchema = object<SecretSpec>(payloadFields);
@@ -274,7 +275,9 @@ function checkPayload(spec: SecretSpec | ConfigSpec, bytesMax: number, problems:
   checkLabels(spec.labels, 'labels', problems);
   const bytes = base64Bytes(spec.data);
   if (bytes === null) problems.push('data: invalid base64');
-  else if (bytes >= bytesMax) {
+  else if (bytes === 0 && spec.allowEmpty !== true) {
+    problems.push('data: has 0 bytes, as in a spec that was read without it; give the data, or set allowEmpty');
+  } else if (bytes >= bytesMax) {
     problems.push(`data: has ${bytes} bytes; must have fewer than ${bytesMax}`);
   } else if (spec.templating !== undefined) {
     const problem = payloadTemplateProblem(Buffer.from(spec.data, 'base64').toString('utf8'));

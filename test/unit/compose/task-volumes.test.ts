@@ -1,7 +1,7 @@
 /** Task volumes, owners, directories and artifacts: from a compose file to a spec, and through Docker's API. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { refuse } from '../../../src/base/result.ts';
+import { ok, refuse } from '../../../src/base/result.ts';
 import { loadStack } from '../../../src/compose/load-stack.ts';
 import { taskSpecFromDocker, taskSpecToDocker } from '../../../src/http/docker/convert/task-spec.ts';
 import { originsOf } from '../../../src/manager/admission/volume-origins.ts';
@@ -100,4 +100,19 @@ test('contradictions are refused', () => {
     [`${PROCESS}, volumes: [${own('a', ', subpath: x')}]`, /plain directory/],
   ];
   for (const [keys, message] of cases) assert.throws(() => load(keys), { code: 'COMPOSE', message }, keys);
+});
+
+test('a secret is empty only where the file says so', () => {
+  const secretsOf = (declaration: string) =>
+    loadStack({
+      sources: [{ file: 'c.yml', text: `services: {web: {image: a, secrets: [s]}}\nsecrets: {s: {${declaration}}}` }],
+      stack: 's',
+      environment: () => '',
+      readFile: () => ok(new Uint8Array()),
+      directory: '/',
+      home: undefined,
+    }).secrets;
+  assert.equal(secretsOf('content: ""')[0]?.allowEmpty, true);
+  for (const source of ['file: a', 'environment: A'])
+    assert.throws(() => secretsOf(source), /c.yml:2: secrets.s is empty/);
 });

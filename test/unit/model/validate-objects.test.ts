@@ -7,6 +7,7 @@ import {
   parseNodeSpec,
   parseSecretSpec,
 } from '../../../src/model/validation/objects.ts';
+import { payloadFields, withheld } from '../../../src/model/workload/payloads.ts';
 import type { Result } from '../../../src/base/result.ts';
 
 function refused(result: Result<unknown>, reason: RegExp): void {
@@ -53,10 +54,20 @@ test('secrets and configs: sizes, and payloads never quoted', () => {
   refused(parseSecretSpec({ name: 'a', data: data(SECRET_BYTES_MAX) }), /512000 bytes; .* fewer than 512000/);
   assert.ok(parseConfigSpec({ name: 'a', data: data(CONFIG_BYTES_MAX - 1) }).ok);
   refused(parseConfigSpec({ name: 'a', data: data(CONFIG_BYTES_MAX) }), /fewer than 1024000/);
-  assert.ok(parseConfigSpec({ name: 'a', data: '' }).ok);
+  assert.ok(parseConfigSpec({ name: 'a', data: '', allowEmpty: true }).ok);
   refused(parseSecretSpec({ name: 'x'.repeat(65), data: data(1) }), /up to 64/);
   for (const payload of ['hunter2!', 42, ['hunter2']]) {
     const parsed = parseSecretSpec({ name: 'a', data: payload });
     assert.ok(!parsed.ok && !parsed.reason.includes('hunter') && !parsed.reason.includes('42'));
+  }
+});
+
+test('a secret or config that was read without its payload cannot be written back', () => {
+  for (const parse of [parseSecretSpec, parseConfigSpec]) {
+    for (const data of ['', 'YQ==']) {
+      const spec = { name: 'a', labels: {}, ...payloadFields(data) };
+      assert.deepEqual(parse(spec), { ok: true, value: spec });
+      refused(parse(withheld(spec)), /data: has 0 bytes/);
+    }
   }
 });
