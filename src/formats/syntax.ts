@@ -71,7 +71,7 @@ function jsonAsYaml(file: string, text: string): string {
   return values.join('--- ').replaceAll('\t', ' ');
 }
 
-const JSON_TOKEN = /\s+|"(?:[^"\\\n]|\\.)*"|-?\d[\d.eE+-]*|true|false|null|,(?!\s*[}\]])|\{(?!\{)|[}[\]:]/y;
+const JSON_TOKEN = /\s+|"[^"\\\n]*(?:\\.[^"\\\n]*){0,100000}"|-?\d[\d.eE+-]*|true|false|null|,(?!\s*[}\]])|\{(?!\{)|[}[\]:]/y;
 
 const JSON_EXTRAS: readonly (readonly [start: RegExp, problem: string])[] = [
   [/^(?:\/[/*]|#)/, 'JSON has no comments; remove it'],
@@ -86,9 +86,13 @@ function jsonProblem(text: string, message: string): { readonly at: number; read
   let at = 0;
   for (JSON_TOKEN.lastIndex = 0; JSON_TOKEN.test(text); ) at = JSON_TOKEN.lastIndex;
   const rest = text.slice(at, at + 20).split('\n', 1)[0] ?? '';
+  // Neither that text nor the parser's excerpt is quoted: it may be the value of a secret.
   if (rest !== '')
-    return { at, problem: JSON_EXTRAS.find(([start]) => start.test(rest))?.[1] ?? `unexpected ${rest}` };
-  const [, problem = message, position] = /^(.*?)(?: in JSON)? at position (\d+)/.exec(message) ?? [];
+    return {
+      at,
+      problem: JSON_EXTRAS.find(([start]) => start.test(rest))?.[1] ?? 'unexpected text; a string needs double quotes',
+    };
+  const [, problem = message.replace(/, (?:\.{3})?".*/s, ''), position] = /^(.*?)(?: in JSON)? at position (\d+)/.exec(message) ?? [];
   const missing = text.search(/[:,[]\s*,|:\s*[}\]]/);
   if (position === undefined && missing >= 0) return { at: missing, problem: 'a value is missing' };
   return {

@@ -80,6 +80,12 @@ export const YAML_NODES_MAX = 200_000;
 /** Maximum length of one file, in UTF-16 code units. */
 export const YAML_TEXT_MAX = 4 * 1024 * 1024;
 
+/** Maximum nesting with aliases expanded, which readers follow by recursion. The parser allows 100 levels without them. */
+const YAML_DEPTH_MAX = 500;
+
+/** Maximum length of the text that the aliases of one file stand for. */
+const YAML_EXPANDED_TEXT_MAX = 128 * 1024 * 1024;
+
 /** The most that one file may hold. */
 export interface YamlLimits {
   readonly characters: number;
@@ -92,6 +98,12 @@ interface ParseOptions {
   readonly limits?: YamlLimits;
 }
 
+/** The levels of a value, and the length of its keys and scalars. */
+interface Extent {
+  readonly depth: number;
+  readonly length: number;
+}
+
 interface Composer {
   readonly file: string;
   readonly nodesMax: number;
@@ -100,6 +112,8 @@ interface Composer {
   readonly events: readonly yaml.Event[];
   readonly lineStarts: readonly number[];
   readonly anchors: Map<string, { readonly node: YamlNode; readonly size: number }>;
+  readonly extents: Map<YamlNode, Extent>;
+  aliasedLength: number;
   index: number;
   /** End offset of the last value; it locates an empty value, which has no offset. */
   end: number;
@@ -135,6 +149,8 @@ export function parseYamlDocuments(
     events,
     lineStarts: lineStartsOf(source),
     anchors: new Map(),
+    extents: new Map(),
+    aliasedLength: 0,
     index: 0,
     end: 0,
     size: 0,
@@ -270,7 +286,26 @@ function composeAlias(composer: Composer, event: yaml.AliasEvent): YamlNode {
     );
   }
   countNodes(composer, target.size, event);
+  const { depth, length } = extentOf(target.node, composer.extents);
+  composer.aliasedLength += length;
+  const refuse = (what: string): Error => composeError(markAt(composer, event.anchorStart), what);
+  if (depth > YAML_DEPTH_MAX) throw refuse(`aliases nest more than ${YAML_DEPTH_MAX} levels deep`);
+  if (composer.aliasedLength > YAML_EXPANDED_TEXT_MAX)
+    throw refuse(`aliases expand to more than ${YAML_EXPANDED_TEXT_MAX} characters`);
   return target.node;
+}
+
+function extentOf(node: YamlNode, known: Map<YamlNode, Extent>): Extent {
+  if (node.kind === 'scalar') return { depth: 0, length: node.text.length };
+  return known.getOrInsertComputed(node, () => {
+    let [depth, length] = [0, 0];
+    for (const [key, child] of node.kind === 'sequence' ? node.items.entries() : node.entries) {
+      const inner = extentOf('kind' in child ? child : child.value, known);
+      depth = Math.max(depth, inner.depth);
+      length += inner.length + (typeof key === 'string' ? key.length : 0);
+    }
+    return { depth: depth + 1, length };
+  });
 }
 
 function tagOf(composer: Composer, event: NodeEvent): string {

@@ -165,6 +165,8 @@ function readEntries({ kind, field }: Manifest): Map<string, Entry> {
       const content = field.report.attempt(() => {
         if (!/^[\w.-]+$/.test(key) || key === '.' || key.startsWith('..'))
           throw value.error("invalid key: use letters, digits, '-', '_' and '.'");
+        if (kind === 'Secret' && /^!(?!!)./.test(value.node.tag))
+          throw value.error('YAML reads the start of this value as a tag; put the value in quotes');
         return decode(value);
       });
       entries.set(key, { content: content ?? Buffer.from('?'), field: value });

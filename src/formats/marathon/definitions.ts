@@ -24,6 +24,7 @@ interface Scope {
 }
 
 const ID_SEGMENT = /^[a-z\d](?:[\w.-]*[a-z\d])?$/i;
+const ID_LENGTH_MAX = 1_024;
 const ROOT: Scope = { id: '/', references: [] };
 
 export function segmentsOf(id: string): string[] {
@@ -41,6 +42,7 @@ function resolveId(written: string, base: string): string {
 
 function readId(field: Field, base: string): string {
   const id = resolveId(field.text(), base);
+  if (id.length > ID_LENGTH_MAX) throw field.error(`the id has more than ${ID_LENGTH_MAX} characters`);
   const invalid = segmentsOf(id).find((segment) => !ID_SEGMENT.test(segment));
   if (invalid !== undefined)
     throw field.error(`invalid name '${invalid}': use letters, digits, and inner '-' and '.'`);

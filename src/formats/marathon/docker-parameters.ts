@@ -85,7 +85,7 @@ const containerReaders: Readonly<Record<string, Reader<ContainerSpec>>> = {
   'stop-timeout': (value) => ({ stopGraceMs: value.integer() * 1000 }),
   sysctl: (value, { sysctls }) => ({ sysctls: { ...sysctls, ...pair(value) } }),
   tmpfs: (value, { mounts }) => {
-    const [target, options] = splitAt(value.text(), ':');
+    const [target, options] = splitAt(literal(value.text()), ':');
     const size = /\bsize=([^,]+)/.exec(options)?.[1];
     if (options.replace(/\b(?:size=[^,]+|rw|noexec|nosuid|nodev)\b|,/g, '') !== '')
       value.warn('of the options of a tmpfs, only the size is used');
@@ -100,7 +100,7 @@ const containerReaders: Readonly<Record<string, Reader<ContainerSpec>>> = {
   },
   user: (value) => ({ user: value.text() }),
   volume: (value, { mounts }) => {
-    const [source = '', target, options = ''] = value.text().split(':');
+    const [source = '', target, options = ''] = literal(value.text()).split(':');
     const readOnly = options.split(',').includes('ro');
     if (target === undefined) return { mounts: [...mounts, { type: 'volume', target: source, readOnly }] };
     const bind = source.startsWith('/') && { type: 'bind' as const, bind: { createMountpoint: true } };

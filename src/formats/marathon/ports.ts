@@ -31,6 +31,8 @@ export interface Port extends Request {
 /** Dynamic ports are identified by numbers from here on, which few programs listen at. */
 const DYNAMIC_TARGET_FIRST = 61_000;
 
+const PORTS_MAX = 1_000;
+
 function portNumber(field: Field | undefined): number | undefined {
   return field?.integer(0, 65_535);
 }
@@ -51,6 +53,8 @@ function describe(field: Field): Pick<Request, 'field' | 'name' | 'protocols' | 
 }
 
 function withTargets(requests: readonly Request[]): Port[] {
+  const surplus = requests[PORTS_MAX];
+  if (surplus !== undefined) throw surplus.field.error(`a task has at most ${PORTS_MAX} ports`);
   const taken = new Set(requests.map(({ listensAt }) => listensAt));
   let next = DYNAMIC_TARGET_FIRST;
   return requests.map((request) => {

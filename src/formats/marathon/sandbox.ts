@@ -5,7 +5,8 @@ import type { Artifact, ContainerSpec, FileReference, Mount } from '../../model/
 import { unpacksByName } from '../../model/workload/volumes.ts';
 import type { Field } from '../field.ts';
 import type { StackBuilder } from '../stack-builder.ts';
-import { filled, nonEmpty } from './values.ts';
+import { maskUrl } from '../../model/access/masks.ts';
+import { filled, literal, nonEmpty } from './values.ts';
 
 export const SANDBOX = '/mnt/mesos/sandbox';
 
@@ -40,7 +41,7 @@ export function externalVolume(external: Field, { labels }: StackBuilder): Sourc
     options.map(([key, value]) => [key.replace(/^dvdi\//, ''), value]),
   );
   const volume = options.length === 0 ? { labels, driver } : { labels, driver, driverOptions };
-  return { type: 'volume', source: external.required('name').text(), volume };
+  return { type: 'volume', source: literal(external.required('name').text()), volume };
 }
 
 /** Resolves a name in `secrets` to the cluster's secret: the source `/db/password` is `db.password`. */
@@ -69,7 +70,7 @@ function readArtifact(item: Field): Artifact {
   const uri = settings?.required('uri') ?? item;
   const source = uri.text();
   if (!/^(?:https?:\/\/|file:\/\/|\/)/i.test(source))
-    throw uri.error(`cannot fetch '${source}': use an http or https address, or a path on the node`);
+    throw uri.error(`cannot fetch '${maskUrl(source)}': use an http or https address, or a path on the node`);
   settings?.get('cache')?.accept();
   const executable = settings?.get('executable')?.boolean() === true ? true : undefined;
   const unpack = settings?.get('extract')?.boolean() === false ? false : undefined;
@@ -111,7 +112,7 @@ export class Sandbox {
   }
 
   mount(source: Source, path: string, readOnly: boolean): void {
-    this.#mounts.push({ ...source, target: this.#resolve(path), readOnly });
+    this.#mounts.push({ ...source, target: literal(this.#resolve(path)), readOnly });
   }
 
   addSecret(name: string, path: string): void {
@@ -120,11 +121,11 @@ export class Sandbox {
 
   /** A host path. A relative one is in the sandbox, where it is a fetched file or else an empty directory. */
   hostPath(path: string): Source {
-    if (path.startsWith('/')) return { type: 'bind', source: path, bind: { createMountpoint: true } };
+    if (path.startsWith('/')) return { type: 'bind', source: literal(path), bind: { createMountpoint: true } };
     if (this.#isProcess || this.#artifacts.length === 0)
       return taskVolume(`${this.#volume}-${volumeKey(path)}`);
     const subpath = path.replace(/^\.(?:\/|$)/, '');
-    const volume = compact({ scope: 'task' as const, noCopy: true, subpath: subpath || undefined });
+    const volume = compact({ scope: 'task' as const, noCopy: true, subpath: literal(subpath) || undefined });
     return { type: 'volume', source: this.#volume, volume };
   }
 

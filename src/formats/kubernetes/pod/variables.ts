@@ -19,6 +19,8 @@ export interface StoredVariable {
 }
 
 const DISCOVERY_VARIABLE = /_SERVICE_(?:HOST|PORT)|_PORT(?:_\d+_(?:TCP|UDP|SCTP)|$)/;
+/** What Linux usually passes to a program. */
+const EXPANDED_TOTAL_MAX = 2 * 1024 * 1024;
 /** Without these, the Go runtime uses the node's capacity by itself. */
 const GO_LIMITS = ['GOMAXPROCS', 'GOMEMLIMIT'];
 
@@ -32,6 +34,9 @@ export class Variables {
   readonly #container: Field;
   readonly #texts = new Map<string, Text>();
   readonly #stored = new Map<string, StoredVariable>();
+  /** The stored variables that a value refers to. */
+  readonly #referenced = new Set<string>();
+  #expandedLength = 0;
 
   constructor(container: Field, pod: PodContext) {
     this.#pod = pod;
@@ -53,7 +58,7 @@ export class Variables {
       return value === undefined || plainText(value) !== undefined ? value : [{ variable: name }];
     };
     const [command = [], args = []] = ['command', 'args'].map((key) =>
-      (this.#container.get(key)?.allItems() ?? []).map((word) => expand(word, inCommand)),
+      (this.#container.get(key)?.allItems() ?? []).map((word) => this.#expand(word, inCommand)),
     );
     const isExpanded = [...command, ...args, ...this.#texts.values()].some(hasVariable);
     const word = (text: Text): string => written(text, { isTemplate: false, isExpanded });
@@ -79,8 +84,19 @@ export class Variables {
     return this.#stored.has(name) || isDiscovered ? [{ variable: name }] : undefined;
   }
 
+  /** A short file can repeat a long value in any number of others. */
+  #expand(field: Field, lookUp: (name: string) => Text | undefined): Text {
+    if (this.#expandedLength > EXPANDED_TOTAL_MAX) return [];
+    const text = expand(field, lookUp);
+    for (const part of text) this.#expandedLength += typeof part === 'string' ? part.length : 16;
+    if (this.#expandedLength > EXPANDED_TOTAL_MAX)
+      throw field.error('with this, the variables and the command are larger than 2 MiB together');
+    return text;
+  }
+
   #set(name: string, text: Text): void {
     this.#texts.set(name, text);
+    for (const part of text) if (typeof part !== 'string' && 'variable' in part) this.#referenced.add(part.variable);
     this.#retire(name);
   }
 
@@ -89,6 +105,7 @@ export class Variables {
     const stored = this.#stored.get(name);
     if (stored === undefined) return;
     this.#stored.delete(name);
+    if (!this.#referenced.delete(name)) return;
     let variable = `${name}_`;
     while (this.#stored.has(variable) || this.#texts.has(variable)) variable += '_';
     const isUse = (part: Text[number]): boolean =>
@@ -100,6 +117,7 @@ export class Variables {
         text.map((part) => (isUse(part) ? { variable } : part)),
       );
       this.#stored.set(variable, { ...stored, variable });
+      this.#referenced.add(variable);
     }
   }
 
@@ -118,7 +136,7 @@ export class Variables {
     const value = entry.get('value');
     const from = entry.get('valueFrom');
     if (from === undefined)
-      this.#set(name, value === undefined ? [''] : expand(value, (other) => this.valueOf(other)));
+      this.#set(name, value === undefined ? [''] : this.#expand(value, (other) => this.valueOf(other)));
     else if ((value?.text() ?? '') !== '') throw entry.error('has both value and valueFrom; remove one');
     else this.#readValueFrom(name, from);
   }

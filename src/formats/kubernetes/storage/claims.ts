@@ -6,6 +6,7 @@ import { matchesLabels, readLabelSelector } from '../label-selector.ts';
 import { acceptServerMetadata } from '../manifests.ts';
 import type { Manifest } from '../objects.ts';
 import { type NodeTerms, readNodeTerms } from '../placement/node-selector.ts';
+import { template } from '../pod/text.ts';
 import { readQuantity } from '../quantities.ts';
 import { readNodePath, readStorage, type Storage } from './volume-source.ts';
 
@@ -61,7 +62,7 @@ export class Claims {
     const id = `${namespace}/${name}`;
     this.#unused.delete(id);
     return this.#claims.getOrInsertComputed(id, () => {
-      const storage = localVolume(name, this.#stack);
+      const storage = localVolume(template([name]), this.#stack);
       origin.warn(
         `the claim ${name} is not in the files; it becomes the volume ${storage.source}, which starts empty`,
       );
