@@ -231,7 +231,10 @@ export function readPayloads(
     const labels = { ...(optional(node, path, 'labels', textMap) ?? {}), [STACK_LABEL]: context.stack };
     const data = Buffer.from(content).toString('base64');
     const templating = optional(node, path, 'template_driver', choice(['golang']));
-    return { ...naming, spec: { name: naming.name, labels, ...payloadFields(data), ...compact({ templating }) } };
+    return {
+      ...naming,
+      spec: { name: naming.name, labels, ...payloadFields(data), ...compact({ templating }) },
+    };
   });
 }
 

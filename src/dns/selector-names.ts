@@ -64,11 +64,16 @@ export class SelectorNames {
     });
   }
 
-  /** The host gets tasks, and only for a name that exactly one service has. */
-  forHost(name: string, addresses: Viewpoint['addresses']): NameTarget[] {
+  /**
+   * The host gets tasks, by a service's full name, or by a name that no other selector service has, nor another stack.
+   * `rivals` are the stacks whose other services have the name.
+   */
+  forHost(name: string, addresses: Viewpoint['addresses'], rivals: readonly string[]): NameTarget[] {
     const named = (base: string): ServiceRecord[] => {
-      const found = this.services.get(`${ANYWHERE} ${base}`);
-      return found.size === 1 ? [...found] : [];
+      const found = [...this.services.get(`${ANYWHERE} ${base}`)];
+      const exact = found.filter((one) => one.name.toLowerCase() === base);
+      if (exact.length > 0) return exact;
+      return found.length === 1 && rivals.every((stack) => stack === found[0]?.stack) ? found : [];
     };
     return this.#targets(name, { named, virtualIp: () => undefined, addresses, stack: () => '' });
   }

@@ -124,7 +124,7 @@ export class NameTable implements Names {
     targets: (name) =>
       this.#preferring(
         name,
-        this.#selectors.forHost(name, (endpoint) => this.#hostAddresses(endpoint)),
+        this.#selectors.forHost(name, (endpoint) => this.#hostAddresses(endpoint), this.#stacksWith(name)),
         this.#targetsOfReadings(name, (reading) => this.#hostTargets(reading)),
       ),
     nameOf: (address) => this.#hostNameAt(address),
@@ -231,6 +231,18 @@ export class NameTable implements Names {
     if (isFullName && others.length > 0) return others;
     const stacks = new Set(selected.map(({ stack }) => stack));
     return [...selected, ...others.filter(({ stack }) => !stacks.has(stack))];
+  }
+
+  /** The stacks of the services without a selector that have the name, on any network. */
+  #stacksWith(name: string): string[] {
+    return readingsOf(name).flatMap(({ base, tasks }) =>
+      /^(?:|tasks|\d+|\w{25})$/.test(tasks)
+        ? [
+            ...Array.from(this.#servicesByName.get(base), ({ stack }) => stack),
+            ...Array.from(this.#endpointsByAlias.get(base), (one) => this.#ownerOf(one)?.stack ?? ''),
+          ]
+        : [],
+    );
   }
 
   /** `etcd-0.etcd`, for a task of a headless selector service. */

@@ -71,7 +71,8 @@ function jsonAsYaml(file: string, text: string): string {
   return values.join('--- ').replaceAll('\t', ' ');
 }
 
-const JSON_TOKEN = /\s+|"[^"\\\n]*(?:\\.[^"\\\n]*){0,100000}"|-?\d[\d.eE+-]*|true|false|null|,(?!\s*[}\]])|\{(?!\{)|[}[\]:]/y;
+const JSON_TOKEN =
+  /\s+|"[^"\\\n]*(?:\\.[^"\\\n]*){0,100000}"|-?\d[\d.eE+-]*|true|false|null|,(?!\s*[}\]])|\{(?!\{)|[}[\]:]/y;
 
 const JSON_EXTRAS: readonly (readonly [start: RegExp, problem: string])[] = [
   [/^(?:\/[/*]|#)/, 'JSON has no comments; remove it'],
@@ -90,9 +91,12 @@ function jsonProblem(text: string, message: string): { readonly at: number; read
   if (rest !== '')
     return {
       at,
-      problem: JSON_EXTRAS.find(([start]) => start.test(rest))?.[1] ?? 'unexpected text; a string needs double quotes',
+      problem:
+        JSON_EXTRAS.find(([start]) => start.test(rest))?.[1] ??
+        'unexpected text; a string needs double quotes',
     };
-  const [, problem = message.replace(/, (?:\.{3})?".*/s, ''), position] = /^(.*?)(?: in JSON)? at position (\d+)/.exec(message) ?? [];
+  const [, problem = message.replace(/, (?:\.{3})?".*/s, ''), position] =
+    /^(.*?)(?: in JSON)? at position (\d+)/.exec(message) ?? [];
   const missing = text.search(/[:,[]\s*,|:\s*[}\]]/);
   if (position === undefined && missing >= 0) return { at: missing, problem: 'a value is missing' };
   return {

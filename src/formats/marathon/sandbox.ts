@@ -121,7 +121,8 @@ export class Sandbox {
 
   /** A host path. A relative one is in the sandbox, where it is a fetched file or else an empty directory. */
   hostPath(path: string): Source {
-    if (path.startsWith('/')) return { type: 'bind', source: literal(path), bind: { createMountpoint: true } };
+    if (path.startsWith('/'))
+      return { type: 'bind', source: literal(path), bind: { createMountpoint: true } };
     if (this.#isProcess || this.#artifacts.length === 0)
       return taskVolume(`${this.#volume}-${volumeKey(path)}`);
     const subpath = path.replace(/^\.(?:\/|$)/, '');

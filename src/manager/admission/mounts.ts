@@ -39,11 +39,16 @@ function bindNeeds(path: string, readOnly: boolean): Need[] {
 
 /** Where the container gets files from the worker. */
 export function filePaths({ secrets, configs, dns }: ContainerSpec): string[] {
+  const pathsOf = (references: typeof secrets | typeof configs, base: string): string[] =>
+    references.flatMap(({ file: { name }, directory, variable }) => {
+      if (variable === true) return [];
+      // An executable file is mounted by itself, also where another mount lies inside its directory.
+      if (directory !== undefined) return [directory, `${directory}/${name}`];
+      return name.startsWith('/') ? name : `${base}/${name}`;
+    });
   return [
-    ...secrets.map(
-      ({ file: { name }, directory }) => directory ?? (name.startsWith('/') ? name : `/run/secrets/${name}`),
-    ),
-    ...configs.map(({ file: { name }, directory }) => directory ?? `/${name}`),
+    ...pathsOf(secrets, '/run/secrets'),
+    ...pathsOf(configs, ''),
     ...(dns === undefined ? [] : ['/etc/resolv.conf']),
   ].map(cleanPath);
 }

@@ -108,8 +108,8 @@ export class HostNeeds {
       return over.size > 0 && !over.has(stack) ? 'another stack has the wildcard over it' : null;
     }
     if (stacks.size === 1) return null;
-    if (former === undefined && (this.#serverOf(route)?.stack ?? stack) !== stack)
-      return 'another stack serves this path';
+    const isWider = former === undefined || (former.exact === true && route.exact !== true);
+    if (isWider && (this.#serverOf(route)?.stack ?? stack) !== stack) return 'another stack serves this path';
     const own = secure.get(stack);
     const isShared = secure.size > (own === undefined ? 0 : 1);
     return scheme === 'https' && isShared && own !== undefined && !deepEqual(own.certificate, certificate)
@@ -117,10 +117,12 @@ export class HostNeeds {
       : null;
   }
 
-  /** The route that has the path's requests before the change. */
+  /** The route that has the requests below the path before the change. An exact one has none. */
   #serverOf({ host, path }: RouteConfig): RouteClaim | undefined {
     for (let prefix = path; ; prefix = prefix.slice(0, prefix.lastIndexOf('/'))) {
-      const [claim] = this.#routes.before.at({ host, path: prefix || '/' });
+      const claim = this.#routes.before
+        .at({ host, path: prefix || '/' })
+        .find(({ route }) => route.exact !== true);
       if (claim !== undefined || prefix === '') return claim;
     }
   }

@@ -163,16 +163,26 @@ function chooseBlock(view: StateView, network: Network, draft: Draft): Result<Ip
   const { defaultAddressPool, subnetSize } = cluster?.spec ?? defaultClusterSpec;
   const used = [...draft.used, ...hosts].map((entry) => entry.block);
   const wanted = network.spec.subnetSize ?? subnetSize;
+  const pools = defaultAddressPool.map(parseBlock).flatMap((pool) => (pool.ok ? pool.value : []));
   for (let size = wanted; size <= Math.max(wanted, subnetSize); size++) {
-    for (const text of defaultAddressPool) {
-      const pool = parseBlock(text);
-      const free = pool.ok ? lowestFreeBlock(pool.value, size, used) : null;
+    // Half of the pool is kept for subnets of the default size, or a few networks of one stack could take it all.
+    if (size < subnetSize && 2 ** (32 - size) > spareAddresses(pools, draft)) continue;
+    for (const pool of pools) {
+      const free = lowestFreeBlock(pool, size, used);
       if (free !== null) return ok(free);
     }
   }
   return refuse(
     `no free /${subnetSize} subnet in the address pool ${defaultAddressPool.join(', ')}; remove a network or give one its own subnet`,
   );
+}
+
+/** How many more addresses networks can take before half of the pools is in use. */
+function spareAddresses(pools: readonly Ipv4Block[], { used }: Draft): number {
+  const total = (blocks: readonly Ipv4Block[]): number =>
+    blocks.reduce((sum, { prefixLength }) => sum + 2 ** (32 - prefixLength), 0);
+  const taken = used.flatMap(({ block }) => (pools.some((pool) => blocksOverlap(pool, block)) ? block : []));
+  return total(pools) / 2 - total(taken);
 }
 
 /**

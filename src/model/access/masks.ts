@@ -46,6 +46,8 @@ function maskProbe(probe: Probe): Probe {
 }
 
 function maskHook(action: HookAction): HookAction {
+  if (action.kind === 'exec')
+    return { ...action, command: action.command.map((word, i) => (i > 0 ? MASK : word)) };
   return action.kind === 'http' ? changing(action, 'headers', maskValues) : action;
 }
 

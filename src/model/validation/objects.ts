@@ -276,7 +276,9 @@ function checkPayload(spec: SecretSpec | ConfigSpec, bytesMax: number, problems:
   const bytes = base64Bytes(spec.data);
   if (bytes === null) problems.push('data: invalid base64');
   else if (bytes === 0 && spec.allowEmpty !== true) {
-    problems.push('data: has 0 bytes, as in a spec that was read without it; give the data, or set allowEmpty');
+    problems.push(
+      'data: has 0 bytes, as in a spec that was read without it; give the data, or set allowEmpty',
+    );
   } else if (bytes >= bytesMax) {
     problems.push(`data: has ${bytes} bytes; must have fewer than ${bytesMax}`);
   } else if (spec.templating !== undefined) {

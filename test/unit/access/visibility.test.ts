@@ -106,6 +106,18 @@ describe('reads', () => {
       assert.deepEqual(container?.env, [`PASSWORD=${MASK}`]);
   });
 
+  it('mask the arguments and headers of hooks', () => {
+    const { task } = markedService(OWN);
+    const hooks = {
+      postStart: { kind: 'exec', command: ['login', 'sesame'] },
+      preStop: { kind: 'http', port: 80, headers: { Token: 'sesame' } },
+    } as const;
+    assert.deepEqual(maskTaskSpec({ ...task, container: { ...task.container, hooks } }).container.hooks, {
+      postStart: { kind: 'exec', command: ['login', MASK] },
+      preStop: { kind: 'http', port: 80, headers: { Token: MASK } },
+    });
+  });
+
   it('mask the credentials in the URL of an artifact, and leave a variable that is unset', () => {
     const artifacts = [{ source: 'https://me:pw@example.com/a.tgz?token=t' }, { source: '/opt/a' }];
     const { container } = maskTaskSpec(

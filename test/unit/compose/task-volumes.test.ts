@@ -105,7 +105,9 @@ test('contradictions are refused', () => {
 test('a secret is empty only where the file says so', () => {
   const secretsOf = (declaration: string) =>
     loadStack({
-      sources: [{ file: 'c.yml', text: `services: {web: {image: a, secrets: [s]}}\nsecrets: {s: {${declaration}}}` }],
+      sources: [
+        { file: 'c.yml', text: `services: {web: {image: a, secrets: [s]}}\nsecrets: {s: {${declaration}}}` },
+      ],
       stack: 's',
       environment: () => '',
       readFile: () => ok(new Uint8Array()),

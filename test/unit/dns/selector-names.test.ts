@@ -179,3 +179,29 @@ test('an alias of an outside name comes with the addresses that the upstream ser
   assert.deepEqual(await resolver.resolve4(`outer.${DOMAIN}`), ['192.0.2.77']);
   assert.deepEqual(await resolver.resolveCname(`outer.${DOMAIN}`), ['db.example.com']);
 });
+
+test("on the host, a selector service takes no name of another stack's service", () => {
+  const taken = ['blog_db', 'db', 'tasks.blog_db', 'blog_db.1', 'k_fixed-svc'];
+  const networks = [{ networkId: 'private' as typeof app.id, aliases: [...taken, 'own'] }];
+  const table = new NameTable();
+  table.update(
+    routing({
+      networks: [app],
+      services: [
+        service('blog_db', { stack: 'blog' }),
+        selector('fixed', { addresses: ['192.0.2.9'] }),
+        { ...selector('other', { networks, addresses: ['192.0.2.66'] }), stack: 'shop' },
+      ],
+      endpoints: [endpoint('blog_db', 1, { on: [[app, '10.16.1.5']] })],
+    }),
+  );
+  assert.deepEqual(
+    [...taken, 'own'].map((name) =>
+      table.host
+        .targets(name)
+        .flatMap(({ addresses }) => addresses)
+        .join(),
+    ),
+    ['10.16.1.5', '10.16.1.5', '10.16.1.5', '10.16.1.5', '192.0.2.9', '192.0.2.66'],
+  );
+});

@@ -9,7 +9,8 @@ import { type Manifests, readManifests } from '../../../src/formats/detect.ts';
 import { loadManifests } from '../../../src/formats/load.ts';
 import { readData } from '../../support/shared-data.ts';
 
-const load = (text: string): StackPlan => loadManifests(readManifests([{ file: 'f', text }]) as Manifests, 'shop');
+const load = (text: string): StackPlan =>
+  loadManifests(readManifests([{ file: 'f', text }]) as Manifests, 'shop');
 const repeated = (count: number, item: (index: number) => string): string =>
   Array.from({ length: count }, (_, index) => item(index)).join('');
 const pod = (container: string, spec = ''): string =>
@@ -49,7 +50,10 @@ test('braces in the path of a mount are no placeholder', () => {
   for (const text of [
     app({ container: { docker: { image: 'a' }, volumes: [{ hostPath: path, containerPath: path }] } }),
     app({ container: { docker: { image: 'a', parameters } } }),
-    pod(`volumeMounts: [{name: v, mountPath: "${path}"}]`, `volumes: [{name: v, hostPath: {path: "${path}"}}]`),
+    pod(
+      `volumeMounts: [{name: v, mountPath: "${path}"}]`,
+      `volumes: [{name: v, hostPath: {path: "${path}"}}]`,
+    ),
   ]) {
     const [mount] = load(text).services[0]?.task.container.mounts ?? [];
     assert.deepEqual([mount?.source, mount?.target], ['/{{"{{"}}.Node.ID}}', '/{{"{{"}}.Node.ID}}']);
@@ -66,11 +70,13 @@ for (const format of ['kubernetes', 'marathon'] as const) {
   test(`an odd value in a public ${format} file is read or refused`, { skip: index === null }, () => {
     const random = seededRandom(1);
     const mutated = (node: YamlNode): YamlNode => {
-      const keys = node.kind === 'scalar' ? [] : [...(node.kind === 'mapping' ? node.entries : node.items).keys()];
+      const keys =
+        node.kind === 'scalar' ? [] : [...(node.kind === 'mapping' ? node.entries : node.items).keys()];
       if (node.kind === 'scalar' || keys.length === 0 || randomBelow(random, 8) === 0)
         return { ...(ODD_VALUES[randomBelow(random, ODD_VALUES.length)] as YamlNode), mark: node.mark };
       // The largest values of a manifest are in its spec.
-      const chosen = keys.includes('spec') && randomBelow(random, 4) > 0 ? 'spec' : keys[randomBelow(random, keys.length)];
+      const chosen =
+        keys.includes('spec') && randomBelow(random, 4) > 0 ? 'spec' : keys[randomBelow(random, keys.length)];
       return mapChildren(node, (child, key) => (key === chosen ? mutated(child) : child));
     };
     let refusals = 0;
@@ -80,7 +86,10 @@ for (const format of ['kubernetes', 'marathon'] as const) {
       for (let round = 0; round < 5; round++) {
         const at = randomBelow(random, documents.length);
         try {
-          loadManifests({ format, documents: documents.with(at, mutated(documents[at] as YamlNode)) }, 'shop');
+          loadManifests(
+            { format, documents: documents.with(at, mutated(documents[at] as YamlNode)) },
+            'shop',
+          );
         } catch (error) {
           if (!(error instanceof SwarmdError) || error.code !== 'COMPOSE') throw error;
           assert.match(error.message, /\S:\d+: /, unit);

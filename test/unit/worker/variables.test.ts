@@ -132,10 +132,11 @@ test('a selector service gets the variables that Kubernetes sets', () => {
   });
 });
 
-test("only the task's namespace counts, its own stack wins, and a missing virtual IP of that stack is awaited", () => {
+test("only the task's namespace counts, and only its stack, whose missing virtual IPs are awaited", () => {
   const services = [
     selector('another_db', ['db.a.svc.cluster.local'], '10.0.0.1/24'),
     selector('another_late', [], ''),
+    selector('another_queue', ['queue']),
     selector('shop_db-svc', ['db.a.svc.cluster.local'], '10.0.0.2/24'),
     selector('shop_cache-svc', ['cache.b.svc.cluster.local', 'cache']),
     { ...selector('shop_headless', [], ''), mode: 'dnsrr' as const },

@@ -96,7 +96,8 @@ export class Variables {
 
   #set(name: string, text: Text): void {
     this.#texts.set(name, text);
-    for (const part of text) if (typeof part !== 'string' && 'variable' in part) this.#referenced.add(part.variable);
+    for (const part of text)
+      if (typeof part !== 'string' && 'variable' in part) this.#referenced.add(part.variable);
     this.#retire(name);
   }
 

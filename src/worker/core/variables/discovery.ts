@@ -9,7 +9,7 @@ import type { AssignmentTables } from '../assignments.ts';
 export type ServiceVariables = ReadonlyMap<string, string>;
 
 /**
- * The variables of each selector service that has a virtual IP on the task's networks; those of its own stack first.
+ * The variables of each selector service of the task's stack that has a virtual IP on its networks.
  * Throws UNAVAILABLE while one of those may still be missing.
  */
 export function discoveredServices(
@@ -26,8 +26,9 @@ export function discoveredServices(
     return network !== undefined && network.driver === undefined && !network.ingress;
   });
   const services = [...tables.service.values()]
-    .filter(({ selector, mode }) => selector !== undefined && mode === 'vip')
-    .toSorted((a, b) => Number(b.stack === stack) - Number(a.stack === stack) || (a.name < b.name ? -1 : 1));
+    // A neighbour on a shared network must not set this task's variables.
+    .filter((one) => one.selector !== undefined && one.mode === 'vip' && one.stack === stack)
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
   const found = new Map<string, ServiceVariables>();
   for (const service of services) {
     for (const { networkId } of networks) {
@@ -35,8 +36,8 @@ export function discoveredServices(
       const name = aliases === undefined ? null : nameOf(service, aliases, domain);
       if (name === null || found.has(name)) continue;
       const address = service.virtualIps.find((one) => one.networkId === networkId)?.address.split('/')[0];
-      if (address) found.set(name, variablesOf(name, address, service));
-      else if (service.stack === stack) throw awaiting(`the virtual IP of ${service.name}`);
+      if (!address) throw awaiting(`the virtual IP of ${service.name}`);
+      found.set(name, variablesOf(name, address, service));
       break;
     }
   }

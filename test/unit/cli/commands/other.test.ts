@@ -342,6 +342,15 @@ describe('network, secret and config commands', () => {
     assert.match(text.stderr, /no such file: hunter2; .* printf %s TEXT \| swarmd secret create NAME -\n/);
   });
 
+  it('make an empty secret only of /dev/null', async () => {
+    const cli = new TestCli();
+    const { exitCode, stderr } = await cli.run('secret', 'create', 'key', '-');
+    assert.deepEqual([exitCode, cli.api.secrets], [1, []]);
+    assert.match(stderr, /the secret is empty/);
+    await cli.run('secret', 'create', 'key', '/dev/null');
+    assert.equal(cli.api.secrets[0]?.spec.allowEmpty, true);
+  });
+
   it('never print the content of a secret if creation fails', async () => {
     const cli = new TestCli();
     cli.stdin = 'hidden';

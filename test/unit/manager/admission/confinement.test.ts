@@ -173,6 +173,20 @@ configs: {c: {content: x}}`;
       await cluster.denies(() => cluster.deployAs(DEPLOYER, text), /grant add shop bind=\/srv$/);
   });
 
+  test('a file of a directory counts where it lies, and a variable nowhere', async () => {
+    const cluster = new TeamCluster();
+    const file = (use: string): string => `services:
+  one: {image: a, volumes: ["/srv:/etc/app/data:ro"], configs: [{source: c, mode: 0555, ${use}}]}
+configs: {c: {content: x}}`;
+    await cluster.grant('bind=/srv:ro');
+    await cluster.deployAs(DEPLOYER, file('target: run, x-directory: /etc/app'));
+    await cluster.deployAs(DEPLOYER, file('x-variable: etc/app/data/run'));
+    await cluster.denies(
+      () => cluster.deployAs(DEPLOYER, file('target: data/run, x-directory: /etc/app')),
+      /grant add shop bind=\/srv$/,
+    );
+  });
+
   test('no grant allows an ingress network, and an operator gets none outside stacks', async () => {
     const cluster = new TeamCluster();
     await cluster.call('grant.add', { stack: '*', allows: ['privileged', 'network-options'] });

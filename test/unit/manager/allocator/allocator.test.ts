@@ -144,15 +144,15 @@ test('networks: a bad, tiny or overlapping subnet is the reason on the tasks tha
   );
 });
 
-test('networks: one that asks for a size gets it, or the largest that is free', () => {
+test('networks: one that asks for a size gets it, or the largest that leaves half of the pool', () => {
   const store = makeStore({
     clusters: [makeCluster({ defaultAddressPool: ['10.0.0.0/20'], subnetSize: 24 })],
-    networks: [makeNetwork('a', { subnetSize: 21 }), makeNetwork('b'), makeNetwork('c', { subnetSize: 20 })],
+    networks: [makeNetwork('a', { subnetSize: 22 }), makeNetwork('b'), makeNetwork('c', { subnetSize: 20 })],
   });
   allocate(store);
   assert.deepEqual(
     ['a', 'b', 'c'].map((id) => networkOf(store, id).subnet),
-    ['10.0.0.0/21', '10.0.8.0/24', '10.0.12.0/22'],
+    ['10.0.0.0/22', '10.0.4.0/24', '10.0.6.0/23'],
   );
 });
 

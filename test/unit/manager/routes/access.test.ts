@@ -42,6 +42,21 @@ describe('a deployer', () => {
     await cluster.denies(() => set('https://shop.test=80,issuer=cluster'), /uses this host's certificate/);
   });
 
+  test("gets no more of a neighbour's paths through an exact route, and needs a grant for any host", async () => {
+    const cluster = new RoutedCluster();
+    await cluster.create('blog_web', ['http://blog.test=80']);
+    await cluster.create('shop_web', ['http://blog.test/a=80,exact=true']);
+    const set = (...texts: string[]): Promise<unknown> => cluster.setRoutes('shop_web', texts, DEPLOYER);
+    await set('http://blog.test/a=81,exact=true');
+    for (const texts of [
+      ['http://blog.test/a=80'],
+      ['http://blog.test/a=81,exact=true', 'http://blog.test/a/b=80'],
+    ])
+      await cluster.denies(() => set(...texts), /another stack serves this path/);
+    await cluster.grant('host=*.test');
+    await cluster.denies(() => set('http://*=80'), /a wildcard would take its names/);
+  });
+
   test("does not see the name of a route's owner", async () => {
     const cluster = new RoutedCluster();
     await cluster.create('blog_web', ['https://blog.test=80']);
