@@ -40,10 +40,11 @@ export async function updateNode(
   signal: AbortSignal,
 ): Promise<NodeView> {
   const node = findNode(context.view, params.ref);
-  // Docker's API and older clients know no taints, and must not remove them.
-  const { taints = node.spec.taints ?? [], ...rest } = withoutEndedForce(
-    required(parseNodeSpec(params.spec)),
-  );
+  // Docker's API and older clients know neither taints nor forced drains, and must not remove them.
+  const { taints = node.spec.taints ?? [], ...rest } = withoutEndedForce({
+    forceDrain: node.spec.forceDrain === true,
+    ...required(parseNodeSpec(params.spec)),
+  });
   const spec = taints.length === 0 ? rest : { ...rest, taints };
   if (spec.role !== node.spec.role) authorize(context.caller, 'node.set-role');
   if (params.version !== node.meta.version) {

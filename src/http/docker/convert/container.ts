@@ -150,7 +150,7 @@ function asStored<Use extends FileReference<SecretId | ConfigId>>(
   uses: readonly Use[],
   stored: readonly Use[] = [],
 ): Use[] {
-  const byTarget = Map.groupBy(stored, ({ file }) => file.name);
+  const byTarget = Map.groupBy(stored, (use) => wholeFile(use).name);
   return uses.map((use) => {
     const candidates = byTarget.get(use.file.name) ?? [];
     const [before] = candidates.splice(
@@ -160,7 +160,7 @@ function asStored<Use extends FileReference<SecretId | ConfigId>>(
       ),
       1,
     );
-    return { ...before, ...use };
+    return { ...before, ...use, file: { ...use.file, name: (before ?? use).file.name } };
   });
 }
 

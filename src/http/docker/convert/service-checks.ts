@@ -8,13 +8,16 @@ import { imageReferenceProblem } from '../../../model/image-reference.ts';
 import { NAME_LENGTH_MAX } from '../../../model/validation/names.ts';
 import type {
   EndpointSpec,
+  FileReference,
   HealthCheck,
   ResourceAmount,
   ServiceSpec,
   TaskSpec,
   UpdateConfig,
 } from '../../../model/spec.ts';
+import type { ConfigId, SecretId } from '../../../model/ids.ts';
 import { managerError } from '../errors.ts';
+import { wholeFile } from './storage.ts';
 
 /** Returns Docker's error message, or null. */
 type Check = (spec: ServiceSpec) => string | null;
@@ -128,10 +131,11 @@ function endpointProblem({ mode, ports }: EndpointSpec): string | null {
 
 function filesProblem(
   kind: 'secret' | 'config',
-  references: readonly { readonly name: string; readonly file: { readonly name: string } }[],
+  references: readonly FileReference<SecretId | ConfigId>[],
 ): string | null {
   const targets = new Map<string, string>();
-  for (const { name, file } of references) {
+  for (const use of references.filter(({ variable }) => variable !== true)) {
+    const [name, file] = [use.name, wholeFile(use)];
     const earlier = targets.get(file.name);
     if (earlier !== undefined) {
       return `${kind} references '${earlier}' and '${name}' have a conflicting target: '${file.name}'`;

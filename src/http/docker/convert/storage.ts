@@ -10,14 +10,12 @@ export function wholeFile({ file, directory }: Use): Use['file'] {
   return directory === undefined ? file : { ...file, name: `${directory.replace(/\/+$/, '')}/${file.name}` };
 }
 
-/** A volume keeps its settings while its name stays, and a file its directory while its path stays. */
+/** A volume keeps its settings while its name stays. */
 export function withStoredStorage(spec: ContainerSpec, stored: ContainerSpec | undefined): ContainerSpec {
   if (stored === undefined) return spec;
   return {
     ...spec,
     mounts: spec.mounts.map((mount) => restoredMount(mount, stored.mounts)),
-    secrets: restoredFiles(spec.secrets, stored.secrets),
-    configs: restoredFiles(spec.configs, stored.configs),
     ...(stored.artifactsDirectory === undefined ? {} : { artifactsDirectory: stored.artifactsDirectory }),
   };
 }
@@ -34,13 +32,4 @@ function restoredMount(mount: Mount, stored: readonly Mount[]): Mount {
     mode,
   });
   return Object.keys(kept).length === 0 ? mount : { ...mount, volume: { ...mount.volume, ...kept } };
-}
-
-function restoredFiles<T extends Use>(uses: readonly T[], stored: readonly T[]): T[] {
-  const byPath = new Map(stored.map((use) => [wholeFile(use).name, use]));
-  return uses.map((use) => {
-    const before = byPath.get(use.file.name);
-    if (before?.directory === undefined) return use;
-    return { ...use, directory: before.directory, file: { ...use.file, name: before.file.name } };
-  });
 }
