@@ -1,6 +1,7 @@
 /** The events of nodes. */
 import { chain, roughDuration } from '../../../model/history/event.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
+import type { Labels } from '../../../model/spec.ts';
 import { type DownReason, RESTARTING_MESSAGE } from '../../../model/status/node-status.ts';
 import { changedKeys } from './spec-changes.ts';
 import { brief, emit, type Entry, type Subject } from './entry.ts';
@@ -20,6 +21,9 @@ export function downText(name: string, { reason, silentMs }: DownReason): string
 
 const availabilityActions = { active: 'activated', pause: 'paused', drain: 'drained' } as const;
 
+const taintsOf = ({ spec: { taints = [] } }: ClusterNode): Labels =>
+  Object.fromEntries(taints.map(({ key, value, effect }) => [`${key}:${effect}`, value]));
+
 export function nodeEvents(entry: Entry, before: ClusterNode | null, after: ClusterNode | null): void {
   const node = after ?? before;
   if (node === null) return;
@@ -37,9 +41,11 @@ export function nodeEvents(entry: Entry, before: ClusterNode | null, after: Clus
       const action = role === 'manager' ? 'promoted' : 'demoted';
       emit(entry, subject, action, `${name} ${action} to ${role}`);
     }
-    const keys = changedKeys(before.spec.labels, labels);
-    if (keys.length > 0)
-      emit(entry, subject, 'updated', `${name} updated: ${brief(`labels ${keys.join(' ')}`)}`);
+    const changes = Object.entries({
+      labels: changedKeys(before.spec.labels, labels),
+      taints: changedKeys(taintsOf(before), taintsOf(node)),
+    }).flatMap(([what, keys]) => (keys.length === 0 ? [] : `${what} ${keys.join(' ')}`));
+    if (changes.length > 0) emit(entry, subject, 'updated', `${name} updated: ${brief(changes.join(', '))}`);
   }
 }
 
