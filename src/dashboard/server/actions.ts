@@ -9,7 +9,7 @@ import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';
 import { forecastNotes } from '../../cli/output/forecast.ts';
 import { retryOnConflict, requireSameSpec } from '../../cli/connection/conflict-retry.ts';
-import { workOf } from '../../cli/output/rows.ts';
+import { serviceWorkOf } from '../../cli/output/rows.ts';
 import { type ActionKind, actionKinds, type Plan, type ActionRequest } from '../views.ts';
 
 /** Limit on the task moves that a preview lists. */
@@ -78,7 +78,7 @@ export async function planAction(api: ApiClient, action: ActionRequest, signal: 
       return plan(`Restart ${name}`, 'Restart', [`Its tasks are replaced, ${paceOf(spec)}.`, ...effects]);
     case 'rollback':
       return plan(`Roll back ${name}`, 'Roll back', [
-        `It runs ${workOf(spec.task)} with the settings before its last change.`,
+        `It runs ${serviceWorkOf(spec)} with the settings before its last change.`,
         ...effects,
       ]);
     default:

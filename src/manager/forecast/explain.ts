@@ -18,7 +18,6 @@ import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isGlobal, isJob } from '../../model/placement/service-mode.ts';
-import { newerTaskSetting } from '../../model/placement/worker-requirements.ts';
 import { taskStateRank } from '../../model/task-state.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
@@ -220,10 +219,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo, reason = ''): Deta
             : 'start the process runtime on the node',
       };
     case 'settings':
-      return {
-        reason: `has a swarmd that is too old for ${newerTaskSetting(task.spec, task.endpointPorts)?.name}`,
-        help: 'upgrade swarmd there',
-      };
+      return { reason, help: 'upgrade swarmd there' };
     case 'engine-runtime':
       return {
         reason: `has no engine runtime ${task.spec.engineRuntime}`,

@@ -47,7 +47,7 @@ function viewsOf(view: StateView, serving: Serving, service: Service): RouteView
     desired: selection?.selected ?? taskCountsOf(view, service).desired,
   };
   return routesOf(service).map((route) => {
-    const routers = serving.routersOf(route);
+    const routers = serving.routersOf(service, route);
     const tls = serving.certificateOf(route);
     const problem = serving.rivalOf(service, route) ?? routers.problem;
     return {

@@ -37,8 +37,9 @@ export class Serving {
     this.#isPast = isPast === true;
   }
 
-  routersOf(route: RouteConfig): Routers {
-    const level = hasNewerMatching(route) ? WORKLOADS_LEVEL : ROUTES_LEVEL;
+  routersOf({ spec }: Service, route: RouteConfig): Routers {
+    const isNewer = spec.selector !== undefined || (spec.routes ?? []).some(hasNewerMatching);
+    const level = isNewer ? WORKLOADS_LEVEL : ROUTES_LEVEL;
     return this.#routers.getOrInsertComputed(`${route.scheme}/${level}`, () =>
       routersOf(this.#view, route.scheme, level),
     );
@@ -78,7 +79,7 @@ export class Serving {
       if (text !== undefined) found.getOrInsert(reason, `${route.scheme}://${routeKey(route)}: ${text}`);
     };
     for (const route of routesOf(service)) {
-      add('NoRouter', route, this.routersOf(route).problem);
+      add('NoRouter', route, this.routersOf(service, route).problem);
       add('Conflict', route, this.rivalOf(service, route));
       add('NoCertificate', route, this.#certificateProblem(route));
     }
@@ -127,6 +128,6 @@ function nodeProblem(node: ClusterNode, scheme: RouteConfig['scheme'], level: nu
   if (node.status.state === 'down') return 'the node is down';
   if (reportedLevel(node) < ROUTES_LEVEL) return 'its swarmd is too old to serve routes; upgrade it';
   if (reportedLevel(node) < level)
-    return 'its swarmd serves no host * and takes an exact path as a prefix; upgrade it';
+    return 'its swarmd is too old for selector services, exact paths and the host *; upgrade it';
   return node.description.warnings?.find((warning) => isRouterPortWarning(warning, scheme));
 }

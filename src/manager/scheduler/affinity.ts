@@ -24,6 +24,8 @@ export interface SchedulingContext {
   /** Must be iterable more than once. */
   readonly services: Iterable<Service>;
   service(id: ServiceId): Service | undefined;
+  /** Names an object that the task depends on, and that a worker below level 6 cannot handle. */
+  newerObjectOf(task: Task): string | undefined;
   /** Services with a required anti-affinity. */
   readonly repellers: ReadonlyMap<ServiceId, Service>;
 }

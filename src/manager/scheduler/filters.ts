@@ -25,6 +25,7 @@ import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 import { ROUTES_LEVEL } from '../../model/routes/route.ts';
 import { unpublishedPorts } from '../../model/routes/task-ports.ts';
 import { requiredConstraints } from '../../model/placement/requirements.ts';
+import { WORKLOADS_LEVEL } from '../../model/workload/level.ts';
 import { barringTaint, matchesExclusive, type Taint, taintText } from '../../model/workload/taints.ts';
 
 /** Whether a node passes a filter, for the task that the check was prepared for. */
@@ -38,6 +39,8 @@ export interface FilterInputs {
   readonly holders?: ReadonlySet<NodeInfo> | undefined;
   /** That of the task's service, as it is now. */
   readonly policy?: NetworkPolicy | undefined;
+  /** @see SchedulingContext.newerObjectOf */
+  readonly newerObject?: string | undefined;
   /** The distinct taints of all nodes. */
   readonly taints?: readonly Taint[];
   readonly replicaLimits?: readonly PreparedLimit[];
@@ -50,7 +53,7 @@ export interface Filter {
   /** Returns the check for this task, or null if the filter does not apply to it. */
   prepare(task: Task, inputs?: FilterInputs): NodeCheck | null;
   /** Describes the rejection of `count` nodes (at least 1). */
-  explain(count: number, task: Task): string;
+  explain(count: number, task: Task, inputs?: FilterInputs): string;
   /** Describes the rejection of one node, where that depends on other nodes. */
   describe?(info: NodeInfo, task: Task, inputs: FilterInputs): string;
 }
@@ -90,6 +93,8 @@ const hostIpFilter: Filter = {
   explain: (count) => `swarmd is ${phrases['host-ips']} on ${nodesText(count)}`,
 };
 
+const tooOldFor = (name: string | undefined): string => `has a swarmd that is too old for ${name}`;
+
 /** An older worker would stop the task with requests in flight. */
 const routesFilter: Filter = {
   name: 'settings',
@@ -98,6 +103,7 @@ const routesFilter: Filter = {
       ? null
       : ({ node }) => reportedLevel(node) >= ROUTES_LEVEL,
   explain: (count) => `a route ${phrases.settings} on ${nodesText(count)}`,
+  describe: () => tooOldFor('a route'),
 };
 
 /** An older worker would ignore the setting. */
@@ -109,6 +115,16 @@ const settingsFilter: Filter = {
   },
   explain: (count, { spec, endpointPorts }) =>
     `${newerTaskSetting(spec, endpointPorts)?.name} ${phrases.settings} on ${nodesText(count)}`,
+  describe: (_info, { spec, endpointPorts }) => tooOldFor(newerTaskSetting(spec, endpointPorts)?.name),
+};
+
+/** An older worker would not resolve the selector service's names, or fail to expand the template. */
+const newerObjectFilter: Filter = {
+  name: 'settings',
+  prepare: (_task, { newerObject } = {}) =>
+    newerObject === undefined ? null : ({ node }) => reportedLevel(node) >= WORKLOADS_LEVEL,
+  explain: (count, _task, { newerObject = 'a setting' } = {}) => `${newerObject} ${phrases.settings} on ${nodesText(count)}`,
+  describe: (_info, _task, { newerObject }) => tooOldFor(newerObject),
 };
 
 const policyFilter: Filter = {
@@ -299,6 +315,7 @@ export const filters: readonly Filter[] = [
   clusterImageFilter,
   settingsFilter,
   routesFilter,
+  newerObjectFilter,
   policyFilter,
   sharingFilter,
   engineFilter,

@@ -58,7 +58,8 @@ export function preparePipeline(
   const spreadLimits = holders === undefined ? prepareSpread(task, context, replaced) : [];
   const limits = [...replicaLimits, ...spreadLimits];
   const policy = context.service(task.serviceId)?.spec.networkPolicy;
-  const inputs: FilterInputs = { policy, terms, holders, taints, replicaLimits, spreadLimits };
+  const newerObject = context.newerObjectOf(task);
+  const inputs: FilterInputs = { policy, newerObject, terms, holders, taints, replicaLimits, spreadLimits };
   const active: ActiveFilter[] = [];
   for (const filter of filters) {
     const check = filter.prepare(task, inputs);
@@ -84,7 +85,7 @@ export function preparePipeline(
       for (const term of own) if (term.placed(info)) changed = true;
       return changed;
     },
-    explain: (nodes) => explainNodes(active, nodes, task),
+    explain: (nodes) => explainNodes(active, nodes, task, inputs),
     failedFilters: (info) => active.flatMap(({ filter, check }) => (check(info) ? [] : [filter])),
     describe: (filter, info) => filter.describe?.(info, task, inputs),
   };
@@ -138,7 +139,7 @@ function preparePreferences(task: Task, { terms = [], taints = [] }: FilterInput
 
 type ActiveFilter = { readonly filter: Filter; readonly check: NodeCheck };
 
-function explainNodes(active: readonly ActiveFilter[], nodes: Iterable<NodeInfo>, task: Task): string {
+function explainNodes(active: readonly ActiveFilter[], nodes: Iterable<NodeInfo>, task: Task, inputs: FilterInputs): string {
   const counts = active.map(() => 0);
   for (const info of nodes) {
     const failed = active.findIndex(({ check }) => !check(info));
@@ -148,6 +149,6 @@ function explainNodes(active: readonly ActiveFilter[], nodes: Iterable<NodeInfo>
     .map(({ filter }, index) => ({ filter, count: counts[index] ?? 0 }))
     .filter(({ count }) => count > 0)
     .toSorted((a, b) => b.count - a.count)
-    .map(({ filter, count }) => filter.explain(count, task));
+    .map(({ filter, count }) => filter.explain(count, task, inputs));
   return unschedulableText(reasons);
 }

@@ -7,8 +7,10 @@
 import { assertDefined } from '../../base/assert.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import { containersOf } from '../../model/pod.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
 import { taskStateRank } from '../../model/task-state.ts';
+import { isNewerTemplate } from '../../model/workload/level.ts';
 import { isRequired } from '../../model/workload/network-policy.ts';
 import type { Taint } from '../../model/workload/taints.ts';
 import type { Change } from '../state/actions.ts';
@@ -23,6 +25,7 @@ import {
   type NodeInfo,
 } from './node-info.ts';
 import { NodeOrder, type OrderedNodes } from './node-order.ts';
+import { mayCallSelector } from '../state/selector-index.ts';
 import { taintIndex } from '../state/taint-index.ts';
 
 /** Whether the task occupies its node: it is assigned and has not ended. */
@@ -126,6 +129,17 @@ export class ClusterUsage implements Follower {
 
   get taints(): readonly Taint[] {
     return this.#view.derived(taintIndex).taints;
+  }
+
+  newerObjectOf(task: Task): string | undefined {
+    const view = this.#view;
+    if (mayCallSelector(view, task)) return 'a selector service of its stack';
+    const files = containersOf(task.spec).flatMap(({ secrets, configs }) => [
+      ...secrets.map(({ id }) => view.get('secret', id)),
+      ...configs.map(({ id }) => view.get('config', id)),
+    ]);
+    const isNewer = files.some((file) => file !== undefined && isNewerTemplate(file.spec));
+    return isNewer ? 'the placeholder .Task.Ordinal' : undefined;
   }
 
   get(nodeId: string): NodeInfo | undefined {
@@ -300,6 +314,7 @@ export class ClusterUsage implements Follower {
     }
     if (isRequired(before?.spec.networkPolicy) && !isRequired(after?.spec.networkPolicy))
       this.unschedulable.clear();
+    if (before?.spec.selector !== undefined) this.unschedulable.clear();
     if (after !== null && hasRequiredAntiAffinity(after)) this.repellers.set(after.id, after);
   }
 

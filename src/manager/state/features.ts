@@ -7,7 +7,7 @@ import { DEPENDENCIES_LEVEL } from '../../model/stack/dependencies.ts';
 import { CONTAINER_SETTINGS_LEVEL, newerTaskSettings } from '../../model/placement/worker-requirements.ts';
 import { TASK_ORIGIN_LEVEL } from '../../model/status/task-origin.ts';
 import { ROUTES_LEVEL } from '../../model/routes/route.ts';
-import { managerSettings, workerSettings, WORKLOADS_LEVEL } from '../../model/workload/level.ts';
+import { isNewerTemplate, managerSettings, workerSettings, WORKLOADS_LEVEL } from '../../model/workload/level.ts';
 import type { Action } from './actions.ts';
 import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 
@@ -72,6 +72,14 @@ export const features: readonly Feature[] = [
       action.kind === 'create' &&
       (action.table === 'secret' || action.table === 'config') &&
       action.object.spec.data === '',
+  },
+  {
+    name: 'the placeholder .Task.Ordinal',
+    level: WORKLOADS_LEVEL,
+    isUsedBy: (action) =>
+      action.kind === 'create' &&
+      (action.table === 'secret' || action.table === 'config') &&
+      isNewerTemplate(action.object.spec),
   },
   {
     name: 'a forced drain',

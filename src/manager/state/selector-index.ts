@@ -30,6 +30,8 @@ const labelKeys = (stack: string, labels: Labels): string[] =>
 class SelectorIndex implements Follower {
   /** A trie, so that a lookup follows only the labels that the subject has. */
   readonly #root = newBranch();
+  /** How many selector services a stack has on a network, by both. */
+  readonly #onNetwork = new Map<string, number>();
 
   constructor(view: StateView) {
     for (const service of view.all('service')) this.#put(service, true);
@@ -46,6 +48,10 @@ class SelectorIndex implements Follower {
     return below(this.#root).sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 
+  hasAny(stack: string, networkId: string): boolean {
+    return this.#onNetwork.has(`${stack}/${networkId}`);
+  }
+
   changed({ table, before, after }: Change): void {
     if (table !== 'service') return;
     if (before !== null) this.#put(before, false);
@@ -55,6 +61,12 @@ class SelectorIndex implements Follower {
   #put(service: Service, isMember: boolean): void {
     const { selector } = service.spec;
     if (selector === undefined || service.pendingDelete) return;
+    for (const { target } of service.spec.task.networks) {
+      const key = `${stackOf(service.spec)}/${target}`;
+      const count = (this.#onNetwork.get(key) ?? 0) + (isMember ? 1 : -1);
+      if (count > 0) this.#onNetwork.set(key, count);
+      else this.#onNetwork.delete(key);
+    }
     const visit = ({ services, next }: Branch, [key, ...rest]: readonly string[]): void => {
       if (key !== undefined) {
         const branch = next.getOrInsertComputed(key, newBranch);
@@ -74,6 +86,12 @@ const selectorIndex = (view: StateView): SelectorIndex => new SelectorIndex(view
 export function selectorsOfTask(view: StateView, task: Task): Service[] {
   const candidates = view.derived(selectorIndex).candidates(selectableOf(task));
   return candidates.filter(({ spec }) => selectsTask(spec, task));
+}
+
+/** Whether the task's stack has a selector service on one of its networks. Outside stacks, nothing relates the two. */
+export function mayCallSelector(view: StateView, { serviceAnnotations, spec }: Task): boolean {
+  const stack = stackOf(serviceAnnotations);
+  return stack !== '' && spec.networks.some(({ target }) => view.derived(selectorIndex).hasAny(stack, target));
 }
 
 /** The selector services that select tasks of this spec. */

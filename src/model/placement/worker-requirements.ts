@@ -3,6 +3,7 @@ import { containersOf } from '../pod.ts';
 import type { ContainerSpec, PortConfig, TaskSpec } from '../spec.ts';
 import { hasPlainBraces } from '../task-template.ts';
 import { workerSettings, WORKLOADS_LEVEL } from '../workload/level.ts';
+import { unpacksByName } from '../workload/volumes.ts';
 
 export const CONTAINER_SETTINGS_LEVEL = 3;
 
@@ -24,6 +25,12 @@ export const newerTaskSettings: readonly (readonly [name: string, isUsed: (spec:
 
 const settingsByLevel = [
   ...Object.entries(workerSettings).map(([name, isUsed]) => ({ name, isUsed, level: WORKLOADS_LEVEL })),
+  // Not a feature of the cluster: 0.1.0 stored such specs, and they must stay writable below the level.
+  {
+    name: 'unpacking zip, bzip2 or xz',
+    isUsed: (spec: TaskSpec) => containersOf(spec).some(({ artifacts = [] }) => artifacts.some(unpacksByName)),
+    level: WORKLOADS_LEVEL,
+  },
   ...newerTaskSettings.map(([name, isUsed]) => ({ name, isUsed, level: CONTAINER_SETTINGS_LEVEL })),
 ];
 

@@ -71,7 +71,7 @@ export const routeDefaults = {
 } as const;
 
 /** Whether a route uses what routers below feature level 6 do not know. */
-export function hasNewerMatching({ host, exact }: RouteConfig): boolean {
+export function hasNewerMatching({ host, exact }: Pick<RouteConfig, 'host' | 'exact'>): boolean {
   return host === ANY_HOST || exact !== undefined;
 }
 

@@ -1,9 +1,8 @@
 /** The settings of a service that need feature level 6. */
 import { containersOf, isPod, podContainers } from '../pod.ts';
-import { unpacksByName } from './volumes.ts';
 import { hasNewerMatching } from '../routes/route.ts';
-import type { ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../spec.ts';
-import { hasPlaceholder, usesStartFacts } from '../task-template.ts';
+import type { ConfigSpec, ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../spec.ts';
+import { hasPlaceholder, isTemplate, usesStartFacts } from '../task-template.ts';
 
 export const WORKLOADS_LEVEL = 6;
 
@@ -15,11 +14,17 @@ const hasMount = (
   test: (volume: NonNullable<Mount['volume']>) => boolean,
 ): boolean => mounts.some(({ volume }) => volume !== undefined && test(volume));
 
+const usesOrdinal = (text: string): boolean =>
+  isTemplate(text) && /\.Task\b/.test(text) && /\.Ordinal\b/.test(text);
+
+/** Whether a secret or config is a template that a worker below the level cannot expand. */
+export function isNewerTemplate({ templating, data }: Pick<ConfigSpec, 'templating' | 'data'>): boolean {
+  return templating !== undefined && usesOrdinal(Buffer.from(data, 'base64').toString());
+}
+
 const containerSettings: Settings<ContainerSpec> = {
   'the placeholder .Task.Ordinal': ({ env, hostname = '', mounts }) =>
-    [hostname, ...env, ...mounts.flatMap(({ source = '', target }) => [source, target])].some((text) =>
-      text.includes('.Task.Ordinal'),
-    ),
+    [hostname, ...env, ...mounts.flatMap(({ source = '', target }) => [source, target])].some(usesOrdinal),
 
   'a variable from a secret or config': ({ secrets, configs }) =>
     [...secrets, ...configs].some(({ variable }) => variable !== undefined),
@@ -39,8 +44,7 @@ const containerSettings: Settings<ContainerSpec> = {
   "a volume's owner or mode": (container) =>
     hasMount(container, ({ uid, gid, mode }) => (uid ?? gid ?? mode) !== undefined),
   'artifacts in a container': ({ artifactsDirectory }) => artifactsDirectory !== undefined,
-  'an executable, zip, bzip2 or xz artifact': ({ artifacts = [] }) =>
-    artifacts.some((artifact) => artifact.executable !== undefined || unpacksByName(artifact)),
+  'an executable artifact': ({ artifacts = [] }) => artifacts.some(({ executable }) => executable !== undefined),
 };
 
 /** What a worker below the level would ignore. The scheduler keeps such tasks off it. */

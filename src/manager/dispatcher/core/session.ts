@@ -7,6 +7,7 @@ import type { Part } from './broadcasts.ts';
 import type { Silence } from './grace-period.ts';
 import { fileChanges, sentFiles, type SentFiles, withPeersInside } from './assignments.ts';
 import { withoutMembers } from './members.ts';
+import { hasNewerMatching } from '../../../model/routes/route.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -18,8 +19,8 @@ export interface Session {
   readonly nodeId: NodeId;
   /** @see SessionRequest.takesPeers */
   readonly takesPeers: boolean;
-  /** Whether its swarmd knows the kind `member`. */
-  readonly takesMembers: boolean;
+  /** Whether its swarmd knows the kind `member`, and routes for any host or an exact path. */
+  readonly takesWorkloads: boolean;
   liveness: Liveness;
   hasKeepalive: boolean;
   /** While its heartbeats may be keepalive bytes: how far apart they are, and by when the node sends the next. */
@@ -58,11 +59,25 @@ export function nothingPending(): Session['pending'] {
 /** The messages in the form that the session's version of swarmd takes. */
 export function convertedFor(
   view: StateView,
-  { nodeId, takesPeers, takesMembers }: Pick<Session, 'nodeId' | 'takesPeers' | 'takesMembers'>,
+  { nodeId, takesPeers, takesWorkloads }: Pick<Session, 'nodeId' | 'takesPeers' | 'takesWorkloads'>,
   list: AssignmentMessage[],
 ): AssignmentMessage[] {
-  const known = takesMembers ? list : list.map(withoutMembers);
+  const known = takesWorkloads ? list : list.map(withoutMembers).map(withoutNewerRoutes);
   return takesPeers ? known : known.map((message) => withPeersInside(view, nodeId, message));
+}
+
+/**
+ * An older router would take an exact path as a prefix. It gets no route of that service: without only this one, a
+ * shorter route would admit requests that this one's password or address list keeps out.
+ */
+function withoutNewerRoutes(message: AssignmentMessage): AssignmentMessage {
+  const converted = (item: AssignmentItem): AssignmentItem =>
+    item.kind === 'routedService' && item.value.routes.some(hasNewerMatching)
+      ? { ...item, value: { ...item.value, routes: [] } }
+      : item;
+  // Preserve the identity of shared lists, so that they are encoded only once.
+  if (message.put.every((item) => converted(item) === item)) return message;
+  return { ...message, put: message.put.map(converted) };
 }
 
 /** Whether node-specific changes are pending. */

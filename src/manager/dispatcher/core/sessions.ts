@@ -148,7 +148,7 @@ export class DispatcherCore {
     this.#release(this.#withdrawals.seal());
     this.#withdrawals.join(node.id);
     const { version } = this.#withdrawals;
-    const form = { nodeId: node.id, takesPeers, takesMembers: reportedLevel(node) >= WORKLOADS_LEVEL };
+    const form = { nodeId: node.id, takesPeers, takesWorkloads: reportedLevel(node) >= WORKLOADS_LEVEL };
     this.#sessions.set(node.id, {
       id: sessionId,
       ...form,
