@@ -187,7 +187,9 @@ export function jsonSchemaOf(schema: z.ZodType): JsonSchema {
       if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) delete jsonSchema.maximum;
     },
   });
-  return JSON.parse(JSON.stringify(json, (_key, value: unknown) => inReleasedForm(value))) as JsonSchema;
+  // The keys of `properties` are names of fields, also where one is spelled like a keyword.
+  const rewrite = (key: string, value: unknown): unknown => (key === 'properties' ? value : inReleasedForm(value));
+  return JSON.parse(JSON.stringify(json, rewrite)) as JsonSchema;
 }
 
 /** Rewrites one node to the equivalent keywords that 0.1.0 published, since clients are generated from them. */
