@@ -9,6 +9,7 @@ import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';
 import { forecastNotes } from '../../cli/output/forecast.ts';
 import { retryOnConflict, requireSameSpec } from '../../cli/connection/conflict-retry.ts';
+import { limitsText } from '../../cli/output/rollout.ts';
 import { serviceWorkOf } from '../../cli/output/rows.ts';
 import { type ActionKind, actionKinds, type Plan, type ActionRequest } from '../views.ts';
 
@@ -86,8 +87,9 @@ export async function planAction(api: ApiClient, action: ActionRequest, signal: 
   }
 }
 
-function paceOf({ update }: ServiceSpec): string {
-  return update.parallelism === 0 ? 'all at once' : `${update.parallelism} at a time`;
+function paceOf(spec: ServiceSpec): string {
+  const { parallelism } = spec.update;
+  return limitsText(spec, spec.update) ?? (parallelism === 0 ? 'all at once' : `${parallelism} at a time`);
 }
 
 function hasRun({ scheduleStatus, taskCounts }: ServiceView): boolean {

@@ -123,7 +123,8 @@ const newerObjectFilter: Filter = {
   name: 'settings',
   prepare: (_task, { newerObject } = {}) =>
     newerObject === undefined ? null : ({ node }) => reportedLevel(node) >= WORKLOADS_LEVEL,
-  explain: (count, _task, { newerObject = 'a setting' } = {}) => `${newerObject} ${phrases.settings} on ${nodesText(count)}`,
+  explain: (count, _task, { newerObject = 'a setting' } = {}) =>
+    `${newerObject} ${phrases.settings} on ${nodesText(count)}`,
   describe: (_info, _task, { newerObject }) => tooOldFor(newerObject),
 };
 

@@ -139,7 +139,12 @@ function preparePreferences(task: Task, { terms = [], taints = [] }: FilterInput
 
 type ActiveFilter = { readonly filter: Filter; readonly check: NodeCheck };
 
-function explainNodes(active: readonly ActiveFilter[], nodes: Iterable<NodeInfo>, task: Task, inputs: FilterInputs): string {
+function explainNodes(
+  active: readonly ActiveFilter[],
+  nodes: Iterable<NodeInfo>,
+  task: Task,
+  inputs: FilterInputs,
+): string {
   const counts = active.map(() => 0);
   for (const info of nodes) {
     const failed = active.findIndex(({ check }) => !check(info));

@@ -7,7 +7,12 @@ import { DEPENDENCIES_LEVEL } from '../../model/stack/dependencies.ts';
 import { CONTAINER_SETTINGS_LEVEL, newerTaskSettings } from '../../model/placement/worker-requirements.ts';
 import { TASK_ORIGIN_LEVEL } from '../../model/status/task-origin.ts';
 import { ROUTES_LEVEL } from '../../model/routes/route.ts';
-import { isNewerTemplate, managerSettings, workerSettings, WORKLOADS_LEVEL } from '../../model/workload/level.ts';
+import {
+  isNewerTemplate,
+  managerSettings,
+  workerSettings,
+  WORKLOADS_LEVEL,
+} from '../../model/workload/level.ts';
 import type { Action } from './actions.ts';
 import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 

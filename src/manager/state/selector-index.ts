@@ -91,7 +91,9 @@ export function selectorsOfTask(view: StateView, task: Task): Service[] {
 /** Whether the task's stack has a selector service on one of its networks. Outside stacks, nothing relates the two. */
 export function mayCallSelector(view: StateView, { serviceAnnotations, spec }: Task): boolean {
   const stack = stackOf(serviceAnnotations);
-  return stack !== '' && spec.networks.some(({ target }) => view.derived(selectorIndex).hasAny(stack, target));
+  return (
+    stack !== '' && spec.networks.some(({ target }) => view.derived(selectorIndex).hasAny(stack, target))
+  );
 }
 
 /** The selector services that select tasks of this spec. */

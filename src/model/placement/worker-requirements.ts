@@ -28,7 +28,8 @@ const settingsByLevel = [
   // Not a feature of the cluster: 0.1.0 stored such specs, and they must stay writable below the level.
   {
     name: 'unpacking zip, bzip2 or xz',
-    isUsed: (spec: TaskSpec) => containersOf(spec).some(({ artifacts = [] }) => artifacts.some(unpacksByName)),
+    isUsed: (spec: TaskSpec) =>
+      containersOf(spec).some(({ artifacts = [] }) => artifacts.some(unpacksByName)),
     level: WORKLOADS_LEVEL,
   },
   ...newerTaskSettings.map(([name, isUsed]) => ({ name, isUsed, level: CONTAINER_SETTINGS_LEVEL })),

@@ -188,7 +188,8 @@ export function jsonSchemaOf(schema: z.ZodType): JsonSchema {
     },
   });
   // The keys of `properties` are names of fields, also where one is spelled like a keyword.
-  const rewrite = (key: string, value: unknown): unknown => (key === 'properties' ? value : inReleasedForm(value));
+  const rewrite = (key: string, value: unknown): unknown =>
+    key === 'properties' ? value : inReleasedForm(value);
   return JSON.parse(JSON.stringify(json, rewrite)) as JsonSchema;
 }
 

@@ -44,7 +44,8 @@ const containerSettings: Settings<ContainerSpec> = {
   "a volume's owner or mode": (container) =>
     hasMount(container, ({ uid, gid, mode }) => (uid ?? gid ?? mode) !== undefined),
   'artifacts in a container': ({ artifactsDirectory }) => artifactsDirectory !== undefined,
-  'an executable artifact': ({ artifacts = [] }) => artifacts.some(({ executable }) => executable !== undefined),
+  'an executable artifact': ({ artifacts = [] }) =>
+    artifacts.some(({ executable }) => executable !== undefined),
 };
 
 /** What a worker below the level would ignore. The scheduler keeps such tasks off it. */

@@ -24,7 +24,11 @@ const cases: readonly Case[] = [
   ['--pre-stop sleep:5s', /Pre-stop hook: sleep:5s/, '--pre-stop off'],
   ['--liveness-probe grpc:90/shop', /Liveness probe: grpc:90\/shop/, '--liveness-probe off'],
   [`--mount ${VOLUME},volume-scope=task,volume-memory=4m`, /task volume, 4 ?MiB of memory/, '--mount-rm /d'],
-  [`--mount ${VOLUME},volume-uid=1,volume-gid=2,volume-mode=2775`, /uid 1, gid 2, mode 02775/, '--mount-rm /d'],
+  [
+    `--mount ${VOLUME},volume-uid=1,volume-gid=2,volume-mode=2775`,
+    /uid 1, gid 2, mode 02775/,
+    '--mount-rm /d',
+  ],
   [`--mount ${VOLUME},volume-subpath={{.Task.Slot}}`, /subpath {{\.Task\.Slot}}/, '--mount-rm /d'],
   [
     `--mount ${VOLUME},volume-scope=task --artifacts-dir /d --artifact source=/a,executable=true`,
@@ -37,9 +41,17 @@ const cases: readonly Case[] = [
   ['--route http://a.test/x=80,exact', /Route: .*exact/, '--route-rm a.test/x'],
   ['--route http://*=80', /Route: http:\/\/\*/, '--route-rm *'],
   ['--network n --allow-from web,port=80', /Allow from: web,port=80/, '--network-rm n --allow-from any'],
-  ['--network n --allow-to none --network-policy-optional', /Allow to: none\nNetwork policy: optional/, '--network-rm n --allow-to any'],
+  [
+    '--network n --allow-to none --network-policy-optional',
+    /Allow to: none\nNetwork policy: optional/,
+    '--network-rm n --allow-to any',
+  ],
   ['--identity parallel,partition=1', /Identity: parallel start, .* partition 1/, '--identity off'],
-  ['--disruption-budget min-available=50%,group=g', /at least 50% available in group g/, '--disruption-budget off'],
+  [
+    '--disruption-budget min-available=50%,group=g',
+    /at least 50% available in group g/,
+    '--disruption-budget off',
+  ],
   ['--restart-backoff factor=3', /Restart backoff: factor 3/, '--restart-backoff off'],
   ['--update-max-surge 25%', /Update config: at most 25% extra/, '--update-max-surge off'],
   ['--update-max-unavailable 2', /Update config: .* 2 unavailable/, '--update-max-unavailable off'],
@@ -84,7 +96,11 @@ test('flags of services', async (t) => {
       const created = service('new').spec;
       await run('service rm new');
       await run(`service update -d ${flags.replace(LISTS, '$&-add')} web`);
-      const [updated, needed, pretty] = [service('web').spec, isNewer('web'), await run('service inspect --pretty web')];
+      const [updated, needed, pretty] = [
+        service('web').spec,
+        isNewer('web'),
+        await run('service inspect --pretty web'),
+      ];
       await run('service update -d --label-rm other web');
       const untouched = service('web').spec;
       await run(`service update -d ${undo} web`);
@@ -114,5 +130,7 @@ test('flags of nodes and networks', async (t) => {
   }
   await run('network create --subnet-size 20 big');
   assert.match(await run('network inspect big'), /"subnet": "[\d.]+\/20"/);
-  assert.ok(needsLevel({ kind: 'create', table: 'network', object: store.byName('network', 'big') ?? assert.fail() }));
+  assert.ok(
+    needsLevel({ kind: 'create', table: 'network', object: store.byName('network', 'big') ?? assert.fail() }),
+  );
 });

@@ -43,7 +43,9 @@ for (const [title, text] of Object.entries({ 'every key': everyKey, 'files of on
     test(`an update through Docker's API keeps the settings of ${stored.name} (${title})`, () => {
       const updated = updatedByDocker(stored);
       const kept = new Set(pathsOf(updated));
-      const lost = pathsOf(stored).filter((path) => !kept.has(path) && !/windowMs=|isolation=default/.test(path));
+      const lost = pathsOf(stored).filter(
+        (path) => !kept.has(path) && !/windowMs=|isolation=default/.test(path),
+      );
       assert.deepEqual(lost, []);
       checkService(updated, false);
     });
@@ -69,14 +71,22 @@ test("a node update through Docker's API keeps the taints and a forced drain, un
 test('a spec without a network policy keeps the stored one', async (t) => {
   const cli = await ManagedCli.start(t);
   await cli.run('network', 'create', 'n');
-  await cli.run(...'service create -d --no-resolve-image --name db --network n --allow-from web app'.split(' '));
+  await cli.run(
+    ...'service create -d --no-resolve-image --name db --network n --allow-from web app'.split(' '),
+  );
   cli.node.plan();
   const service = () => cli.node.log.store.byName('service', 'db') ?? assert.fail();
   const { networkPolicy = assert.fail(), ...spec } = service().spec;
   const params = { ref: 'db', version: service().meta.version, spec: { ...spec, labels: { a: 'b' } } };
   await cli.cliEnv().connect('').call('service.update', params, { signal: t.signal });
   assert.deepEqual(service().spec.networkPolicy, networkPolicy);
-  const body = JSON.stringify({ Name: 'db', TaskTemplate: { ContainerSpec: { Image: 'app:2' }, Networks: [{ Target: 'n' }] } });
+  const body = JSON.stringify({
+    Name: 'db',
+    TaskTemplate: { ContainerSpec: { Image: 'app:2' }, Networks: [{ Target: 'n' }] },
+  });
   await cli.node.send('POST', `/v1.44/services/db/update?version=${service().meta.version}`, body);
-  assert.deepEqual([service().spec.task.container.image, service().spec.networkPolicy], ['app:2', networkPolicy]);
+  assert.deepEqual(
+    [service().spec.task.container.image, service().spec.networkPolicy],
+    ['app:2', networkPolicy],
+  );
 });

@@ -251,7 +251,11 @@ test('no event has the value of a variable, an argument, a label, a secret or a 
     labels: { l: 'hunter2' },
     task: { ...spec.task, container: changed },
   }));
-  cluster.setNode('n1', {}, { labels: { n: 'hunter2' }, taints: [{ key: 't', value: 'hunter2', effect: 'no-schedule' }] });
+  cluster.setNode(
+    'n1',
+    {},
+    { labels: { n: 'hunter2' }, taints: [{ key: 't', value: 'hunter2', effect: 'no-schedule' }] },
+  );
   await cluster.run(1);
   assert.deepEqual(cluster.messages('updated'), [
     'web updated: env A -B +C, args, labels',
