@@ -111,6 +111,11 @@ export class Field {
     return reader.choice(choices)(this.node, this.path);
   }
 
+  /** Undefined for the empty text, which Kubernetes reads as the default. */
+  choiceIfSet<const T extends string>(choices: readonly T[]): T | undefined {
+    return this.text() === '' ? undefined : this.choice(choices);
+  }
+
   /** Unwraps what a parser made of this value. */
   parsed<T>(result: Result<T>): T {
     return reader.parsed(result, this.mark, this.path);
@@ -152,7 +157,9 @@ export class Field {
       return;
     }
     const asked = report.asked.get(node) ?? new Set();
-    for (const [key, { value, mark }] of node.entries) {
+    for (const [key, { value, mark, replacesLine }] of node.entries) {
+      if (replacesLine !== undefined)
+        new Field(value, this.#pathOf(key), report, mark).warn(`it is given twice, and replaces the value on line ${replacesLine}`);
       if (isEmpty(value) || (value.kind === 'scalar' && asked.has(key))) continue;
       const member = new Field(value, this.#pathOf(key), report, mark);
       if (asked.has(key)) member.warnOfUnread();

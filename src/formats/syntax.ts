@@ -8,14 +8,23 @@ import { type Mark, parseYamlDocuments, type YamlLimits, type YamlNode } from '.
 /** A rendered chart is one file, so the limits are higher than those of a compose file. */
 export const MANIFEST_LIMITS: YamlLimits = { characters: 32 * 1024 * 1024, nodes: 2_000_000 };
 
+/** Helm, kubectl and Marathon take a key's last value. These keys repeat only where two objects have run together. */
+const OPTIONS = {
+  limits: MANIFEST_LIMITS,
+  mayRepeat: (key: string): boolean => !['apiVersion', 'kind', 'id'].includes(key),
+};
+
+/** What some versions of `helm template` print before a chart from an OCI registry. */
+const PULL_REPORT = /^Pulled: .*\nDigest: .*\n(?=---)/;
+
 const RENDER =
   'the file is a template that was not rendered; for a Helm chart: helm template NAME CHART | swarmd stack deploy -c - NAME';
 
 /** The documents of a file, except empty ones. Throws COMPOSE with file and line. */
 export function parseManifests({ file, text: saved }: StackSource): YamlNode[] {
-  const text = withLineFeeds(saved.replace(/^\uFEFF/, ''));
+  const text = withLineFeeds(saved.replace(/^\uFEFF/, '')).replace(PULL_REPORT, '\n\n');
   if (text.length <= MANIFEST_LIMITS.characters && isJson(file, text))
-    return parseYamlDocuments(file, jsonAsYaml(file, text), { limits: MANIFEST_LIMITS });
+    return parseYamlDocuments(file, jsonAsYaml(file, text), OPTIONS);
   const documents = parseYaml(file, text);
   if (CHART_VALUE.test(text)) documents.forEach(rejectChartValues);
   return documents;
@@ -23,7 +32,7 @@ export function parseManifests({ file, text: saved }: StackSource): YamlNode[] {
 
 function parseYaml(file: string, text: string): YamlNode[] {
   try {
-    return parseYamlDocuments(file, text, { limits: MANIFEST_LIMITS });
+    return parseYamlDocuments(file, text, OPTIONS);
   } catch (error) {
     if (!(error instanceof SwarmdError)) throw error;
     const start = text.search(CHART_VALUE);

@@ -42,6 +42,8 @@ export interface SequenceNode {
 export interface MappingEntry {
   readonly mark: Mark;
   readonly value: YamlNode;
+  /** The line of an earlier, different value of this key. */
+  readonly replacesLine?: number;
 }
 
 export interface MappingNode {
@@ -74,6 +76,16 @@ export function mapChildren(
   return entries === undefined ? node : { ...node, entries };
 }
 
+export function isSameValue(a: YamlNode, b: YamlNode | undefined): boolean {
+  if (a.kind === 'scalar') return b?.kind === 'scalar' && a.text === b.text;
+  if (a.kind === 'sequence') {
+    if (b?.kind !== 'sequence' || a.items.length !== b.items.length) return false;
+    return a.items.every((item, index) => isSameValue(item, b.items[index]));
+  }
+  if (b?.kind !== 'mapping' || a.entries.size !== b.entries.size) return false;
+  return a.entries.entries().every(([key, { value }]) => isSameValue(value, b.entries.get(key)?.value));
+}
+
 /** Maximum number of nodes in one file, with aliases expanded. */
 export const YAML_NODES_MAX = 200_000;
 
@@ -95,6 +107,8 @@ export interface YamlLimits {
 interface ParseOptions {
   /** A duplicate key is skipped if this returns true for it, which error recovery uses. */
   readonly isKnown?: (mark: Mark) => boolean;
+  /** Of the values of a duplicate key for which this returns true, the last counts. */
+  readonly mayRepeat?: (key: string) => boolean;
   readonly limits?: YamlLimits;
 }
 
@@ -109,6 +123,7 @@ interface Composer {
   readonly nodesMax: number;
   readonly text: string;
   readonly isKnown: (mark: Mark) => boolean;
+  readonly mayRepeat: (key: string) => boolean;
   readonly events: readonly yaml.Event[];
   readonly lineStarts: readonly number[];
   readonly anchors: Map<string, { readonly node: YamlNode; readonly size: number }>;
@@ -132,7 +147,7 @@ export function parseYaml(file: string, text: string): YamlNode | null {
 export function parseYamlDocuments(
   file: string,
   text: string,
-  { isKnown = () => false, limits = { characters: YAML_TEXT_MAX, nodes: YAML_NODES_MAX } }: ParseOptions = {},
+  { isKnown = () => false, mayRepeat = () => false, limits = { characters: YAML_TEXT_MAX, nodes: YAML_NODES_MAX } }: ParseOptions = {},
 ): YamlNode[] {
   if (text.length > limits.characters) {
     throw composeError(
@@ -145,6 +160,7 @@ export function parseYamlDocuments(
     file,
     text: source,
     isKnown,
+    mayRepeat,
     nodesMax: limits.nodes,
     events,
     lineStarts: lineStartsOf(source),
@@ -349,14 +365,16 @@ function composeMapping(composer: Composer, event: yaml.MappingEvent): MappingNo
     }
     const previous = entries.get(key.text);
     if (previous !== undefined && composer.isKnown(mark)) continue;
-    if (previous !== undefined) {
+    if (previous !== undefined && !composer.mayRepeat(key.text)) {
       throw composeError(
         mark,
         `the key "${key.text}" is given twice; it is already on line ${previous.mark.line}`,
       );
     }
     const isText = TEXT_KEYS.has(key.text) && value.kind !== 'scalar';
-    entries.set(key.text, { mark, value: isText ? mapChildren(value, asWritten) : value });
+    const entry = { mark, value: isText ? mapChildren(value, asWritten) : value };
+    if (previous === undefined) entries.set(key.text, entry);
+    else if (!isSameValue(previous.value, value)) entries.set(key.text, { ...entry, replacesLine: previous.mark.line });
   }
   composer.index++;
   for (const merged of merges) mergeInto(entries, merged);

@@ -52,6 +52,10 @@ const NOT_APPLICABLE = reasons({
   'StorageClass CSIDriver CSIStorageCapacity VolumeAttributesClass':
     "claims become volumes on the nodes' disks",
   'IngressClass GatewayClass ReferenceGrant': "swarmd's own router serves all routes",
+  'ResourceClaim ResourceClaimTemplate ResourceSlice DeviceClass': 'swarmd allocates no devices by claims',
+  'ServiceCIDR IPAddress': "the stack's network has its own subnet",
+  'ClusterTrustBundle ThirdPartyResource': NO_API,
+  'Workload PodGroup': 'tasks are placed one by one',
   PriorityClass: 'tasks have no priorities',
   RuntimeClass: "a pod's runtimeClassName names a runtime of the engine",
   PodTemplate: 'it runs nothing',
@@ -129,6 +133,7 @@ export function dismissObject(
   if (reason !== undefined) field.notApplicable(reason);
   else if (kind === 'LimitRange')
     field.ignore('its defaults are not applied; set requests and limits on the containers');
+  else if (kind === 'PodPreset') field.ignore('it is not applied; put its settings into the pods');
   else if (addOn !== undefined && !RUNS_PODS.has(kind))
     field.ignore(`it configures ${addOn}, which swarmd does not have`);
   else if (isBuiltIn(apiVersion)) {

@@ -1,5 +1,5 @@
 /** Turns documents into the objects to deploy: unpacks lists, reads metadata, and settles namespaces and duplicates. */
-import type { YamlNode } from '../../compose/yaml/tree.ts';
+import { isSameValue, type YamlNode } from '../../compose/yaml/tree.ts';
 import type { Field } from '../field.ts';
 import { dismissObject, isBuiltIn, workloadKinds } from './kinds.ts';
 import type { Manifest } from './objects.ts';
@@ -81,7 +81,9 @@ function readObject(
   if (name === '') throw field.error('metadata.name is missing');
   const metadata = field.required('metadata');
   const namespace = metadata.get('namespace');
-  for (const one of [metadata.get('name'), namespace]) {
+  const stated = metadata.get('name');
+  // The names of RBAC objects may have any character, as `system:auth-delegator` has, and name nothing in the stack.
+  for (const one of kind.endsWith('RoleBinding') ? [namespace] : [stated, namespace]) {
     if (one === undefined || /^(?:[A-Za-z0-9](?:[\w.-]*[A-Za-z0-9])?)?$/.test(one.text())) continue;
     throw one.error(`invalid name "${one.text()}": use letters, digits, '-' and '.'`);
   }
@@ -141,16 +143,6 @@ function withoutDuplicates(objects: readonly Stated[]): Stated[] {
     byId.set(idOf(object), object);
   }
   return [...byId.values()];
-}
-
-function isSameValue(a: YamlNode, b: YamlNode | undefined): boolean {
-  if (a.kind === 'scalar') return b?.kind === 'scalar' && a.text === b.text;
-  if (a.kind === 'sequence') {
-    if (b?.kind !== 'sequence' || a.items.length !== b.items.length) return false;
-    return a.items.every((item, index) => isSameValue(item, b.items[index]));
-  }
-  if (b?.kind !== 'mapping' || a.entries.size !== b.entries.size) return false;
-  return a.entries.entries().every(([key, { value }]) => isSameValue(value, b.entries.get(key)?.value));
 }
 
 /** Leaves out the ReplicaSets, Jobs and Pods that an export lists beside the workload that created them. */

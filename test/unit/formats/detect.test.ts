@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readManifests } from '../../../src/formats/detect.ts';
+import { loadManifests } from '../../../src/formats/load.ts';
 
 const POD = 'apiVersion: v1\nkind: Pod\nmetadata: { name: web }\n';
 const APP = '{\n  "id": "/web",\n  "cmd": "sleep 1"\n}\n';
@@ -77,4 +78,19 @@ test('a Helm template is refused at its first action, but the templates of other
       message: /^pod\.yaml:4: the file is a template .* helm template/,
     });
   assert.equal(summary(`${POD}data: { a: "{{ .Values.a }}" }\nspec: "{{ $labels.job }}"`), 'kubernetes at 1');
+});
+
+test("Helm's report of a pull is passed over", () => {
+  assert.equal(summary(`Pulled: example.com/chart:1\nDigest: sha256:0\n---\n${POD}`), 'kubernetes at 4');
+});
+
+test('the last value of a repeated key counts, but objects must not run together', () => {
+  const text = '{"id": "/web", "cmd": "a", "cmd": "a", "instances": 2,\n"instances": 3}';
+  const { services, warnings } = loadManifests(read({ text }) ?? assert.fail(), 'shop');
+  assert.deepEqual(services[0]?.mode, { kind: 'replicated', replicas: 3 });
+  assert.deepEqual(
+    warnings.map(({ line, key, message }) => `${line} ${key}: ${message}`),
+    ['2 /web.instances: it is given twice, and replaces the value on line 1'],
+  );
+  assert.throws(() => summary(POD + POD), /stdin:4: the key "apiVersion" is given twice/);
 });

@@ -47,7 +47,7 @@ function ofSubset(subset: Field): Field[] {
 }
 
 function ofSlice(slice: Field): Field[] {
-  slice.get('addressType')?.choice(['IPv4', 'IPv6']);
+  slice.get('addressType')?.choiceIfSet(['IPv4', 'IPv6']);
   return slice.list('endpoints').flatMap((entry) => {
     passOverOrigin(entry);
     entry.get('conditions')?.accept();

@@ -42,7 +42,7 @@ export function readGateway(manifest: Manifest, pods: Pods, secrets: RouteSecret
     const port = field.required('port').integer(1, 65_535);
     if (port !== (isSecure ? 443 : 80))
       field.required('port').ignore("the router's ports are settings of the cluster");
-    tls?.get('mode')?.choice(['Terminate']);
+    tls?.get('mode')?.choiceIfSet(['Terminate']);
     const clientCheck = isSecure
       ? (tls?.get('frontendValidation') ?? spec.get('tls', 'frontend'))
       : undefined;
@@ -86,7 +86,7 @@ function readNamespaces(
 ): ReadonlySet<string> | undefined {
   allowed?.get('kinds')?.accept();
   const field = allowed?.get('namespaces');
-  const from = field?.get('from')?.choice(['Same', 'All', 'Selector']) ?? 'Same';
+  const from = field?.get('from')?.choiceIfSet(['Same', 'All', 'Selector']) ?? 'Same';
   if (field === undefined || from === 'Same') return new Set([own]);
   return from === 'All' ? undefined : new Set(pods.namespaces(field.required('selector')));
 }

@@ -138,7 +138,7 @@ function readMatch(field: Field): PathMatch[] {
     field.ignore('routes match by host and path only, so none is made for this');
     return [];
   }
-  const type = field.get('path', 'type')?.choice(['Exact', 'PathPrefix', 'RegularExpression']);
+  const type = field.get('path', 'type')?.choiceIfSet(['Exact', 'PathPrefix', 'RegularExpression']);
   return [readPath(field.get('path', 'value'), type === 'Exact')];
 }
 
@@ -151,7 +151,7 @@ function readOptions(rule: Field, filters: readonly Field[]): RouteOptions {
   );
   rule.get('retry')?.ignore('the router repeats only requests that are safe to repeat');
   const persistence = rule.get('sessionPersistence');
-  persistence?.get('type')?.choice(['Cookie', 'Header']);
+  persistence?.get('type')?.choiceIfSet(['Cookie', 'Header']);
   return filters.reduce<RouteOptions>((options, filter) => Object.assign(options, readFilter(filter)), {
     ...(timeouts.length > 0 && { timeoutMs: Math.min(...timeouts, ROUTE_DURATION_MS_MAX) }),
     ...(persistence && { sticky: true }),

@@ -25,7 +25,7 @@ export function readIngress(manifest: Manifest, routes: RouteSet, secrets: Route
 
   for (const { rule, host } of rules) {
     for (const origin of rule.get('http')?.list('paths') ?? []) {
-      const type = origin.get('pathType')?.choice(['Exact', 'Prefix', 'ImplementationSpecific']);
+      const type = origin.get('pathType')?.choiceIfSet(['Exact', 'Prefix', 'ImplementationSpecific']);
       const match = readPath(origin.get('path'), type === 'Exact');
       const backend = readBackend(origin.required('backend'), namespace, routes);
       if (backend === undefined) continue;

@@ -38,7 +38,7 @@ export function qualified(namespace: string, name: string): string {
 }
 
 export function readProtocol(field: Field): PortProtocol {
-  return (field.get('protocol')?.choice(['TCP', 'UDP', 'SCTP']).toLowerCase() ?? 'tcp') as PortProtocol;
+  return (field.get('protocol')?.choiceIfSet(['TCP', 'UDP', 'SCTP'])?.toLowerCase() ?? 'tcp') as PortProtocol;
 }
 
 /** A port's number or name. */
@@ -178,6 +178,9 @@ function reportTrafficSettings(spec: Field): void {
   const [families, policy] = [spec.get('ipFamilies'), spec.get('ipFamilyPolicy')];
   if (families?.texts()[0] === 'IPv6') families.ignore("the stack's network has IPv4 only");
   else if (policy?.text() === 'RequireDualStack') policy.ignore("the stack's network has IPv4 only");
+  const family = spec.get('ipFamily');
+  if (family?.text() === 'IPv6') family.ignore("the stack's network has IPv4 only");
+  spec.get('topologyKeys')?.ignore('connections go to the tasks of all nodes');
   const address = spec.get('loadBalancerIP');
   if (address !== undefined && address.text() !== '')
     address.ignore('the ports are published at the addresses of the nodes');

@@ -82,6 +82,10 @@ function readToleration(field: Field): Toleration[] {
     field.notApplicable("a node's conditions are not taints");
     return [];
   }
+  if (['Gt', 'Lt'].includes(field.get('operator')?.text() ?? '')) {
+    field.ignore("a taint's value is not compared as a number; use Equal or Exists");
+    return [];
+  }
   field.get('tolerationSeconds')?.ignore('the taint is tolerated without a time limit');
   const value = field.get('value')?.text() ?? '';
   const isAny = field.get('operator')?.choice(['', 'Equal', 'Exists']) === 'Exists' || key === undefined;
@@ -109,7 +113,7 @@ function readSpread(
       const minDomains = field.get('minDomains')?.integer(1);
       for (const name of ['matchLabelKeys', 'nodeAffinityPolicy', 'nodeTaintsPolicy'])
         field.get(name)?.notApplicable("the service's tasks are counted on the nodes that they may run on");
-      if (field.get('whenUnsatisfiable')?.choice(['DoNotSchedule', 'ScheduleAnyway']) !== 'ScheduleAnyway')
+      if (field.get('whenUnsatisfiable')?.choiceIfSet(['DoNotSchedule', 'ScheduleAnyway']) !== 'ScheduleAnyway')
         limits.set(key, { key, maxSkew, ...compact({ minDomains }) });
       // Tasks are spread over nodes anyway.
       else if (key !== HOSTNAME_KEY) preferred.add(key);

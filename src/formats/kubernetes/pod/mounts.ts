@@ -80,9 +80,9 @@ function readMount(field: Field, storage: Storage, path: string, subpath: string
   const mount = { ...storage, target: template([path]), readOnly };
   const stated = field.get('mountPropagation');
   const bindPropagation =
-    PROPAGATIONS[stated?.choice(['None', 'HostToContainer', 'Bidirectional']) ?? 'None'];
+    PROPAGATIONS[stated?.choiceIfSet(['None', 'HostToContainer', 'Bidirectional']) ?? 'None'];
   const isRecursive =
-    field.get('recursiveReadOnly')?.choice(['Disabled', 'IfPossible', 'Enabled']) === 'Enabled';
+    field.get('recursiveReadOnly')?.choiceIfSet(['Disabled', 'IfPossible', 'Enabled']) === 'Enabled';
   if (storage.type === 'bind') {
     return {
       ...mount,

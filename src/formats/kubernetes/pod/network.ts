@@ -18,7 +18,7 @@ export function isOnHostNetwork(spec: Field): boolean {
 }
 
 function protocolOf(port: Field): PortProtocol {
-  return (port.get('protocol')?.choice(['TCP', 'UDP', 'SCTP']).toLowerCase() ?? 'tcp') as PortProtocol;
+  return (port.get('protocol')?.choiceIfSet(['TCP', 'UDP', 'SCTP'])?.toLowerCase() ?? 'tcp') as PortProtocol;
 }
 
 export function readPorts(container: Field): ContainerPort[] {

@@ -8,7 +8,7 @@ import { type ContainerPort, NAMESPACE_LABEL } from '../objects.ts';
 import type { Claim } from '../storage/claims.ts';
 import { readContainer, type Shared } from './container.ts';
 import type { PodContext } from './context.ts';
-import { attachmentsOf, readHostPorts, readNames, readPorts } from './network.ts';
+import { attachmentsOf, isOnHostNetwork, readHostPorts, readNames, readPorts } from './network.ts';
 import {
   type Amounts,
   combine,
@@ -56,6 +56,11 @@ export function readPod(pod: PodContext, mayExit: boolean): Pod {
     others[0];
   if (main === undefined) throw spec.error('has no containers');
   const sidecars = others.filter((one) => one !== main).map((one) => (mayExit ? { ...one, mayExit } : one));
+  // A container with ports is taken for a server, which outlives its helpers.
+  const mainField = containers[members.findIndex(({ entry }) => entry === main)] as Field;
+  const holdsNetwork = isOnHostNetwork(spec) || inits.some(({ sidecar }) => sidecar === true);
+  if (mayExit && sidecars.length > 0 && !holdsNetwork && mainField.list('ports').length === 0)
+    mainField.warn('the other containers lose their network when this one ends; list the one that ends last first');
   const whole = readResources(spec.get('resources'));
   const requests = combine(
     combine(podRequests(members), whole.requests, Math.max),
@@ -129,6 +134,8 @@ function reportInapplicable({ spec, payloads, manifest }: PodContext): void {
   unless('shareProcessNamespace', 'false')?.ignore("the containers do not see each other's processes");
   unless('hostUsers', 'true')?.ignore("user namespaces are a setting of the node's engine");
   unless('activeDeadlineSeconds', '')?.ignore('tasks have no time limit; run the command under `timeout`');
+  unless('hostnameOverride', '')?.ignore('use `hostname`');
+  for (const key of ['workloadRef', 'schedulingGroup']) spec.get(key)?.ignore('tasks are placed one by one');
   spec.get('os')?.notApplicable("tasks run where their image's platform fits");
   const nonEmpty = (key: string): Field | undefined =>
     spec.list(key).length > 0 ? spec.get(key) : undefined;

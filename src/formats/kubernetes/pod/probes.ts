@@ -108,7 +108,7 @@ function readRequest(http: Field, port: number): SharedAction {
   }
   const options = compact({
     path: http.get('path')?.text().replace(/^\/?/, '/'),
-    scheme: http.get('scheme')?.choice(['HTTP', 'HTTPS']) === 'HTTPS' ? ('https' as const) : undefined,
+    scheme: http.get('scheme')?.choiceIfSet(['HTTP', 'HTTPS']) === 'HTTPS' ? ('https' as const) : undefined,
     headers: headers.size === 0 ? undefined : Object.fromEntries(headers),
   });
   return { kind: 'http', port, ...options };

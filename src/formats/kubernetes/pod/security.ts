@@ -32,7 +32,7 @@ export function readPodSecurity(context: Field | undefined): PodSecurity {
   context.get('fsGroupChangePolicy')?.notApplicable("only a volume's own directory gets the group");
   context.get('seLinuxChangePolicy')?.notApplicable('volumes are not relabelled');
   const policy = context.get('supplementalGroupsPolicy');
-  if (policy?.choice(['Merge', 'Strict']) === 'Strict')
+  if (policy?.choiceIfSet(['Merge', 'Strict']) === 'Strict')
     policy.ignore("the user keeps its groups from the image's /etc/group");
   return {
     ...readShared(context),
@@ -59,7 +59,7 @@ function readShared(context: Field): Security {
 }
 
 function readProfile(profile: Field | undefined): Security['seccomp'] {
-  const type = profile?.get('type')?.choice(['RuntimeDefault', 'Unconfined', 'Localhost']);
+  const type = profile?.get('type')?.choiceIfSet(['RuntimeDefault', 'Unconfined', 'Localhost']);
   if (type === 'Localhost')
     profile?.ignore("profiles on the node are not read; the engine's default profile applies");
   if (type === undefined) return undefined;

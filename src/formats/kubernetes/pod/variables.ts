@@ -156,7 +156,9 @@ export class Variables {
       if (text !== undefined) this.#set(name, text);
       else if (GO_LIMITS.includes(name)) resource.notApplicable('the container has no such limit');
       else resource.ignore(`the container has no such limit, so ${name} is not set; add the limit`);
-    } else throw from.error('needs secretKeyRef, configMapKeyRef, fieldRef or resourceFieldRef');
+    } else if (from.get('fileKeyRef') !== undefined)
+      throw from.error('a variable cannot be read from a volume; have the command read the file');
+    else throw from.error('needs secretKeyRef, configMapKeyRef, fieldRef or resourceFieldRef');
   }
 
   #readKey(variable: string, reference: PayloadReference, key: string): void {

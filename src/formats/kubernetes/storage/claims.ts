@@ -31,6 +31,8 @@ const CLASS_ANNOTATION = 'volume.beta.kubernetes.io/storage-class';
 export class Claims {
   readonly #stack: StackBuilder;
   readonly #claims = new Map<string, Claim>();
+  /** The keys of the claims' volumes. */
+  readonly #keys = new Set<string>();
   readonly #unused = new Map<string, Field>();
   /** The PersistentVolumes that no claim has bound, by name. */
   readonly #free = new Map<string, PersistentVolume>();
@@ -62,7 +64,9 @@ export class Claims {
     const id = `${namespace}/${name}`;
     this.#unused.delete(id);
     return this.#claims.getOrInsertComputed(id, () => {
-      const storage = localVolume(template([name]), this.#stack);
+      const key = this.#keys.has(name) ? `${namespace}-${name}` : name;
+      this.#keys.add(key);
+      const storage = localVolume(template([key]), this.#stack);
       origin.warn(
         `the claim ${name} is not in the files; it becomes the volume ${storage.source}, which starts empty`,
       );
@@ -81,6 +85,7 @@ export class Claims {
   #read(manifest: Manifest): void {
     const { namespace, name, key, field } = manifest;
     const id = `${namespace}/${name}`;
+    this.#keys.add(key);
     const storage = localVolume(key, this.#stack);
     // A claim that is refused stays, so that its pods report nothing more.
     this.#claims.set(id, { storage });
@@ -153,7 +158,7 @@ function readClaimSpec(spec: Field, isBound: boolean): boolean {
 
 function refuseBlockMode(spec: Field): void {
   const mode = spec.get('volumeMode');
-  if (mode?.choice(['Filesystem', 'Block']) === 'Block')
+  if (mode?.choiceIfSet(['Filesystem', 'Block']) === 'Block')
     throw mode.error('volumes are directories, not block devices; use Filesystem');
 }
 

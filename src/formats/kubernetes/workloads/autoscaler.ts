@@ -4,6 +4,7 @@ import { limitOf, type ScaledResource, targetAmount } from '../../../model/autos
 import { defaultAutoscaleConfig } from '../../../model/defaults.ts';
 import type { AutoscaleConfig, ResourceRequirements, UseTarget } from '../../../model/spec.ts';
 import { TARGET_OF_LIMIT_PERCENT_MAX } from '../../../model/validation/autoscale.ts';
+import { SHRINK_AFTER_MS_MAX, SHRINK_AFTER_MS_MIN, TARGET_PERCENT_MAX } from '../../../model/validation/service-schema.ts';
 import type { Field } from '../../field.ts';
 import { idOf } from '../manifests.ts';
 import type { Manifest, Workload } from '../objects.ts';
@@ -93,7 +94,7 @@ function reachable(
   const highest = Math.floor(
     ((limitOf(resource, resources) ?? Infinity) * TARGET_OF_LIMIT_PERCENT_MAX) / 100,
   );
-  if (amount <= highest) return { [resource]: target };
+  if (amount <= highest) return { [resource]: (target.percent ?? 0) > TARGET_PERCENT_MAX ? { amount } : target };
   origin.warn(
     `the target is lowered to ${TARGET_OF_LIMIT_PERCENT_MAX}% of the ${resource} limit, so that a task can exceed it`,
   );
@@ -107,9 +108,12 @@ function readBehavior(
   const down = behavior?.get('scaleDown');
   const window = up?.get('stabilizationWindowSeconds');
   if (window?.integer() !== 0) window?.ignore('tasks are added as soon as they are needed');
+  const wait = down?.get('stabilizationWindowSeconds');
+  const waitMs = readSeconds(wait) ?? defaultAutoscaleConfig.shrinkAfterMs;
+  const shrinkAfterMs = Math.min(SHRINK_AFTER_MS_MAX, Math.max(SHRINK_AFTER_MS_MIN, waitMs));
+  if (shrinkAfterMs !== waitMs) wait?.warn(`it is out of range, so ${shrinkAfterMs / 1_000} s apply`);
   return {
-    shrinkAfterMs:
-      readSeconds(down?.get('stabilizationWindowSeconds')) ?? defaultAutoscaleConfig.shrinkAfterMs,
+    shrinkAfterMs,
     ...compact({ growMax: readRate(up), shrinkMax: readRate(down) }),
   };
 }
@@ -119,7 +123,7 @@ function readRate(rules: Field | undefined): number | undefined {
   if (rules === undefined) return undefined;
   rules.get('tolerance')?.ignore('the tolerance is 10%');
   const select = rules.get('selectPolicy');
-  const choice = select?.choice(['Max', 'Min', 'Disabled']) ?? 'Max';
+  const choice = select?.choiceIfSet(['Max', 'Min', 'Disabled']) ?? 'Max';
   if (choice === 'Disabled') select?.ignore('the service scales both ways');
   const rates = rules.list('policies').flatMap((policy) => {
     const value = policy.required('value').integer(1);

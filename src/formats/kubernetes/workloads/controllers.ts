@@ -29,7 +29,7 @@ export function readController({ kind, apiVersion }: Manifest, spec: Field, hasO
     deadline?.notApplicable('an update fails after 10 minutes without progress');
   const strategy = spec.get('strategy');
   const rolling = strategy?.get('rollingUpdate');
-  if (strategy?.get('type')?.choice(['RollingUpdate', 'Recreate']) === 'Recreate') {
+  if (strategy?.get('type')?.choiceIfSet(['RollingUpdate', 'Recreate']) === 'Recreate') {
     rolling?.notApplicable('the strategy is Recreate');
     return { mode, ...paced(spec, RECREATE) };
   }
@@ -61,7 +61,7 @@ function readRolling(rolling: Field | undefined, surge: TaskCount, unavailable: 
 function readDaemonUpdate(spec: Field): UpdateConfig {
   spec.get('templateGeneration')?.accept();
   const type = spec.get('updateStrategy', 'type');
-  if (type?.choice(['RollingUpdate', 'OnDelete']) === 'OnDelete')
+  if (type?.choiceIfSet(['RollingUpdate', 'OnDelete']) === 'OnDelete')
     type.ignore('a changed template is rolled out, one node at a time');
   return readRolling(spec.get('updateStrategy', 'rollingUpdate'), 0, 1);
 }
@@ -69,12 +69,12 @@ function readDaemonUpdate(spec: Field): UpdateConfig {
 function readStatefulSet(spec: Field, apiVersion: string, replicas: number): Settings {
   for (const key of ['whenDeleted', 'whenScaled']) {
     const policy = spec.get('persistentVolumeClaimRetentionPolicy', key);
-    if (policy?.choice(['Retain', 'Delete']) === 'Delete') policy.ignore('the volumes are kept');
+    if (policy?.choiceIfSet(['Retain', 'Delete']) === 'Delete') policy.ignore('the volumes are kept');
   }
   const strategy = spec.get('updateStrategy');
   const stated = strategy?.get('type');
   const type =
-    stated?.choice(['RollingUpdate', 'OnDelete']) ??
+    stated?.choiceIfSet(['RollingUpdate', 'OnDelete']) ??
     (apiVersion === 'apps/v1beta1' ? 'OnDelete' : 'RollingUpdate');
   const rolling = strategy?.get('rollingUpdate');
   const partition = rolling?.get('partition')?.integer();

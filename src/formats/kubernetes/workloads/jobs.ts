@@ -61,7 +61,7 @@ export function readSchedule(spec: Field): ScheduleConfig {
   const cron = plainCron(expression);
   field.parsed(parseCron(cron));
   const policy = spec.get('concurrencyPolicy');
-  const whenRunning = policy?.choice(['Allow', 'Forbid', 'Replace']);
+  const whenRunning = policy?.choiceIfSet(['Allow', 'Forbid', 'Replace']);
   if (whenRunning === 'Allow')
     policy?.warn('runs never overlap: one that is due while another is active is skipped');
   for (const key of ['successfulJobsHistoryLimit', 'failedJobsHistoryLimit'])

@@ -41,14 +41,10 @@ export function readWorkload(manifest: Manifest, key: string, sources: Sources):
   const { spec: podSpec, labels: podLabels } = context;
   if (kind !== 'Pod') checkSelector(controller.get('selector'), kind, podLabels);
 
-  const policy = podSpec.get('restartPolicy')?.choice(['Always', 'OnFailure', 'Never']) ?? 'Always';
+  const policy = podSpec.get('restartPolicy')?.choiceIfSet(['Always', 'OnFailure', 'Never']) ?? 'Always';
   const restart: RestartPolicy = { condition: CONDITIONS[policy], ...RESTART };
   const job = isJob ? readJob(manifest, controller, restart) : undefined;
   const pod = readPod(context, isJob || policy !== 'Always');
-  if (isJob && pod.task.sidecars !== undefined)
-    podSpec
-      .required('containers')
-      .warn('the job ends with its first container, and the others are then stopped');
   const hasOwnDisk = pod.claims.values().some(({ local }) => local?.isForOneNode === true);
   const spec: ServiceSpec = {
     ...defaultServiceSpec,
@@ -80,7 +76,7 @@ function contextOf(manifest: Manifest, key: string, controller: Field, sources: 
   const spec = field.required('spec');
   const isIndexed =
     kind === 'StatefulSet' ||
-    (isJob && controller.get('completionMode')?.choice(['NonIndexed', 'Indexed']) === 'Indexed');
+    (isJob && controller.get('completionMode')?.choiceIfSet(['NonIndexed', 'Indexed']) === 'Indexed');
   const generated: Text = isIndexed
     ? [`${fitName(name, STEM_LENGTH_MAX.ordinal)}-`, ORDINAL]
     : [`${name.slice(0, STEM_LENGTH_MAX.id).replace(/[-.]+$/, '')}-`, TASK_ID];

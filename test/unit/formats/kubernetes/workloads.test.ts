@@ -220,3 +220,48 @@ test('what cannot run is refused with its line, and a misspelled field is warned
     /does not know this field.*replicas/,
   );
 });
+
+test('a binding may have any name, and an empty choice is the default', () => {
+  const pod = podSpec({ ports: [{ containerPort: 80, protocol: '' }] }, { restartPolicy: '' });
+  const { service, warnings } = deploy([
+    workload('Deployment', 'web', { strategy: { type: '' } }, pod),
+    object('ClusterRoleBinding', 'web:system:auth-delegator'),
+    object('DeviceClass', 'gpu'),
+  ]);
+  const { update, task } = service('web');
+  assert.deepEqual([update.maxSurge, task.restart.condition, warnings], ['25%', 'any', '']);
+});
+
+test("an autoscaler's numbers are brought into range", () => {
+  const spec = {
+    scaleTargetRef: { kind: 'Deployment', name: 'web' },
+    maxReplicas: 5,
+    targetCPUUtilizationPercentage: 2_000,
+    behavior: { scaleDown: { stabilizationWindowSeconds: 0 } },
+  };
+  const { service, warnings } = deploy([
+    workload('Deployment', 'web', {}, podSpec({ resources: { requests: { cpu: '10m' } } })),
+    object('HorizontalPodAutoscaler', 'web', { spec }),
+  ]);
+  assert.deepEqual(service('web').autoscale, { min: 1, max: 5, cpu: { amount: 2e8 }, shrinkAfterMs: 30_000 });
+  assert.match(warnings, /stabilizationWindowSeconds: it is out of range, so 30 s apply$/);
+});
+
+test('claims of one name in two namespaces share no data, also if the files lack them', () => {
+  const { service } = deploy(
+    ['a', 'b'].map((namespace) => workload('Deployment', namespace, {}, mounting('data'), { namespace })),
+  );
+  assert.deepEqual(
+    ['a', 'b'].map((key) => service(key).task.container.mounts[0]?.source),
+    ['shop_data', 'shop_b-data'],
+  );
+});
+
+test('a pod whose first container may end before the others is warned of', () => {
+  const warningsOf = (restartPolicy: string, first: object = {}) => {
+    const containers = [{ name: 'a', image: 'app:1', ...first }, { name: 'b', image: 'app:1' }];
+    return deploy([object('Pod', 'web', { spec: { restartPolicy, containers } })]).warnings;
+  };
+  assert.match(warningsOf('OnFailure'), /containers\[0\]: the other containers lose their network/);
+  assert.equal(warningsOf('Always') + warningsOf('Never', { ports: [{ containerPort: 80 }] }), '');
+});
