@@ -7,7 +7,7 @@ import { readAppChecks } from './checks.ts';
 import { readPlacement } from './constraints.ts';
 import { applyParameters } from './docker-parameters.ts';
 import { readEnvironment, resourceVariables, scriptCommand, taskText, taskVariables } from './environment.ts';
-import { readImage, readLinuxInfo, readTty, reportPullSecret } from './image.ts';
+import { imageSettings, readImage, readLinuxInfo, readTty, reportPullSecret } from './image.ts';
 import { readNetworking } from './networks.ts';
 import {
   readLimits,
@@ -72,6 +72,7 @@ export function readApp(context: Context): Workload {
     image: image ?? '',
     ...command,
     ...files,
+    ...(isProcess ? {} : imageSettings(resources.gpus)),
     ...readLinuxInfo(app.get('container', 'linuxInfo'), isProcess),
     env,
     secrets: [...files.secrets, ...secrets],
@@ -101,6 +102,9 @@ function reportMesosSettings(app: Field): void {
   const executor = filled(app, 'executor');
   if (executor !== undefined && executor.text() !== '//cmd')
     throw executor.error('swarmd cannot run a Mesos executor; run the program with cmd');
+  // Without this, the command that was meant for a container would run on the node.
+  const image = app.get('container', 'image');
+  if (image !== undefined) throw image.error('write the image as container.docker.image');
   const appc = app.get('container', 'appc');
   if (appc !== undefined) throw appc.error('swarmd runs no AppC images; use a Docker image');
   if (app.list('storeUrls').length > 0)
@@ -139,11 +143,14 @@ function readVolumes(
 ): void {
   const { key, stack } = context;
   const pathOf = (volume: Field): string => volume.required('containerPath').text();
+  const hasImage = context.definition.field.get('container', 'docker') !== undefined;
   const sources = new Map<string, Source>();
   for (const volume of volumes) {
     const [persistent, external] = [volume.get('persistent'), volume.get('external')];
     const path = pathOf(volume);
     if (persistent !== undefined) sources.set(path, persistentVolume(persistent, `${key}-${path}`, stack));
+    else if (external !== undefined && !hasImage)
+      throw external.error("only a container can mount a volume of Docker's drivers; add container.docker.image");
     else if (external !== undefined) sources.set(path, externalVolume(external, stack));
   }
   for (const volume of volumes) {

@@ -128,9 +128,17 @@ export class Definitions {
     const scope = { id, references: referencesOf(group, id, outer) };
     this.#members.getOrInsert(id, []);
     for (const key of ['version', 'versionInfo']) group.get(key)?.accept();
+    group.get('scaleBy')?.ignore('set the instances of each app');
     group.get('enforceRole')?.notApplicable('quotas belong to stacks');
     for (const app of group.list('apps')) this.#attempt(group, () => this.#add('app', app, scope));
-    for (const pod of group.list('pods')) this.#attempt(group, () => this.#add('pod', pod, scope));
+    for (const pod of group.list('pods')) {
+      this.#attempt(group, () => {
+        // An exported group lists the status of each pod, with the definition in it.
+        const spec = pod.get('spec');
+        if (spec !== undefined) pod.accept();
+        this.#add('pod', spec ?? pod, scope);
+      });
+    }
     for (const inner of group.list('groups')) this.#attempt(group, () => this.#readGroup(inner, scope));
   }
 

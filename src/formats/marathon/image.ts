@@ -11,6 +11,12 @@ export function readImage(field: Field): string {
   return image;
 }
 
+/** Marathon does not heed an image's HEALTHCHECK, which would miss a port that the node chooses. */
+export function imageSettings(gpus: number): Pick<ContainerSpec, 'healthCheck' | 'deviceRequests'> {
+  const request = { driver: 'nvidia', count: gpus, deviceIds: [], capabilities: [['gpu']], options: {} };
+  return { healthCheck: { test: ['NONE'] }, ...(gpus > 0 && { deviceRequests: [request] }) };
+}
+
 export function reportPullSecret(image: Field | undefined): void {
   for (const key of ['pullConfig', 'credential'])
     image?.get(key)?.ignore('log in to the registry, and deploy with --with-registry-auth');

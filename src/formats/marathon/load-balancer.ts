@@ -33,13 +33,15 @@ export function readExposure({ definition, ports }: Workload, published: Map<str
     labels.delete(key);
     return label?.text() === '' ? undefined : label;
   };
-  const hasGroup = take('HAPROXY_GROUP') !== undefined;
+  const group = take('HAPROXY_GROUP');
+  const groups = new Set(group === undefined ? [] : [group]);
   const exposure = { ports: [] as PortConfig[], routes: [] as RouteConfig[] };
   for (const [index, port] of ports.entries()) {
     const label: LabelReader = (name) => take(`HAPROXY_${index}_${name}`);
     const enabled = label('ENABLED');
-    const isBalanced =
-      (label('GROUP') !== undefined || hasGroup) && (enabled === undefined || isTrue(enabled));
+    const own = label('GROUP') ?? group;
+    if (own !== undefined) groups.add(own);
+    const isBalanced = own !== undefined && (enabled === undefined || isTrue(enabled));
     label('MODE');
     const routes = isBalanced ? readRoutes(label, port) : [];
     const written = isBalanced ? label('PORT') : undefined;
@@ -49,6 +51,10 @@ export function readExposure({ definition, ports }: Workload, published: Map<str
       routes.length > 0 && [0, routerDefaults.httpPort, routerDefaults.httpsPort].includes(number);
     if (isRouters || (number === 0 ? !isBalanced : ports.some(({ hostPort }) => hostPort === number)))
       continue;
+    if (routes.some(({ allow }) => allow !== undefined)) {
+      (written ?? port.field).warn(`service port ${number} is not published: only a route can limit its clients`);
+      continue;
+    }
     for (const protocol of port.protocols) {
       const owner = number === 0 ? undefined : published.get(`${number}/${protocol}`);
       if (owner !== undefined)
@@ -64,9 +70,12 @@ export function readExposure({ definition, ports }: Workload, published: Map<str
       }
     }
   }
+  const isServed = exposure.routes.length + exposure.ports.length > 0;
+  for (const one of groups)
+    if (isServed && one.text() === 'internal') one.warn('the app is served to all clients that reach a node; swarmd has one router');
   for (const [key, label] of labels) {
-    if (!hasGroup) label.notApplicable('without HAPROXY_GROUP, marathon-lb does not serve the app either');
-    else if (/_(?:AUTH|NETWORK_ALLOWED_ACL)$/.test(key) && exposure.routes.length + exposure.ports.length > 0)
+    if (groups.size === 0) label.notApplicable('without HAPROXY_GROUP, marathon-lb does not serve the app either');
+    else if (/_(?:AUTH|NETWORK_ALLOWED_ACL)$/.test(key) && isServed)
       throw label.error(
         'the app would be open to all; protect its route with basic_auth or allow in a compose file',
       );
@@ -77,7 +86,8 @@ export function readExposure({ definition, ports }: Workload, published: Map<str
 
 function readRoutes(label: LabelReader, { target }: Port): RouteConfig[] {
   const vhost = label('VHOST');
-  if (vhost === undefined) return [];
+  const hosts = vhost === undefined ? [] : readHosts(vhost);
+  if (vhost === undefined || hosts.length === 0) return [];
   const pathLabel = label('PATH');
   // The label is the argument of HAProxy's `path_beg`, which takes flags and several prefixes.
   const prefixes = (pathLabel?.text() ?? '/').split(/\s+/).filter((one) => one !== '' && one !== '-i');
@@ -89,12 +99,19 @@ function readRoutes(label: LabelReader, { target }: Port): RouteConfig[] {
     sticky: isTrue(label('STICKY')) ? true : undefined,
     allow: label('BACKEND_NETWORK_ALLOWED_ACL')?.text().trim().split(/\s+/),
   };
-  const hosts = vhost
-    .text()
-    .split(/[\s,]+/)
-    .filter(Boolean);
-  return [...new Set(hosts.map((one) => vhost.parsed(normalizeHost(one))))].flatMap((host) => {
+  return hosts.flatMap((host) => {
     const scheme = redirects && !isAddressHost(host) ? ('https' as const) : ('http' as const);
     return paths.map((path) => compact({ scheme, host, path, ...options }));
   });
+}
+
+/** Marathon deploys an app whatever the label says, and files often have a placeholder in it. */
+function readHosts(vhost: Field): string[] {
+  const hosts = new Set<string>();
+  for (const text of vhost.text().match(/[^\s,]+/g) ?? []) {
+    const host = normalizeHost(text);
+    if (host.ok) hosts.add(host.value);
+    else vhost.warn(`it gets no route: ${host.reason}`);
+  }
+  return [...hosts];
 }

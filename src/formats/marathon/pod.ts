@@ -6,7 +6,7 @@ import type { Field } from '../field.ts';
 import { readContainerCheck } from './checks.ts';
 import { readPlacement } from './constraints.ts';
 import { readEnvironment, resourceVariables, scriptCommand, taskText, taskVariables } from './environment.ts';
-import { readImage, readLinuxInfo, readTty, reportPullSecret } from './image.ts';
+import { imageSettings, readImage, readLinuxInfo, readTty, reportPullSecret } from './image.ts';
 import { readNetworking } from './networks.ts';
 import {
   readLimits,
@@ -125,6 +125,7 @@ function readContainer(field: Field, resources: Resources, pod: Pod): PodContain
   const files = sandbox.settings();
   const image = field.get('image');
   image?.get('kind')?.choice(['DOCKER']);
+  image?.get('labels')?.notApplicable('they select an AppC image');
   reportPullSecret(image);
   const podUser = filled(pod.field, 'user');
   const container: ContainerSpec = compact({
@@ -132,6 +133,7 @@ function readContainer(field: Field, resources: Resources, pod: Pod): PodContain
     image: image === undefined ? '' : readImage(image.required('id')),
     ...command,
     ...files,
+    ...(isProcess ? {} : imageSettings(resources.gpus)),
     ...readLinuxInfo(field.get('linuxInfo'), isProcess),
     env,
     secrets: [...files.secrets, ...secrets],
