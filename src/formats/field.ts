@@ -159,7 +159,9 @@ export class Field {
     const asked = report.asked.get(node) ?? new Set();
     for (const [key, { value, mark, replacesLine }] of node.entries) {
       if (replacesLine !== undefined)
-        new Field(value, this.#pathOf(key), report, mark).warn(`it is given twice, and replaces the value on line ${replacesLine}`);
+        new Field(value, this.#pathOf(key), report, mark).warn(
+          `it is given twice, and replaces the value on line ${replacesLine}`,
+        );
       if (isEmpty(value) || (value.kind === 'scalar' && asked.has(key))) continue;
       const member = new Field(value, this.#pathOf(key), report, mark);
       if (asked.has(key)) member.warnOfUnread();

@@ -147,7 +147,11 @@ export function parseYaml(file: string, text: string): YamlNode | null {
 export function parseYamlDocuments(
   file: string,
   text: string,
-  { isKnown = () => false, mayRepeat = () => false, limits = { characters: YAML_TEXT_MAX, nodes: YAML_NODES_MAX } }: ParseOptions = {},
+  {
+    isKnown = () => false,
+    mayRepeat = () => false,
+    limits = { characters: YAML_TEXT_MAX, nodes: YAML_NODES_MAX },
+  }: ParseOptions = {},
 ): YamlNode[] {
   if (text.length > limits.characters) {
     throw composeError(
@@ -374,7 +378,8 @@ function composeMapping(composer: Composer, event: yaml.MappingEvent): MappingNo
     const isText = TEXT_KEYS.has(key.text) && value.kind !== 'scalar';
     const entry = { mark, value: isText ? mapChildren(value, asWritten) : value };
     if (previous === undefined) entries.set(key.text, entry);
-    else if (!isSameValue(previous.value, value)) entries.set(key.text, { ...entry, replacesLine: previous.mark.line });
+    else if (!isSameValue(previous.value, value))
+      entries.set(key.text, { ...entry, replacesLine: previous.mark.line });
   }
   composer.index++;
   for (const merged of merges) mergeInto(entries, merged);

@@ -150,7 +150,9 @@ function readVolumes(
     const path = pathOf(volume);
     if (persistent !== undefined) sources.set(path, persistentVolume(persistent, `${key}-${path}`, stack));
     else if (external !== undefined && !hasImage)
-      throw external.error("only a container can mount a volume of Docker's drivers; add container.docker.image");
+      throw external.error(
+        "only a container can mount a volume of Docker's drivers; add container.docker.image",
+      );
     else if (external !== undefined) sources.set(path, externalVolume(external, stack));
   }
   for (const volume of volumes) {

@@ -65,8 +65,9 @@ function healthProbes(check: Field, action: ProbeAction, zeroNeverKills: boolean
 
 function readHealthCheck(check: Field, ports: readonly Port[]): Probes {
   const protocol = check.get('protocol')?.choice(protocols) ?? 'HTTP';
-  for (const key of ['ignoreHttp1xx', 'ipProtocol', 'path', 'port', 'portIndex', 'command'])
-    check.get(key)?.accept();
+  for (const key of ['ignoreHttp1xx', 'path', 'port', 'portIndex', 'command']) check.get(key)?.accept();
+  const family = check.get('ipProtocol');
+  if (family?.text() === 'IPv6') family.ignore('the task is checked over IPv4');
   const isOwn = !protocol.startsWith('MESOS_') && protocol !== 'COMMAND';
   if (protocol === 'COMMAND') {
     const command = shellCommand(check.required('command').required('value').text());

@@ -52,7 +52,9 @@ export function readExposure({ definition, ports }: Workload, published: Map<str
     if (isRouters || (number === 0 ? !isBalanced : ports.some(({ hostPort }) => hostPort === number)))
       continue;
     if (routes.some(({ allow }) => allow !== undefined)) {
-      (written ?? port.field).warn(`service port ${number} is not published: only a route can limit its clients`);
+      (written ?? port.field).warn(
+        `service port ${number} is not published: only a route can limit its clients`,
+      );
       continue;
     }
     for (const protocol of port.protocols) {
@@ -72,9 +74,11 @@ export function readExposure({ definition, ports }: Workload, published: Map<str
   }
   const isServed = exposure.routes.length + exposure.ports.length > 0;
   for (const one of groups)
-    if (isServed && one.text() === 'internal') one.warn('the app is served to all clients that reach a node; swarmd has one router');
+    if (isServed && one.text() === 'internal')
+      one.warn('the app is served to all clients that reach a node; swarmd has one router');
   for (const [key, label] of labels) {
-    if (groups.size === 0) label.notApplicable('without HAPROXY_GROUP, marathon-lb does not serve the app either');
+    if (groups.size === 0)
+      label.notApplicable('without HAPROXY_GROUP, marathon-lb does not serve the app either');
     else if (/_(?:AUTH|NETWORK_ALLOWED_ACL)$/.test(key) && isServed)
       throw label.error(
         'the app would be open to all; protect its route with basic_auth or allow in a compose file',

@@ -53,7 +53,7 @@ export function readPod(context: Context): Workload {
   const isProcess = isOfProcesses(field, fields);
   const networking = readNetworking(field);
   const ports = readEndpoints(fields, networking);
-  const labels = field.get('labels')?.textMap() ?? {};
+  const labels = readLabels(field);
   const findSecret = secretFinder(field, stack);
   const volumes = new Map(field.list('volumes').map((one) => readVolume(one, findSecret, context)));
   const variables = [...taskVariables(id, labels, isProcess), ...endpointVariables(ports)];
@@ -77,6 +77,14 @@ export function readPod(context: Context): Workload {
   const replicas = scaling?.get('instances')?.integer() ?? 1;
   const upgradeStrategy = scheduling?.get('upgrade');
   return { ...context, task, aliases: [], links: [], labels, replicas, networking, ports, upgradeStrategy };
+}
+
+/** The pods in the manuals of Marathon and DC/OS have `"labels": {"values": {}}` for none. */
+function readLabels(pod: Field): Record<string, string> {
+  const values = pod.get('labels', 'values');
+  const entries = pod.get('labels')?.entries() ?? [];
+  const isWrapped = entries.length === 1 && values?.node.kind === 'mapping';
+  return (isWrapped ? values : pod.get('labels'))?.textMap() ?? {};
 }
 
 function isOfProcesses(pod: Field, containers: readonly Field[]): boolean {

@@ -113,7 +113,9 @@ function readSpread(
       const minDomains = field.get('minDomains')?.integer(1);
       for (const name of ['matchLabelKeys', 'nodeAffinityPolicy', 'nodeTaintsPolicy'])
         field.get(name)?.notApplicable("the service's tasks are counted on the nodes that they may run on");
-      if (field.get('whenUnsatisfiable')?.choiceIfSet(['DoNotSchedule', 'ScheduleAnyway']) !== 'ScheduleAnyway')
+      if (
+        field.get('whenUnsatisfiable')?.choiceIfSet(['DoNotSchedule', 'ScheduleAnyway']) !== 'ScheduleAnyway'
+      )
         limits.set(key, { key, maxSkew, ...compact({ minDomains }) });
       // Tasks are spread over nodes anyway.
       else if (key !== HOSTNAME_KEY) preferred.add(key);

@@ -60,7 +60,9 @@ export function readPod(pod: PodContext, mayExit: boolean): Pod {
   const mainField = containers[members.findIndex(({ entry }) => entry === main)] as Field;
   const holdsNetwork = isOnHostNetwork(spec) || inits.some(({ sidecar }) => sidecar === true);
   if (mayExit && sidecars.length > 0 && !holdsNetwork && mainField.list('ports').length === 0)
-    mainField.warn('the other containers lose their network when this one ends; list the one that ends last first');
+    mainField.warn(
+      'the other containers lose their network when this one ends; list the one that ends last first',
+    );
   const whole = readResources(spec.get('resources'));
   const requests = combine(
     combine(podRequests(members), whole.requests, Math.max),

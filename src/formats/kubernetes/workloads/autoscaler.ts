@@ -4,7 +4,11 @@ import { limitOf, type ScaledResource, targetAmount } from '../../../model/autos
 import { defaultAutoscaleConfig } from '../../../model/defaults.ts';
 import type { AutoscaleConfig, ResourceRequirements, UseTarget } from '../../../model/spec.ts';
 import { TARGET_OF_LIMIT_PERCENT_MAX } from '../../../model/validation/autoscale.ts';
-import { SHRINK_AFTER_MS_MAX, SHRINK_AFTER_MS_MIN, TARGET_PERCENT_MAX } from '../../../model/validation/service-schema.ts';
+import {
+  SHRINK_AFTER_MS_MAX,
+  SHRINK_AFTER_MS_MIN,
+  TARGET_PERCENT_MAX,
+} from '../../../model/validation/service-schema.ts';
 import type { Field } from '../../field.ts';
 import { idOf } from '../manifests.ts';
 import type { Manifest, Workload } from '../objects.ts';
@@ -94,7 +98,8 @@ function reachable(
   const highest = Math.floor(
     ((limitOf(resource, resources) ?? Infinity) * TARGET_OF_LIMIT_PERCENT_MAX) / 100,
   );
-  if (amount <= highest) return { [resource]: (target.percent ?? 0) > TARGET_PERCENT_MAX ? { amount } : target };
+  if (amount <= highest)
+    return { [resource]: (target.percent ?? 0) > TARGET_PERCENT_MAX ? { amount } : target };
   origin.warn(
     `the target is lowered to ${TARGET_OF_LIMIT_PERCENT_MAX}% of the ${resource} limit, so that a task can exceed it`,
   );

@@ -259,7 +259,10 @@ test('claims of one name in two namespaces share no data, also if the files lack
 
 test('a pod whose first container may end before the others is warned of', () => {
   const warningsOf = (restartPolicy: string, first: object = {}) => {
-    const containers = [{ name: 'a', image: 'app:1', ...first }, { name: 'b', image: 'app:1' }];
+    const containers = [
+      { name: 'a', image: 'app:1', ...first },
+      { name: 'b', image: 'app:1' },
+    ];
     return deploy([object('Pod', 'web', { spec: { restartPolicy, containers } })]).warnings;
   };
   assert.match(warningsOf('OnFailure'), /containers\[0\]: the other containers lose their network/);

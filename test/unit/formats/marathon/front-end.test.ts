@@ -251,7 +251,10 @@ for (const [json, message] of refusals)
 test("an image's own health check does not run, and a container gets its GPUs", () => {
   const { healthCheck, deviceRequests } = app({ ...docker(), gpus: 2 }).task.container;
   assert.deepEqual([healthCheck, deviceRequests?.[0]?.count], [{ test: ['NONE'] }, 2]);
-  assert.throws(() => app({ container: { image: 'docker:///nginx' } }), /write the image as container.docker/);
+  assert.throws(
+    () => app({ container: { image: 'docker:///nginx' } }),
+    /write the image as container.docker/,
+  );
 });
 
 test("marathon-lb's limits on clients are never lost, and a bad host only loses its route", () => {
@@ -262,14 +265,26 @@ test("marathon-lb's limits on clients are never lost, and a bad host only loses 
     return [spec.routes?.length ?? 0, isPublished, warnings.map(({ key }) => key).join()];
   };
   const routed = { HAPROXY_GROUP: 'external', HAPROXY_0_VHOST: 'a.example' };
-  assert.deepEqual(served({ ...routed, HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL: '10.0.0.0/8' }), [1, false, '/web.ports[0]']);
-  assert.deepEqual(served({ ...routed, HAPROXY_0_VHOST: '<HOST>' }), [0, true, '/web.labels.HAPROXY_0_VHOST']);
+  assert.deepEqual(served({ ...routed, HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL: '10.0.0.0/8' }), [
+    1,
+    false,
+    '/web.ports[0]',
+  ]);
+  assert.deepEqual(served({ ...routed, HAPROXY_0_VHOST: '<HOST>' }), [
+    0,
+    true,
+    '/web.labels.HAPROXY_0_VHOST',
+  ]);
   assert.deepEqual(served({ HAPROXY_GROUP: 'internal' }), [0, true, '/web.labels.HAPROXY_GROUP']);
   assert.throws(() => served({ HAPROXY_0_GROUP: 'external', HAPROXY_0_AUTH: 'a:b' }), /open to all/);
 });
 
 test('an exported group has the definitions of its pods in their status', () => {
-  const spec = { id: '/g/p', containers: [{ name: 'a', exec: { command: { shell: 'serve' } } }] };
+  const spec = {
+    id: '/g/p',
+    labels: { values: {} },
+    containers: [{ name: 'a', exec: { command: { shell: 'serve' } } }],
+  };
   const { services, warnings } = read({ id: '/g', pods: [{ id: '/g/p', status: 'STABLE', spec }] });
   assert.deepEqual([services.map(({ name }) => name), warnings], [['shop_g-p'], []]);
 });
