@@ -2,6 +2,7 @@
  * Rejects tasks whose node no longer meets their requirements, so that they are replaced.
  * Invariants:
  * - Only the observed state is set. Changing the desired state and replacing the task is the orchestrators' job.
+ *   A started task with stable identity is shut down instead, because its slot must stay taken until it has stopped.
  * - Drained nodes are skipped, and on paused ones only taints count.
  * - If a node's resources shrank, its oldest tasks stay, deterministically.
  */
@@ -17,22 +18,25 @@ import {
 } from '../../model/placement/resource-claims.ts';
 import { NODE_CHANGED } from '../../model/status/texts.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
-import type { Action } from '../state/actions.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { requiredConstraints } from '../../model/placement/requirements.ts';
 import { evictingTaint, taintText } from '../../model/workload/taints.ts';
+import { newPlanBuilder } from './plan-builder.ts';
+import { evictMember } from './restart.ts';
 
 /** Status message of a task that the enforcer rejected. */
 export const REJECTED_MESSAGE = 'task rejected by constraint enforcer';
 
 /** Plans the rejection of every task whose node no longer meets its constraints, runtime or reservations. */
 export function planEnforcement(view: StateView, context: PlanContext): Plan {
-  const actions: Action[] = [];
+  const builder = newPlanBuilder(context);
+  const { actions } = builder;
   for (const node of nodesOf(view, context)) {
     const { availability, taints } = node.spec;
     if (availability === 'drain' || (availability === 'pause' && taints === undefined)) continue;
     for (const { task, error } of unsuited(node, view.tasksOfNode(node.id))) {
+      if (evictMember(builder, view, task, error)) continue;
       const status = {
         ...task.status,
         state: 'rejected',

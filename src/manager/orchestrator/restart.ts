@@ -193,6 +193,19 @@ export function superviseSlot(
   return true;
 }
 
+/** Replaces a started task with stable identity that must leave its node. Returns false for any other task. */
+export function evictMember(builder: PlanBuilder, view: StateView, task: Task, error: string): boolean {
+  const service = view.get('service', task.serviceId);
+  if (service?.spec.identity === undefined || service.pendingDelete) return false;
+  if (task.desiredState !== 'running' || !mayRestart(task, 'node-drained')) return false;
+  createTask(builder, {
+    ...replacement(builder, view, asPartitioned(view, service, task), task, 'node-drained'),
+    ...originOf(builder, view, service, task, { kind: 'ended', state: 'rejected', error }),
+  });
+  raiseDesired(builder, task, 'shutdown');
+  return true;
+}
+
 function nodeOf(view: StateView, task: Task): ClusterNode | undefined {
   return task.nodeId === '' ? undefined : view.get('node', task.nodeId);
 }

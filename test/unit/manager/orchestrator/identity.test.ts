@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
+import { planEnforcement } from '../../../../src/manager/orchestrator/constraint-enforcer.ts';
 import { planRebalancing } from '../../../../src/manager/orchestrator/rebalance.ts';
 import { defaultRebalanceConfig } from '../../../../src/model/defaults.ts';
 import { endpointNames } from '../../../../src/model/network/endpoint-names.ts';
@@ -246,4 +247,21 @@ test('no history gives a slot two tasks, and each ends with the slots 1 to N', (
       `seed ${seed}`,
     );
   }
+});
+
+test('a member that a taint evicts is replaced only once it has stopped', () => {
+  const cluster = members();
+  cluster.settle();
+  const old = inSlot(cluster, 1);
+  const node = cluster.node(old.nodeId);
+  const object = { ...node, spec: { ...node.spec, taints: [{ key: 'k', value: '', effect: 'no-execute' as const }] } };
+  cluster.stopsAtOnce = false;
+  cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  cluster.apply(planEnforcement(cluster.store, { nowMs: cluster.nowMs, random: seededRandom(9) }).actions);
+  cluster.advance(5 * MINUTE);
+  assert.equal(inSlot(cluster, 1).desiredState, 'ready');
+  cluster.finishStopping();
+  cluster.settle();
+  assert.equal(ready(cluster).length, 3);
+  assert.notEqual(inSlot(cluster, 1).nodeId, old.nodeId);
 });
