@@ -43,8 +43,8 @@ export function runSameTasks(a: Template, b: Template): boolean {
  */
 export function taskEndpoint({ mode, ports }: EndpointSpec, { runtime }: Pick<TaskSpec, 'runtime'>): string {
   const targets = new Set(
-    ports.map(({ protocol, targetPort, publishedPort, publishMode, hostIps }) => {
-      const place = publishMode === 'host' ? `at ${publishedPort}` : 'behind ingress';
+    ports.map(({ protocol, targetPort, publishedPort, publishMode, hostIps, dynamic }) => {
+      const place = publishMode === 'host' ? `${dynamic === true ? 'listens ' : ''}at ${publishedPort}` : 'behind ingress';
       return `${protocol}/${targetPort} ${place}${hostIps === undefined ? '' : ` on ${hostIps.join(' ')}`}`;
     }),
   );

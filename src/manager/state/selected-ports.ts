@@ -2,19 +2,28 @@
 import type { Task } from '../../model/objects.ts';
 import { drainingOf } from '../../model/routes/task-ports.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
-import { isUpToDate } from '../../model/task-currency.ts';
+import { isUpToDate, runSameTasks } from '../../model/task-currency.ts';
+import { isBelowPartition } from '../../model/workload/identity.ts';
 import { resolveTarget, selectorPortOf } from '../../model/workload/selection.ts';
 import type { ExposedPort } from '../../model/workload/selector.ts';
 import { selectorsOfTask } from './selector-index.ts';
 import type { StateView } from './view.ts';
 
+/** A task below a partition is up to date whatever it runs. */
+function runs(task: Task, service: Parameters<typeof isUpToDate>[0]): boolean {
+  const { spec } = service;
+  return isBelowPartition(spec, task)
+    ? runSameTasks({ task: task.spec, endpoint: task.endpointSpec ?? spec.endpoint }, spec)
+    : isUpToDate(service, task);
+}
+
 /** Exposed ports change without new tasks, so a task has those of the newest spec that it runs. */
 export function exposedPortsOf(view: StateView, task: Task): readonly ExposedPort[] | undefined {
   const service = view.get('service', task.serviceId);
   if (service !== undefined) {
-    if (isUpToDate(service, task)) return service.spec.endpoint.exposed;
+    if (runs(task, service)) return service.spec.endpoint.exposed;
     const { previousSpec: spec, previousSpecVersion: specVersion = 0 } = service;
-    if (spec !== undefined && isUpToDate({ spec, specVersion }, task)) return spec.endpoint.exposed;
+    if (spec !== undefined && runs(task, { spec, specVersion })) return spec.endpoint.exposed;
   }
   return task.endpointSpec?.exposed;
 }

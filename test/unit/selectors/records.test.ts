@@ -127,6 +127,40 @@ test('a named port follows the service, but a task that an update replaces keeps
   assert.equal(targetUnder(workload('web', http(9090))), 9090);
   assert.equal(targetUnder(workload('web', http(9090), taskSpec('web', 'web:2'))), 8080);
   assert.equal(targetUnder(workload('web', http(9090, { name: 'admin' }))), undefined);
+  const held = workload('web', http(9090), taskSpec('web', 'web:2'));
+  const identity = { start: 'ordered', partition: 1 } as const;
+  assert.equal(targetUnder({ ...held, spec: { ...held.spec, identity } }), 8080);
+});
+
+test('a dynamic port leads to the number that the node chose, and nowhere before that is known', () => {
+  const web = workload('web', http(61_000));
+  const dynamic = { ...port(61_000), publishMode: 'host', dynamic: true } as const;
+  const targetsWith = (targetPort: number): number[] | undefined => {
+    const ports = [{ protocol: 'tcp', targetPort, hostPort: 31_000 }] as const;
+    const status = { ...inState('running').status, ports };
+    const task = taskOf('t', web, { endpointPorts: [dynamic], status });
+    const [selection] = endpointOf(storeOf([web, selecting('s')], [task]), task)?.selectedBy ?? [];
+    return selection?.targets.map(({ target }) => target);
+  };
+  assert.deepEqual([targetsWith(61_000), targetsWith(22)], [[31_000], []]);
+  const withPort = (one: PortConfig): ServiceSpec => workload('web', { mode: 'vip', ports: [one] }).spec;
+  assert.ok(!runSameTasks(withPort({ ...port(61_000), publishMode: 'host' }), withPort(dynamic)));
+});
+
+test('a task is compared with no selector that lacks its labels, however many keys there are', () => {
+  const web = workload('web');
+  const task = taskOf('t', web);
+  const readsAmong = (count: number): number => {
+    let reads = 0;
+    const labels = new Proxy({ app: 'web' }, { get: (own, key) => { reads++; return Reflect.get(own, key); } });
+    const counted = { ...task, spec: { ...task.spec, container: { ...task.spec.container, labels } } };
+    const others = Array.from({ length: count }, (_, at) =>
+      selecting(`s${at}`, { labels: { app: 'web', [`vip${at}`]: 'true' } }),
+    );
+    assert.deepEqual(selectorsOf(storeOf([web, selecting('s'), ...others], []), counted), ['s']);
+    return reads;
+  };
+  assert.equal(readsAmong(1_000), readsAmong(1));
 });
 
 test('only a new ingress port replaces tasks', () => {

@@ -67,8 +67,10 @@ export function selectionsOf(
       (one) => one.protocol === protocol && one.targetPort === targetPort,
     );
     // A process listens at its node's port itself, as does a container with a dynamic port.
-    const isChosenByNode = own.some(({ dynamic }) => dynamic === true) || task.spec.runtime === 'process';
-    if (isChosenByNode && own.length > 0 && mapped === undefined && record.ports.length === 0) return [];
+    const isDynamic = own.some(({ dynamic }) => dynamic === true);
+    const isChosenByNode = isDynamic || task.spec.runtime === 'process';
+    const isUnreported = isChosenByNode && own.length > 0 && record.ports.length === 0;
+    if (mapped === undefined && (isDynamic || isUnreported)) return [];
     const nodePort = mapped ?? (isOnNode ? targetPort : undefined);
     return [
       {
