@@ -11,6 +11,7 @@
 import { isIP } from 'node:net';
 import { type Random, randomBelow } from '../base/random.ts';
 import { formatIpAddress, parseIpAddress, prefixContains } from '../model/network/ip-address.ts';
+import { marathonTasksName } from '../model/network/endpoint-names.ts';
 import { canonicalName, type NameTarget } from './record-names.ts';
 import type { KnownClient, NameScope, Names } from './table.ts';
 
@@ -136,14 +137,21 @@ function resolveTargets(
 }
 
 interface ServiceQuestion {
-  readonly port: string;
+  /** Null: all ports. */
+  readonly port: string | null;
   readonly protocol: string;
   readonly base: string;
 }
 
+/** Mesos-DNS puts the app before the protocol, and the port's name, if any, before that. */
+const MESOS_SERVICE = /^(?:_([^.]+)\.)?_([^.]+)\._(tcp|udp)\.marathon\.(?:slave\.)?mesos$/;
+
 /** The parts of `_http._tcp.web`. */
 function serviceQuestion(name: string): ServiceQuestion | null {
   if (!name.startsWith('_')) return null;
+  const [, portName = null, app, transport] = MESOS_SERVICE.exec(name) ?? [];
+  if (app !== undefined && transport !== undefined)
+    return { port: portName, protocol: transport, base: marathonTasksName(app) };
   const [, port, protocol, base] = /^_([^.]+)\._(tcp|udp|sctp)\.(.+)$/.exec(name) ?? [];
   return port === undefined || protocol === undefined || base === undefined ? null : { port, protocol, base };
 }
@@ -205,25 +213,31 @@ function resolveService(
   const extra: AnswerRecord[] = [];
   const seen = new Set<string>();
   for (const { endpoint, ports, addresses } of shuffle(targets, random)) {
-    const config = ports.find(
-      ({ name, protocol, targetPort }) =>
-        protocol === service.protocol &&
-        (name?.toLowerCase() === service.port || String(targetPort) === service.port),
-    );
-    if (config === undefined || endpoint === null) continue;
+    if (endpoint === null) continue;
+    const offered = ports.filter(({ protocol }) => protocol === service.protocol);
+    const numbers = offered
+      .filter(
+        ({ name, targetPort }) =>
+          service.port === null || [name?.toLowerCase(), String(targetPort)].includes(service.port),
+      )
+      .flatMap(({ targetPort }) => {
+        const mapped = endpoint.ports.find(
+          (port) => port.targetPort === targetPort && port.protocol === service.protocol,
+        )?.hostPort;
+        // The target of a dynamic port only identifies it.
+        if (offered.some((one) => one.targetPort === targetPort && one.dynamic === true)) return mapped ?? [];
+        // A task that is reached at its node's address uses the mapped host port.
+        return addresses.includes(endpoint.nodeAddress) ? (mapped ?? targetPort) : targetPort;
+      });
+    if (numbers.length === 0) continue;
     const suffix = endpoint.slot > 0 ? String(endpoint.slot) : endpoint.nodeId;
     const target = `${service.base}.${suffix}`;
-    // A task that is reached at its node's address uses the mapped host port.
-    const mapped = addresses.includes(endpoint.nodeAddress)
-      ? endpoint.ports.find(
-          (port) => port.targetPort === config.targetPort && port.protocol === config.protocol,
-        )
-      : undefined;
-    const port = mapped?.hostPort ?? config.targetPort;
-    // During a replacement a slot has two tasks with one name; return one record for both.
-    const recordKey = `${target} ${port}`;
-    if (!seen.has(recordKey)) records.push({ type: 'SRV', name: question.name, target, port });
-    seen.add(recordKey);
+    for (const port of numbers) {
+      // During a replacement a slot has two tasks with one name; return one record for both.
+      const recordKey = `${target} ${port}`;
+      if (!seen.has(recordKey)) records.push({ type: 'SRV', name: question.name, target, port });
+      seen.add(recordKey);
+    }
     extra.push(...addresses.flatMap((address) => addressRecord(target, address)));
   }
   if (records.length === 0) return service.base.includes('.') ? FORWARD : { kind: 'unknown-name' };
@@ -249,7 +263,7 @@ function resolveSelected(
     const ports = selected.ports.filter(
       ({ name, protocol, port }) =>
         service === null ||
-        (protocol === service.protocol && [name?.toLowerCase(), String(port)].includes(service.port)),
+        (protocol === service.protocol && [name?.toLowerCase(), String(port)].includes(service.port ?? String(port))),
     );
     exists ||= ports.length > 0;
     // Peers list one another this way, also if their service has no port.

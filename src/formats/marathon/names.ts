@@ -1,5 +1,6 @@
 /** The names that Marathon's ids have in a stack and in DNS. */
 import { createHash } from 'node:crypto';
+import { marathonTasksName } from '../../model/network/endpoint-names.ts';
 import { NAME_LENGTH_MAX } from '../../model/validation/names.ts';
 import type { StackBuilder } from '../stack-builder.ts';
 import { segmentsOf } from './definitions.ts';
@@ -44,6 +45,6 @@ export function dnsNames(id: string): { readonly host: string[]; readonly contai
   const dcos = (zone: string): string => `${app}.${zone}.dcos.thisdcos.directory`;
   return {
     host: [`${app}.mesos`, `${app}.slave.mesos`, dcos('agentip'), dcos('autoip')],
-    container: [dcos('containerip')],
+    container: [marathonTasksName(dnsLabel(id))],
   };
 }

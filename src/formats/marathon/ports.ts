@@ -122,11 +122,12 @@ export function readEndpoints(containers: readonly Field[], { mode }: Networking
 
 /** The ports that the task has on its node. */
 export function hostPortConfigs(ports: readonly Port[]): PortConfig[] {
-  return ports.flatMap(({ protocols, target, listensAt, hostPort }) =>
+  return ports.flatMap(({ name, protocols, target, listensAt, hostPort }) =>
     hostPort === null
       ? []
       : protocols.map((protocol) =>
           compact({
+            name,
             protocol,
             targetPort: target,
             publishedPort: hostPort,

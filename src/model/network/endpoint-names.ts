@@ -14,3 +14,8 @@ export function endpointNames(task: Task, node: ClusterNode): Pick<EndpointRecor
   const names = [expanded?.ok === true ? expanded.value : '', shortId].filter((name) => name !== '');
   return names.length === 0 ? {} : { names };
 }
+
+/** The one of a Marathon app's aliases that no selector service takes over. Its SRV records name the tasks by it. */
+export function marathonTasksName(label: string): string {
+  return `${label}.marathon.containerip.dcos.thisdcos.directory`;
+}

@@ -205,3 +205,25 @@ test("on the host, a selector service takes no name of another stack's service",
     ['10.16.1.5', '10.16.1.5', '10.16.1.5', '10.16.1.5', '192.0.2.9', '192.0.2.66'],
   );
 });
+
+test("Mesos-DNS's SRV names give all ports or the named one, and a dynamic port by its number on the node", () => {
+  const alias = 'db-shop.marathon.containerip.dcos.thisdcos.directory';
+  const host = { protocol: 'tcp', publishedPort: 0, publishMode: 'host' } as const;
+  const ports = [
+    { ...host, name: 'sql', targetPort: 61_000, dynamic: true },
+    { ...host, targetPort: 80 },
+  ];
+  const task: EndpointRecord = {
+    ...endpoint('k_db', 1, { on: [[app, '10.16.1.7']] }),
+    networks: [{ networkId: app.id, address: '10.16.1.7/24', aliases: [alias] }],
+    ports: ports.map(({ protocol, targetPort }, at) => ({ protocol, targetPort, hostPort: 31_000 + at })),
+  };
+  const names = new NameTable();
+  names.update(
+    routing({ networks: [app], services: [service('k_db', { stack: 'k', ports })], endpoints: [task] }),
+  );
+  assert.equal(lookUp(names, '_db-shop._tcp.marathon.mesos', 'SRV'), `${alias}.1:31000,${alias}.1:80`);
+  assert.equal(lookUp(names, '_sql._db-shop._tcp.marathon.mesos', 'SRV'), `${alias}.1:31000`);
+  assert.equal(lookUp(names, '_db-shop._udp.marathon.mesos', 'SRV'), 'forward');
+  assert.equal(lookUp(names, `${alias}.1`), '10.16.1.7');
+});
