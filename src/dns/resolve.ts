@@ -263,7 +263,8 @@ function resolveSelected(
     const ports = selected.ports.filter(
       ({ name, protocol, port }) =>
         service === null ||
-        (protocol === service.protocol && [name?.toLowerCase(), String(port)].includes(service.port ?? String(port))),
+        (protocol === service.protocol &&
+          [name?.toLowerCase(), String(port)].includes(service.port ?? String(port))),
     );
     exists ||= ports.length > 0;
     // Peers list one another this way, also if their service has no port.

@@ -44,7 +44,10 @@ export function runSameTasks(a: Template, b: Template): boolean {
 export function taskEndpoint({ mode, ports }: EndpointSpec, { runtime }: Pick<TaskSpec, 'runtime'>): string {
   const targets = new Set(
     ports.map(({ protocol, targetPort, publishedPort, publishMode, hostIps, dynamic }) => {
-      const place = publishMode === 'host' ? `${dynamic === true ? 'listens ' : ''}at ${publishedPort}` : 'behind ingress';
+      const place =
+        publishMode === 'host'
+          ? `${dynamic === true ? 'listens ' : ''}at ${publishedPort}`
+          : 'behind ingress';
       return `${protocol}/${targetPort} ${place}${hostIps === undefined ? '' : ` on ${hostIps.join(' ')}`}`;
     }),
   );

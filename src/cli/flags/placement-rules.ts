@@ -16,7 +16,7 @@ import { commaPairs, type FlagReader } from './values.ts';
 export const ruleLists: readonly (readonly [name: string, value: string, text: string])[] = [
   ['any-of', 'expressions', "alternative: constraints joined by ' && '; one alternative must hold"],
   ['toleration', 'taint', 'allow nodes with the taint KEY[=VALUE][:EFFECT][,exclusive]; * is any key'],
-  ['spread-limit', 'limit', 'hard spread: key=node.labels.KEY[,max-skew=1][,min-domains=N]'],
+  ['spread-limit', 'limit', 'hard spread: key=node.labels.KEY[,max-skew=1][,min-domains=N][,ignore-empty]'],
   ['replica-limit', 'limit', 'most tasks for each value of a label: key=node.labels.KEY,max=N'],
 ];
 
@@ -66,8 +66,9 @@ function parseLimit(flag: string, text: string, names: readonly string[]): [stri
 }
 
 function parseSpreadLimit(flag: string, text: string): SpreadLimit {
-  const [key, [maxSkew = 1, minDomains]] = parseLimit(flag, text, ['max-skew', 'min-domains']);
-  return compact({ key, maxSkew, minDomains });
+  const rest = text.replace(/,ignore-empty(?=,|$)/, '');
+  const [key, [maxSkew = 1, minDomains]] = parseLimit(flag, rest, ['max-skew', 'min-domains']);
+  return compact({ key, maxSkew, minDomains, ignoreEmpty: rest === text ? undefined : true });
 }
 
 function parseReplicaLimit(flag: string, text: string): ReplicaLimit {

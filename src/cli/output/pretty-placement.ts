@@ -6,8 +6,8 @@ import { tolerationText } from '../../model/workload/taints.ts';
 export function placementRuleLines(placement: Placement): [label: string, value: string][] {
   const { anyOf = [], tolerations = [], spreadLimits = [], replicaLimits = [] } = placement;
   const spreads = spreadLimits.map(
-    ({ key, maxSkew, minDomains }) =>
-      `${key} (skew ${maxSkew}${minDomains === undefined ? '' : `, at least ${minDomains} values`})`,
+    ({ key, maxSkew, minDomains, ignoreEmpty }) =>
+      `${key} (skew ${maxSkew}${minDomains === undefined ? '' : `, at least ${minDomains} values`}${ignoreEmpty === true ? ', among values in use' : ''})`,
   );
   return [
     ['Any of:', alternativesText(anyOf)],

@@ -141,8 +141,8 @@ function placementKeys(placement: Placement): Keys | undefined {
     'x-preferred-constraints': placement.preferredConstraints,
     'x-any-of': placement.anyOf,
     'x-tolerations': placement.tolerations,
-    'x-spread-limits': placement.spreadLimits?.map(({ key, maxSkew, minDomains }) =>
-      section({ key, max_skew: unless(maxSkew, 1), min_domains: minDomains }),
+    'x-spread-limits': placement.spreadLimits?.map(({ key, maxSkew, minDomains, ignoreEmpty }) =>
+      section({ key, max_skew: unless(maxSkew, 1), min_domains: minDomains, ignore_empty: ignoreEmpty }),
     ),
     'x-replica-limits': placement.replicaLimits,
     'x-strategy': placement.strategy,

@@ -3,7 +3,7 @@ import { compact } from '../../compose/yaml/reader.ts';
 import { parseIpAddress } from '../../model/network/ip-address.ts';
 import { defaultPlacement } from '../../model/defaults.ts';
 import { isLabelKey } from '../../model/placement/constraint.ts';
-import { compilePattern } from '../../model/placement/pattern.ts';
+import { compilePattern, MATCH_CASE } from '../../model/placement/pattern.ts';
 import type { AffinityTerm, Placement } from '../../model/spec.ts';
 import type { ReplicaLimit, SpreadLimit } from '../../model/workload/spread.ts';
 import type { Toleration } from '../../model/workload/taints.ts';
@@ -101,7 +101,8 @@ function apply(rule: Rule, draft: Draft, service: string): void {
       return limitReplicas(draft, key, valueOf(rule).integer(1));
     case 'GROUP_BY': {
       const count = value?.text() === 'inf' ? Number.MAX_SAFE_INTEGER : (value?.integer() ?? 0);
-      draft.spreadLimits.push(compact({ key, maxSkew: 1, minDomains: count > 1 ? count : undefined }));
+      const minDomains = count > 1 ? count : undefined;
+      draft.spreadLimits.push(compact({ key, maxSkew: 1, minDomains, ignoreEmpty: true }));
       return;
     }
     case 'CLUSTER':
@@ -140,8 +141,9 @@ const ADDRESS_PATTERN = /^[(^]*\d{1,3}\\?\.(?:\\d|[^a-z])*$/i;
 function matchPattern(rule: Rule, draft: Draft): void {
   const field = valueOf(rule);
   const source = field.text();
-  const whole = `^(${source})$`;
-  const [alone, compiled] = [compilePattern(source), compilePattern(whole)];
+  const flag = /[a-z]/i.test(source) ? MATCH_CASE : '';
+  const whole = `${flag}^(${source})$`;
+  const [alone, compiled] = [compilePattern(flag + source), compilePattern(whole)];
   const refusal = (why: string): Error =>
     field.error(`cannot use the pattern '${source}': ${why}. Write it in the syntax of RE2`);
   if (!alone.ok) throw refusal(alone.reason);

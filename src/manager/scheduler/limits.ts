@@ -71,7 +71,7 @@ export function prepareReplicaLimit(
 
 /** @param eligible the nodes that could run the task if they had room. Only their domains are waited for. */
 export function prepareSpreadLimit(
-  { key, maxSkew, minDomains = 1 }: SpreadLimit,
+  { key, maxSkew, minDomains = 1, ignoreEmpty }: SpreadLimit,
   task: Task,
   context: SchedulingContext,
   eligible: readonly NodeInfo[],
@@ -80,27 +80,32 @@ export function prepareSpreadLimit(
   const tasks = new DomainCounts(key, task, context, replaced);
   const domains = new Set(eligible.map((info) => domainOf(key, info)));
   domains.delete('');
-  const known = domains.union(tasks.counts).size;
-  const lacksDomains = known < minDomains || domains.size === 0;
-  /** The number of eligible domains with each task count, so that the minimum follows in constant time. */
+  let known = ignoreEmpty === true ? tasks.counts.size : domains.union(tasks.counts).size;
+  /** The number of domains that are waited for with each task count, so that the minimum follows at little cost. */
   const histogram = new Map<number, number>();
-  for (const domain of domains) tally(histogram, tasks.counts.get(domain) ?? 0, 1);
-  let least = lacksDomains ? 0 : Math.min(...histogram.keys());
+  const note = (count: number, step: 1 | -1): void => {
+    if (count > 0 || ignoreEmpty !== true) tally(histogram, count, step);
+  };
+  for (const domain of domains) note(tasks.counts.get(domain) ?? 0, 1);
+  const lowest = (): number =>
+    known < minDomains || histogram.size === 0 ? 0 : Math.min(...histogram.keys());
+  let least = lowest();
   return {
     holds: (info) => tasks.at(info) < least + maxSkew,
     placed(info) {
       const before = tasks.at(info);
       tasks.add(info, 1);
-      if (lacksDomains || !domains.has(domainOf(key, info))) return;
-      tally(histogram, before, -1);
-      tally(histogram, before + 1, 1);
-      if (!histogram.has(least)) least++;
+      if (!domains.has(domainOf(key, info))) return;
+      if (ignoreEmpty === true) known = tasks.counts.size;
+      note(before, -1);
+      note(before + 1, 1);
+      least = lowest();
     },
     describe: (info) =>
       tasks.describe(
         info,
-        lacksDomains
-          ? `of the tasks while only ${known} of ${minDomains} values exist`
+        known < minDomains
+          ? `of the tasks while only ${known} of ${minDomains} values ${ignoreEmpty === true ? 'have one' : 'exist'}`
           : `of the tasks while another value has ${least}`,
       ),
   };

@@ -1,6 +1,7 @@
 /**
  * Regular expressions of placement constraints, matched by RE2 in linear time: JavaScript's backtracking engine can take
- * exponential time, which would stall the leader. Matching is unanchored and ignores the case of ASCII letters.
+ * exponential time, which would stall the leader. Matching is unanchored and ignores the case of ASCII letters,
+ * unless the pattern begins with {@link MATCH_CASE}.
  */
 import { createRequire } from 'node:module';
 import type * as Re2 from 're2js';
@@ -9,6 +10,9 @@ import { ok, refuse, type Result } from '../../base/result.ts';
 const PATTERN_CHARACTERS_MAX = 256;
 /** Limits the cost of a match; `{n,m}` multiplies the instructions that it repeats. */
 const INSTRUCTIONS_MAX = 2_000;
+
+/** swarmd 0.1.0 refused this flag, so a pattern that begins with it is plain RE2. */
+export const MATCH_CASE = '(?-i)';
 
 /** A compiled pattern: returns whether it matches anywhere in `text`. */
 export type Pattern = (text: string) => boolean;
@@ -20,9 +24,10 @@ export function compilePattern(source: string): Result<Pattern> {
   // Loaded on first use, because every CLI command imports this file.
   const { RE2JS, RE2JSSyntaxException } = createRequire(import.meta.url)('re2js') as typeof Re2;
   try {
-    const compiled = RE2JS.compile(normalize(source), RE2JS.DOTALL);
+    const isExact = source.startsWith(MATCH_CASE);
+    const compiled = RE2JS.compile(isExact ? source : normalize(source), RE2JS.DOTALL);
     if (compiled.programSize() > INSTRUCTIONS_MAX) return refuse('too many repetitions');
-    return ok((text) => compiled.test(lowerAscii(text)));
+    return ok((text) => compiled.test(isExact ? text : lowerAscii(text)));
   } catch (error) {
     if (error instanceof RE2JSSyntaxException) return refuse(error.getDescription());
     throw error;

@@ -89,5 +89,9 @@ export const managerSettings: Settings<ServiceSpec> = {
   'a toleration': ({ task }) => task.placement.tolerations !== undefined,
   'a hard spread': ({ task }) => task.placement.spreadLimits !== undefined,
   'a replica limit by attribute': ({ task }) => task.placement.replicaLimits !== undefined,
+  'a case-sensitive pattern': ({ task: { placement } }) =>
+    [...placement.constraints, ...(placement.preferredConstraints ?? [])].some((text) =>
+      /[=!]~\s*\(\?-i\)/.test(text),
+    ),
   'alternative constraints': ({ task }) => task.placement.anyOf !== undefined,
 };

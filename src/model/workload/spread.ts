@@ -7,6 +7,8 @@ export interface SpreadLimit {
   readonly maxSkew: number;
   /** While the eligible nodes have fewer values than this, the missing ones count as having no task. */
   readonly minDomains?: number;
+  /** Only values that have a task count, also for `minDomains`, so one without room and tasks holds up no other. */
+  readonly ignoreEmpty?: boolean;
 }
 
 /** At most `max` tasks run on the nodes that have the same value of the attribute. */

@@ -104,3 +104,9 @@ test('an invalid pattern is rejected with a reason', () => {
   assert.ok(compilePattern('(((){999}){999}){999}').ok, 'nothing repeated is nothing');
   fc.assert(fc.property(fc.string({ maxLength: 300 }), (text) => void compilePattern(text)));
 });
+
+test('a pattern that begins with (?-i) is case-sensitive', () => {
+  const pattern = compilePattern('(?-i)^Rack-[a-c]$');
+  assert.ok(pattern.ok);
+  assert.deepEqual(['Rack-a', 'rack-a', 'Rack-A'].map(pattern.value), [true, false, false]);
+});

@@ -152,7 +152,15 @@ test('a task is compared with no selector that lacks its labels, however many ke
   const task = taskOf('t', web);
   const readsAmong = (count: number): number => {
     let reads = 0;
-    const labels = new Proxy({ app: 'web' }, { get: (own, key) => { reads++; return Reflect.get(own, key); } });
+    const labels = new Proxy(
+      { app: 'web' },
+      {
+        get: (own, key) => {
+          reads++;
+          return Reflect.get(own, key);
+        },
+      },
+    );
     const counted = { ...task, spec: { ...task.spec, container: { ...task.spec.container, labels } } };
     const others = Array.from({ length: count }, (_, at) =>
       selecting(`s${at}`, { labels: { app: 'web', [`vip${at}`]: 'true' } }),

@@ -48,11 +48,12 @@ export function readPlacementRules(placement: MappingNode, path: string, warning
         exclusive: optional(item, at, 'exclusive', bool),
       }),
     ),
-    spreadLimits: list('x-spread-limits', ['key', 'max_skew', 'min_domains'], (item, at) =>
+    spreadLimits: list('x-spread-limits', ['key', 'max_skew', 'min_domains', 'ignore_empty'], (item, at) =>
       compact({
         key: required(item, at, 'key', text),
         maxSkew: optional(item, at, 'max_skew', integer(1)) ?? 1,
         minDomains: optional(item, at, 'min_domains', integer(1)),
+        ignoreEmpty: optional(item, at, 'ignore_empty', bool),
       }),
     ),
     replicaLimits: list('x-replica-limits', ['key', 'max'], (item, at) => ({

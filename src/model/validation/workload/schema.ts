@@ -90,6 +90,7 @@ export const spreadLimitSchema = object<SpreadLimit>({
   key: nonEmptyText,
   maxSkew: integer(1).default(1),
   minDomains: integer(1).optional(),
+  ignoreEmpty: z.boolean().optional(),
 });
 
 export const replicaLimitSchema = object<ReplicaLimit>({ key: nonEmptyText, max: integer(1) });

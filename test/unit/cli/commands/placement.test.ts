@@ -17,12 +17,12 @@ test('placement rules are set, shown, replaced and removed', async (t) => {
       .match(/^(Any of|Tolerations|\w+ limits):.*/gm) ?? [];
   await does(
     cli,
-    'service create -d --name web --any-of node.role==worker&&node.id==a --any-of node.id==b --toleration role=edge,exclusive --spread-limit key=node.labels.zone,min-domains=3 --replica-limit key=node.labels.rack,max=2 app',
+    'service create -d --name web --any-of node.role==worker&&node.id==a --any-of node.id==b --toleration role=edge,exclusive --spread-limit key=node.labels.zone,min-domains=3,ignore-empty --replica-limit key=node.labels.rack,max=2 app',
   );
   assert.deepEqual(await shown(), [
     'Any of: (node.role==worker && node.id==a) or (node.id==b)',
     'Tolerations: role=edge,exclusive',
-    'Spread limits: node.labels.zone (skew 1, at least 3 values)',
+    'Spread limits: node.labels.zone (skew 1, at least 3 values, among values in use)',
     'Replica limits: 2 per node.labels.rack',
   ]);
   await does(

@@ -254,7 +254,10 @@ test('a member that a taint evicts is replaced only once it has stopped', () => 
   cluster.settle();
   const old = inSlot(cluster, 1);
   const node = cluster.node(old.nodeId);
-  const object = { ...node, spec: { ...node.spec, taints: [{ key: 'k', value: '', effect: 'no-execute' as const }] } };
+  const object = {
+    ...node,
+    spec: { ...node.spec, taints: [{ key: 'k', value: '', effect: 'no-execute' as const }] },
+  };
   cluster.stopsAtOnce = false;
   cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
   cluster.apply(planEnforcement(cluster.store, { nowMs: cluster.nowMs, random: seededRandom(9) }).actions);

@@ -121,6 +121,17 @@ test('a hard spread waits for a full zone, but not for one that is excluded or d
   assert.equal(zonesOf(cluster), 'aaaa');
 });
 
+test('a hard spread that ignores empty values waits for none of them, unless it needs more values', () => {
+  const zones = (minDomains: number, replicas: number): string => {
+    const cluster = new PlannedCluster(zoned('a1', 'a2', 'b1', 'c1'));
+    const affinities = [{ kind: 'anti-affinity', service: 'web', required: true } as const];
+    cluster.deploy({ ...web(1, { constraints: [`${key}==c`], affinities }), name: 'other' });
+    cluster.deploy(web(replicas, { spreadLimits: [{ key, maxSkew: 1, minDomains, ignoreEmpty: true }] }));
+    return zonesOf(cluster);
+  };
+  assert.deepEqual([zones(1, 2), zones(1, 6), zones(2, 6), zones(3, 6)], ['ab', 'aaabbb', 'aaabbb', 'ab']);
+});
+
 test('scaling down and rebalancing keep a hard spread', () => {
   const cluster = new PlannedCluster(zoned('a1', 'a2', 'a3', 'b1'));
   const placement = { spreadLimits: [{ key, maxSkew: 1 }] };
