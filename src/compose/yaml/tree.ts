@@ -93,10 +93,10 @@ export const YAML_NODES_MAX = 200_000;
 export const YAML_TEXT_MAX = 4 * 1024 * 1024;
 
 /** Maximum nesting with aliases expanded, which readers follow by recursion. The parser allows 100 levels without them. */
-const YAML_DEPTH_MAX = 500;
+export const YAML_DEPTH_MAX = 500;
 
 /** Maximum length of the text that the aliases of one file stand for. */
-const YAML_EXPANDED_TEXT_MAX = 128 * 1024 * 1024;
+export const YAML_EXPANDED_TEXT_MAX = 128 * 1024 * 1024;
 
 /** The most that one file may hold. */
 export interface YamlLimits {

@@ -24,7 +24,7 @@ interface Scope {
 }
 
 const ID_SEGMENT = /^[a-z\d](?:[\w.-]*[a-z\d])?$/i;
-const ID_LENGTH_MAX = 1_024;
+export const ID_LENGTH_MAX = 1_024;
 const ROOT: Scope = { id: '/', references: [] };
 
 export function segmentsOf(id: string): string[] {

@@ -31,7 +31,7 @@ export interface Port extends Request {
 /** Dynamic ports are identified by numbers from here on, which few programs listen at. */
 const DYNAMIC_TARGET_FIRST = 61_000;
 
-const PORTS_MAX = 1_000;
+export const PORTS_MAX = 1_000;
 
 function portNumber(field: Field | undefined): number | undefined {
   return field?.integer(0, 65_535);

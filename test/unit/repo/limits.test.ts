@@ -5,7 +5,15 @@ import { it } from 'node:test';
 import { STACK_NAME_MAX } from '../../../src/cli/commands/package/release.ts';
 import { PACKAGE_BYTES_MAX } from '../../../src/compose/package/package.ts';
 import { ENV_EXPANSION_MAX } from '../../../src/compose/env-file.ts';
-import { YAML_NODES_MAX, YAML_TEXT_MAX } from '../../../src/compose/yaml/tree.ts';
+import {
+  YAML_DEPTH_MAX,
+  YAML_EXPANDED_TEXT_MAX,
+  YAML_NODES_MAX,
+  YAML_TEXT_MAX,
+} from '../../../src/compose/yaml/tree.ts';
+import { EXPANDED_TOTAL_MAX } from '../../../src/formats/kubernetes/pod/variables.ts';
+import { ID_LENGTH_MAX } from '../../../src/formats/marathon/definitions.ts';
+import { PORTS_MAX } from '../../../src/formats/marathon/ports.ts';
 import { MANIFEST_LIMITS } from '../../../src/formats/syntax.ts';
 import { UNPACKED_BYTES_MAX } from '../../../src/worker/runtime/artifacts/content.ts';
 import { FLUSH_INTERVAL_MS } from '../../../src/daemon/audit/denials.ts';
@@ -247,6 +255,9 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'smallest subnet': `/${SUBNET_PREFIX_MAX}`,
     'text that variables add to a file of variables': size(ENV_EXPANSION_MAX),
     'a compose file': `${size(YAML_TEXT_MAX)}, ${count(YAML_NODES_MAX)} YAML nodes with aliases expanded`,
+    'what the YAML aliases of a file stand for': `${YAML_DEPTH_MAX} levels, ${size(YAML_EXPANDED_TEXT_MAX)} of text`,
+    'a Marathon app or pod': `an id of ${count(ID_LENGTH_MAX)} characters, ${count(PORTS_MAX)} ports`,
+    "a Kubernetes container's `env`, `command` and `args`": `${size(EXPANDED_TOTAL_MAX)}, expanded`,
     'a Kubernetes or Marathon file': `${size(MANIFEST_LIMITS.characters)}, ${count(MANIFEST_LIMITS.nodes)} YAML nodes with aliases expanded`,
     'services, networks, secrets and configs of a stack': count(STACK_OBJECTS_MAX),
     'a stack as JSON, with its secrets and configs in base64': size(STACK_REQUEST_BYTES_MAX),

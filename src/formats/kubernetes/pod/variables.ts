@@ -20,7 +20,7 @@ export interface StoredVariable {
 
 const DISCOVERY_VARIABLE = /_SERVICE_(?:HOST|PORT)|_PORT(?:_\d+_(?:TCP|UDP|SCTP)|$)/;
 /** What Linux usually passes to a program. */
-const EXPANDED_TOTAL_MAX = 2 * 1024 * 1024;
+export const EXPANDED_TOTAL_MAX = 2 * 1024 * 1024;
 /** Without these, the Go runtime uses the node's capacity by itself. */
 const GO_LIMITS = ['GOMAXPROCS', 'GOMEMLIMIT'];
 
