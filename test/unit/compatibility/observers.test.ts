@@ -50,7 +50,9 @@ test('a cluster with a selector service, a taint and a budget', async (t) => {
     );
     const at = world.commit(objects);
     world.advance(60_000);
-    world.commit([...view.all('task')].map(({ id }) => ({ kind: 'delete', table: 'task', id, expect: null })));
+    world.commit(
+      [...view.all('task')].map(({ id }) => ({ kind: 'delete', table: 'task', id, expect: null })),
+    );
     const context = { ...apiContext(new MemoryLog()), view, history, nowMs: () => world.nowMs };
     const readyAt = async (when: object): Promise<number | undefined> => {
       const found = await runMethod(context, 'service.inspect', { ref: 'db', ...when }, t.signal);
