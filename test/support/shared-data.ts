@@ -1,5 +1,5 @@
 /**
- * The only access to `../shared/data`: third-party test data that is not part of the project.
+ * The only access to `../shared/data` and `../shared/cases`: test data that is not part of the project.
  *
  * Missing data skips its tests with a notice. With SWARMD_TEST_REQUIRE_DATA=1, which `.ci/run` sets when the directory
  * exists, it is an error instead, and test/run.ts checks that every file that imports this module ran (data-audit.ts).
@@ -22,6 +22,11 @@ function unavailable(path: string, problem: string): null {
 export function dataPath(path: string): string | null {
   const absolute = join(DATA_DIRECTORY, path);
   return existsSync(absolute) ? absolute : unavailable(path, 'is missing');
+}
+
+/** The absolute path of a directory of `../shared/cases`, or null if it is missing. */
+export function casesPath(name: string): string | null {
+  return dataPath(`../cases/${name}`);
 }
 
 /** The text of a file, or null if it is missing or empty. */
