@@ -9,7 +9,8 @@
  * 3. A service has at most `maxMoves` moves in progress. None starts during an update or while a slot is not up.
  * 4. A node receives tasks only after its record has been unchanged for `cooldownMs`, and a service waits as long after
  *    a failed move. Both derive from stored timestamps, so a new leader continues where the old one stopped.
- * 5. A task with a local volume is never moved, nor is one that shares with another service.
+ * 5. A task with a local volume is never moved, nor is one that shares with another service, nor one below a
+ *    partition, whose spec may not fit the target.
  */
 import { spreadValue } from '../../model/placement/constraint.ts';
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
@@ -36,9 +37,8 @@ import {
 import { isOccupied, isStopped, isUp, slotsOf, type Slot } from './slots.ts';
 import { newTask } from './task-factory.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
-import { taskSpecOf } from '../../model/workload/identity.ts';
+import { isBelowPartition, taskSpecOf } from '../../model/workload/identity.ts';
 import { spendBudget } from './budget.ts';
-import { asPartitioned } from './identity.ts';
 import { spreadKeysOf } from '../../model/placement/requirements.ts';
 
 /** Completes the moves in progress, and starts new ones. */
@@ -140,7 +140,8 @@ function beginMoves(work: Work, view: StateView, slots: readonly Slot[], inProgr
   const { usage, service, config } = work;
   const movable = slots.flatMap((slot) => {
     const task = slot.active.length === 1 ? slot.active[0] : undefined;
-    return task !== undefined && isUp(task) && homesOf(view, task).length === 0 ? [task] : [];
+    if (task === undefined || isBelowPartition(service.spec, task)) return [];
+    return isUp(task) && homesOf(view, task).length === 0 ? [task] : [];
   });
   const sample = movable[0];
   if (sample === undefined) return;
@@ -217,7 +218,7 @@ function gainOf({ usage, service }: Work, source: NodeInfo, target: NodeInfo): n
 function moveStopFirst(work: Work, view: StateView, old: Task, source: NodeInfo, target: NodeInfo): void {
   const { builder, service } = work;
   if (!spendBudget(builder, view, service)) return;
-  move({ ...work, service: asPartitioned(view, service, old) }, old, source, target);
+  move(work, old, source, target);
   raiseDesired(builder, old, 'shutdown');
 }
 

@@ -268,3 +268,16 @@ test('a member that a taint evicts is replaced only once it has stopped', () => 
   assert.equal(ready(cluster).length, 3);
   assert.notEqual(inSlot(cluster, 1).nodeId, old.nodeId);
 });
+
+test('rebalancing leaves the slots below a partition', () => {
+  const moves = (partition: number): number => {
+    const cluster = workloadCluster(1);
+    const rebalance = { ...defaultRebalanceConfig, cooldownMs: 0 };
+    cluster.create({ mode: replicated(3), identity: { start: 'parallel', partition }, rebalance });
+    cluster.settle();
+    cluster.addNode('n2', { description: { featureLevel: 6 } });
+    const { actions } = planRebalancing(cluster.store, planContext(cluster.nowMs));
+    return actions.filter(({ kind }) => kind === 'create').length;
+  };
+  assert.deepEqual([moves(2), moves(3)], [1, 0]);
+});
