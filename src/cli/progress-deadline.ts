@@ -6,7 +6,7 @@
  */
 import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
-import { isTerminalState } from '../model/task-state.ts';
+import { compareTaskStates, isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
@@ -72,7 +72,12 @@ export class ProgressDeadline {
         );
       }
     }
-    return this.#stuckBecause(own, done, nowMs);
+    const isQueued = awaitsRoom(service, tasks);
+    return this.#stuckBecause(
+      isQueued ? own.filter(({ status }) => status.state !== 'pending') : own,
+      done,
+      nowMs,
+    );
   }
 
   /** Records new failures. Returns a task whose failure reached its slot's limit. */
@@ -103,6 +108,20 @@ export class ProgressDeadline {
     const expired = stuck.find((task) => waited >= (deadlineMs(task) ?? 0));
     return expired === undefined ? null : taskProblem(expired, expired.status.error);
   }
+}
+
+/** Whether the pending tasks of a surge wait for their turn: another task is starting or stopping, which makes room. */
+function awaitsRoom({ spec, updateStatus }: ServiceView, tasks: readonly Task[]): boolean {
+  const config = { updating: spec.update, rollback_started: spec.rollback };
+  const state = updateStatus?.state;
+  if ((state !== 'updating' && state !== 'rollback_started') || config[state].maxSurge === undefined)
+    return false;
+  return tasks.some(
+    ({ status, desiredState }) =>
+      compareTaskStates(status.state, 'assigned') >= 0 &&
+      !isTerminalState(status.state) &&
+      !(status.state === 'running' && desiredState === 'running'),
+  );
 }
 
 function hasFailed({ status: { state } }: Task): boolean {

@@ -4,6 +4,7 @@
  */
 import type { ServiceView } from '../../model/api.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
+import { splitUpdateWait } from '../../model/status/texts.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { findCondition, type TaskReason, waitingFor } from '../../model/status/conditions.ts';
@@ -110,6 +111,8 @@ function slotsView(
   const conditions = serviceConditionsOf(service, tasks, nodes, nowMs);
   const blocked = conditions.filter(({ type }) => type === 'PortUnavailable');
   lines.push(...blocked.map(({ message }) => message));
+  const [, wait] = splitUpdateWait(service.updateStatus?.message ?? '');
+  if (wait !== undefined && isUpdating(service)) lines.push(`waiting: ${wait}`);
   const errors = [...slots.flatMap((slot) => slotErrors(service, slot)), ...blocked];
   const interruption = conditions.find((condition) => condition.type === 'UpdateInterrupted') ?? {
     message: '',

@@ -31,6 +31,8 @@ export interface LimitedWork {
   readonly isDirty: (task: Task) => boolean;
   /** The new tasks that settled less than the delay ago. Each keeps its place. */
   readonly resting: number;
+  /** Ids of the new tasks that count as failed. */
+  readonly failed: ReadonlySet<string>;
   /** Ids of the tasks that this plan has shut down already. */
   readonly ending: ReadonlySet<string>;
 }
@@ -47,7 +49,7 @@ export function stepWithinLimits(
   builder: PlanBuilder,
   view: StateView,
   service: Service,
-  { status, config, slots, remaining, isDirty, resting, ending }: LimitedWork,
+  { status, config, slots, remaining, isDirty, resting, failed, ending }: LimitedWork,
 ): LimitedProgress {
   const { mode, identity } = service.spec;
   const total = mode.kind === 'replicated' ? mode.replicas : slots.length;
@@ -88,7 +90,9 @@ export function stepWithinLimits(
   const isOpen = remaining.some(({ active }) => !active.some(awaitsTurn));
   const counts = `${missing} of ${total} tasks not ready, ${unavailable} allowed`;
   if (isUnplaced) return { isOpen, waitsFor: `a new task cannot be placed beside the old ones (${counts})` };
-  return { isOpen, waitsFor: isQueued && missing > 0 && missing >= unavailable ? counts : null };
+  if (isQueued && missing > 0 && missing >= unavailable) return { isOpen, waitsFor: counts };
+  const isLate = remaining.some(({ active }) => active.some(({ id }) => failed.has(id)));
+  return { isOpen, waitsFor: isLate ? 'a new task has not become ready beside its old one' : null };
 }
 
 function foundNoNode({ status }: Task): boolean {

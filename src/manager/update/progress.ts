@@ -25,6 +25,8 @@ export interface UpdateProgress {
   /** Those of them that have settled. */
   readonly resting: number;
   readonly failures: number;
+  /** The ids of those tasks. */
+  readonly failed: ReadonlySet<string>;
   /** The most recent failure, which a pause or rollback names as its cause. */
   readonly lastFailed: Task | null;
   /** When the last task settled; null while none has. */
@@ -101,7 +103,7 @@ export function readProgress(
   const attempted = new Set<string>();
   let busy = 0;
   let resting = 0;
-  let failures = 0;
+  const failed = new Set<string>();
   let lastFailed: Task | null = null;
   let lastFailedAt = 0;
   let settledAt: number | null = null;
@@ -114,7 +116,7 @@ export function readProgress(
         : nextMark(task, mark, config, turnAt, builder.context);
     if (next !== mark) patchTask(builder, task, { update: next });
     if (next.failedAt !== undefined) {
-      failures++;
+      failed.add(task.id);
       if (next.failedAt >= lastFailedAt) [lastFailed, lastFailedAt] = [task, next.failedAt];
     }
     const settled = next.runningAt ?? next.failedAt;
@@ -129,5 +131,5 @@ export function readProgress(
       wakeBy(builder, startDeadline(task, turnAt, builder.context));
     }
   }
-  return { attempted, busy, resting, failures, lastFailed, settledAt };
+  return { attempted, busy, resting, failures: failed.size, failed, lastFailed, settledAt };
 }

@@ -96,13 +96,11 @@ export function startRollback(service: Service, nowMs: number): Result<Service> 
   return ok(withRejectedDigest(service, { ...swapped, updateStatus: manualRollback(service, nowMs) }));
 }
 
-export const MANUAL_ROLLBACK_MESSAGE = 'manually requested rollback';
-
 function manualRollback(service: Service, nowMs: number): NonNullable<Service['updateStatus']> {
   return {
     state: 'rollback_started',
     startedAt: laterThan(service.updateStatus?.startedAt, nowMs),
-    message: MANUAL_ROLLBACK_MESSAGE,
+    message: 'manually requested rollback',
   };
 }
 

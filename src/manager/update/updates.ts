@@ -34,10 +34,9 @@ import { dirtyCheck, isDirtySlot } from './dirty.ts';
 import { readProgress, type UpdateProgress } from './progress.ts';
 import { clearSlot, replaceSlot } from './slot-step.ts';
 import { failureAction, isRollback } from './failure-action.ts';
-import { isRejectionText } from '../../model/status/texts.ts';
+import { isRejectionText, withUpdateWait } from '../../model/status/texts.ts';
 import { hasLimits } from '../../model/workload/rollout-limits.ts';
 import { stepWithinLimits } from './limited.ts';
-import { MANUAL_ROLLBACK_MESSAGE } from './start.ts';
 
 /** Plans the next step of every update. Runs after the orchestrators, which fill slots and restart tasks. */
 export function planUpdates(view: StateView, context: PlanContext): Plan {
@@ -170,16 +169,18 @@ function runUpdate(
     const isCleared = ({ active }: Slot): boolean =>
       active.length > 1 && active.every((task) => !work.isDirty(task) || ending.has(task.id));
     const remaining = work.dirty.filter((slot) => !isCleared(slot) && !isGivenUp(slot, progress, work));
-    const { resting } = progress;
+    const { resting, failed } = progress;
     const step = stepWithinLimits(builder, view, service, {
       ...work,
       status,
       config,
       remaining,
       resting,
+      failed,
       ending,
     });
-    next = withWait(status, step.waitsFor);
+    const message = withUpdateWait(status.message, step.waitsFor);
+    if (message !== status.message) next = { ...status, message };
     isOpen = step.isOpen;
   } else isOpen = startSlots(builder, service, status, config, progress, work) > 0;
   if (progress.busy === 0 && !isOpen) next = completion(builder, next, config, progress);
@@ -213,15 +214,6 @@ function completedBefore(view: StateView, service: Service): boolean {
 /** Whether the slot's new task finished for good beside an old one (start-first). This update does not retry it. */
 function isGivenUp(slot: Slot, { attempted }: UpdateProgress, { isDirty }: Work): boolean {
   return attempted.has(slot.key) && slot.active.every(isDirty) && wasTried(slot, isDirty);
-}
-
-/** The status with the reason why the update waits, or without a former one. The cause of a rollback stays. */
-function withWait(status: UpdateStatus, reason: string | null): UpdateStatus {
-  const plain = `${isRollback(status) ? 'rollback' : 'update'} in progress`;
-  if (!status.message.startsWith(plain) && status.message !== MANUAL_ROLLBACK_MESSAGE) return status;
-  if (reason === null && !status.message.startsWith(plain)) return status;
-  const message = reason === null ? plain : `${plain}, waiting: ${reason}`;
-  return message === status.message ? status : { ...status, message };
 }
 
 /** Starts updating as many slots as `parallelism` allows, lowest first. Returns their number. */

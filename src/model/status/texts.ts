@@ -132,7 +132,19 @@ export function updateFailureText(
 
 /** The task id in an {@link updateFailureText}; null for any other message. */
 export function failedTaskIn(message: string): string | null {
-  return / of task (\S+)$/.exec(message)?.[1] ?? null;
+  return / of task (\S+)$/.exec(splitUpdateWait(message)[0])?.[1] ?? null;
+}
+
+const UPDATE_WAIT = ', waiting: ';
+
+/** An update's message with the reason why it waits, or without a former one. */
+export function withUpdateWait(message: string, reason: string | null): string {
+  return splitUpdateWait(message)[0] + (reason === null ? '' : UPDATE_WAIT + reason);
+}
+
+export function splitUpdateWait(message: string): [message: string, reason: string | undefined] {
+  const [plain = '', reason] = message.split(UPDATE_WAIT);
+  return [plain, reason];
 }
 
 /** The allocator's reason for a subnet that is taken. `taken` describes the subnet of the other network. */

@@ -10,6 +10,7 @@ import type { ServiceView } from '../../../src/model/api.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { TaskState } from '../../../src/model/task-state.ts';
 import { TestCli } from '../../support/cli.ts';
+import { aTask } from '../../support/fixtures/builders.ts';
 
 function status(state: TaskState, error = '', message = ''): Task['status'] {
   return { state, at: 0, message, error };
@@ -238,4 +239,23 @@ describe('the progress deadline', () => {
     patience.check(service, [waiting, atWork], 0, 0);
     assert.equal(patience.check(service, [waiting, atWork], 0, 10 * UNSCHEDULABLE_MS), null);
   });
+});
+
+it('waits for the queued tasks of a surge while another is starting', async () => {
+  const cli = new TestCli();
+  await cli.run('service', 'create', '-d', '--name', 'web', '--update-max-surge', '2', 'busybox');
+  const created = cli.api.service('web');
+  const service = {
+    ...created,
+    updateStatus: { state: 'updating', startedAt: 0, message: '' },
+  } as ServiceView;
+  const givesUpBeside = (state: TaskState): boolean => {
+    const tasks = [status('pending', 'no suitable node (full)'), status(state)].map((one) =>
+      aTask(one.state, service.id, one.state, { specVersion: service.specVersion, status: one }),
+    );
+    const deadline = new ProgressDeadline([]);
+    deadline.check(service, tasks, 0, 0);
+    return deadline.check(service, tasks, 0, UNSCHEDULABLE_MS) !== null;
+  };
+  assert.deepEqual([givesUpBeside('starting'), givesUpBeside('running')], [false, true]);
 });

@@ -5,6 +5,12 @@ import { seededRandom } from '../../../../src/base/random.ts';
 import { startPromotion } from '../../../../src/manager/update/canary-changes.ts';
 import { defaultServiceSpec, defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec.ts';
+import {
+  failedTaskIn,
+  splitUpdateWait,
+  updateFailureText,
+  withUpdateWait,
+} from '../../../../src/model/status/texts.ts';
 import { updateLimits } from '../../../../src/model/workload/rollout-limits.ts';
 import type { TaskCount } from '../../../../src/model/workload/rollout.ts';
 import type { FakeCluster } from '../../../support/fakes/cluster.ts';
@@ -107,6 +113,16 @@ test('failing tasks that do not stop the update still take no more than the limi
   cluster.rollback();
   cluster.advance(MINUTE);
   assert.deepEqual(images(cluster), Array(4).fill('app'));
+});
+
+test('an update says that it waits for a late task, and an automatic rollback keeps its cause', () => {
+  const cluster = running({ ...limits(1, 0), failureAction: 'continue' });
+  cluster.fate = () => 'hang';
+  cluster.updateImage('v2');
+  cluster.advance(11 * MINUTE);
+  assert.match(cluster.service().updateStatus?.message ?? '', /waiting: a new task has not become ready/);
+  const waiting = withUpdateWait(updateFailureText('update rolled back', 't1'), 'no room');
+  assert.deepEqual([failedTaskIn(waiting), splitUpdateWait(waiting)[1]], ['t1', 'no room']);
 });
 
 test('the delay separates the steps', () => {
