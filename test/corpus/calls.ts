@@ -9,7 +9,7 @@ export interface Call {
   readonly name: string;
   readonly fullName: string;
   readonly port: number;
-  /** The tasks behind the name, also those that a policy closes. */
+  /** The tasks behind the name, also those at other ports and those that a policy closes. */
   readonly tasks: number;
   /** The sorted responses. */
   readonly responses: readonly string[];
@@ -43,7 +43,7 @@ export function callsOf(expected: Expected, from: Workload, stack: string, tasks
           name,
           fullName,
           port,
-          tasks: group.length,
+          tasks: listeners.length,
           responses,
         }));
       });

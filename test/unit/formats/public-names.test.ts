@@ -118,7 +118,7 @@ function checkNames(store: Store, { workloads, destinations }: Expected): number
         assert.deepEqual(
           reached,
           pairs,
-          `${workload.key} calls ${name}:${port}: [${reached}], not [${pairs}]`,
+          `${workload.key} calls ${name}:${port}: [${reached.join()}], not [${pairs.join()}]`,
         );
         calls++;
       }
@@ -141,7 +141,7 @@ function checkPublished(store: Store, { destinations }: Expected): void {
     const pairs = promised(store, destination, 'ingress');
     for (const number of numbers) {
       const reached = views.map((view) => view.callPublished(protocol, number));
-      assert.deepEqual([...new Set(reached.flat())].sort(), pairs);
+      assert.deepEqual(new Set(reached.flat()), new Set(pairs));
       assert.ok(
         pairs.length === 0 || reached.every(({ length }) => length > 0),
         `every node serves ${number}`,
