@@ -102,6 +102,10 @@ export class StackBuilder {
       ...spec,
       labels: { ...spec.labels, ...(image !== '' && { [STACK_IMAGE_LABEL]: image }), ...this.labels },
       task: { ...task, networks },
+      endpoint: {
+        ...spec.endpoint,
+        ports: spec.endpoint.ports.toSorted((a, b) => a.publishedPort - b.publishedPort),
+      },
     };
     check(parseServiceSpec(labelled), origin);
     this.#services.set(spec.name, { spec: labelled, origin });

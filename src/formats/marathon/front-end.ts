@@ -77,7 +77,7 @@ function serviceOf(workload: Workload, needed: readonly string[], connections: C
     rollback: update,
     endpoint: compact({
       mode: 'vip' as const,
-      ports: [...hostPortConfigs(workload.ports), ...ports].sort((a, b) => a.publishedPort - b.publishedPort),
+      ports: [...hostPortConfigs(workload.ports), ...ports],
       exposed: nonEmpty(membership.exposed),
     }),
     routes: nonEmpty(routes),

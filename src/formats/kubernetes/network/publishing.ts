@@ -44,7 +44,6 @@ export function publishPorts(
       else if (hostIps.length > 0) claim(owners, service, port, port.port.port, hostIps);
       if (service.type === 'NodePort' && port.nodePort === 0) publish(service, port, 0);
     }
-    service.published.sort((a, b) => a.publishedPort - b.publishedPort);
   }
 }
 
