@@ -103,6 +103,16 @@ test('a budget over several workloads is a group', () => {
   );
 });
 
+test('the only pod on a claim stops before its replacement starts, unless none may be unavailable', () => {
+  const claim = object('PersistentVolumeClaim', 'files', { spec: { accessModes: ['ReadWriteOnce'] } });
+  const surgeWith = (maxUnavailable: number | string): unknown => {
+    const strategy = { rollingUpdate: { maxSurge: '25%', maxUnavailable } };
+    return deploy([workload('Deployment', 'a', { strategy }, mounting('files')), claim]).service('a').update
+      .maxSurge;
+  };
+  assert.deepEqual([surgeWith('25%'), surgeWith(0)], [undefined, '25%']);
+});
+
 test('the users of a claim stay on one node, or are warned', () => {
   const claim = object('PersistentVolumeClaim', 'files', { spec: { accessModes: ['ReadWriteOnce'] } });
   const user = (kind: string, name: string) => workload(kind, name, {}, mounting('files'));

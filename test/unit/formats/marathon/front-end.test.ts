@@ -126,6 +126,7 @@ test('an upgrade strategy rounds as Marathon does', () => {
     return [update.maxSurge, update.maxUnavailable];
   };
   assert.deepEqual(counts(3, 1, 1), ['100%', 0]);
+  assert.equal(app({ instances: 3 }).update.maxUnavailable, '1%');
   assert.deepEqual(counts(3, 0.5, 0.5), [1, '50%']);
   assert.deepEqual(counts(2, 0.85, 0.15), [1, '15%']);
   assert.deepEqual(counts(1, 0, 0), [0, '100%']);

@@ -36,6 +36,7 @@ const cases: readonly (readonly [constraint: readonly string[], instances: numbe
   [['hostname', 'GROUP_BY'], 10, /^_1 _1 a1 a1 a2 a2 b1 b1 c1 c1$/],
   [['rack', 'LIKE', 'rack-[1-3]'], 6, /^a1 a1 a2 a2 b1 b1$/],
   [['rack', 'LIKE', 'rack-2|10'], 2, /^b1 b1$/],
+  [['rack', 'LIKE', 'RACK-1|rack-2'], 2, /^b1 b1$/],
   [['zone', 'LIKE', '.*'], 2, /^a1 a1$/],
   [['rack', 'UNLIKE', 'rack-[1-3]'], 4, /^_1 _1 c1 c1$/],
   [['rack', 'UNLIKE', '.*'], 2, /^_1 _1$/],
