@@ -209,10 +209,15 @@ function shared(mount: Mount, { sharedVolumes }: TaskSetup): Mount {
   return source === undefined ? mount : { ...mount, source };
 }
 
+/** The kernel refuses a quota below 1 ms in each period of 100 ms. 0 is no limit. */
+function enforceableCpus(nanoCpus: number): number {
+  return nanoCpus === 0 ? 0 : Math.max(nanoCpus, 10_000_000);
+}
+
 /** Applies limits only. Reservations affect just the scheduler, as in Docker's Swarm mode. */
 function limits({ limits: max }: ResourceRequirements): Dockerode.HostConfig {
   return {
-    ...(max?.nanoCpus === undefined ? {} : { NanoCpus: max.nanoCpus }),
+    ...(max?.nanoCpus === undefined ? {} : { NanoCpus: enforceableCpus(max.nanoCpus) }),
     ...(max?.memoryBytes === undefined ? {} : { Memory: max.memoryBytes }),
     ...(max?.pids === undefined ? {} : { PidsLimit: max.pids }),
     ...(max?.swapBytes === undefined ? {} : { MemorySwap: memoryAndSwap(max.memoryBytes, max.swapBytes) }),

@@ -149,6 +149,12 @@ test('reservations change nothing in the container', () => {
   assert.deepEqual(reserved.body.HostConfig, plan({}).body.HostConfig);
 });
 
+test('a CPU limit below what the kernel can enforce is raised to 0.01', () => {
+  const limited = (nanoCpus: number) =>
+    plan({ spec: { resources: { limits: { nanoCpus } } } }).body.HostConfig;
+  assert.deepEqual([limited(2e6)?.NanoCpus, limited(0)?.NanoCpus], [1e7, 0]);
+});
+
 test('limits, reservations, and what a container may do', () => {
   const { body } = plan({
     spec: {
