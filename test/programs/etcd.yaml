@@ -63,7 +63,7 @@ spec:
             - --name=$(POD_NAME)
             - --data-dir=/var/lib/etcd/data
             - --listen-peer-urls=http://0.0.0.0:2380
-            - --listen-client-urls=http://$(POD_IP):2379,http://127.0.0.1:2379
+            - --listen-client-urls=http://0.0.0.0:2379
             - --advertise-client-urls=http://$(POD_NAME).$(DOMAIN):2379
             - --initial-advertise-peer-urls=http://$(POD_NAME).$(DOMAIN):2380
             - --initial-cluster=etcd-0=http://etcd-0.$(DOMAIN):2380,etcd-1=http://etcd-1.$(DOMAIN):2380,etcd-2=http://etcd-2.$(DOMAIN):2380
@@ -75,9 +75,6 @@ spec:
             - name: POD_NAMESPACE
               valueFrom:
                 fieldRef: { fieldPath: metadata.namespace }
-            - name: POD_IP
-              valueFrom:
-                fieldRef: { fieldPath: status.podIP }
             - name: DOMAIN
               value: etcd.$(POD_NAMESPACE).svc.cluster.local
           ports:
