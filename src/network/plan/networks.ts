@@ -22,15 +22,16 @@ import {
   VXLAN_OVERHEAD_BYTES,
   WIREGUARD_OVERHEAD_BYTES,
 } from './types.ts';
+import { INGRESS_ENGINE_PREFIX } from '../../model/network/engine-names.ts';
 import type { KernelOperation } from './operations.ts';
 import { subnetConflict } from './subnet.ts';
 
-/** Name of a network on the engine. The ingress network sorts first: engines take the default route from there. */
+/** Name of a network on the engine. */
 export function engineNetworkName(network: AssignedNetwork): string {
   if (network.driver === 'host') return 'host';
   if (network.driver === 'null') return 'none';
   const name = network.name.replaceAll(/[^a-zA-Z0-9_.-]/g, '-');
-  return `${network.ingress ? '0sw' : 'sw'}-${name}-${network.id.slice(0, 8)}`;
+  return `${network.ingress ? INGRESS_ENGINE_PREFIX : 'sw-'}${name}-${network.id.slice(0, 8)}`;
 }
 
 /** The desired state for `networks`, given the endpoints of the cluster's tasks. */

@@ -32,15 +32,19 @@ spec:
       containers:
         - name: web
           image: bb:1
-          command: [httpd, -f, -h, /site, -p, "8000"]
+          command: [sh, -c, "httpd -h /site -p $(POD_IP):8001 && exec httpd -f -h /site -p 8000"]
           ports:
             - { name: http, containerPort: 8000 }
+            - { name: status, containerPort: 8001 }
           env:
+            - name: POD_IP
+              valueFrom:
+                fieldRef: { fieldPath: status.podIP }
             - name: PASSWORD
               valueFrom:
                 secretKeyRef: { name: shop, key: password }
           readinessProbe:
-            httpGet: { path: /, port: http }
+            httpGet: { path: /, port: status }
             periodSeconds: 1
             timeoutSeconds: 5
           lifecycle:

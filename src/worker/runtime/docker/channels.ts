@@ -11,6 +11,7 @@ import type Dockerode from 'dockerode';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { TaskId } from '../../../model/ids.ts';
+import { INGRESS_ENGINE_PREFIX } from '../../../model/network/engine-names.ts';
 import type {
   ChannelFrame,
   ChannelPurpose,
@@ -330,8 +331,10 @@ export function containerAddress(info: Dockerode.ContainerInspectInfo, port: num
     throw new SwarmdError('FAILED_PRECONDITION', 'the task does not run (any more); it has no ports');
   }
   if (info.HostConfig.NetworkMode === 'host') return { host: '127.0.0.1', port };
-  const networks = Object.values(info.NetworkSettings.Networks);
-  const host = networks.map(({ IPAddress }) => IPAddress).find((address) => address !== '');
+  const networks = Object.entries(info.NetworkSettings.Networks).filter(([, one]) => one.IPAddress !== '');
+  // A program may listen only on the address that it was told is its own, which is never the one on the ingress network.
+  const chosen = networks.find(([name]) => !name.startsWith(INGRESS_ENGINE_PREFIX)) ?? networks[0];
+  const host = chosen?.[1].IPAddress;
   if (host !== undefined) return { host, port };
   throw new SwarmdError('FAILED_PRECONDITION', 'the task is on no network; its ports cannot be reached');
 }

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import type Dockerode from 'dockerode';
 import { systemClock } from '../../../../../src/base/clock.ts';
 import type { TaskChannel } from '../../../../../src/model/task-io.ts';
-import { DockerChannels } from '../../../../../src/worker/runtime/docker/channels.ts';
+import { containerAddress, DockerChannels } from '../../../../../src/worker/runtime/docker/channels.ts';
 import type { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
 
 /** A command for which the engine returns `states`, one per inspection. */
@@ -45,4 +45,14 @@ test('a signal waits until the engine knows the process of the command', async (
 test('the pid of an exited process is not signalled: it may have been reused', async () => {
   const channel = await command({ Running: false, ExitCode: 0, Pid: process.pid });
   await assert.rejects(channel.write({ kind: 'signal', name: 'CONT' }), /it has ended/);
+});
+
+test('a container is reached on the ingress network only if it has no other', () => {
+  const hostOn = (Networks: object): string => {
+    const info = { State: { Running: true }, HostConfig: {}, NetworkSettings: { Networks } };
+    return containerAddress(info as Dockerode.ContainerInspectInfo, 80).host;
+  };
+  const ingress = { '0sw-ingress-1': { IPAddress: '10.0.0.1' } };
+  assert.equal(hostOn({ ...ingress, 'sw-shop_default-2': { IPAddress: '10.0.16.1' } }), '10.0.16.1');
+  assert.equal(hostOn(ingress), '10.0.0.1');
 });
