@@ -65,10 +65,12 @@ export interface ContainerPlan {
   readonly files: readonly ArchiveFile[];
 }
 
+/** `nodeNanoCpus` is what the engine has; 0 if that is not known. */
 export function containerCreateOptions(
   task: Task,
   setup: TaskSetup,
   identity: ContainerIdentity,
+  nodeNanoCpus = 0,
 ): ContainerPlan {
   const { container } = task.spec;
   const [first, ...furtherNetworks] = networkJoins(setup.networking);
@@ -103,6 +105,7 @@ export function containerCreateOptions(
     ...(container.healthCheck === undefined ? {} : { Healthcheck: healthConfig(container.healthCheck) }),
     HostConfig: {
       ...hostConfig(task, setup),
+      ...limits(task.spec.resources, nodeNanoCpus),
       PortBindings: ports,
       ...(first === undefined ? {} : { NetworkMode: first.network }),
     },
@@ -164,7 +167,7 @@ function healthConfig(check: HealthCheck): Dockerode.HealthConfig {
 }
 
 function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
-  const { container, engineRuntime, logDriver, resources } = task.spec;
+  const { container, engineRuntime, logDriver } = task.spec;
   const dns = [...setup.networking.dnsServers, ...(container.dns?.nameservers ?? [])];
   const hosts = [...ownHosts(task, setup), ...(container.hosts ?? []).flatMap(extraHosts)];
   const binds = container.mounts.filter(hasShortForm).map(shortBind);
@@ -177,7 +180,6 @@ function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
     ...(engineRuntime === undefined ? {} : { Runtime: engineRuntime }),
     Mounts: mounts,
     ...(binds.length === 0 ? {} : { Binds: binds }),
-    ...limits(resources),
     ...isolationSettings(container, setup.configs),
     ...(setup.namespaces?.ipc === undefined ? {} : { IpcMode: `container:${setup.namespaces.ipc}` }),
     ...(setup.namespaces?.pid === undefined ? {} : { PidMode: `container:${setup.namespaces.pid}` }),
@@ -209,15 +211,15 @@ function shared(mount: Mount, { sharedVolumes }: TaskSetup): Mount {
   return source === undefined ? mount : { ...mount, source };
 }
 
-/** The kernel refuses a quota below 1 ms in each period of 100 ms. 0 is no limit. */
-function enforceableCpus(nanoCpus: number): number {
-  return nanoCpus === 0 ? 0 : Math.max(nanoCpus, 10_000_000);
+/** The kernel refuses a quota below 1 ms in each period of 100 ms, and the engine more CPUs than it has. 0 is no limit. */
+function enforceableCpus(nanoCpus: number, nodeNanoCpus: number): number {
+  return nanoCpus === 0 ? 0 : Math.min(Math.max(nanoCpus, 10_000_000), nodeNanoCpus || Infinity);
 }
 
 /** Applies limits only. Reservations affect just the scheduler, as in Docker's Swarm mode. */
-function limits({ limits: max }: ResourceRequirements): Dockerode.HostConfig {
+function limits({ limits: max }: ResourceRequirements, nodeNanoCpus: number): Dockerode.HostConfig {
   return {
-    ...(max?.nanoCpus === undefined ? {} : { NanoCpus: enforceableCpus(max.nanoCpus) }),
+    ...(max?.nanoCpus === undefined ? {} : { NanoCpus: enforceableCpus(max.nanoCpus, nodeNanoCpus) }),
     ...(max?.memoryBytes === undefined ? {} : { Memory: max.memoryBytes }),
     ...(max?.pids === undefined ? {} : { PidsLimit: max.pids }),
     ...(max?.swapBytes === undefined ? {} : { MemorySwap: memoryAndSwap(max.memoryBytes, max.swapBytes) }),

@@ -209,7 +209,8 @@ export class DockerRuntime implements Runtime {
     const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
     const runnable = await this.#images.withClearedArgs(redirected ?? task, signal);
     const storage = await this.#storage.plan(runnable, setup, this.#downloads.directory, signal);
-    const bare = containerCreateOptions(storage.task, setup, this.#options);
+    const nanoCpus = this.#engine.factsNow?.resources?.nanoCpus;
+    const bare = containerCreateOptions(storage.task, setup, this.#options, nanoCpus);
     Object.assign(bare.body.HostConfig ?? {}, storage.hostConfig);
     const named = task.spec.container.mounts.filter(isNamedVolume).map(({ source = '' }) => source);
     await this.#trackGarbage(task, 'volume', named);

@@ -28,7 +28,7 @@ test('the name is service.slot.task, with the node for global tasks', () => {
 test('labels: the user’s, the stack, and those that tools look for', () => {
   const { task, body, name } = plan({
     serviceAnnotations: { name: 'web', labels: { 'com.docker.stack.namespace': 'shop' } },
-    container: { labels: { tier: 'front', 'swarmd.task': 'forged' } },
+    container: { labels: { tier: 'front', 'swarmd.task': 'forged', 'swarmd.ports': '22:80/tcp' } },
   });
   assert.deepEqual(body.Labels, {
     tier: 'front',
@@ -41,6 +41,7 @@ test('labels: the user’s, the stack, and those that tools look for', () => {
     'com.docker.swarm.task.name': name,
     'swarmd.task': task.id,
     'swarmd.cluster': 'cluster1',
+    'swarmd.ports': '',
   });
 });
 
@@ -147,6 +148,11 @@ test('mounts of each type', () => {
 test('reservations change nothing in the container', () => {
   const reserved = plan({ spec: { resources: { reservations: { memoryBytes: 64e6, nanoCpus: 1e8 } } } });
   assert.deepEqual(reserved.body.HostConfig, plan({}).body.HostConfig);
+});
+
+test('a CPU limit above what the node has is lowered to that', () => {
+  const { task } = plan({ spec: { resources: { limits: { nanoCpus: 8e9 } } } });
+  assert.equal(containerCreateOptions(task, plainSetup, identity, 2e9).body.HostConfig?.NanoCpus, 2e9);
 });
 
 test('a CPU limit below what the kernel can enforce is raised to 0.01', () => {
