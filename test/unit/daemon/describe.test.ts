@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import { systemRandom } from '../../../src/base/random.ts';
 import { ENGINE_LOST, nodeDescriber, RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';
 import { engineFacts } from '../../../src/worker/runtime/docker/engine.ts';
 import { ProcessRuntime } from '../../../src/worker/runtime/process/runtime.ts';
@@ -24,10 +26,10 @@ test('a node that also runs processes reports what its engine offers', async () 
     GenericResources: [{ NamedResourceSpec: { Kind: 'gpu', Value: 'UUID1' } }],
   };
   const engine = { kind: 'docker', describe: () => Promise.resolve(engineFacts(info)) } as unknown as Runtime;
-  const processes = {
-    kind: 'process',
-    describe: ProcessRuntime.prototype.describe,
-  } as unknown as Runtime;
+  const processes = new ProcessRuntime(
+    { dataDir: '/nonexistent', nodeId: 'n1' },
+    { clock: new ManualClock(), random: systemRandom(), log: silentLogger },
+  );
   const describe = nodeDescriber([engine, processes], capabilities, new ManualClock(), () => [], {
     generic: { ssd: 2 },
   });

@@ -164,6 +164,7 @@ describe('stack config', () => {
 describe('flags for the engine', () => {
   it('reach the spec', async () => {
     const cli = new TestCli();
+    cli.stdin = '{}';
     await cli.run('config', 'create', 'windows', '-');
     const flags = [
       ...[
