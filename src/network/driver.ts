@@ -387,7 +387,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       foreignPorts: this.#deps.foreignPorts?.() ?? new Set<string>(),
       translated: this.#firewall?.translated ?? { ip: [], ip6: [] },
     };
-    await this.#services?.apply({ ...this.#routing, networks }, this.#routing, host, check, signal);
+    await this.#services?.apply({ ...this.#routing, networks }, host, check, signal, this.#routing);
     if (this.virtualIps !== before) this.#deps.onChange?.();
     return ready;
   }

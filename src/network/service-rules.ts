@@ -78,10 +78,10 @@ export class ServiceRules {
   /** Applies the rules for `routing`, and the policies of `whole`, which also has unbuilt networks. `check` repairs drift. */
   async apply(
     routing: RoutingState,
-    whole: RoutingState,
     host: Pick<RuleSettings, 'foreignPorts' | 'translated'>,
     check: boolean,
     signal: AbortSignal,
+    whole: RoutingState = routing,
   ): Promise<void> {
     const { logger } = this.#deps;
     try {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nodeVerdict } from '../../../../src/manager/orchestrator/global.ts';
+import { Store } from '../../../../src/manager/state/store.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeNode, makeService, makeTaskSpec, type NodeOptions } from '../../../support/fixtures/planner.ts';
 
@@ -40,7 +41,7 @@ const verdicts: readonly [
 for (const [title, node, task, expected] of verdicts) {
   test(`${title}: ${expected}`, () => {
     const service = makeService('svc', { spec: { mode: { kind: 'global' }, task: makeTaskSpec(task) } });
-    assert.equal(nodeVerdict(view, service)(makeNode('n', node)), expected);
+    assert.equal(nodeVerdict(new Store(), service)(makeNode('n', node)), expected);
   });
 }
 

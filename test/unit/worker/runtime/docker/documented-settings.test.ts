@@ -28,6 +28,7 @@ function fullSpec(): TaskSpec {
       command: ['a'],
       args: ['b'],
       hostname: 'h',
+      domainname: 'd',
       user: 'u',
       groups: ['g'],
       dir: '/d',
