@@ -221,7 +221,7 @@ export function payloadTemplateProblem(text: string): string | null {
  * task as it is. A valid template is expanded, and an invalid one that refers to swarmd's data is an error.
  */
 export function hasPlainBraces(value: string): boolean {
-  return isTemplate(value) && !mentionsPlaceholder(value) && variableTemplateProblem(value) !== null;
+  return isTemplate(value) && variableTemplateProblem(value) !== null && !mentionsPlaceholder(value);
 }
 
 /** Whether an action has a field of `.Service`, `.Node` or `.Task`, or one that resembles a placeholder. */

@@ -11,8 +11,9 @@ export function checkVariables(spec: ContainerSpec, path: string, problems: Prob
   for (const [index, entry] of spec.env.entries()) {
     if (entry === '' || entry.startsWith('='))
       problems.push(`${path}.env[${index}]: '${entry}' has no name; write NAME=value`);
-    const problem = hasPlainBraces(valueOf(entry)) ? null : variableTemplateProblem(valueOf(entry));
-    if (problem !== null) problems.push(`${path}.env[${index}]: ${problem}`);
+    const problem = variableTemplateProblem(valueOf(entry));
+    if (problem !== null && !hasPlainBraces(valueOf(entry)))
+      problems.push(`${path}.env[${index}]: ${problem}`);
   }
   const sources = new Map<string, string>();
   for (const list of ['secrets', 'configs'] as const) {
@@ -52,9 +53,10 @@ export function checkNodePorts({ endpoint, task }: ServiceSpec, problems: Proble
   );
   for (const [path, { env }] of [['task', task.container] as const, ...containers]) {
     for (const [index, entry] of env.entries()) {
-      if (!usesStartFacts(valueOf(entry))) continue;
+      if (!valueOf(entry).includes('port')) continue;
       const problem = variableTemplateProblem(valueOf(entry), (...port) => onHost(...port) || undefined);
-      if (problem !== null) problems.push(`${path}.container.env[${index}]: ${problem}`);
+      if (problem !== null && usesStartFacts(valueOf(entry)))
+        problems.push(`${path}.container.env[${index}]: ${problem}`);
     }
   }
 }
