@@ -1,4 +1,4 @@
-/** Tells Kubernetes manifests and Marathon definitions from compose files, by their top-level keys. */
+/** Distinguishes Kubernetes manifests and Marathon definitions from compose files, by their top-level keys. */
 import { SwarmdError } from '../base/errors.ts';
 import { composeError } from '../compose/compose-error.ts';
 import type { StackSource } from '../compose/load-stack.ts';

@@ -72,7 +72,7 @@ export function isLive({ desiredState, status }: TaskStates): boolean {
   return Math.max(taskStateRank[desiredState], taskStateRank[status.state]) <= taskStateRank.running;
 }
 
-/** Whether the task should get traffic, as far as its own states tell. */
+/** Whether the task should get traffic, judged by its own states. */
 export function isServing(task: TaskStates): boolean {
   return task.status.state === 'running' && task.status.healthy !== false && isLive(task);
 }

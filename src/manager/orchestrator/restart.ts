@@ -253,7 +253,7 @@ function needsEmptySlot({ spec, updateStatus }: Service, task: Task): boolean {
   return spec.identity !== undefined || (task.update !== undefined && hasLimits(spec, config));
 }
 
-/** The tasks that were told to start and have not stopped, by slot. Those of a slot that was removed are among them. */
+/** The tasks that were released to start and have not stopped, by slot. Those of a slot that was removed are among them. */
 function startedTasks(view: StateView, service: Service): ReadonlyMap<string, readonly Task[]> {
   const tasks = [...view.tasksOfService(service.id)];
   return Map.groupBy(

@@ -48,12 +48,12 @@ export function isAvailable(view: StateView, task: Task): boolean {
   return isActive(task) && isUp(task) && !isLost(view.get('node', task.nodeId));
 }
 
-/** Whether the task is the first of its slot under ordered identity, and has not been told to start. */
+/** Whether the task is the first of its slot under ordered identity, and has not been released to start. */
 export function awaitsTurn(task: Task): boolean {
   return task.awaitsTurn === true && task.desiredState === 'ready';
 }
 
-/** Whether the task was told to start, and has neither stopped nor lost its node. */
+/** Whether the task was released to start, and has neither stopped nor lost its node. */
 export function mayBeRunning(view: StateView, task: Task): boolean {
   if (task.desiredState === 'ready' || isStopped(task)) return false;
   return task.nodeId === '' || !isLost(view.get('node', task.nodeId));

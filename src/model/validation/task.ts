@@ -311,7 +311,7 @@ function checkPlacement(placement: Placement, path: string, problems: Problems):
   }
 }
 
-/** The managers check the networks' drivers, which a spec does not tell. */
+/** The managers check the networks' drivers, which a spec does not state. */
 function checkNamesOnly({ runtime, networks }: TaskSpec, path: string, problems: Problems): void {
   if (runtime === 'docker' && networks.length > 0 && networks.every(isNamesOnly))
     problems.push(`${path}: a container joins a network for names only from the network host; add that`);

@@ -14,7 +14,7 @@ const summary = (text: string) => {
   return found && `${found.format} at ${found.documents.map(({ mark }) => mark.line).join()}`;
 };
 
-test('the format is told by the top-level keys, in YAML and in JSON', () => {
+test('the format is detected from the top-level keys, in YAML and in JSON', () => {
   const json = '{"apiVersion": "v1", "kind": "Pod"}\n';
   const cases = [
     [`# Source: chart\n---\n${POD}---\n---\n${POD}`, 'kubernetes at 3,8'],

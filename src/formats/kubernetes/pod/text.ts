@@ -5,7 +5,7 @@ import type { Field } from '../../field.ts';
 export type Part = string | { readonly placeholder: string } | { readonly variable: string };
 export type Text = readonly Part[];
 
-/** Linux passes no longer argument or variable to a program. */
+/** The longest argument or variable that Linux passes to a program. */
 const EXPANDED_LENGTH_MAX = 128 * 1024;
 
 export const ORDINAL: Part = { placeholder: '.Task.Ordinal' };

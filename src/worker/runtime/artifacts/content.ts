@@ -88,7 +88,7 @@ function storedOf(artifact: Artifact, { downloads, taskId, container, configs }:
 
 type Format = 'tar' | 'gzip' | 'bzip2' | 'xz' | 'zip';
 
-/** Told by the first bytes; null for a file that stays as it is. */
+/** Detected from the first bytes; null for a file that stays as it is. */
 function formatOf(artifact: Artifact, head: Buffer): Format | null {
   if (artifact.unpack === false || artifact.executable === true) return null;
   const start = head.toString('latin1');

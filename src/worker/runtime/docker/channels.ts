@@ -332,7 +332,7 @@ export function containerAddress(info: Dockerode.ContainerInspectInfo, port: num
   }
   if (info.HostConfig.NetworkMode === 'host') return { host: '127.0.0.1', port };
   const networks = Object.entries(info.NetworkSettings.Networks).filter(([, one]) => one.IPAddress !== '');
-  // A program may listen only on the address that it was told is its own, which is never the one on the ingress network.
+  // A program may listen only on the address in its variables, which is never the one on the ingress network.
   const chosen = networks.find(([name]) => !name.startsWith(INGRESS_ENGINE_PREFIX)) ?? networks[0];
   const host = chosen?.[1].IPAddress;
   if (host !== undefined) return { host, port };

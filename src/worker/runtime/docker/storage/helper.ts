@@ -81,7 +81,7 @@ export class VolumeHelper {
     this.#container = job.engine.changes.getContainer(id);
   }
 
-  /** The paths that the engine hides in a container unless it is told others. */
+  /** The paths that the engine hides in a container unless others are given. */
   async maskedPaths(): Promise<readonly string[]> {
     const { HostConfig } = await this.#call('inspect', (abortSignal) =>
       this.#container.inspect({ abortSignal } as object),
