@@ -436,15 +436,16 @@ function engineTests(): void {
       const major = Number((await runtime.describe(signal()))?.engineVersion?.split('.')[0]);
       const task = shell('true', { mounts });
       if (major < 26) {
-        await assert.rejects(runtime.create(task, plainSetup, signal()), /needs 26 or later/);
+        // This process is not in the engine's mount namespace, so it cannot mount the subpath for it.
+        await assert.rejects(runtime.create(task, plainSetup, signal()), /needs engine 26 or later/);
         return;
       }
-      // A newer engine resolves the subdirectory when the container starts.
+      // The missing subdirectory is created when the container starts; `mkdir` below needs it.
       await runtime.create(task, plainSetup, signal());
-      await assert.rejects(runtime.start(task.id, signal()), /vv\/_data\/a: no such file/);
+      await runtime.start(task.id, signal());
       const writer = await engine.runContainer({
         Image: BUSYBOX_IMAGE,
-        Cmd: ['mkdir', '-p', '/v/a/inside', '/v/outside'],
+        Cmd: ['mkdir', '/v/a/inside', '/v/outside'],
         HostConfig: { Binds: ['vv:/v'] },
       });
       await engine.call({ method: 'POST', path: `/containers/${writer}/wait` });
