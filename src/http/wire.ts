@@ -54,3 +54,23 @@ export const statusOfCode: Readonly<Record<ErrorCode, number>> = {
   RUNTIME: 500,
   INTERNAL: 500,
 };
+
+/** Streams the changes of the cluster's summary, in the same form as {@link LOGS_METHOD}. */
+export const WATCH_METHOD = 'cluster.watch';
+
+/**
+ * Browsers open the streaming methods as WebSockets, because they allow only six HTTP connections to a host for all
+ * their tabs. Every message is JSON text. The client's first has the parameters. The server ends with
+ * `{"error": ...}` on failure, and closes with 1000 otherwise.
+ */
+export const STREAM_PROTOCOL = 'swarmd.v1';
+/** A browser cannot set headers on a WebSocket, so it offers its token as a second subprotocol with this prefix. */
+export const TOKEN_PROTOCOL_PREFIX = 'bearer.';
+/** The client's reply to each message that it has processed. A browser's WebSocket has no other back-pressure. */
+export const STREAM_ACK = '"ack"';
+/** The most messages that the server sends ahead of these replies. */
+export const STREAM_WINDOW = 16;
+
+export function streamProtocols(token: string): string[] {
+  return token === '' ? [STREAM_PROTOCOL] : [STREAM_PROTOCOL, `${TOKEN_PROTOCOL_PREFIX}${token}`];
+}

@@ -224,8 +224,21 @@ export const importRules: readonly ImportRule[] = [
       'system/program.ts',
     ],
   },
-  // This code runs in a browser, which is served these files only.
-  { files: ['dashboard/browser/**'], mayImport: [], mayImportTypes: ['dashboard/views.ts'] },
+  // This code runs in a browser. Its bundle fails if what it uses needs a module of Node.
+  {
+    files: ['dashboard/browser/**'],
+    mayImport: [
+      ...LEAVES,
+      'dashboard/views.ts',
+      'dashboard/shared/**',
+      'compose/**',
+      'formats/**',
+      'stack/**',
+      'cli/output/**',
+      'cli/connection/conflict-retry.ts',
+      'http/wire.ts',
+    ],
+  },
 ];
 
 /** The only files of src that may import a package (an import of its subpaths counts). */
@@ -242,6 +255,18 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   fastify: ['http/**'],
   commander: ['cli/**'],
   preact: ['dashboard/browser/**'],
+  'lucide-preact': ['dashboard/browser/**'],
+  uplot: ['dashboard/browser/pages/charts/**'],
+  '@xterm/xterm': ['dashboard/browser/pages/terminal/**'],
+  '@xterm/addon-fit': ['dashboard/browser/pages/terminal/**'],
+  '@codemirror/commands': ['dashboard/browser/pages/deploy/**'],
+  '@codemirror/lang-yaml': ['dashboard/browser/pages/deploy/**'],
+  '@codemirror/language': ['dashboard/browser/pages/deploy/**'],
+  '@codemirror/lint': ['dashboard/browser/pages/deploy/**'],
+  '@codemirror/search': ['dashboard/browser/pages/deploy/**'],
+  '@codemirror/state': ['dashboard/browser/pages/deploy/**'],
+  '@codemirror/view': ['dashboard/browser/pages/deploy/**'],
+  '@lezer/highlight': ['dashboard/browser/pages/deploy/**'],
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],
   'tar-fs': ['cli/**'],
   'tar-stream': [

@@ -23,14 +23,16 @@ test('the type checker reads every source file, and no test, benchmark or exampl
   const checked = ['.', 'src/dashboard/browser'].flatMap(typeCheckedFiles);
   assert.deepEqual(
     [...new Set(checked.filter((path) => path.endsWith('.ts')))].toSorted(),
-    readSources(`{${SOURCE.join(',')}}/**/*.ts`).map(({ path }) => path),
+    readSources(`{${SOURCE.join(',')}}/**/*.{ts,tsx}`).map(({ path }) => path),
   );
 });
 
 test('the linter reads every TypeScript file', () => {
   const linted = execFileSync(tool('oxlint'), ['--debug=files'], { cwd: projectRoot, encoding: 'utf8' });
   const paths = new Set(linted.split('\n'));
-  const omitted = readSources(`{${EVERYTHING.join(',')}}/**/*.ts`).filter(({ path }) => !paths.has(path));
+  const omitted = readSources(`{${EVERYTHING.join(',')}}/**/*.{ts,tsx}`).filter(
+    ({ path }) => !paths.has(path),
+  );
   assert.deepEqual(
     omitted.map(({ path }) => path),
     [],

@@ -19,13 +19,13 @@ function judge(path: string, text: string): string[] {
 }
 
 test('every import of src keeps the table', () => {
-  const sources = readSources('src/**/*.ts');
+  const sources = readSources('src/**/*.{ts,tsx}');
   assert.ok(sources.length > 0);
   assert.deepEqual(sources.flatMap(importViolations), []);
 });
 
 test('no files of src import each other in a cycle, not even for types', () => {
-  assert.deepEqual(importCycles(readSources('src/**/*.ts')), []);
+  assert.deepEqual(importCycles(readSources('src/**/*.{ts,tsx}')), []);
   const sample = [
     { path: 'src/a.ts', text: "import { b } from './sub/b.ts';" },
     { path: 'src/sub/b.ts', text: "import type { A } from '../a.ts';" },

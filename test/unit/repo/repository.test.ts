@@ -56,7 +56,7 @@ test('a row that lacks a column does not count as documentation', () => {
 });
 
 test(`no source file has more than ${LINES_MAX} lines`, () => {
-  const long = readSources('{bin,src}/**/*.ts').filter((file) => linesOf(file) > LINES_MAX);
+  const long = readSources('{bin,src}/**/*.{ts,tsx}').filter((file) => linesOf(file) > LINES_MAX);
   assert.deepEqual(
     long.map((file) => `${file.path}: ${linesOf(file)} lines`),
     [],
@@ -64,7 +64,7 @@ test(`no source file has more than ${LINES_MAX} lines`, () => {
 });
 
 test(`no directory has more than ${FILES_PER_DIRECTORY_MAX} modules`, () => {
-  const directories = Map.groupBy(readSources('{src,test,bench,tools}/**/*.ts'), (file) =>
+  const directories = Map.groupBy(readSources('{src,test,bench,tools}/**/*.{ts,tsx}'), (file) =>
     dirname(file.path),
   );
   const crowded = [...directories].filter(([, files]) => files.length > FILES_PER_DIRECTORY_MAX);

@@ -1,0 +1,34 @@
+/** The table of pages. Each is loaded when it is first opened. */
+import type { ComponentType } from 'preact';
+import type { Operation } from '../../../model/access/permissions.ts';
+
+export interface PageProps {
+  /** The second segment of the address: an id or a name. Empty for a list. */
+  readonly id: string;
+}
+
+export interface PageEntry {
+  readonly load: () => Promise<ComponentType<PageProps>>;
+  /** The address of the sidebar's entry that it belongs to, if not its own. */
+  readonly section?: string;
+  /** What a role needs to open it. */
+  readonly needs?: Operation;
+  /** It shows the time machine's moment. Other pages say that they show the present. */
+  readonly hasPast?: true;
+}
+
+/** By the first segment of the address. */
+export const pages: Readonly<Record<string, PageEntry>> = {
+  // The overview, services, tasks and jobs
+  '': { load: async () => (await import('../pages/overview/overview.tsx')).OverviewPage, hasPast: true },
+
+  // Nodes and events
+
+  // Stacks
+
+  // Logs and terminals
+
+  // Routes, networks and storage
+
+  // Access
+};

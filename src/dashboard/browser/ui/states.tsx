@@ -1,0 +1,89 @@
+/** What a page shows instead of its content, or above it: loading, empty, failed. */
+import { CircleAlert, CircleCheck, Info, TriangleAlert } from 'lucide-preact';
+import type { ComponentChildren, JSX } from 'preact';
+import type { ErrorCode, SwarmdError } from '../../../base/errors.ts';
+import type { Severity } from '../../../model/summary/api.ts';
+import type { Query } from '../api/query.ts';
+
+const ICONS = { broken: CircleAlert, troubled: TriangleAlert, notice: Info, fine: CircleCheck } as const;
+
+interface TitledProps {
+  readonly title: string;
+  readonly children?: ComponentChildren;
+}
+
+export function Notice({
+  severity,
+  title,
+  children,
+}: TitledProps & { readonly severity: Severity }): JSX.Element {
+  const Icon = ICONS[severity];
+  return (
+    <div class={`notice-box is-${severity}`} role={severity === 'broken' ? 'alert' : 'status'}>
+      <Icon aria-hidden="true" />
+      <div>
+        <strong>{title}</strong>
+        {children !== undefined && <div>{children}</div>}
+      </div>
+    </div>
+  );
+}
+
+const FAILURE_TITLES: Readonly<Partial<Record<ErrorCode, string>>> = {
+  NOT_FOUND: 'Not found',
+  PERMISSION_DENIED: 'Your role does not allow this',
+  UNAUTHENTICATED: 'You are signed out',
+  NO_LEADER: 'The cluster has no leader',
+  UNAVAILABLE: 'Not reachable',
+  OUTCOME_UNKNOWN: 'It is not known whether the change was applied',
+  CONFLICT: 'Someone else changed it',
+  INVALID_ARGUMENT: 'Invalid input',
+};
+
+export function Failure({ error }: { readonly error: SwarmdError }): JSX.Element {
+  return (
+    <Notice severity="broken" title={FAILURE_TITLES[error.code] ?? 'The request failed'}>
+      <span class="lines">{error.message}</span>
+    </Notice>
+  );
+}
+
+export function Loading(): JSX.Element {
+  return (
+    <div class="loading" role="status" aria-label="Loading">
+      <span />
+      <span />
+      <span />
+    </div>
+  );
+}
+
+/** Says that there is nothing, and how to get something. */
+export function Empty({ title, children }: TitledProps): JSX.Element {
+  return (
+    <div class="empty">
+      <strong>{title}</strong>
+      {children !== undefined && <div class="soft">{children}</div>}
+    </div>
+  );
+}
+
+/** Failures that the app reports once for the whole page. */
+const CONNECTION_CODES: readonly ErrorCode[] = ['UNAVAILABLE', 'NO_LEADER', 'UNAUTHENTICATED'];
+
+/** Renders the data of a query, or that it is loading or has failed. `children` may not call hooks. */
+export function Loaded<T>({
+  query: { data, error },
+  children,
+}: {
+  readonly query: Query<T>;
+  readonly children: (data: T) => ComponentChildren;
+}): JSX.Element {
+  if (data === undefined) return error === null ? <Loading /> : <Failure error={error} />;
+  return (
+    <>
+      {error !== null && !CONNECTION_CODES.includes(error.code) && <Failure error={error} />}
+      {children(data)}
+    </>
+  );
+}

@@ -1,0 +1,51 @@
+/** Builds the files that a browser loads from `src/dashboard/browser/`. */
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { rolldown } from 'rolldown';
+
+const SOURCE = fileURLToPath(new URL('../../src/dashboard/browser', import.meta.url));
+
+export interface BrowserBundle {
+  /** Contents by file name. */
+  readonly files: ReadonlyMap<string, string>;
+  /** The absolute paths of the modules in the scripts. */
+  readonly inputs: ReadonlySet<string>;
+}
+
+const read = (path: string): string => readFileSync(join(SOURCE, path), 'utf8');
+
+/** One sheet: the shared styles first, then those of the pages. */
+function styleSheet(): string {
+  const isShared = (path: string): number => Number(path.startsWith('styles/'));
+  return globSync('**/*.css', { cwd: SOURCE })
+    .toSorted((a, b) => isShared(b) - isShared(a) || a.localeCompare(b, 'en'))
+    .map(read)
+    .join('\n');
+}
+
+export async function bundleDashboard(): Promise<BrowserBundle> {
+  await using build = await rolldown({
+    input: { main: join(SOURCE, 'main.tsx') },
+    platform: 'browser',
+    tsconfig: join(SOURCE, 'tsconfig.json'),
+    // Modules that are shared with the daemon may import Node's own for functions that no page calls.
+    external: /^node:/,
+    treeshake: { moduleSideEffects: (_id, isExternal) => (isExternal ? false : undefined) },
+  });
+  const { output } = await build.generate({ format: 'es', minify: true, chunkFileNames: '[name]-[hash].js' });
+  const chunks = output.filter((file) => file.type === 'chunk');
+  for (const { fileName, code } of chunks) {
+    const [, builtin] = /\b(?:from|import)\s*["'`](node:[\w/]+)/.exec(code) ?? [];
+    if (builtin !== undefined) throw new Error(`${fileName} needs ${builtin}, which browsers lack`);
+  }
+  return {
+    files: new Map([
+      ['index.html', read('index.html')],
+      ['icon.svg', read('icon.svg')],
+      ['style.css', styleSheet()],
+      ...chunks.map(({ fileName, code }) => [fileName, code] as const),
+    ]),
+    inputs: new Set(chunks.flatMap((chunk) => chunk.moduleIds)),
+  };
+}
