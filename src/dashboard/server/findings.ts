@@ -1,9 +1,10 @@
-/** Derives a cluster's problems, worst first. The same problem on many subjects is merged into one finding. */
+/** Derives a cluster's findings from the full objects, for the JSON routes below `/api/`. */
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ScaledView } from '../../cli/output/autoscale.ts';
-import { humanDuration, naturalCompare } from '../../cli/output/format.ts';
+import { humanDuration } from '../../cli/output/format.ts';
 import { serviceHealth, type ServiceHealth } from './service-health.ts';
+import { compareSeverities, grouped, managerFindings } from '../shared/findings.ts';
 import type { Finding, Subject, Severity } from '../views.ts';
 
 /** The lists of the API at one moment. */
@@ -11,13 +12,6 @@ export interface ClusterLists {
   readonly nodes: readonly NodeView[];
   readonly services: readonly ScaledView[];
   readonly tasks: readonly Task[];
-}
-
-const severityRank: Readonly<Record<Severity, number>> = { broken: 0, troubled: 1, notice: 2, fine: 3 };
-
-/** Negative when `a` is worse than `b`. */
-export function compareSeverities(a: Severity, b: Severity): number {
-  return severityRank[a] - severityRank[b];
 }
 
 /** The health of every service. */
@@ -41,61 +35,11 @@ export function findingsOf(
       ? []
       : [{ severity, subjects: [{ kind: 'service', id, name: spec.name }], ...finding }],
   );
-  return grouped([...managerFindings(nodes), ...nodes.flatMap(nodeFindings), ...ofServices]);
-}
-
-/** Merges findings that read the same, and puts the worst first. */
-export function grouped(findings: readonly Finding[]): Finding[] {
-  return merged(findings).toSorted(
-    (a, b) => compareSeverities(a.severity, b.severity) || subjectCount(b) - subjectCount(a) || byName(a, b),
-  );
-}
-
-/** The number of subjects; a cluster-wide finding counts as infinite. */
-function subjectCount({ subjects }: Finding): number {
-  return subjects.length === 0 ? Infinity : subjects.length;
-}
-
-function byName(a: Finding, b: Finding): number {
-  return naturalCompare(a.subjects[0]?.name ?? '', b.subjects[0]?.name ?? '');
-}
-
-function merged(findings: readonly Finding[]): Finding[] {
-  const groups = Map.groupBy(findings, ({ severity, subjects, what, why, help }) =>
-    JSON.stringify([severity, subjects[0]?.kind, what, why, help]),
-  );
-  return [...groups.values()].map((group) => {
-    const failed = group.flatMap(({ failedTasks = {} }) => Object.entries(failedTasks));
-    return {
-      ...(group[0] as Finding),
-      subjects: group.flatMap((one) => one.subjects).toSorted((a, b) => naturalCompare(a.name, b.name)),
-      ...(failed.length === 0 ? {} : { failedTasks: Object.fromEntries(failed) }),
-    };
-  });
-}
-
-/** Reports if losing one more manager would lose the quorum. */
-function managerFindings(nodes: readonly NodeView[]): Finding[] {
-  const managers = nodes.filter((node) => node.managerStatus !== undefined);
-  const reachable = managers.filter((node) => node.managerStatus?.reachable === true).length;
-  const needed = Math.floor(managers.length / 2) + 1;
-  const lack = 'without a majority of managers tasks keep running, but nothing can be changed or replaced';
-  if (managers.length > 1 && reachable <= needed) {
-    const isSmall = reachable === managers.length;
-    return [
-      {
-        severity: isSmall ? 'notice' : 'troubled',
-        subjects: [],
-        what: `No manager may fail now: ${reachable} of ${managers.length} are reachable, and ${needed} are needed`,
-        why: lack,
-        help: isSmall ? 'make another node a manager' : 'bring the others back, or replace them',
-      },
-    ];
-  }
-  // A cluster of one or two nodes cannot have three managers.
-  if (managers.length !== 1 || nodes.length < 3) return [];
-  const what = 'There is one manager only';
-  return [{ severity: 'notice', subjects: [], what, why: lack, help: 'make two more nodes managers' }];
+  return grouped([
+    ...managerFindings(nodes.map((node) => node.managerStatus)),
+    ...nodes.flatMap(nodeFindings),
+    ...ofServices,
+  ]);
 }
 
 export function nodeSubject({ id, description }: NodeView): Subject {

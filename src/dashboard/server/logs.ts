@@ -26,7 +26,7 @@ function notice(text: string): LogPiece {
 }
 
 /** Converts a log batch for the browser. */
-export function pieceOf(batch: ServiceLogBatch): LogPiece {
+function pieceOf(batch: ServiceLogBatch): LogPiece {
   if (batch.kind === 'notice') {
     const from = batch.hostname === '' ? '' : ` (on ${batch.hostname})`;
     return notice(`${batch.message}${from}`);

@@ -5,7 +5,7 @@ import type { ApiClient } from '../../model/api.ts';
 import { withAutoscaling } from '../../cli/output/autoscale.ts';
 import { ClusterCache } from './cluster-cache.ts';
 import { nodePageOf, overviewOf, servicePageOf } from './pages.ts';
-import { Reasons } from './reasons.ts';
+import { Reasons } from '../shared/reasons.ts';
 import type { NodePage, Overview, Page, ServicePage } from '../views.ts';
 
 export class PageData {

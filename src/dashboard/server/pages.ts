@@ -11,16 +11,10 @@ import { nodeLines, serviceLines } from '../../cli/output/pretty.ts';
 import { portsText, replicasText, serviceWorkOf } from '../../cli/output/rows.ts';
 import { lastRunText, nextRunText } from '../../cli/output/schedule.ts';
 import { verdictText } from '../../cli/output/verdict.ts';
-import {
-  type ClusterLists,
-  compareSeverities,
-  findingsOf,
-  nodeHealth,
-  assessServices,
-  nodeSubject,
-} from './findings.ts';
+import { type ClusterLists, findingsOf, nodeHealth, assessServices, nodeSubject } from './findings.ts';
 import type { ServiceHealth } from './service-health.ts';
-import { placementHelp } from './placement-help.ts';
+import { compareSeverities } from '../shared/findings.ts';
+import { placementHelp } from '../shared/placement-help.ts';
 import type {
   ActionOffer,
   Fact,

@@ -6,7 +6,7 @@ import { findingsOf, assessServices } from '../../../src/dashboard/server/findin
 import { serviceHealth } from '../../../src/dashboard/server/service-health.ts';
 import { FAILURE_WINDOW_MS, GRACE_PERIOD_MS } from '../../../src/model/status/service-conditions.ts';
 import { overviewOf } from '../../../src/dashboard/server/pages.ts';
-import { placementHelp } from '../../../src/dashboard/server/placement-help.ts';
+import { placementHelp } from '../../../src/dashboard/shared/placement-help.ts';
 import type { Finding } from '../../../src/dashboard/views.ts';
 import type { NodeView, ServiceView } from '../../../src/model/api.ts';
 import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';

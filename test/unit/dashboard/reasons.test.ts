@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { overviewOf } from '../../../src/dashboard/server/pages.ts';
-import { Reasons } from '../../../src/dashboard/server/reasons.ts';
+import { Reasons } from '../../../src/dashboard/shared/reasons.ts';
 import type { ApiClient } from '../../../src/model/api.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import { aServiceSpec } from '../../support/fixtures/builders.ts';

@@ -4,44 +4,22 @@
  */
 import { assertNever } from '../../base/assert.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import type { ApiClient, ServiceView } from '../../model/api.ts';
+import type { ApiClient, Keyed, ServiceView } from '../../model/api.ts';
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';
 import { forecastNotes } from '../../cli/output/forecast.ts';
 import { retryOnConflict, requireSameSpec } from '../../cli/connection/conflict-retry.ts';
 import { limitsText } from '../../cli/output/rollout.ts';
 import { serviceWorkOf } from '../../cli/output/rows.ts';
-import { type ActionKind, actionKinds, type Plan, type ActionRequest } from '../views.ts';
+import type { ActionRequest, Plan } from '../views.ts';
+
+type Calls = Pick<ApiClient, 'call'>;
 
 /** Limit on the task moves that a preview lists. */
 const MOVES = 8;
 
-/** Parses an untrusted action request. Throws INVALID_ARGUMENT if it is malformed. */
-export function readAction(text: string): ActionRequest {
-  const action = parseJson(text) as Partial<ActionRequest> | null;
-  const isValid =
-    typeof action === 'object' &&
-    actionKinds.includes(action?.kind as ActionKind) &&
-    typeof action?.id === 'string' &&
-    ['number', 'undefined'].includes(typeof action.specVersion) &&
-    ['boolean', 'undefined'].includes(typeof action.endsRun);
-  if (!isValid) throw new SwarmdError('INVALID_ARGUMENT', 'invalid action');
-  const { count = 0 } = action;
-  if (!Number.isSafeInteger(count) || count < 0)
-    throw new SwarmdError('INVALID_ARGUMENT', 'invalid number of tasks: must be a non-negative integer');
-  return action as ActionRequest;
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
-}
-
 /** Previews the effects of an action without changing anything. */
-export async function planAction(api: ApiClient, action: ActionRequest, signal: AbortSignal): Promise<Plan> {
+export async function planAction(api: Calls, action: ActionRequest, signal: AbortSignal): Promise<Plan> {
   const { kind, id } = action;
   if (kind === 'drain' || kind === 'activate') return await planNode(api, kind, id, signal);
   const service = await api.call('service.inspect', { ref: id }, { signal });
@@ -108,7 +86,7 @@ function resultingSpec({ spec, previousSpec }: ServiceView, { kind, count = 0 }:
 }
 
 async function planNode(
-  api: ApiClient,
+  api: Calls,
   kind: 'drain' | 'activate',
   id: string,
   signal: AbortSignal,
@@ -128,27 +106,32 @@ async function planNode(
 }
 
 /** Applies a previewed action. */
-export async function applyAction(api: ApiClient, action: ActionRequest, signal: AbortSignal): Promise<void> {
+export async function applyAction(
+  api: Calls,
+  action: ActionRequest,
+  signal: AbortSignal,
+  keyed: Keyed = {},
+): Promise<void> {
   const { kind, id, specVersion = -1, endsRun = false } = action;
   if (kind === 'drain' || kind === 'activate') {
     await retryOnConflict(async () => {
       const { meta, spec } = await api.call('node.inspect', { ref: id }, { signal });
       const wanted: NodeSpec = { ...spec, availability: kind === 'drain' ? 'drain' : 'active' };
-      await api.call('node.update', { ref: id, version: meta.version, spec: wanted }, { signal });
+      await api.call('node.update', { ref: id, version: meta.version, spec: wanted, ...keyed }, { signal });
     });
     return;
   }
   await retryOnConflict(async () => {
     const service = await api.call('service.inspect', { ref: id }, { signal });
     requireSameSpec(service.spec.name, { specVersion }, service, 'close this dialog and try again');
-    const latest = { ref: id, version: service.meta.version };
-    if (kind === 'run') await api.call('service.run', { ref: id, replace: endsRun }, { signal });
+    const latest = { ref: id, version: service.meta.version, ...keyed };
+    if (kind === 'run') await api.call('service.run', { ref: id, replace: endsRun, ...keyed }, { signal });
     else if (kind === 'rollback') await api.call('service.rollback', latest, { signal });
     else await api.call('service.update', { ...latest, spec: resultingSpec(service, action) }, { signal });
   });
 }
 
-/** Describes a forecast in sentences. `selects` selects the action's own moves from those that would happen anyway. */
+/** Describes a forecast in sentences. `isMeant` selects the action's own moves from those that would happen anyway. */
 function effectsOf(forecast: Forecast, isMeant: (move: ForecastMove) => boolean): string[] {
   const moves = forecast.moves.filter(isMeant);
   const services = new Set(moves.map((move) => move.service));

@@ -4,10 +4,13 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
+import type { LogBatch } from '../../model/task-io.ts';
 import { grouped } from './findings.ts';
-import { pieceOf } from './logs.ts';
 import { placementHelp } from './placement-help.ts';
-import type { Finding, LogPiece, Overview } from '../views.ts';
+import type { Finding } from '../views.ts';
+
+/** In a finding's `why`, what separates the cause from the task's last output. */
+export const LAST_OUTPUT = '; it printed last: ';
 
 /** Limit on the services that are queried, for each of the two kinds of query. */
 const EXPLAINED = 25;
@@ -18,27 +21,37 @@ const LINE_LENGTH_MAX = 300;
 const QUERY_TIMEOUT_MS = 2_000;
 const CACHE_TTL_MS = 10_000;
 
+/** A terminal's control sequences (CSI) and operating system commands (OSC). */
+const ESCAPES = /\u001B(?:\[[0-?]*[ -/]*[@-~]|\][^\p{Cc}]*(?:\u0007|\u001B\\)?)/gu;
+
+type Api = Pick<ApiClient, 'call' | 'serviceLogs'>;
+
+interface WithFindings {
+  readonly findings: readonly Finding[];
+  readonly services: readonly { readonly id: string; readonly isUnschedulable: boolean }[];
+}
+
 interface CachedResult {
   readonly untilMs: number;
   readonly text: Promise<string>;
 }
 
 export class Reasons {
-  readonly #api: ApiClient;
+  readonly #api: Api;
   readonly #clock: Clock;
   /** The dashboard's own signal, not a request's: all viewers share the results. */
   readonly #signal: AbortSignal;
   /** Cached results, by query and service. */
   #known: ReadonlyMap<string, CachedResult> = new Map();
 
-  constructor(api: ApiClient, clock: Clock, signal: AbortSignal) {
+  constructor(api: Api, clock: Clock, signal: AbortSignal) {
     this.#api = api;
     this.#clock = clock;
     this.#signal = signal;
   }
 
   /** Returns the page with enriched findings. */
-  async add(page: Overview): Promise<Overview> {
+  async add<T extends WithFindings>(page: T): Promise<T> {
     const unschedulable = new Set(
       page.services.filter((service) => service.isUnschedulable).map((service) => service.id),
     );
@@ -59,7 +72,7 @@ export class Reasons {
       const task = finding.failedTasks?.[service];
       if (task === undefined || words++ >= EXPLAINED) return finding;
       const last = await run(lastOutputOf, service, task);
-      return last === '' ? finding : { ...finding, why: `${finding.why}; it printed last: ${last}` };
+      return last === '' ? finding : { ...finding, why: `${finding.why}${LAST_OUTPUT}${last}` };
     });
     // All queries have been started synchronously by now, so `known` is complete.
     this.#known = known;
@@ -90,7 +103,7 @@ function bySubject(finding: Finding): Finding[] {
   });
 }
 
-type Query = (api: ApiClient, id: string, signal: AbortSignal) => Promise<string>;
+type Query = (api: Api, id: string, signal: AbortSignal) => Promise<string>;
 
 const placementOf: Query = async (api, ref, signal) =>
   placementHelp((await api.call('service.explain', { ref }, { signal })).nodes);
@@ -98,12 +111,12 @@ const placementOf: Query = async (api, ref, signal) =>
 /** A task's last line on stderr, or else its last line. */
 const lastOutputOf: Query = async (api, ref, signal) => {
   const selection = { ref, follow: false, tail: LAST_LINES, sinceMs: null };
-  const lines: LogPiece['lines'][number][] = [];
+  const records: LogBatch['records'][number][] = [];
   for await (const batch of api.serviceLogs(selection, { signal }))
-    if (batch.kind === 'lines') lines.push(...pieceOf(batch).lines);
-  const nonEmpty = lines.filter(({ text }) => text.trim() !== '');
-  return (
-    (nonEmpty.findLast((line) => line.isError) ?? nonEmpty.at(-1))?.text.trim().slice(0, LINE_LENGTH_MAX) ??
-    ''
-  );
+    if (batch.kind === 'lines') records.push(...batch.records);
+  const nonEmpty = records
+    .map(({ stream, line }) => ({ stream, text: line.replaceAll(ESCAPES, '').trim() }))
+    .filter(({ text }) => text !== '');
+  const last = nonEmpty.findLast(({ stream }) => stream === 'stderr') ?? nonEmpty.at(-1);
+  return last?.text.slice(0, LINE_LENGTH_MAX) ?? '';
 };

@@ -1,0 +1,82 @@
+/** Orders a cluster's problems, worst first. The same problem on many subjects is merged into one finding. */
+import { naturalCompare } from '../../cli/output/format.ts';
+import type { NodeSummary, ServiceSummary } from '../../model/summary/api.ts';
+import type { Finding, Severity, Subject } from '../views.ts';
+
+const severityRank: Readonly<Record<Severity, number>> = { broken: 0, troubled: 1, notice: 2, fine: 3 };
+
+/** Negative when `a` is worse than `b`. */
+export function compareSeverities(a: Severity, b: Severity): number {
+  return severityRank[a] - severityRank[b];
+}
+
+/** The findings about these nodes and services, worst first. Those about the managers need all nodes. */
+export function summaryFindings(
+  nodes: readonly NodeSummary[],
+  services: readonly ServiceSummary[],
+): Finding[] {
+  const about = (kind: Subject['kind'], { id, name, problems }: NodeSummary | ServiceSummary): Finding[] =>
+    problems.map(({ taskId, ...problem }) => ({
+      ...problem,
+      subjects: [{ kind, id, name }],
+      ...(taskId === undefined ? {} : { failedTasks: { [id]: taskId } }),
+    }));
+  return grouped([
+    ...nodes.flatMap((node) => about('node', node)),
+    ...services.flatMap((service) => about('service', service)),
+  ]);
+}
+
+/** Merges findings that read the same, and puts the worst first. */
+export function grouped(findings: readonly Finding[]): Finding[] {
+  return merged(findings).toSorted(
+    (a, b) => compareSeverities(a.severity, b.severity) || subjectCount(b) - subjectCount(a) || byName(a, b),
+  );
+}
+
+/** The number of subjects; a cluster-wide finding counts as infinite. */
+function subjectCount({ subjects }: Finding): number {
+  return subjects.length === 0 ? Infinity : subjects.length;
+}
+
+function byName(a: Finding, b: Finding): number {
+  return naturalCompare(a.subjects[0]?.name ?? '', b.subjects[0]?.name ?? '');
+}
+
+function merged(findings: readonly Finding[]): Finding[] {
+  const groups = Map.groupBy(findings, ({ severity, subjects, what, why, help }) =>
+    JSON.stringify([severity, subjects[0]?.kind, what, why, help]),
+  );
+  return [...groups.values()].map((group) => {
+    const failed = group.flatMap(({ failedTasks = {} }) => Object.entries(failedTasks));
+    return {
+      ...(group[0] as Finding),
+      subjects: group.flatMap((one) => one.subjects).toSorted((a, b) => naturalCompare(a.name, b.name)),
+      ...(failed.length === 0 ? {} : { failedTasks: Object.fromEntries(failed) }),
+    };
+  });
+}
+
+/** Reports if losing one more manager would lose the quorum. `nodes` has an entry for each node, undefined for a worker. */
+export function managerFindings(nodes: readonly NodeSummary['manager'][]): Finding[] {
+  const managers = nodes.filter((node) => node !== undefined);
+  const reachable = managers.filter((node) => node.reachable).length;
+  const needed = Math.floor(managers.length / 2) + 1;
+  const lack = 'without a majority of managers tasks keep running, but nothing can be changed or replaced';
+  if (managers.length > 1 && reachable <= needed) {
+    const isSmall = reachable === managers.length;
+    return [
+      {
+        severity: isSmall ? 'notice' : 'troubled',
+        subjects: [],
+        what: `No manager may fail now: ${reachable} of ${managers.length} are reachable, and ${needed} are needed`,
+        why: lack,
+        help: isSmall ? 'make another node a manager' : 'bring the others back, or replace them',
+      },
+    ];
+  }
+  // A cluster of one or two nodes cannot have three managers.
+  if (managers.length !== 1 || nodes.length < 3) return [];
+  const what = 'There is one manager only';
+  return [{ severity: 'notice', subjects: [], what, why: lack, help: 'make two more nodes managers' }];
+}
