@@ -171,6 +171,7 @@ const checks = {
   git: [commands([{ command: 'git', from: 'git' }])],
   docker: [commands([{ command: 'docker', from: 'docker.io' }])],
   packaging: [commands(PACKAGING)],
+  chromium: [commands([{ command: 'chromium', from: 'chromium' }])],
   pebble: [
     commands([
       { command: 'pebble', from: 'pebble' },

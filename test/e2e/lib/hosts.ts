@@ -30,19 +30,24 @@ export class Host {
     this.#enter = enter;
   }
 
+  /** The command line that runs `argv` here. */
+  command(argv: readonly string[]): string[] {
+    return [...this.#enter, ...argv];
+  }
+
   /** Runs a command here to its end. */
   async exec(argv: readonly string[], options?: ExecOptions): Promise<ExecResult> {
-    return await execCommand([...this.#enter, ...argv], options);
+    return await execCommand(this.command(argv), options);
   }
 
   /** Runs a command here that must succeed; returns its standard output. */
   async run(argv: readonly string[], options?: ExecOptions): Promise<string> {
-    return await execChecked([...this.#enter, ...argv], options);
+    return await execChecked(this.command(argv), options);
   }
 
   /** Starts a program here; its output goes to `NAME.log` in the host's directory. */
   spawn(argv: readonly string[], name: string, options?: Pick<ExecOptions, 'env' | 'cwd'>): TestProcess {
-    return new TestProcess([...this.#enter, ...argv], join(this.directory, `${name}.log`), options);
+    return new TestProcess(this.command(argv), join(this.directory, `${name}.log`), options);
   }
 
   /** Fetches `url` from here. Rejects when nothing answers within `timeoutMs` (default 3 s). */
