@@ -1,0 +1,92 @@
+/** What is wrong with routes and their certificates. */
+import type { RouteCertificateView, RouteView } from '../../../../model/routes/api.ts';
+import type { Severity } from '../../../../model/summary/api.ts';
+
+/** Webhooks alert this long before an expiry too. */
+const EXPIRING_MS = 14 * 86_400_000;
+const WORST_FIRST: readonly Severity[] = ['broken', 'troubled', 'notice', 'fine'];
+
+export const ISSUERS = { acme: 'ACME', cluster: "Cluster's CA", secret: 'Own certificate' } as const;
+
+export interface Health {
+  readonly severity: Severity;
+  readonly state: string;
+  /** May be empty. */
+  readonly why: string;
+}
+
+export function rankOf({ severity }: Health): number {
+  return WORST_FIRST.indexOf(severity);
+}
+
+/** The expiry of the wanted certificate. That of a stand-in would make a failed order look successful. */
+export function expiryOf({ source, issuedBy = source, expiresAt }: RouteCertificateView): number | undefined {
+  return issuedBy === source ? expiresAt : undefined;
+}
+
+export function certificateHealth(tls: RouteCertificateView, nowMs: number): Health {
+  const [expiresAt, why = ''] = [expiryOf(tls), tls.error];
+  if (expiresAt === undefined)
+    return why === ''
+      ? { severity: 'notice', state: 'Pending', why }
+      : { severity: 'broken', state: 'Not issued', why };
+  if (expiresAt <= nowMs) return { severity: 'broken', state: 'Expired', why };
+  if (why !== '') return { severity: 'troubled', state: 'Not renewed', why };
+  if (tls.source === 'secret' && expiresAt - nowMs < EXPIRING_MS)
+    return {
+      severity: 'troubled',
+      state: 'Expires soon',
+      why: 'swarmd does not renew your own certificates',
+    };
+  return { severity: 'fine', state: 'Valid', why };
+}
+
+/** Everything that keeps a route from serving well, worst first. */
+export function routeProblems(route: RouteView, nowMs: number): Health[] {
+  const { tasks, tls, problem, nodeProblems, maintenance } = route;
+  const found: Health[] = [];
+  const add = (severity: Severity, state: string, why: string): void =>
+    void found.push({ severity, state, why });
+  const ready = `${tasks.ready} of ${tasks.desired} tasks are ready`;
+  if (problem !== undefined) add('broken', 'Not served', problem);
+  if (maintenance !== undefined) add('notice', 'Maintenance', 'requests get status 503');
+  else if (tasks.ready === 0 && tasks.desired > 0) add('broken', 'No ready task', ready);
+  else if (tasks.ready < tasks.desired) add('troubled', 'Degraded', ready);
+  else if (tasks.ready === 0) add('notice', 'Scaled to zero', '');
+  for (const [message, nodes] of Map.groupBy(nodeProblems, (node) => node.message))
+    add('troubled', 'Not on every node', `${nodes.map(({ hostname }) => hostname).join(', ')}: ${message}`);
+  const certificate = tls && certificateHealth(tls, nowMs);
+  if (certificate !== undefined && certificate.severity !== 'fine')
+    add(certificate.severity, `Certificate ${certificate.state.toLowerCase()}`, certificate.why);
+  return found.sort((a, b) => rankOf(a) - rankOf(b));
+}
+
+export function routeHealth(route: RouteView, nowMs: number): Health {
+  return routeProblems(route, nowMs)[0] ?? { severity: 'fine', state: 'Serving', why: '' };
+}
+
+export interface HostCertificate extends Health {
+  readonly host: string;
+  readonly tls: RouteCertificateView;
+  readonly routes: readonly RouteView[];
+}
+
+/** One for each host: the worst first, then the next to expire. */
+export function certificatesOf(routes: readonly RouteView[], nowMs: number): HostCertificate[] {
+  const hosts = Map.groupBy(
+    routes.filter(({ tls }) => tls !== undefined),
+    ({ host }) => host,
+  );
+  return [...hosts]
+    .flatMap(([host, own]) => {
+      const tls = own[0]?.tls;
+      return tls === undefined ? [] : [{ host, tls, routes: own, ...certificateHealth(tls, nowMs) }];
+    })
+    .sort((a, b) => rankOf(a) - rankOf(b) || (expiryOf(a.tls) ?? 0) - (expiryOf(b.tls) ?? 0));
+}
+
+/** The address at which a browser can open the route; null for a wildcard. */
+export function siteOf({ host, url }: Pick<RouteView, 'host' | 'url'>): string | null {
+  const site = host.includes('*') ? null : URL.parse(url);
+  return site?.protocol === 'https:' || site?.protocol === 'http:' ? site.href : null;
+}
