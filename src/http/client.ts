@@ -4,19 +4,11 @@ import type { Duplex } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { errorMessage, isErrorCode, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { parseToken } from '../model/access/token.ts';
-import type {
-  ApiClient,
-  ApiMethod,
-  ApiParams,
-  ApiResult,
-  ServiceLogBatch,
-  ServiceLogsParams,
-  TaskChannelParams,
-} from '../model/api.ts';
+import type { ApiMethod, ApiParams, ApiResult, TaskChannelParams, WatchingClient } from '../model/api.ts';
 import { ClientChannel } from './channel-client.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL, errorFrom, SocketChannel } from './socket-channel.ts';
 import { parseTarget, type Target } from './target.ts';
-import { API_PREFIX, LOGS_METHOD, requestBytesMax, tooLargeMessage } from './wire.ts';
+import { API_PREFIX, LOGS_METHOD, requestBytesMax, tooLargeMessage, WATCH_METHOD } from './wire.ts';
 
 export { parseTarget };
 
@@ -60,7 +52,7 @@ type Route = (Target | Pick<RequestOptions, 'createConnection'>) &
 const IDLE_TIMEOUT_MS = 1_000;
 /** The largest response body accepted. */
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;
-/** The longest line accepted in a log stream. */
+/** The longest line accepted in a stream. */
 const LINE_CHARACTERS_MAX = 32 * 1024 * 1024;
 
 /**
@@ -71,7 +63,11 @@ const LINE_CHARACTERS_MAX = 32 * 1024 * 1024;
  * Calls in quick succession reuse connections. A busy daemon accepts only one new connection per event loop iteration,
  * so writes on new connections would miss group commit.
  */
-export function connectApi(host: string, given?: Transport, token?: string): ApiClient & { close(): void } {
+export function connectApi(
+  host: string,
+  given?: Transport,
+  token?: string,
+): WatchingClient & { close(): void } {
   const transport = given ?? pinnedTransport(host, token);
   const target = routeTo(host, transport, token);
   const agent = new (clientOf(target).Agent)({
@@ -100,7 +96,10 @@ export function connectApi(host: string, given?: Transport, token?: string): Api
       if (response.statusCode !== 200) throw errorOf(value, response.statusCode ?? 0);
       return value as ApiResult<M>;
     },
-    serviceLogs: (params, { signal }) => logs(target, host, params, AbortSignal.any([signal, stop.signal])),
+    serviceLogs: (params, { signal }) =>
+      stream(target, host, LOGS_METHOD, params, AbortSignal.any([signal, stop.signal])),
+    watch: (params, { signal }) =>
+      stream(target, host, WATCH_METHOD, params, AbortSignal.any([signal, stop.signal])),
     openChannel: (params, { signal }) =>
       new ClientChannel(openChannel(target, host, params, AbortSignal.any([signal, stop.signal]))),
     close: () => {
@@ -166,18 +165,20 @@ export async function askEngine(
   return { status: response.statusCode ?? 0, body: await readJson(response, host, signal) };
 }
 
-async function* logs(
+/** Yields the records of a method that responds with one JSON object per line. */
+async function* stream<T extends object>(
   target: Route,
   host: string,
-  params: ServiceLogsParams,
+  method: string,
+  params: unknown,
   signal: AbortSignal,
-): AsyncGenerator<ServiceLogBatch> {
-  const response = await post(target, host, LOGS_METHOD, params, signal);
+): AsyncGenerator<T> {
+  const response = await post(target, host, method, params, signal);
   if (response.statusCode !== 200)
     throw errorOf(await readJson(response, host, signal), response.statusCode ?? 0);
   try {
     for await (const line of readLines(response, host, signal)) {
-      const record = parseJson(line, host) as ServiceLogBatch | { readonly error: unknown };
+      const record = parseJson(line, host) as T | { readonly error: unknown };
       if ('error' in record) throw errorOf(record.error, 500);
       yield record;
     }
@@ -224,7 +225,7 @@ async function* readLines(
     const lines = (rest + decoder.write(chunk)).split('\n');
     rest = lines.pop() ?? '';
     if (rest.length > LINE_CHARACTERS_MAX)
-      throw new SwarmdError('RESOURCE_EXHAUSTED', 'the daemon sent a log record that is too long');
+      throw new SwarmdError('RESOURCE_EXHAUSTED', 'the daemon sent a record that is too long');
     yield* lines;
   }
   if (rest !== '') yield rest;

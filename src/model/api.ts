@@ -34,6 +34,7 @@ import type {
 } from './spec.ts';
 import type { AuditMethods } from './audit/api.ts';
 import type { RouteMethods } from './routes/api.ts';
+import type { SummaryMethods, SummarySelection, WatchMessage } from './summary/api.ts';
 import type { SelectionStatus } from './workload/selector.ts';
 
 /** A node with its Raft status, as seen by the responding manager. */
@@ -72,6 +73,11 @@ export interface ServiceView extends Service {
   readonly selection?: SelectionStatus;
   /** Absent in responses of 0.1.0: read it with `serviceConditionsOf`. */
   readonly conditions?: ServiceConditions;
+}
+
+/** A service with the leader's autoscaling measurement, if there is one. */
+export interface ScaledView extends ServiceView {
+  readonly autoscaling?: AutoscaleView;
 }
 
 export interface ClusterView {
@@ -247,6 +253,7 @@ export interface ApiMethods
     StackMethods,
     QuotaMethods,
     RouteMethods,
+    SummaryMethods,
     WebhookMethods,
     CertificateMethods,
     SourceMethods {
@@ -423,4 +430,11 @@ export interface ApiClient {
   ): AsyncIterable<ServiceLogBatch>;
   /** If the channel cannot be opened, iterating it throws. */
   openChannel(params: TaskChannelParams, options: { readonly signal: AbortSignal }): TaskChannel;
+  /** Optional, so that implementations written for 0.1.0 still fit. */
+  watch?: WatchingClient['watch'];
+}
+
+export interface WatchingClient extends ApiClient {
+  /** The selected summaries, and then their changes until `signal` aborts. */
+  watch(params: SummarySelection, options: { readonly signal: AbortSignal }): AsyncIterable<WatchMessage>;
 }

@@ -59,6 +59,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/quotas/**',
       'manager/routes/**',
       'manager/selectors/**',
+      'manager/summary/**',
       'manager/webhooks/**',
       'manager/certificates/**',
       'manager/stacks/**',
@@ -212,6 +213,7 @@ export const importRules: readonly ImportRule[] = [
       'system/program.ts',
       'http/client*.ts',
       'dashboard/server/server.ts',
+      'dashboard/server/summary-fallback.ts',
     ],
   },
   {

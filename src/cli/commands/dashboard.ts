@@ -21,10 +21,11 @@ async function dashboard(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const port = requested ?? ((await cli.isPortFree(PORT)) ? PORT : 0);
   // Loaded lazily to keep other commands' startup fast.
   const { serveDashboard } = await import('../../dashboard/server/server.ts');
+  const { withSummaries } = await import('../../dashboard/server/summary-fallback.ts');
   return await withApi(command, cli, async (api) => {
     // Report connection errors in the terminal, before a page is opened.
     await api.call('node.list', {}, { signal });
-    const dashboard = await serveDashboard({ port, api, clock, signal });
+    const dashboard = await serveDashboard({ port, api: withSummaries(api, clock, signal), clock, signal });
     printLine(cli, `The dashboard is at ${dashboard.address}`);
     printLine(cli, 'Anyone with this address has your access to the cluster. Press Ctrl-C to stop.');
     if (!signal.aborted)

@@ -1,6 +1,6 @@
 /** Formats the autoscaling state of a service: limits, usage, the last change and what blocks the next. */
 import { SwarmdError } from '../../base/errors.ts';
-import type { ApiClient, AutoscaleView, ServiceView } from '../../model/api.ts';
+import type { ApiClient, ScaledView, ServiceView } from '../../model/api.ts';
 import {
   IDLE_AFTER_MS,
   isAsleep,
@@ -13,10 +13,7 @@ import {
 } from '../../model/autoscale.ts';
 import { humanDuration } from './format.ts';
 
-/** A service with the leader's autoscaling measurement, if there is one. */
-export interface ScaledView extends ServiceView {
-  readonly autoscaling?: AutoscaleView;
-}
+export type { ScaledView };
 
 type Scaled = Pick<ScaledView, 'spec' | 'autoscaleStatus' | 'autoscaling'>;
 

@@ -176,12 +176,6 @@ export function naturalCompare(a: string, b: string): number {
   return namesOrder.compare(a, b);
 }
 
-/** The short form of an image reference: without `docker.io/`, `library/` and the digest. */
-export function familiarImage(image: string): string {
-  const withoutDigest = image.split('@')[0] ?? '';
-  return withoutDigest.replace(/^docker\.io\//, '').replace(/^library\//, '');
-}
-
 /** Labels as the LABELS field of listings: `a=b,c=`. */
 export function labelsText(labels: Readonly<Record<string, string>>): string {
   return Object.entries(labels)

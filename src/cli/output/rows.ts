@@ -3,15 +3,16 @@ import { hostAndPath } from '../../compose/export/routes.ts';
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { ClusterNode, PortMapping, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
-import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { conditionsOf, findCondition, type TaskView, waitingFor } from '../../model/status/conditions.ts';
 import { autoscaleText, type ScaledView } from './autoscale.ts';
-import { humanDuration, familiarImage, naturalCompare, shortId, type Column, type Row } from './format.ts';
+import { humanDuration, naturalCompare, shortId, type Column, type Row } from './format.ts';
 import { lastRunText, nextRunText } from './schedule.ts';
 import { isRoutedOnly } from '../../model/routes/task-ports.ts';
-import { selectorText } from './selector.ts';
+import { portsText, serviceWorkOf, workOf } from '../../model/summary/texts.ts';
 import { isExternal } from '../../model/workload/selector.ts';
+
+export { portsText, serviceWorkOf, workOf };
 
 export const serviceColumns: readonly Column[] = [
   ['ID', 'ID'],
@@ -56,30 +57,6 @@ export const nodeColumns: readonly Column[] = [
 
 function titled(word: string): string {
   return word.charAt(0).toUpperCase() + word.slice(1);
-}
-
-/** What a service runs, for the IMAGE column: the image, or the command of a process. */
-export function workOf(spec: ServiceSpec['task']): string {
-  if (spec.runtime === 'docker') return familiarImage(spec.container.image);
-  const [program = ''] = [...(spec.container.command ?? []), ...(spec.container.args ?? [])];
-  return `process:${program}`;
-}
-
-/** The same of a service, which may instead select tasks. */
-export function serviceWorkOf({ selector, task }: ServiceSpec): string {
-  return selector === undefined ? workOf(task) : `selector:${selectorText(selector)}`;
-}
-
-/** Ports of the PORTS column: `*:8080->80/tcp`. Host ports are shown by the tasks. */
-export function portsText(ports: readonly PortConfig[]): string {
-  return ports
-    .filter((port) => port.publishMode === 'ingress')
-    .flatMap(({ hostIps = ['*'], publishedPort, targetPort, protocol }) =>
-      hostIps.map(
-        (ip) => `${hostAndPort(ip, publishedPort === 0 ? '' : publishedPort)}->${targetPort}/${protocol}`,
-      ),
-    )
-    .join(', ');
 }
 
 /** `3/5`, `3/5 (max 2 per node)`, `1/1 (3/5 completed)`. */

@@ -1,14 +1,10 @@
 /** Formats selector services and exposed ports. */
 import type { ServiceView } from '../../model/api.ts';
-import { exposedPortText, selectorLabelsText, selectorPortText } from '../../model/workload/port-syntax.ts';
-import { isExternal, type Selector } from '../../model/workload/selector.ts';
+import { selectorText } from '../../model/summary/texts.ts';
+import { exposedPortText, selectorPortText } from '../../model/workload/port-syntax.ts';
+import { isExternal } from '../../model/workload/selector.ts';
 import type { CliEnv } from '../context.ts';
 import { printError } from './format.ts';
-
-/** What the selector stands for: `app=db`, a name, or addresses. */
-export function selectorText({ labels, externalName, addresses }: Selector): string {
-  return externalName ?? addresses?.join(',') ?? selectorLabelsText(labels);
-}
 
 export function selectorFacts({ spec, selection }: ServiceView): [string, string | undefined][] {
   const { selector, endpoint } = spec;

@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
-import type { ClusterLists } from './findings.ts';
+import type { ClusterLists } from '../../model/summary/lists.ts';
 
 /** Refresh interval for what depends on time: service conditions, and texts such as "3 minutes ago". */
 export const REFRESH_MS = 10_000;

@@ -1,18 +1,13 @@
 /** Derives a cluster's findings from the full objects, for the JSON routes below `/api/`. */
 import type { NodeView, ServiceView } from '../../model/api.ts';
-import type { Task } from '../../model/objects.ts';
 import type { ScaledView } from '../../cli/output/autoscale.ts';
 import { humanDuration } from '../../cli/output/format.ts';
-import { serviceHealth, type ServiceHealth } from './service-health.ts';
-import { compareSeverities, grouped, managerFindings } from '../shared/findings.ts';
+import type { ClusterLists } from '../../model/summary/lists.ts';
+import { nodeProblems } from '../../model/summary/node.ts';
+import { serviceHealth, type ServiceHealth } from '../../model/summary/service-health.ts';
+import { worstOf } from '../../model/summary/severity.ts';
+import { findingOf, grouped, managerFindings } from '../shared/findings.ts';
 import type { Finding, Subject, Severity } from '../views.ts';
-
-/** The lists of the API at one moment. */
-export interface ClusterLists {
-  readonly nodes: readonly NodeView[];
-  readonly services: readonly ScaledView[];
-  readonly tasks: readonly Task[];
-}
 
 /** The health of every service. */
 export function assessServices(
@@ -30,10 +25,8 @@ export function findingsOf(
   nodes: readonly NodeView[],
   healths: ReadonlyMap<ServiceView, ServiceHealth>,
 ): Finding[] {
-  const ofServices = Array.from(healths).flatMap(([{ id, spec }, { severity, finding }]): Finding[] =>
-    finding === null || severity === 'fine'
-      ? []
-      : [{ severity, subjects: [{ kind: 'service', id, name: spec.name }], ...finding }],
+  const ofServices = Array.from(healths).flatMap(([{ id, spec }, { problem }]) =>
+    problem === null ? [] : [findingOf({ kind: 'service', id, name: spec.name }, problem)],
   );
   return grouped([
     ...managerFindings(nodes.map((node) => node.managerStatus)),
@@ -46,44 +39,8 @@ export function nodeSubject({ id, description }: NodeView): Subject {
   return { kind: 'node', id, name: description.hostname };
 }
 
-/** A node's problems, and its availability if that is not `active`. */
-export function nodeFindings(node: NodeView): Finding[] {
-  const { status, spec, description } = node;
-  const subjects = [nodeSubject(node)];
-  const found: Finding[] = (description.warnings ?? []).map((why) => ({
-    severity: 'troubled',
-    subjects,
-    what: 'has a problem',
-    why,
-    help: '',
-  }));
-  if (status.state === 'disconnected') {
-    found.push({
-      severity: 'notice',
-      subjects,
-      what: 'is restarting: it keeps its tasks and takes no new ones',
-      why: '',
-      help: '',
-    });
-  } else if (status.state !== 'ready') {
-    found.push({
-      severity: spec.availability === 'drain' ? 'notice' : status.state === 'down' ? 'broken' : 'troubled',
-      subjects,
-      what: status.state === 'down' ? 'is down' : 'is not responding',
-      why: status.message,
-      help: 'start the machine or its swarmd; remove the node if it is gone for good',
-    });
-  } else if (spec.availability !== 'active') {
-    found.push({
-      severity: 'notice',
-      subjects,
-      what:
-        spec.availability === 'drain' ? 'is drained: it runs no tasks' : 'is paused: it takes no new tasks',
-      why: '',
-      help: 'activate it when it may work again',
-    });
-  }
-  return found;
+function nodeFindings(node: NodeView): Finding[] {
+  return nodeProblems(node).map((problem) => findingOf(nodeSubject(node), problem));
 }
 
 /** A node's worst severity and a short status label. */
@@ -92,11 +49,8 @@ export function nodeHealth(
   nowMs: number,
 ): { readonly severity: Severity; readonly state: string } {
   const { status, spec, meta } = node;
-  const [worst = 'fine'] = nodeFindings(node)
-    .map((finding): Severity => finding.severity)
-    .toSorted(compareSeverities);
   const since = humanDuration(nowMs - (status.since ?? meta.updatedAt));
   const state = status.state === 'ready' ? 'ready' : `${status.state} for ${since}`;
   const suffix = { active: '', pause: ', paused', drain: ', drained' }[spec.availability];
-  return { severity: worst, state: `${state}${suffix}` };
+  return { severity: worstOf(nodeProblems(node)), state: `${state}${suffix}` };
 }

@@ -4,16 +4,18 @@ import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.t
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { conditionsOf, findCondition, waitingFor } from '../../model/status/conditions.ts';
 import { autoscaleText, type ScaledView } from '../../cli/output/autoscale.ts';
 import { humanDuration, naturalCompare } from '../../cli/output/format.ts';
 import { nodeLines, serviceLines } from '../../cli/output/pretty.ts';
-import { portsText, replicasText, serviceWorkOf } from '../../cli/output/rows.ts';
+import { replicasText, serviceWorkOf } from '../../cli/output/rows.ts';
 import { lastRunText, nextRunText } from '../../cli/output/schedule.ts';
 import { verdictText } from '../../cli/output/verdict.ts';
-import { type ClusterLists, findingsOf, nodeHealth, assessServices, nodeSubject } from './findings.ts';
-import type { ServiceHealth } from './service-health.ts';
-import { compareSeverities } from '../shared/findings.ts';
+import { findingsOf, nodeHealth, assessServices, nodeSubject } from './findings.ts';
+import type { ClusterLists } from '../../model/summary/lists.ts';
+import { changedAt, servicePortsText } from '../../model/summary/service.ts';
+import type { ServiceHealth } from '../../model/summary/service-health.ts';
+import { compareSeverities } from '../../model/summary/severity.ts';
+import { isActive, mayRun, taskReason, taskSeverity } from '../../model/summary/task.ts';
 import { placementHelp } from '../shared/placement-help.ts';
 import type {
   ActionOffer,
@@ -65,16 +67,6 @@ function bySeverityAndName(
   return compareSeverities(a.severity, b.severity) || naturalCompare(a.name, b.name);
 }
 
-/** Whether a task is not known to have ended. One on a node that is down may have. */
-function isLive({ status, desiredState }: Task): boolean {
-  return !isTerminalState(status.state) && desiredState !== 'remove';
-}
-
-/** Whether a task is live and not being stopped. */
-function isActive(task: Task): boolean {
-  return isLive(task) && task.desiredState !== 'shutdown';
-}
-
 function stackRows(services: readonly ServiceRow[]): StackRow[] {
   const stacks = Map.groupBy(services, (service) => service.stack);
   stacks.delete('');
@@ -90,10 +82,7 @@ function serviceRow(
   { severity, state, reason }: ServiceHealth,
   nowMs: number,
 ): ServiceRow {
-  const { spec, endpoint, meta, scheduleStatus } = service;
-  // Each scheduled run updates the service object without changing its spec.
-  const changedAt =
-    scheduleStatus === undefined ? meta.updatedAt : (service.updateStatus?.startedAt ?? meta.createdAt);
+  const { spec } = service;
   const [last, next] = [lastRunText(service, nowMs), nextRunText(service, nowMs)];
   return {
     id: service.id,
@@ -104,8 +93,8 @@ function serviceRow(
     isUnschedulable: reason === 'Unschedulable',
     tasks: replicasText(service),
     work: serviceWorkOf(spec),
-    ports: portsText(endpoint.ports.length > 0 ? endpoint.ports : spec.endpoint.ports),
-    changed: humanDuration(nowMs - changedAt),
+    ports: servicePortsText(service),
+    changed: humanDuration(nowMs - changedAt(service)),
     scaling: autoscaleText(service),
     schedule: [last, next === '' ? '' : `next ${next}`].filter((text) => text !== '').join(', '),
   };
@@ -149,23 +138,13 @@ function taskRows(nodes: readonly NodeView[], nowMs: number): (task: Task) => Ta
       name: slot > 0 ? `${name}.${slot}` : `${name}.${node?.name ?? task.id}`,
       service: { kind: 'service', id: serviceId, name },
       node,
-      severity: severityOf(task),
+      severity: taskSeverity(task),
       state: isTerminalState(status.state)
         ? `${status.state} ${age} ago`
         : `${status.state} for ${age}${isActive(task) ? '' : ', to be stopped'}`,
-      reason: status.error || waitingFor(task) || (findCondition(task, 'Unhealthy')?.message ?? ''),
+      reason: taskReason(task),
     };
   };
-}
-
-function severityOf(task: Task): Severity {
-  const { state } = task.status;
-  const conditions = conditionsOf(task);
-  if (isLive(task) && !isActive(task)) return 'notice';
-  if (conditions.some(({ type, reason }) => type === 'Failed' || reason === 'NodeLost')) return 'broken';
-  if (conditions.some(({ type, reason }) => type === 'Unhealthy' || reason === 'Unschedulable'))
-    return 'troubled';
-  return state === 'running' || state === 'complete' ? 'fine' : 'notice';
 }
 
 /** The inputs of a service's page. */
@@ -183,7 +162,7 @@ export function servicePageOf(facts: ServiceFacts, nowMs: number): ServicePage {
   const health = healths.get(service) as ServiceHealth;
   const rowOf = taskRows(nodes, nowMs);
   const explained = new Map(explanation.tasks.map((task) => [task.taskId, task]));
-  const isNow = (task: Task): boolean => isLive(task) || explained.has(task.id);
+  const isNow = (task: Task): boolean => mayRun(task) || explained.has(task.id);
   return {
     row: serviceRow(service, health, nowMs),
     findings: findingsOf([], healths).map((finding) =>
@@ -230,7 +209,7 @@ export function nodePageOf(
   tasks: readonly Task[],
   nowMs: number,
 ): NodePage {
-  const live = tasks.filter(isLive);
+  const live = tasks.filter(mayRun);
   return {
     row: nodeRow(node, live.filter(isActive), nowMs),
     findings: findingsOf([node], new Map()).filter((finding) => finding.subjects.length > 0),

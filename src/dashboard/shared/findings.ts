@@ -1,14 +1,10 @@
 /** Orders a cluster's problems, worst first. The same problem on many subjects is merged into one finding. */
 import { naturalCompare } from '../../cli/output/format.ts';
-import type { NodeSummary, ServiceSummary } from '../../model/summary/api.ts';
-import type { Finding, Severity, Subject } from '../views.ts';
+import type { NodeSummary, Problem, ServiceSummary } from '../../model/summary/api.ts';
+import { compareSeverities } from '../../model/summary/severity.ts';
+import type { Finding, Subject } from '../views.ts';
 
-const severityRank: Readonly<Record<Severity, number>> = { broken: 0, troubled: 1, notice: 2, fine: 3 };
-
-/** Negative when `a` is worse than `b`. */
-export function compareSeverities(a: Severity, b: Severity): number {
-  return severityRank[a] - severityRank[b];
-}
+export { compareSeverities };
 
 /** The findings about these nodes and services, worst first. Those about the managers need all nodes. */
 export function summaryFindings(
@@ -16,15 +12,16 @@ export function summaryFindings(
   services: readonly ServiceSummary[],
 ): Finding[] {
   const about = (kind: Subject['kind'], { id, name, problems }: NodeSummary | ServiceSummary): Finding[] =>
-    problems.map(({ taskId, ...problem }) => ({
-      ...problem,
-      subjects: [{ kind, id, name }],
-      ...(taskId === undefined ? {} : { failedTasks: { [id]: taskId } }),
-    }));
+    problems.map((problem) => findingOf({ kind, id, name }, problem));
   return grouped([
     ...nodes.flatMap((node) => about('node', node)),
     ...services.flatMap((service) => about('service', service)),
   ]);
+}
+
+export function findingOf(subject: Subject, { taskId, ...problem }: Problem): Finding {
+  const failed = taskId === undefined ? {} : { failedTasks: { [subject.id]: taskId } };
+  return { ...problem, subjects: [subject], ...failed };
 }
 
 /** Merges findings that read the same, and puts the worst first. */

@@ -133,6 +133,7 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'identity.revoke-legacy': CLOSED,
 
   'cluster.inspect': PUBLIC,
+  'cluster.summary': SELF_FILTERED,
   'cluster.doctor': CLOSED,
   'cluster.update': CLOSED,
   'cluster.rotate-root': CLOSED,

@@ -57,6 +57,7 @@ import { untagImage } from '../images/untag.ts';
 import { quotaMethods } from '../quotas/methods.ts';
 import { applyStack, planStack, removeStack } from '../stacks/methods.ts';
 import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
+import { summarizeCluster } from '../summary/summarize.ts';
 import { certificateMethods } from '../certificates/methods.ts';
 import { createdWebhook, webhookMethods } from '../webhooks/methods.ts';
 import { taskStats } from './stats.ts';
@@ -83,6 +84,7 @@ type Method<M extends ApiMethod> = (
 
 const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'cluster.inspect': (context) => inspectCluster(context.view),
+  'cluster.summary': summarizeCluster,
   'cluster.update': updateCluster,
   'cluster.tokens': joinTokens,
   'cluster.unlock-key': unlockKey,
@@ -168,6 +170,7 @@ interface Traits {
 }
 
 const traits: { readonly [M in LeaderMethod]?: Traits } = {
+  'cluster.summary': { isRead: true },
   'event.timeline': { isRead: true },
   'history.diff': { isRead: true },
   'stack.plan': { isRead: true },

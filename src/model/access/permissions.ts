@@ -22,6 +22,7 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'identity.revoke-legacy': ['admin', 'change'],
 
   'cluster.inspect': ['viewer', 'read'],
+  'cluster.summary': ['viewer', 'read'],
   'cluster.doctor': ['operator', 'read'],
   'cluster.update': ['admin', 'change'],
   'cluster.rotate-root': ['admin', 'change'],

@@ -116,16 +116,18 @@ export interface ClusterSummary {
 }
 
 /** Kinds of objects that have no summary. A watch says only that one of a kind changed. */
-export type Topic =
-  | 'cluster'
-  | 'stack'
-  | 'route'
-  | 'network'
-  | 'volume'
-  | 'secret'
-  | 'config'
-  | 'identity'
-  | 'audit';
+export const topics = [
+  'cluster',
+  'stack',
+  'route',
+  'network',
+  'volume',
+  'secret',
+  'config',
+  'identity',
+  'audit',
+] as const;
+export type Topic = (typeof topics)[number];
 
 /** A message of `cluster.watch`. Its rows are new or changed. */
 export interface WatchMessage extends ClusterSummary {

@@ -24,6 +24,7 @@ import { certificateShapes } from './methods/certificate.ts';
 import { webhookShapes } from './methods/webhook.ts';
 import { grantShapes } from './methods/grant.ts';
 import { at, pastShapes } from './methods/past.ts';
+import { summaryShapes } from './methods/summary.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import { sourceSpecSchema } from './source.ts';
 import { stackDefinitionSchema } from './stack.ts';
@@ -308,6 +309,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   ...webhookShapes(once),
   ...certificateShapes(once),
   ...pastShapes,
+  ...summaryShapes,
   'route.list': { summary: 'Lists the HTTP routes of services.', parameters: { stack, service, at } },
   'task.list': {
     summary: 'Lists tasks.',

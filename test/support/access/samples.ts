@@ -103,6 +103,7 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
     'service.remove': { ref },
     'service.deploy': { services: [], remove: [ref] },
 
+    'cluster.summary': { nodes: true, services: true, tasks: { ended: true } },
     'task.list': { service: null, node: null, stack: null },
     'task.inspect': { ref: taskId },
     'task.explain': { ref: taskId },

@@ -31,6 +31,7 @@ import {
   type Task,
 } from '../../../src/model/objects.ts';
 import type { ClusterSpec, ServiceSpec } from '../../../src/model/spec.ts';
+import { unknownMethodError } from '../../../src/model/unsupported.ts';
 import type { TaskChannel } from '../../../src/model/task-io.ts';
 import { type TaskView, withConditions } from '../../../src/model/status/conditions.ts';
 import { serviceConditions } from '../../../src/model/status/service-conditions.ts';
@@ -303,6 +304,9 @@ export class FakeApi implements ApiClient {
       return { unlockKey: this.unlockKey };
     },
     'route.list': () => this.routes,
+    'cluster.summary': () => {
+      throw unknownMethodError('cluster.summary');
+    },
     'cluster.inspect': () => this.#cluster(),
     'cluster.update': ({ version, spec }) => {
       checkVersion(this.clusterVersion, version);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ScaledView } from '../../../src/cli/output/autoscale.ts';
 import { findingsOf, assessServices } from '../../../src/dashboard/server/findings.ts';
-import { serviceHealth } from '../../../src/dashboard/server/service-health.ts';
+import { serviceHealth } from '../../../src/model/summary/service-health.ts';
 import { FAILURE_WINDOW_MS, GRACE_PERIOD_MS } from '../../../src/model/status/service-conditions.ts';
 import { overviewOf } from '../../../src/dashboard/server/pages.ts';
 import { placementHelp } from '../../../src/dashboard/shared/placement-help.ts';

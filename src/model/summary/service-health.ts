@@ -1,9 +1,9 @@
-/** Maps the conditions of a service to what the dashboard shows. */
-import type { ScaledView } from '../../cli/output/autoscale.ts';
-import type { HealthCondition, ScalingCondition } from '../../model/status/conditions.ts';
-import type { Task } from '../../model/objects.ts';
-import { scalingConditions, serviceConditionsOf } from '../../model/status/service-conditions.ts';
-import type { Finding, Severity } from '../views.ts';
+/** Maps the conditions of a service to a severity, a label and a problem. */
+import type { ScaledView } from '../api.ts';
+import type { Task } from '../objects.ts';
+import type { HealthCondition, ScalingCondition } from '../status/conditions.ts';
+import { scalingConditions, serviceConditionsOf } from '../status/service-conditions.ts';
+import type { Problem, Severity } from './api.ts';
 
 export interface ServiceHealth {
   readonly severity: Severity;
@@ -11,7 +11,7 @@ export interface ServiceHealth {
   /** A label of one or two words. */
   readonly state: string;
   /** Null if there is nothing to report. */
-  readonly finding: Omit<Finding, 'severity' | 'subjects'> | null;
+  readonly problem: Problem | null;
 }
 
 const SEVERITIES: Readonly<Record<HealthCondition['type'], Severity>> = {
@@ -71,16 +71,16 @@ export function serviceHealth(service: ScaledView, tasks: readonly Task[], nowMs
   const waits = reason === 'AwaitingDependency' || reason === 'DependencyFailing';
   const severity = waits ? 'notice' : (SEVERITIES[type] ?? 'notice');
   const state = LABELS[reason] ?? reason;
-  if (type === 'Terminating') return { severity, reason, state, finding: null };
+  if (type === 'Terminating') return { severity, reason, state, problem: null };
   if (limit !== undefined && (severity === 'fine' || severity === 'notice')) {
-    const finding = { what: limit.message, why: '', help: limit.hint };
-    return { severity: 'troubled', reason: limit.reason, state: 'at its limit', finding };
+    const problem: Problem = { severity: 'troubled', what: limit.message, why: '', help: limit.hint };
+    return { severity: 'troubled', reason: limit.reason, state: 'at its limit', problem };
   }
-  const failed = taskId === undefined ? {} : { failedTasks: { [service.id]: taskId } };
+  const failed = taskId === undefined ? {} : { taskId };
   return {
     severity,
     reason,
     state,
-    finding: severity === 'fine' ? null : { what: message, why: cause, help: hint, ...failed },
+    problem: severity === 'fine' ? null : { severity, what: message, why: cause, help: hint, ...failed },
   };
 }

@@ -1,0 +1,65 @@
+/** The summary of a node. */
+import type { NodeView } from '../api.ts';
+import type { Task } from '../objects.ts';
+import { resourceClaim } from '../placement/resource-claims.ts';
+import type { NodeSummary, Problem } from './api.ts';
+import { worstOf } from './severity.ts';
+import { isActive } from './task.ts';
+
+/** `tasks` are those that are assigned to the node. */
+export function nodeSummary(node: NodeView, tasks: Iterable<Task>): NodeSummary {
+  const { id, meta, spec, status, description, managerStatus: manager } = node;
+  const claims = [...tasks].filter(isActive).map(resourceClaim);
+  const problems = nodeProblems(node);
+  return {
+    id,
+    name: description.hostname,
+    version: meta.version,
+    severity: worstOf(problems),
+    problems,
+    role: spec.role,
+    availability: spec.availability,
+    state: status.state,
+    ...(status.state === 'ready' ? {} : { since: status.since ?? meta.updatedAt }),
+    ...(manager && { manager: { leader: manager.leader, reachable: manager.reachable } }),
+    tasks: claims.length,
+    nanoCpus: description.resources.nanoCpus,
+    memoryBytes: description.resources.memoryBytes,
+    reservedNanoCpus: claims.reduce((sum, claim) => sum + claim.nanoCpus, 0),
+    reservedMemoryBytes: claims.reduce((sum, claim) => sum + claim.memoryBytes, 0),
+  };
+}
+
+/** A node's problems, and its availability if that is not `active`. */
+export function nodeProblems({ status, spec, description }: NodeView): Problem[] {
+  const found: Problem[] = (description.warnings ?? []).map((why) => ({
+    severity: 'troubled',
+    what: 'has a problem',
+    why,
+    help: '',
+  }));
+  if (status.state === 'disconnected') {
+    found.push({
+      severity: 'notice',
+      what: 'is restarting: it keeps its tasks and takes no new ones',
+      why: '',
+      help: '',
+    });
+  } else if (status.state !== 'ready') {
+    found.push({
+      severity: spec.availability === 'drain' ? 'notice' : status.state === 'down' ? 'broken' : 'troubled',
+      what: status.state === 'down' ? 'is down' : 'is not responding',
+      why: status.message,
+      help: 'start the machine or its swarmd; remove the node if it is gone for good',
+    });
+  } else if (spec.availability !== 'active') {
+    found.push({
+      severity: 'notice',
+      what:
+        spec.availability === 'drain' ? 'is drained: it runs no tasks' : 'is paused: it takes no new tasks',
+      why: '',
+      help: 'activate it when it may work again',
+    });
+  }
+  return found;
+}

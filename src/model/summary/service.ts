@@ -1,0 +1,46 @@
+/** The summary of a service. */
+import type { ScaledView } from '../api.ts';
+import { type Service, STACK_LABEL, type Task } from '../objects.ts';
+import type { ServiceSummary } from './api.ts';
+import { serviceHealth } from './service-health.ts';
+import { portsText, serviceWorkOf } from './texts.ts';
+
+/** `tasks` are all tasks of the service. */
+export function serviceSummary(service: ScaledView, tasks: readonly Task[], nowMs: number): ServiceSummary {
+  const { id, spec, specVersion, taskCounts, selection } = service;
+  const { severity, reason, state, problem } = serviceHealth(service, tasks, nowMs);
+  return {
+    id,
+    name: spec.name,
+    stack: spec.labels[STACK_LABEL] ?? '',
+    revision: revisionOf(service, tasks),
+    specVersion,
+    mode: spec.selector === undefined ? spec.mode.kind : 'selector',
+    severity,
+    reason,
+    state,
+    problems: problem === null ? [] : [problem],
+    running: selection?.ready ?? taskCounts.running,
+    desired: selection?.selected ?? taskCounts.desired,
+    completed: taskCounts.completed,
+    work: serviceWorkOf(spec),
+    ports: servicePortsText(service),
+    changedAt: changedAt(service),
+  };
+}
+
+/** Every write raises the newest version, and a deletion lowers the count. All managers arrive at the same number. */
+function revisionOf(service: Service, tasks: readonly Task[]): number {
+  const newest = tasks.reduce((most, { meta }) => Math.max(most, meta.version), service.meta.version);
+  return newest * 100_000 + tasks.length;
+}
+
+export function servicePortsText({ endpoint, spec }: Service): string {
+  return portsText(endpoint.ports.length > 0 ? endpoint.ports : spec.endpoint.ports);
+}
+
+/** When the service's spec last changed. */
+export function changedAt({ meta, scheduleStatus, updateStatus }: Service): number {
+  // Each scheduled run updates the service object without changing its spec.
+  return scheduleStatus === undefined ? meta.updatedAt : (updateStatus?.startedAt ?? meta.createdAt);
+}
