@@ -7,7 +7,7 @@ import type { ApiClient } from '../../model/api.ts';
 import type { LogBatch } from '../../model/task-io.ts';
 import { grouped } from './findings.ts';
 import { placementHelp } from './placement-help.ts';
-import type { Finding } from '../views.ts';
+import type { Finding, Overview } from '../views.ts';
 
 /** In a finding's `why`, what separates the cause from the task's last output. */
 export const LAST_OUTPUT = '; it printed last: ';
@@ -26,57 +26,69 @@ const ESCAPES = /\u001B(?:\[[0-?]*[ -/]*[@-~]|\][^\p{Cc}]*(?:\u0007|\u001B\\)?)/
 
 type Api = Pick<ApiClient, 'call' | 'serviceLogs'>;
 
-interface WithFindings {
-  readonly findings: readonly Finding[];
-  readonly services: readonly { readonly id: string; readonly isUnschedulable: boolean }[];
-}
+type Entry = readonly [service: string, text: string];
 
 interface CachedResult {
   readonly untilMs: number;
   readonly text: Promise<string>;
 }
 
+/** By service id: the advice for an unschedulable one, and the last output of a failing one. Either may be empty. */
+export interface Found {
+  readonly advice: ReadonlyMap<string, string>;
+  readonly output: ReadonlyMap<string, string>;
+}
+
 export class Reasons {
   readonly #api: Api;
-  readonly #clock: Clock;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** The dashboard's own signal, not a request's: all viewers share the results. */
   readonly #signal: AbortSignal;
-  /** Cached results, by query and service. */
+  readonly #ttlMs: number;
+  /** Cached results, by query, service and cause. */
   #known: ReadonlyMap<string, CachedResult> = new Map();
 
-  constructor(api: Api, clock: Clock, signal: AbortSignal) {
+  constructor(
+    api: Api,
+    clock: Pick<Clock, 'monotonicMs'>,
+    signal: AbortSignal,
+    ttlMs: number = CACHE_TTL_MS,
+  ) {
     this.#api = api;
     this.#clock = clock;
     this.#signal = signal;
+    this.#ttlMs = ttlMs;
   }
 
   /** Returns the page with enriched findings. */
-  async add<T extends WithFindings>(page: T): Promise<T> {
-    const unschedulable = new Set(
-      page.services.filter((service) => service.isUnschedulable).map((service) => service.id),
-    );
+  async add(page: Overview): Promise<Overview> {
+    const unschedulable = page.services.filter((service) => service.isUnschedulable).map(({ id }) => id);
+    const found = await this.find(page.findings, new Set(unschedulable));
+    return { ...page, findings: withReasons(page.findings, found) };
+  }
+
+  /** `unschedulable` holds ids of services. */
+  async find(findings: readonly Finding[], unschedulable: ReadonlySet<string>): Promise<Found> {
     const known = new Map<string, CachedResult>();
-    const run = async (query: Query, service: string, ref: string): Promise<string> => {
-      const key = `${query.name} ${service}`;
+    const run = async (query: Query, service: string, ref: string, why: string): Promise<Entry> => {
+      const key = `${query.name} ${service} ${why}`;
       const result = this.#cached(key, query, ref);
       known.set(key, result);
-      return await result.text;
+      return [service, await result.text];
     };
-    let [places, words] = [0, 0];
-    const findings = page.findings.flatMap(bySubject).map(async (finding): Promise<Finding> => {
-      const service = finding.subjects[0]?.id ?? '';
-      if (unschedulable.has(service)) {
-        const help = places++ < EXPLAINED ? await run(placementOf, service, service) : '';
-        return { ...finding, help: help || finding.help || 'the page of each service has its reason' };
+    const advice: Promise<Entry>[] = [];
+    const output: Promise<Entry>[] = [];
+    for (const { subjects, failedTasks, why } of findings) {
+      for (const { id } of subjects) {
+        const task = failedTasks?.[id];
+        if (unschedulable.has(id))
+          advice.push(advice.length < EXPLAINED ? run(placementOf, id, id, why) : Promise.resolve([id, '']));
+        else if (task !== undefined && output.length < EXPLAINED)
+          output.push(run(lastOutputOf, id, task, why));
       }
-      const task = finding.failedTasks?.[service];
-      if (task === undefined || words++ >= EXPLAINED) return finding;
-      const last = await run(lastOutputOf, service, task);
-      return last === '' ? finding : { ...finding, why: `${finding.why}${LAST_OUTPUT}${last}` };
-    });
-    // All queries have been started synchronously by now, so `known` is complete.
+    }
     this.#known = known;
-    return { ...page, findings: grouped(await Promise.all(findings)) };
+    return { advice: new Map(await Promise.all(advice)), output: new Map(await Promise.all(output)) };
   }
 
   #cached(key: string, query: Query, ref: string): CachedResult {
@@ -85,8 +97,21 @@ export class Reasons {
     if (known !== undefined && known.untilMs > nowMs) return known;
     const signal = AbortSignal.any([this.#signal, AbortSignal.timeout(QUERY_TIMEOUT_MS)]);
     // A removed task or an unreachable node simply adds nothing.
-    return { untilMs: nowMs + CACHE_TTL_MS, text: query(this.#api, ref, signal).catch(() => '') };
+    return { untilMs: nowMs + this.#ttlMs, text: query(this.#api, ref, signal).catch(() => '') };
   }
+}
+
+/** Adds what was found to the findings, and merges those that still read the same. */
+export function withReasons(findings: readonly Finding[], { advice, output }: Found): Finding[] {
+  const enriched = findings.flatMap(bySubject).map((finding): Finding => {
+    const service = finding.subjects[0]?.id ?? '';
+    const help = advice.get(service);
+    if (help !== undefined)
+      return { ...finding, help: help || finding.help || 'the page of each service has its reason' };
+    const last = finding.failedTasks?.[service] === undefined ? '' : (output.get(service) ?? '');
+    return last === '' ? finding : { ...finding, why: `${finding.why}${LAST_OUTPUT}${last}` };
+  });
+  return grouped(enriched);
 }
 
 /** One finding for each subject: services with the same symptom may have different causes. */

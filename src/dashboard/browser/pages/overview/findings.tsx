@@ -1,0 +1,151 @@
+/** What is wrong with some nodes and services, worst first, with the cause, advice and where to go next. */
+import { CircleAlert, Info, TriangleAlert } from 'lucide-preact';
+import type { JSX } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { ServiceLogBatch } from '../../../../model/api.ts';
+import type { NodeSummary, ServiceSummary } from '../../../../model/summary/api.ts';
+import { grouped, managerFindings, summaryFindings } from '../../../shared/findings.ts';
+import { LAST_OUTPUT, Reasons, withReasons } from '../../../shared/reasons.ts';
+import type { Finding } from '../../../views.ts';
+import { call, openStream } from '../../api/client.ts';
+import { useRead } from '../../api/query.ts';
+import { href, useAt } from '../../app/location.ts';
+import { useMayChange } from '../../ui/dialog.tsx';
+import { Link } from '../../ui/links.tsx';
+import { type NextStep, nextSteps, sentence } from './summary.ts';
+
+const ICONS = { broken: CircleAlert, troubled: TriangleAlert, notice: Info } as const;
+const LABELS = { broken: 'Broken', troubled: 'Degraded', notice: 'Note' } as const;
+/** Findings, and subjects of one finding, that are shown before "more". */
+const SHOWN = { findings: 6, subjects: 3 };
+/** Every open page asks the managers for reasons, so it keeps them long. A new cause is read at once. */
+const REASONS_TTL_MS = 120_000;
+
+interface FindingsProps {
+  readonly nodes: readonly NodeSummary[];
+  readonly services: readonly ServiceSummary[];
+  /** `nodes` are all nodes, so the quorum can be judged. */
+  readonly isCluster?: boolean;
+}
+
+/** Adds placement advice and the last output of failed tasks as they arrive. The past has neither. */
+function useReasons(findings: readonly Finding[], services: readonly ServiceSummary[]): readonly Finding[] {
+  const [stop] = useState(() => new AbortController());
+  useEffect(() => () => stop.abort(), []);
+  const [reasons] = useState(
+    () =>
+      new Reasons(
+        {
+          call,
+          serviceLogs: (params, { signal }) => openStream<ServiceLogBatch>('service.logs', params, signal),
+        },
+        { monotonicMs: () => performance.now() },
+        stop.signal,
+        REASONS_TTL_MS,
+      ),
+  );
+  const unschedulable = services.filter(({ reason }) => reason === 'Unschedulable').map(({ id }) => id);
+  const { data } = useRead(
+    useAt().at === undefined ? 'reasons' : null,
+    () => reasons.find(findings, new Set(unschedulable)),
+    [JSON.stringify(findings)],
+  );
+  if (data === undefined) return findings;
+  // Until the next read ends, a service may have another problem than the one that the advice is for.
+  const advice = new Map(
+    unschedulable.flatMap((id) => (data.advice.has(id) ? [[id, data.advice.get(id) ?? '']] : [])),
+  );
+  return withReasons(findings, { ...data, advice });
+}
+
+/** Renders nothing if there is nothing to report. */
+export function Findings({ nodes, services, isCluster = false }: FindingsProps): JSX.Element | null {
+  const plain = useMemo(
+    () =>
+      grouped([
+        ...(isCluster ? managerFindings(nodes.map(({ manager }) => manager)) : []),
+        ...summaryFindings(nodes, services),
+      ]),
+    [nodes, services, isCluster],
+  );
+  const findings = useReasons(plain, services);
+  const [limit, setLimit] = useState(SHOWN.findings);
+  const mayChange = useMayChange('service.update');
+  if (findings.length === 0) return null;
+  return (
+    <section class="card" aria-label="Findings">
+      <ul class="findings">
+        {findings.slice(0, limit).map((finding) => {
+          const service = services.find(({ id }) => id === finding.subjects[0]?.id);
+          return <FindingItem finding={finding} steps={nextSteps(finding, service, mayChange)} />;
+        })}
+      </ul>
+      {findings.length > limit && (
+        <div class="table-foot row">
+          <span class="soft spacer">
+            {limit} of {findings.length} findings
+          </span>
+          <button type="button" class="button" onClick={() => setLimit(limit + 50)}>
+            Show more
+          </button>
+        </div>
+      )}
+    </section>
+  );
+}
+
+function FindingItem({
+  finding,
+  steps,
+}: {
+  readonly finding: Finding;
+  readonly steps: readonly NextStep[];
+}): JSX.Element {
+  const { severity, subjects, what, why, help } = finding;
+  const [isExpanded, setExpanded] = useState(false);
+  const Icon = ICONS[severity];
+  const [cause = '', ...output] = why.split(LAST_OUTPUT);
+  const named = isExpanded ? subjects : subjects.slice(0, SHOWN.subjects);
+  return (
+    <li class={`finding is-${severity}`}>
+      <span class="finding-icon" role="img" aria-label={LABELS[severity]}>
+        <Icon aria-hidden="true" />
+      </span>
+      <div class="finding-text">
+        <div class="finding-title">
+          {named.map((subject, index) => (
+            <>
+              {index > 0 && ', '}
+              <Link {...subject} />
+            </>
+          ))}
+          {named.length < subjects.length && (
+            <>
+              {' and '}
+              <button type="button" class="finding-more" onClick={() => setExpanded(true)}>
+                {subjects.length - named.length} more
+              </button>
+            </>
+          )}
+          {subjects.length > 1 ? ': each ' : ' '}
+          {what}
+        </div>
+        {cause !== '' && <div class="lines">{sentence(cause)}</div>}
+        {output.length > 0 && (
+          <div class="finding-output">
+            <span class="soft small nowrap">Last output</span>
+            <code class="lines">{output.join(LAST_OUTPUT)}</code>
+          </div>
+        )}
+        {help !== '' && <div class="soft lines">{sentence(help)}</div>}
+      </div>
+      <div class="row finding-steps">
+        {steps.map(({ label, segments, parameters }) => (
+          <a key={label} class="button" href={href(segments, parameters)}>
+            {label}
+          </a>
+        ))}
+      </div>
+    </li>
+  );
+}

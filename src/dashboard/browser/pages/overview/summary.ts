@@ -1,0 +1,150 @@
+/** What the overview derives from the summaries. */
+import { naturalCompare } from '../../../../cli/output/format.ts';
+import { counted } from '../../../../model/history/event.ts';
+import type { NodeSummary, ServiceSummary, Severity } from '../../../../model/summary/api.ts';
+import { compareSeverities, managerFindings } from '../../../shared/findings.ts';
+import type { Finding } from '../../../views.ts';
+
+interface Rated {
+  readonly severity: Severity;
+  readonly name: string;
+}
+
+export function worstFirst(a: Rated, b: Rated): number {
+  return compareSeverities(a.severity, b.severity) || naturalCompare(a.name, b.name);
+}
+
+/** Capitalizes the first word, unless it may be a name, such as `shop_db` or `node-2`. */
+export function sentence(text: string): string {
+  return /^[a-z]+ /.test(text) ? `${text.charAt(0).toUpperCase()}${text.slice(1)}` : text;
+}
+
+const ROLLOUT_REASONS: ReadonlySet<string> = new Set([
+  'Updating',
+  'StartingCanaries',
+  'AwaitingPromotion',
+  'AnalyzingCanaries',
+  'RollingBack',
+]);
+
+export function isRollingOut({ reason }: ServiceSummary): boolean {
+  return ROLLOUT_REASONS.has(reason);
+}
+
+export interface Headline {
+  readonly severity: Severity;
+  readonly text: string;
+}
+
+/** How the cluster is, in one sentence. */
+export function headline(nodes: readonly NodeSummary[], services: readonly ServiceSummary[]): Headline {
+  const clause = (rows: readonly Rated[], severity: Severity, noun: string, state: string): string[] => {
+    const count = rows.filter((row) => row.severity === severity).length;
+    return count === 0 ? [] : [`${counted(count, noun)} ${count === 1 ? 'is' : 'are'} ${state}`];
+  };
+  const broken = [
+    ...clause(nodes, 'broken', 'node', 'down'),
+    ...clause(services, 'broken', 'service', 'down'),
+  ];
+  const isQuorumAtRisk = managerFindings(nodes.map(({ manager }) => manager))[0]?.severity === 'troubled';
+  const clauses = [
+    ...broken,
+    ...(isQuorumAtRisk ? ['the quorum is at risk'] : []),
+    ...clause(nodes, 'troubled', 'node', 'degraded'),
+    ...clause(services, 'troubled', 'service', 'degraded'),
+  ];
+  if (clauses.length > 0)
+    return {
+      severity: broken.length > 0 ? 'broken' : 'troubled',
+      text: sentence(new Intl.ListFormat('en-GB').format(clauses)),
+    };
+  if (services.length === 0) return { severity: 'fine', text: 'The cluster is ready for its first service' };
+  const updates = services.filter(isRollingOut).length;
+  const suffix = updates === 0 ? '' : `, with ${counted(updates, 'update')} in progress`;
+  return { severity: 'fine', text: `Nothing is wrong${suffix}` };
+}
+
+export interface Totals {
+  readonly readyNodes: number;
+  readonly managers: number;
+  readonly running: number;
+  readonly desired: number;
+  /** Of the nodes that are ready. */
+  readonly nanoCpus: number;
+  readonly memoryBytes: number;
+  readonly reservedNanoCpus: number;
+  readonly reservedMemoryBytes: number;
+}
+
+function sum<T>(rows: readonly T[], amount: (row: T) => number): number {
+  return rows.reduce((total, row) => total + amount(row), 0);
+}
+
+export function isJob({ mode }: Pick<ServiceSummary, 'mode'>): boolean {
+  return mode === 'replicated-job' || mode === 'global-job';
+}
+
+/** A job between runs lacks no task, and a selector service counts the tasks of others. */
+function taskCounts(services: readonly ServiceSummary[]): Pick<Totals, 'running' | 'desired'> {
+  const own = services.filter(({ mode }) => mode !== 'selector');
+  return {
+    running: sum(own, ({ running }) => running),
+    desired: sum(own, (one) => (isJob(one) || one.reason === 'Complete' ? one.running : one.desired)),
+  };
+}
+
+export function totalsOf(nodes: readonly NodeSummary[], services: readonly ServiceSummary[]): Totals {
+  const ready = nodes.filter(({ state }) => state === 'ready');
+  return {
+    readyNodes: ready.length,
+    managers: nodes.filter(({ role }) => role === 'manager').length,
+    ...taskCounts(services),
+    nanoCpus: sum(ready, (node) => node.nanoCpus),
+    memoryBytes: sum(ready, (node) => node.memoryBytes),
+    reservedNanoCpus: sum(ready, (node) => node.reservedNanoCpus),
+    reservedMemoryBytes: sum(ready, (node) => node.reservedMemoryBytes),
+  };
+}
+
+export interface StackHealth extends Rated, Pick<Totals, 'running' | 'desired'> {
+  /** Worst first. */
+  readonly services: readonly ServiceSummary[];
+}
+
+/** The stacks that have services, worst first. */
+export function stacksOf(services: readonly ServiceSummary[]): StackHealth[] {
+  const stacks = Map.groupBy(services, ({ stack }) => stack);
+  stacks.delete('');
+  return Array.from(stacks, ([name, members]): StackHealth => {
+    const sorted = members.toSorted(worstFirst);
+    return { name, severity: sorted[0]?.severity ?? 'fine', services: sorted, ...taskCounts(members) };
+  }).toSorted(worstFirst);
+}
+
+export interface NextStep {
+  readonly label: string;
+  readonly segments: readonly string[];
+  readonly parameters?: Readonly<Record<string, string>>;
+}
+
+/** Links to the evidence for a finding, and to where it is fixed. `service` is its first subject, if that is one. */
+export function nextSteps(
+  { subjects, failedTasks }: Finding,
+  service: ServiceSummary | undefined,
+  mayChange: boolean,
+): NextStep[] {
+  if (subjects.length === 0) return [{ label: 'Nodes', segments: ['nodes'] }];
+  if (subjects.length > 1 || service === undefined) return [];
+  const { id, reason, stack, severity } = service;
+  const segments = ['service', id];
+  const steps: NextStep[] = [];
+  if (reason === 'Unschedulable')
+    steps.push({ label: 'Placement', segments, parameters: { tab: 'placement' } });
+  else if (failedTasks !== undefined || reason === 'Unhealthy' || reason === 'LastRunFailed')
+    steps.push({ label: 'Logs', segments, parameters: { tab: 'logs' } });
+  if (!mayChange || severity === 'notice') return steps;
+  if (reason === 'UpdatePaused')
+    steps.push({ label: 'Roll back', segments, parameters: { action: 'rollback' } });
+  else if (stack !== '') steps.push({ label: 'Edit stack', segments: ['deploy', stack] });
+  return steps;
+}

@@ -1,0 +1,55 @@
+/** Names, orders and selects the rows of a task table. */
+import type { NodeSummary, ServiceSummary, TaskSummary } from '../../../../model/summary/api.ts';
+import { isTerminalState } from '../../../../model/task-state.ts';
+import { compareSeverities } from '../../../shared/findings.ts';
+
+type Names = ReadonlyMap<string, Pick<NodeSummary | ServiceSummary, 'name'>>;
+
+export type Phase = 'running' | 'waiting' | 'stopping' | 'failed' | 'ended';
+
+export interface TaskRow {
+  readonly task: TaskSummary;
+  readonly name: string;
+  readonly service: string;
+  /** Empty until it is assigned. */
+  readonly node: string;
+  readonly phase: Phase;
+}
+
+export function phaseOf({ state, desiredState }: Pick<TaskSummary, 'state' | 'desiredState'>): Phase {
+  if (state === 'failed' || state === 'rejected' || state === 'orphaned') return 'failed';
+  if (isTerminalState(state)) return 'ended';
+  if (desiredState === 'shutdown' || desiredState === 'remove') return 'stopping';
+  return state === 'running' ? 'running' : 'waiting';
+}
+
+export function hasEnded(phase: Phase): boolean {
+  return phase === 'failed' || phase === 'ended';
+}
+
+/** Tasks that have not ended, worst first and then by service and slot; then the others, newest first. */
+export function taskRows(tasks: Iterable<TaskSummary>, nodes: Names, services: Names): TaskRow[] {
+  const rows = Array.from(tasks, (task): TaskRow => {
+    const service = services.get(task.serviceId)?.name ?? task.serviceId;
+    const node = nodes.get(task.nodeId)?.name ?? task.nodeId;
+    return {
+      task,
+      name: `${service}.${task.slot > 0 ? task.slot : node || task.id}`,
+      service,
+      node,
+      phase: phaseOf(task),
+    };
+  });
+  // This runs at every change of 10,000 rows, for which a collator is too slow.
+  const compare = (a: string, b: string): number => (a < b ? -1 : Number(a > b));
+  return rows.toSorted((a, b) => {
+    if (hasEnded(a.phase) !== hasEnded(b.phase)) return hasEnded(a.phase) ? 1 : -1;
+    if (hasEnded(a.phase)) return b.task.since - a.task.since;
+    return (
+      compareSeverities(a.task.severity, b.task.severity) ||
+      compare(a.service, b.service) ||
+      a.task.slot - b.task.slot ||
+      compare(a.node, b.node)
+    );
+  });
+}
