@@ -23,10 +23,10 @@ export function readProgramFile(path: string): string {
   throw Object.assign(new Error(`swarmd contains no file ${path}`), { code: 'ENOENT' });
 }
 
-/** Reads the ES module of a dependency that browsers load. */
-export function readBrowserModule(name: string): string {
-  if (executable !== null) return getAsset(`browser/${name}`, 'utf8');
-  return readFileSync(fileURLToPath(import.meta.resolve(name)), 'utf8');
+/** The command line that runs a script of the checkout; null in the executable and the npm package. */
+export function checkoutCommand(path: string): readonly [string, ...string[]] | null {
+  if (executable !== null || extname(import.meta.url) !== '.ts') return null;
+  return [process.execPath, fileURLToPath(new URL(`../../${path}`, import.meta.url))];
 }
 
 /** Semantic version of this program, such as 0.2.0. */

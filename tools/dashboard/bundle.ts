@@ -49,3 +49,8 @@ export async function bundleDashboard(): Promise<BrowserBundle> {
     inputs: new Set(chunks.flatMap((chunk) => chunk.moduleIds)),
   };
 }
+
+/** The form in which the files ship: one JSON object of contents by name. */
+export function bundleText({ files }: BrowserBundle): string {
+  return JSON.stringify(Object.fromEntries(files));
+}

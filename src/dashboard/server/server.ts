@@ -4,44 +4,32 @@
  * load only the dashboard's own files.
  */
 import { randomBytes } from 'node:crypto';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Clock } from '../../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
-import { statusOfCode } from '../../http/wire.ts';
+import { authorizationOf, streamMethodOf } from '../../http/streams/handshake.ts';
+import { StreamServer, type Upgrade } from '../../http/streams/server.ts';
+import { compressResult, GZIP_HEADERS } from '../../http/web/compression.ts';
+import { WebFiles } from '../../http/web/files.ts';
+import { securityHeaders } from '../../http/web/policy.ts';
+import { type ErrorBody, requestBytesMax, statusOfCode, tooLargeMessage } from '../../http/wire.ts';
+import { loadDashboardBundle } from '../../system/dashboard-bundle.ts';
 import type { ApiClient } from '../../model/api.ts';
 import { applyAction, planAction } from '../shared/actions.ts';
 import { readAction } from './action-request.ts';
 import { PageData } from './page-data.ts';
-import { readAsset } from './assets.ts';
-import { DATA_PREFIX, checkRequest, ACTION_PREFIX } from './guard.ts';
+import { forwardCall, forwardedStreams } from './forwarding.ts';
+import { ACTION_PREFIX, CALL_PREFIX, checkRequest, checkStream, DATA_PREFIX } from './guard.ts';
 import { logLines } from './logs.ts';
 import type { Plan } from '../views.ts';
 
-const HEADERS = {
-  'Content-Security-Policy': [
-    "default-src 'none'",
-    "script-src 'self'",
-    "style-src 'self'",
-    "img-src 'self'",
-    "connect-src 'self'",
-    "base-uri 'none'",
-    "form-action 'none'",
-    "frame-ancestors 'none'",
-    "require-trusted-types-for 'script'",
-    "trusted-types 'none'",
-  ].join('; '),
-  'Cache-Control': 'no-store',
-  'Cross-Origin-Opener-Policy': 'same-origin',
-  'Cross-Origin-Resource-Policy': 'same-origin',
-  'Referrer-Policy': 'no-referrer',
-  'X-Content-Type-Options': 'nosniff',
-} as const;
+const HEADERS = securityHeaders();
 
-/** Limit on the length of a request body. */
-const BODY_CHARACTERS = 4_096;
+/** Limit on the body of a request to `/api/action/`. */
+const ACTION_BYTES_MAX = 4_096;
 
 export interface DashboardOptions {
   /** 0 picks a free port. */
@@ -62,9 +50,13 @@ export interface Dashboard {
 export async function serveDashboard(options: DashboardOptions): Promise<Dashboard> {
   const pages = new PageData(options.api, options.clock, options.signal);
   const token = randomBytes(24).toString('hex');
+  const served = { ...options, token, files: new WebFiles(loadDashboardBundle, 'command') };
+  const streams = new StreamServer(options.clock);
   const server = createServer(
-    (request, response) => void respond(request, response, pages, { ...options, token }),
+    { shouldUpgradeCallback: (request) => streamMethodOf(request) !== null },
+    (request, response) => void respond(request, response, pages, served),
   );
+  server.on('upgrade', (request, client, head) => openStream({ request, client, head }, streams, served));
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
       const message = `the dashboard cannot listen on port ${options.port}: ${cause.message}; choose another with --port`;
@@ -78,13 +70,41 @@ export async function serveDashboard(options: DashboardOptions): Promise<Dashboa
     address: `http://127.0.0.1:${port}/#token=${token}`,
     close: async () => {
       const closed = new Promise((resolve) => server.close(resolve));
+      streams.close(stopped());
       server.closeAllConnections();
       await closed;
     },
   };
 }
 
-type Options = DashboardOptions & { readonly token: string };
+type Options = DashboardOptions & { readonly token: string; readonly files: WebFiles };
+
+function stopped(): SwarmdError {
+  return new SwarmdError('UNAVAILABLE', '"swarmd dashboard" has stopped');
+}
+
+function openStream(upgrade: Upgrade, streams: StreamServer, { token, api }: Options): void {
+  const { request, client } = upgrade;
+  client.on('error', () => client.destroy());
+  const method = streamMethodOf(request);
+  const rejection = checkStream({ ...request.headers, authorization: authorizationOf(request) }, token);
+  if (rejection?.code === 'UNAUTHENTICATED')
+    streams.refuse(upgrade, new SwarmdError(rejection.code, rejection.message));
+  else if (rejection !== null || method === null) {
+    const status = rejection?.status ?? 404;
+    client.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n\r\n`, () =>
+      client.destroy(),
+    );
+  } else streams.serve(upgrade, { method, caller: '', source: forwardedStreams(api) });
+}
+
+async function sendResult(request: IncomingMessage, response: ServerResponse, json: string): Promise<void> {
+  const compressed = await compressResult(request.headers, json);
+  const encoding = compressed === null ? {} : GZIP_HEADERS;
+  response
+    .writeHead(200, { ...HEADERS, ...encoding, 'Content-Type': 'application/json' })
+    .end(compressed ?? json);
+}
 
 async function respond(
   request: IncomingMessage,
@@ -99,21 +119,28 @@ async function respond(
   };
   const sendJson = (status: number, value: unknown): void =>
     send(status, 'application/json', JSON.stringify(value));
+  const { method = '', headers, url = '' } = request;
+  const [path = ''] = url.split('?');
+  const isCall = path.startsWith(CALL_PREFIX);
+  const sendError = (status: number, { code, message, details = {} }: Partial<ErrorBody>): void =>
+    sendJson(status, isCall ? { code, message, details } : { message });
   try {
-    const { method = '', headers, url = '' } = request;
-    const [path = ''] = url.split('?');
     const rejection = checkRequest({ method, path, headers }, options.token);
     if (rejection !== null) {
-      sendJson(rejection.status, { message: rejection.message });
-      return;
-    }
-    if (!path.startsWith(DATA_PREFIX)) {
-      const asset = readAsset(path);
-      if (asset === null) sendJson(404, { message: `The dashboard has no ${path}.` });
-      else send(200, asset.type, asset.body);
+      sendError(rejection.status, rejection);
       return;
     }
     const signal = AbortSignal.any([gone.signal, options.signal]);
+    if (isCall) {
+      const name = path.slice(CALL_PREFIX.length);
+      const result = await forwardCall(options.api, name, await readParams(request, name), signal);
+      await sendResult(request, response, JSON.stringify(result ?? null));
+      return;
+    }
+    if (!path.startsWith(DATA_PREFIX)) {
+      await options.files.serve(request, response);
+      return;
+    }
     const [, service] = /^\/api\/logs\/([0-9a-z]+)$/.exec(path) ?? [];
     if (service !== undefined) {
       response.writeHead(200, { ...HEADERS, 'Content-Type': 'application/x-ndjson' }).flushHeaders();
@@ -121,7 +148,7 @@ async function respond(
       return;
     }
     const result = path.startsWith(ACTION_PREFIX)
-      ? await handleAction(path, await readBody(request), options.api, signal)
+      ? await handleAction(path, await readActionBody(request), options.api, signal)
       : await pages.page(path, new URLSearchParams(url.slice(path.length)).get('seen'), signal);
     if (result === null) response.writeHead(204, HEADERS).end();
     else sendJson(200, result);
@@ -129,8 +156,8 @@ async function respond(
     // A response that has begun cannot be turned into an error.
     if (response.headersSent) response.destroy();
     else {
-      const { code, message } = toSwarmdError(error);
-      sendJson(statusOfCode[code], { message });
+      const failure = toSwarmdError(error);
+      sendError(statusOfCode[failure.code], failure);
     }
   }
 }
@@ -149,11 +176,28 @@ async function handleAction(
   return null;
 }
 
-async function readBody(request: IncomingMessage): Promise<string> {
-  let text = '';
-  for await (const chunk of request.setEncoding('utf8')) {
-    text += chunk as string;
-    if (text.length > BODY_CHARACTERS) throw new SwarmdError('INVALID_ARGUMENT', 'request body too long');
+/** Reads the whole body even if it is too long, so that the client gets the error instead of a reset. */
+async function readBody(request: IncomingMessage, limit: number, tooLong: SwarmdError): Promise<string> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes <= limit) chunks.push(chunk);
   }
-  return text;
+  if (bytes > limit) throw tooLong;
+  return Buffer.concat(chunks).toString('utf8');
+}
+
+function readActionBody(request: IncomingMessage): Promise<string> {
+  return readBody(request, ACTION_BYTES_MAX, new SwarmdError('INVALID_ARGUMENT', 'request body too long'));
+}
+
+async function readParams(request: IncomingMessage, method: string): Promise<unknown> {
+  const limit = requestBytesMax(method);
+  const text = await readBody(request, limit, new SwarmdError('RESOURCE_EXHAUSTED', tooLargeMessage(limit)));
+  try {
+    return text === '' ? {} : JSON.parse(text);
+  } catch (cause) {
+    throw new SwarmdError('INVALID_ARGUMENT', 'the body of the request is not JSON', { cause });
+  }
 }

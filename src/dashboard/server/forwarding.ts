@@ -1,0 +1,61 @@
+/** Forwards the page's calls and streams to the daemon, with the access of the user who runs `swarmd dashboard`. */
+import { SwarmdError } from '../../base/errors.ts';
+import type { StreamSource } from '../../http/streams/server.ts';
+import { isOperation, type Operation, permissions } from '../../model/access/permissions.ts';
+import type { ApiClient, ApiMethod } from '../../model/api.ts';
+
+/**
+ * What the pages do besides reading. The printed token reaches nothing else: no snapshot, join token, unlock key or
+ * change of the cluster's membership.
+ */
+export const FORWARDED_CHANGES: readonly Operation[] = [
+  'certificate.retry',
+  'config.create',
+  'config.remove',
+  'config.update',
+  'identity.create',
+  'identity.remove',
+  'network.create',
+  'network.remove',
+  'node.update',
+  'secret.create',
+  'secret.remove',
+  'secret.update',
+  'service.deploy',
+  'service.promote',
+  'service.remove',
+  'service.rollback',
+  'service.run',
+  'service.update',
+  'source.sync',
+  'stack.apply',
+  'stack.remove',
+  'task.channel',
+];
+
+export function isForwarded(method: string): boolean {
+  return isOperation(method) && (permissions[method][1] === 'read' || FORWARDED_CHANGES.includes(method));
+}
+
+/** The daemon validates the parameters. */
+export async function forwardCall(
+  api: ApiClient,
+  method: string,
+  params: unknown,
+  signal: AbortSignal,
+): Promise<unknown> {
+  if (isForwarded(method)) return await api.call(method as ApiMethod, params as never, { signal });
+  if (!isOperation(method)) throw new SwarmdError('NOT_FOUND', `there is no method ${method} in this API`);
+  throw new SwarmdError(
+    'PERMISSION_DENIED',
+    `"swarmd dashboard" does not forward ${method}; use the command line`,
+  );
+}
+
+export function forwardedStreams(api: ApiClient): StreamSource {
+  return {
+    watch: (params, signal) => (api as any).watch(params as never, { signal }),
+    logs: (params, signal) => api.serviceLogs(params as never, { signal }),
+    channel: (params, signal) => api.openChannel(params as never, { signal }),
+  };
+}

@@ -1,0 +1,106 @@
+/** Serves the dashboard's files. They contain no cluster data, so they need no token. */
+import { hash, randomBytes } from 'node:crypto';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { extname } from 'node:path/posix';
+import { toSwarmdError } from '../../base/errors.ts';
+import { statusOfCode } from '../wire.ts';
+import { acceptsGzip, compress, GZIP_HEADERS } from './compression.ts';
+import { securityHeaders } from './policy.ts';
+
+/** Contents by file name. */
+export type Bundle = Readonly<Record<string, string>>;
+
+/** The paths of the page. A sign-in provider sends the browser back to the second. */
+const PAGE_PATHS: readonly string[] = ['/', '/callback'];
+/** Every script but the entry has a hash of its content in its name. */
+const isImmutable = (name: string): boolean => name.endsWith('.js') && name !== 'main.js';
+
+const types: Readonly<Record<string, string>> = {
+  '.js': 'text/javascript; charset=utf-8',
+  '.css': 'text/css; charset=utf-8',
+  '.svg': 'image/svg+xml',
+};
+
+interface File {
+  readonly type: string;
+  readonly text: string;
+  readonly etag: string;
+  compressed?: Promise<Buffer>;
+}
+
+interface Site {
+  readonly page: string;
+  /** By path. */
+  readonly files: ReadonlyMap<string, File>;
+}
+
+interface Answer {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string | Buffer;
+}
+
+export class WebFiles {
+  readonly #load: () => Promise<Bundle>;
+  readonly #servedBy: string;
+  #site: Promise<Site> | null = null;
+
+  /** `load` is called at the first request. */
+  constructor(load: () => Promise<Bundle>, servedBy: 'manager' | 'command') {
+    this.#load = load;
+    this.#servedBy = servedBy;
+  }
+
+  /** Answers a GET or HEAD request. Never rejects. */
+  async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { status, headers, body } = await this.#answer(request).catch((error: unknown) => {
+      const { code, message } = toSwarmdError(error);
+      return plain(statusOfCode[code], message);
+    });
+    const length = status === 304 ? {} : { 'Content-Length': Buffer.byteLength(body) };
+    response.writeHead(status, { ...securityHeaders(), ...headers, ...length }).end(body);
+  }
+
+  async #answer({ url = '', headers: asked }: IncomingMessage): Promise<Answer> {
+    const [path = ''] = url.split('?');
+    // A failure is kept too: in a checkout, each attempt runs the bundler.
+    this.#site ??= this.#load().then(siteOf);
+    const { page, files } = await this.#site;
+    if (PAGE_PATHS.includes(path)) {
+      const nonce = randomBytes(16).toString('hex');
+      const body = page.replace('"NONCE"', `"${nonce}"`).replace('"SERVER"', `"${this.#servedBy}"`);
+      return {
+        status: 200,
+        headers: { ...securityHeaders(nonce), 'Content-Type': 'text/html; charset=utf-8' },
+        body,
+      };
+    }
+    const file = files.get(path);
+    if (file === undefined) return plain(404, 'The dashboard has no such file.');
+    const headers = {
+      'Content-Type': file.type,
+      'Cache-Control': isImmutable(path.slice(1)) ? 'max-age=31536000, immutable' : 'no-cache',
+      ETag: file.etag,
+      Vary: GZIP_HEADERS.Vary,
+    };
+    if (asked['if-none-match']?.includes(file.etag) === true) return { status: 304, headers, body: '' };
+    if (!acceptsGzip(asked)) return { status: 200, headers, body: file.text };
+    file.compressed ??= compress(file.text, { level: 9 });
+    return { status: 200, headers: { ...headers, ...GZIP_HEADERS }, body: await file.compressed };
+  }
+}
+
+function siteOf(bundle: Bundle): Site {
+  const files = new Map<string, File>();
+  for (const [name, text] of Object.entries(bundle)) {
+    const type = types[extname(name)];
+    // Weak, because both encodings share it.
+    if (type !== undefined)
+      files.set(`/${name}`, { type, text, etag: `W/"${hash('sha256', text, 'base64url')}"` });
+  }
+  return { page: bundle['index.html'] ?? '', files };
+}
+
+function plain(status: number, text: string): Answer {
+  return { status, headers: { 'Content-Type': 'text/plain; charset=utf-8' }, body: `${text}\n` };
+}
