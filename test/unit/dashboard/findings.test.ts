@@ -51,8 +51,8 @@ function told(findings: readonly Finding[]): string[] {
 
 describe('what is wrong with a service', () => {
   const judge = (of: ScaledView, ...tasks: readonly Task[]): string => {
-    const { severity, state, finding } = serviceHealth(of, tasks, NOW);
-    return `${severity}, ${state}${finding === null ? '' : `: ${finding.what} | ${finding.why}`}`;
+    const { severity, state, problem } = serviceHealth(of, tasks, NOW);
+    return `${severity}, ${state}${problem === null ? '' : `: ${problem.what} | ${problem.why}`}`;
   };
 
   it('is nothing while it runs, starts, is updated or is not wanted', () => {
