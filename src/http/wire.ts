@@ -13,7 +13,7 @@ export const SNAPSHOT_METHOD = 'cluster.snapshot';
 export const REQUEST_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The methods that carry a whole stack, and so have a higher limit. */
-export const STACK_METHODS: readonly string[] = ['stack.plan', 'stack.apply'];
+export const STACK_METHODS: readonly string[] = ['stack.plan', 'stack.forecast', 'stack.apply'];
 
 export function requestBytesMax(method: string): number {
   return STACK_METHODS.includes(method) ? STACK_REQUEST_BYTES_MAX : REQUEST_BYTES_MAX;

@@ -111,12 +111,16 @@ function valueText(path: readonly string[], value: unknown, isShort: boolean): s
   return JSON.stringify(value);
 }
 
-function fieldText({ path, old, new: next, masked }: FieldChange): string {
-  if (masked === true) return '(hidden)';
+/** The old and the new value. */
+export function fieldValues({ path, old, new: next }: FieldChange): string[] {
   const texts = (isShort: boolean): string[] => [old, next].map((value) => valueText(path, value, isShort));
   const short = texts(true);
   // The short form omits details, which may be all that changed.
-  return (short[0] === short[1] ? texts(false) : short).join(' -> ');
+  return short[0] === short[1] ? texts(false) : short;
+}
+
+function fieldText(field: FieldChange): string {
+  return field.masked === true ? '(hidden)' : fieldValues(field).join(' -> ');
 }
 
 /** A change of a deployment, or one between two times. */
@@ -124,11 +128,11 @@ interface ShownChange extends Pick<ObjectChange, 'name' | 'action' | 'fields'> {
   readonly kind: string;
 }
 
-function keyText(kind: string, { path }: FieldChange): string {
+export function keyText(kind: string, { path }: FieldChange): string {
   return kind === 'service' ? composePath(path) : path.join('.');
 }
 
-function restartsText({ action, restarts = [] }: ObjectChange): string {
+export function restartsText({ action, restarts = [] }: ObjectChange): string {
   if (restarts.length === 0) return action === 'update' ? 'no task restarts' : '';
   const names = restarts.toSorted(naturalCompare).slice(0, RESTARTS_SHOWN_MAX);
   const more = restarts.length > names.length ? ` and ${restarts.length - names.length} more` : '';
@@ -155,14 +159,19 @@ export function changeLines(
   return [heading, ...details.map((line) => `    ${escapeValue(line)}`)];
 }
 
+/** The objects of a diff. A kept one is shown if its tasks restart, or if services return to it from another version. */
+export function shownChanges(changes: readonly ObjectChange[]): ObjectChange[] {
+  return inDeployOrder(
+    changes,
+    ({ action, fields, restarts = [] }) => action !== 'keep' || fields.length + restarts.length > 0,
+  );
+}
+
 /** Prints each changed object with its old and new values and the tasks that restart, and then the totals. */
 export function printDiff(cli: CliEnv, plan: StackChanges): void {
   const lines: string[] = [];
   const counts = { create: 0, update: 0, remove: 0 };
-  // A kept object is shown if its tasks restart, or if services return to it from another version.
-  const isShown = ({ action, fields, restarts = [] }: ObjectChange): boolean =>
-    action !== 'keep' || fields.length + restarts.length > 0;
-  for (const change of inDeployOrder(plan.changes, isShown)) {
+  for (const change of shownChanges(plan.changes)) {
     if (change.action !== 'keep') counts[change.action]++;
     lines.push(...changeLines(cli, change, change.kind === 'service' ? restartsText(change) : ''));
   }

@@ -242,6 +242,7 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'stack.history': { params: existingStack, result: redacted },
   'stack.revision': { params: existingStack },
   'stack.plan': { params: ownTarget, result: shownChanges },
+  'stack.forecast': { params: ownTarget, result: shownForecast },
   'stack.apply': { params: ownTarget, result: shownChanges },
   'stack.remove': { params: existingStack, result: shownChanges },
 
@@ -295,6 +296,7 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
       return shown;
     },
   },
+  'image.lookup': {},
   'image.push': CLOSED,
   'image.untag': CLOSED,
 };

@@ -11,6 +11,7 @@ import { withAdmission } from '../admission/admission.ts';
 import { withAudit } from '../audit/changes.ts';
 import { listAudit } from '../audit/list.ts';
 import { contextAt, diffHistory } from '../history/methods.ts';
+import { lookUpForCaller } from '../follow/image-lookup.ts';
 import { inspectImage, listImages } from '../images/records.ts';
 import type { Claims } from '../keyed-lock.ts';
 import { joinTokenMethods } from '../membership/join-tokens.ts';
@@ -55,7 +56,7 @@ import { timelineOf } from '../events/timeline.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../follow/sources.ts';
 import { untagImage } from '../images/untag.ts';
 import { quotaMethods } from '../quotas/methods.ts';
-import { applyStack, planStack, removeStack } from '../stacks/methods.ts';
+import { applyStack, forecastStack, planStack, removeStack } from '../stacks/methods.ts';
 import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
 import { summarizeCluster } from '../summary/summarize.ts';
 import { certificateMethods } from '../certificates/methods.ts';
@@ -112,6 +113,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'service.deploy': deployServices,
   'route.list': listRoutes,
   'stack.plan': planStack,
+  'stack.forecast': forecastStack,
   'stack.apply': applyStack,
   'stack.list': ({ view }) => listStacks(view),
   'stack.inspect': ({ view }, { stack }) => inspectStack(view, stack),
@@ -141,6 +143,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'audit.list': listAudit,
   'image.list': ({ view }) => listImages(view),
   'image.inspect': ({ view }, { ref }) => inspectImage(view, ref),
+  'image.lookup': lookUpForCaller,
   'image.untag': untagImage,
   'secret.create': secretMethods.create,
   'secret.list': (context, { stack }) => ofStack(context.view.all('secret'), stack).map(withoutData),
@@ -174,6 +177,7 @@ const traits: { readonly [M in LeaderMethod]?: Traits } = {
   'event.timeline': { isRead: true },
   'history.diff': { isRead: true },
   'stack.plan': { isRead: true },
+  'stack.forecast': { isRead: true },
   'stack.history': { isRead: true },
   'stack.revision': { isRead: true },
   'certificate.root': { isRead: true },

@@ -1,6 +1,8 @@
 /** Resolves an image for the leader, through the engine of a node: a manager need not have one. */
-import { errorMessage } from '../../base/errors.ts';
+import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
+import { isPermitted } from '../../model/access/permissions.ts';
+import type { ApiParams, ApiResult } from '../../model/api.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import { imageReferenceProblem, withoutDigest } from '../../model/image-reference.ts';
 import { CLUSTER_IMAGE_PREFIX } from '../../model/images/reference.ts';
@@ -45,4 +47,19 @@ export async function lookUpImage(
     const reason = errorMessage(error).replace(/\s+/g, ' ').trim().slice(0, MESSAGE_LENGTH_MAX);
     return refuse(`${reason} (node ${view.get('node', nodeId ?? '')?.description.hostname})`);
   }
+}
+
+/** `image.lookup`: what a client with Docker's API would ask the engine. No stored credentials are used. */
+export async function lookUpForCaller(
+  context: FollowContext,
+  { image }: ApiParams<'image.lookup'>,
+  signal: AbortSignal,
+): Promise<ApiResult<'image.lookup'>> {
+  const problem = imageReferenceProblem(image);
+  if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', `invalid image: ${problem}`);
+  // No registry has these, and `image.list` shows the caller those that it may see.
+  if (image.startsWith(CLUSTER_IMAGE_PREFIX)) return { image };
+  const query = { image, registryAuth: null, keepsLocal: isPermitted(context.caller, 'engine.read') };
+  const found = await lookUpImage(context, query, [], signal);
+  return found.ok ? found.value : { image, problem: found.reason };
 }

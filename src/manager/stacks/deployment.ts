@@ -58,6 +58,7 @@ export interface DeploymentContext {
 /** A validated target, and how to apply it. */
 export interface DeploymentRequest extends StackTarget {
   readonly note?: string;
+  readonly baseRevision?: number;
   readonly atomicTimeoutMs?: number;
   readonly registryAuth?: Readonly<Record<string, string>>;
   /** Set if it deploys a commit of the repository that the stack follows. */

@@ -1,17 +1,20 @@
 /** The API methods that plan, apply and remove stacks. Callers of those that write hold the lock on everything. */
 import { type ErrorCode, SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
+import type { Forecast } from '../../model/forecast.ts';
 import type { StackChanges, StackTarget } from '../../model/stack/api.ts';
 import { STACKS_LEVEL } from '../../stack/older-clusters.ts';
 import { parseStackDefinition } from '../../model/validation/stack.ts';
 import { admit } from '../admission/admission.ts';
 import { admitDelegated, admitPlanning, delegationOf } from '../admission/confinement.ts';
+import { rejectionError } from '../api/commit.ts';
 import type { StackContext } from '../api/context.ts';
 import { required } from '../api/services.ts';
+import { forecastChange } from '../forecast/forecast.ts';
 import type { Action } from '../state/actions.ts';
 import { requireLevel } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
-import { type DeploymentRequest, prepareDeployment } from './deployment.ts';
+import { type Deployment, type DeploymentRequest, prepareDeployment } from './deployment.ts';
 import { planRemoval } from './removal.ts';
 import { collectChunks, commitWhole } from './staging.ts';
 import { findStack } from './views.ts';
@@ -44,6 +47,18 @@ export function parseTarget<T extends StackTarget>(view: StateView, target: T): 
 }
 
 export function planStack(context: StackContext, target: StackTarget): StackChanges {
+  return admitted(context, target).plan;
+}
+
+export function forecastStack(context: StackContext, target: StackTarget): Forecast {
+  const actions = admitted(context, target).objectActions();
+  const outcome = forecastChange(context.view, actions, { random: context.random, nowMs: context.nowMs() });
+  if (outcome.kind === 'refused') throw rejectionError(outcome.refusal);
+  return outcome.forecast;
+}
+
+/** The deployment of a target, if the caller could apply it. */
+function admitted(context: StackContext, target: StackTarget): Deployment {
   const request = parseTarget(context.view, target);
   admitPlanning(context.view, context.caller, request);
   const deployment = prepareDeployment(context, request);
@@ -52,7 +67,7 @@ export function planStack(context: StackContext, target: StackTarget): StackChan
   } catch (error) {
     throw withOrigin(request, error);
   }
-  return deployment.plan;
+  return deployment;
 }
 
 /** Prefixes the refusal of a route with the place where the files declare its service. */
@@ -81,6 +96,16 @@ export async function applyStack(
   return await deploy(context, request, params.digest, signal);
 }
 
+function requireBase(view: StateView, { stack, baseRevision }: DeploymentRequest): void {
+  const revision = view.get('stack', stack)?.revision ?? 0;
+  if (baseRevision === undefined || baseRevision === revision) return;
+  throw new SwarmdError(
+    'CONFLICT',
+    `stack ${stack} is at revision ${revision}, but this change is based on revision ${baseRevision}; nothing was changed`,
+    { details: { reason: 'stale-revision', revision } },
+  );
+}
+
 /** Applies a validated request, unless `digest` is that of another plan. */
 export async function deploy(
   context: StackContext,
@@ -90,6 +115,7 @@ export async function deploy(
 ): Promise<StackChanges> {
   const prepare = (): Prepared => {
     admitPlanning(context.view, request.by ?? context.caller, request);
+    requireBase(context.view, request);
     const deployment = prepareDeployment(context, request);
     if (digest !== null && digest !== deployment.plan.digest) {
       throw new SwarmdError(

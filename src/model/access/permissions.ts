@@ -82,6 +82,7 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'stack.history': ['viewer', 'read'],
   'stack.revision': ['deployer', 'read'],
   'stack.plan': ['deployer', 'read'],
+  'stack.forecast': ['deployer', 'read'],
   'stack.apply': ['deployer', 'change'],
   'stack.remove': ['deployer', 'change'],
 
@@ -128,6 +129,7 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
 
   'image.list': ['viewer', 'read'],
   'image.inspect': ['viewer', 'read'],
+  'image.lookup': ['deployer', 'read'],
   'image.push': ['admin', 'change'],
   'image.untag': ['admin', 'change'],
 };

@@ -1,4 +1,5 @@
 /** The API methods of stacks. */
+import type { Forecast } from '../forecast.ts';
 import type { AtTime } from '../history/at-time.ts';
 import type { SourceView } from '../follow/source.ts';
 import type { StackDefinition, StackObjectKind, StackPackage } from './definition.ts';
@@ -71,11 +72,15 @@ export interface StackView extends Stack {
 export interface StackMethods {
   /** Compares the target with the cluster, and validates it as `stack.apply` would. Changes nothing. */
   'stack.plan': { params: StackTarget; result: StackChanges };
+  /** Predicts where tasks would run after applying the target. Changes nothing. */
+  'stack.forecast': { params: StackTarget; result: Forecast };
   /** Changes all objects or none, and records a revision if anything changed. The result has the new revision. */
   'stack.apply': {
     params: StackTarget & {
       /** The digest of a plan: the call fails with CONFLICT if the plan is no longer the same. Null skips the check. */
       digest: string | null;
+      /** The revision on which the change is based, 0 for none: the call fails with CONFLICT if the stack is at another. */
+      baseRevision?: number;
       /** Rolls the stack back if a service fails, or is not up after this time. */
       atomicTimeoutMs?: number;
       note?: string;

@@ -247,6 +247,10 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       'Returns what applying a stack would change and the digest of that plan, without changing anything.',
     parameters: stackTarget,
   },
+  'stack.forecast': {
+    summary: 'Predicts where tasks would run after applying a stack, without changing anything.',
+    parameters: stackTarget,
+  },
   'stack.apply': {
     summary: 'Changes all objects of a stack or none, and records a revision.',
     parameters: {
@@ -254,6 +258,10 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
       digest: stringOrNull(
         'The digest of a plan; the call fails with CONFLICT if the plan is no longer the same.',
       ),
+      baseRevision: z
+        .number()
+        .describe('The revision that the change is based on, or 0; it fails if the stack is at another.')
+        .optional(),
       atomicTimeoutMs: z
         .number()
         .describe('Roll the stack back if a service fails, or is not up after this time.')
@@ -349,6 +357,10 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   },
   'image.list': { summary: 'Lists cluster images.', parameters: {} },
   'image.inspect': { summary: 'Returns a cluster image.', parameters: { ref } },
+  'image.lookup': {
+    summary: "Asks an image's registry for its digest and platforms, through a node's engine.",
+    parameters: { image: string('The reference of the image.') },
+  },
   'image.untag': {
     summary: 'Removes the name of a cluster image, and the image unless it is still named or needed.',
     parameters: { ref },

@@ -114,6 +114,7 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
     'stack.history': { stack },
     'stack.revision': { stack, revision: 1 },
     'stack.plan': { ...target, definition: markedStack(stack, 2) },
+    'stack.forecast': { ...target, definition: markedStack(stack, 2) },
     'stack.apply': { ...target, definition: null, digest: null },
     'stack.remove': { stack: other },
     'source.follow': { stack: other, spec: {}, dryRun: true },
@@ -141,6 +142,7 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
 
     'image.list': {},
     'image.inspect': { ref },
+    'image.lookup': { image: 'nginx:1.27' },
     'image.push': { image: '' },
     'image.untag': { ref },
   };

@@ -1,0 +1,71 @@
+/** Where the tasks of a deployment would run. */
+import type { JSX } from 'preact';
+import type { ForecastMove } from '../../../../../model/forecast.ts';
+import type { ObjectChange, StackTarget } from '../../../../../model/stack/api.ts';
+import { call } from '../../../api/client.ts';
+import { useRead } from '../../../api/query.ts';
+import { Loading, Notice } from '../../../ui/states.tsx';
+import { Status } from '../../../ui/status.tsx';
+import { type Column, Table } from '../../../ui/table.tsx';
+
+interface PlacementProps {
+  readonly target: StackTarget;
+  /** Of the target's plan. */
+  readonly digest: string;
+  readonly changes: readonly ObjectChange[];
+}
+
+const OUTCOMES = {
+  create: ['fine', 'starts'],
+  replace: ['notice', 'is replaced'],
+  move: ['notice', 'moves'],
+  remove: ['troubled', 'stops'],
+  pending: ['broken', 'waits'],
+} as const;
+
+const COLUMNS: readonly Column<ForecastMove>[] = [
+  { title: 'Task', value: ({ name }) => name },
+  {
+    title: 'Forecast',
+    value: ({ kind }) => OUTCOMES[kind][1],
+    cell: ({ kind }) => <Status severity={OUTCOMES[kind][0]}>{OUTCOMES[kind][1]}</Status>,
+  },
+  { title: 'Node', value: ({ kind, from, to }) => (kind === 'move' ? `${from} → ${to}` : to || from || '–') },
+];
+
+export function Placement({ target, digest, changes }: PlacementProps): JSX.Element {
+  const { data, error } = useRead(digest, (signal) => call('stack.forecast', target, { signal }));
+  if (data === undefined)
+    return error === null ? <Loading /> : <p class="soft">There is no forecast: {error.message}</p>;
+  const services = new Set(changes.filter(({ kind }) => kind === 'service').map(({ name }) => name));
+  const isPending = ({ kind }: ForecastMove): number => Number(kind === 'pending');
+  const moves = data.moves
+    .filter(({ service }) => services.has(service))
+    .toSorted((a, b) => isPending(b) - isPending(a));
+  const reasons = Map.groupBy(
+    moves.filter(({ reason, kind }) => reason !== '' || kind === 'pending'),
+    ({ service, reason }) => `${service}: ${reason}`,
+  );
+  return (
+    <div class="stack">
+      {Array.from(reasons, ([reason, tasks]) => {
+        const count = tasks.length === 1 ? '1 task' : `${tasks.length} tasks`;
+        return tasks.some(isPending) ? (
+          <Notice severity="troubled" title={`${count} cannot be placed`}>
+            {reason}
+          </Notice>
+        ) : (
+          <Notice severity="notice" title={reason} />
+        );
+      })}
+      {moves.length === 0 ? (
+        <p class="soft">No task starts, moves or stops.</p>
+      ) : (
+        <div class="deploy-table">
+          <Table noun="tasks" rows={moves} columns={COLUMNS} keyOf={({ name, kind }) => `${kind}/${name}`} />
+        </div>
+      )}
+      {!data.settled && <p class="soft">The change is large, so this is only its beginning.</p>}
+    </div>
+  );
+}
