@@ -76,7 +76,7 @@ export function parseCursor(text: string): Cursor {
   return [Number(match[1]), Number(match[2])];
 }
 
-function isAfter([index, position]: Cursor, [otherIndex, otherPosition]: Cursor): boolean {
+export function isAfter([index, position]: Cursor, [otherIndex, otherPosition]: Cursor): boolean {
   return index > otherIndex || (index === otherIndex && position > otherPosition);
 }
 

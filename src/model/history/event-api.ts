@@ -26,11 +26,17 @@ export interface EventFilter {
   readonly services?: readonly string[];
   readonly nodes?: readonly string[];
   readonly alertsOnly?: boolean;
+  /** Omits the routine steps of tasks, such as `assigned` and `running`. */
+  readonly notableOnly?: boolean;
 }
 
 export interface EventListParams extends TimeRange, EventFilter {
   /** The `cursor` of the previous page, the id of an event, or {@link LATEST}. */
   readonly after?: string;
+  /** The id of an event: only earlier ones. With `newest`, it pages backwards. */
+  readonly before?: string;
+  /** Returns the last `limit` events instead of the first. `more` then means earlier ones. */
+  readonly newest?: boolean;
   readonly limit?: number;
   /** If no event matches yet, wait this long for one. */
   readonly waitMs?: number;

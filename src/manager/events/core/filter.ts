@@ -20,9 +20,12 @@ function isNamed(refs: readonly string[] | undefined, name?: string, id?: string
   );
 }
 
+const NOTABLE_TASK_ACTIONS = new Set(['failed', 'unhealthy', 'evicted', 'orphaned', 'replaced', 'abandoned']);
+
 export function matchesFilter(filter: EventFilter, event: HistoryEvent): boolean {
   return (
     (filter.alertsOnly !== true || event.alert !== undefined) &&
+    (filter.notableOnly !== true || event.kind !== 'task' || NOTABLE_TASK_ACTIONS.has(event.action)) &&
     isNamed(filter.kinds, event.kind) &&
     isNamed(filter.actions, event.action) &&
     isNamed(filter.stacks, event.stack) &&

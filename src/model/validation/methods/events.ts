@@ -23,12 +23,15 @@ export const eventShapes = {
       services: list('Only events of these services and their tasks, by name or ID.'),
       nodes: list('Only events of these nodes and their tasks, by host name or ID.'),
       alertsOnly: z.boolean().describe('Only events that need a person.').optional(),
+      notableOnly: z.boolean().describe('Omit the routine steps of tasks.').optional(),
       after: z
         .string()
         .describe(
           `The \`cursor\` of the previous page, the ID of an event, or \`${LATEST}\` for new events only.`,
         )
         .optional(),
+      before: z.string().describe('The ID of an event: only earlier ones.').optional(),
+      newest: z.boolean().describe('Return the last `limit` events instead of the first.').optional(),
       limit: number(`The most events to return; ${EVENT_PAGE_MAX} by default and at most.`),
       waitMs: number(`If no event matches yet, wait this long for one; at most ${EVENT_WAIT_MS_MAX}.`),
     },

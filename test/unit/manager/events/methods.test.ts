@@ -38,6 +38,28 @@ test('pages of any size give every event once', async () => {
   }
 });
 
+test('pages from the newest backwards give every event once', async () => {
+  const cluster = await neighbours();
+  for (const limit of [1, 4, 1_000]) {
+    let page = await cluster.read('event.list', { limit, newest: true });
+    assert.deepEqual((await cluster.read('event.list', { after: page.cursor })).events, []);
+    const events = [...page.events];
+    while (page.more) {
+      page = await cluster.read('event.list', { limit, newest: true, before: events[0]?.id ?? '' });
+      events.unshift(...page.events);
+    }
+    assert.deepEqual(events, cluster.events);
+  }
+  await assert.rejects(cluster.read('event.list', { before: 'x' }), { code: 'INVALID_ARGUMENT' });
+});
+
+test('the notable events are all but the routine steps of tasks', async () => {
+  const cluster = await neighbours();
+  const { events } = await cluster.read('event.list', { notableOnly: true });
+  assert.ok(events.length < cluster.events.length);
+  assert.deepEqual(events, cluster.events.filter(({ kind }) => kind !== 'task'));
+});
+
 test('filters select by kind, action, stack, service, node and alert', async () => {
   const cluster = await neighbours();
   const names = async (params: EventListParams): Promise<string[]> => [
