@@ -63,7 +63,9 @@ export async function listEvents(
   const { sinceMs, untilMs = Infinity, limit = EVENT_PAGE_MAX, waitMs = 0, newest } = params;
   const before = params.before === undefined ? null : parseCursor(params.before);
   const matches = (event: HistoryEvent): boolean =>
-    isVisible(context.caller, event) && matchesFilter(params, event) && (before === null || isAfter(before, parseCursor(event.id)));
+    isVisible(context.caller, event) &&
+    matchesFilter(params, event) &&
+    (before === null || isAfter(before, parseCursor(event.id)));
   const startedMs = context.nowMs();
   let after = params.after === LATEST ? log.head() : params.after;
   const gaps = new Map<number, HistoryGap>();

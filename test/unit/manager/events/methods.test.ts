@@ -57,7 +57,10 @@ test('the notable events are all but the routine steps of tasks', async () => {
   const cluster = await neighbours();
   const { events } = await cluster.read('event.list', { notableOnly: true });
   assert.ok(events.length < cluster.events.length);
-  assert.deepEqual(events, cluster.events.filter(({ kind }) => kind !== 'task'));
+  assert.deepEqual(
+    events,
+    cluster.events.filter(({ kind }) => kind !== 'task'),
+  );
 });
 
 test('filters select by kind, action, stack, service, node and alert', async () => {

@@ -1,0 +1,110 @@
+/** Lines of a timeline, newest first. The time of a line leads to that moment. */
+import { Fragment, type JSX } from 'preact';
+import type { Coverage } from '../../../../model/history/event-api.ts';
+import { type HistoryEvent, roughDuration } from '../../../../model/history/event.ts';
+import { href, hrefWith } from '../../app/location.ts';
+import { Notice } from '../../ui/states.tsx';
+import { Badge } from '../../ui/status.tsx';
+import type { Line } from './feeds.ts';
+import { clockText, dayText, FAILURE_ACTIONS, gapText } from './moments.ts';
+
+/** A line whose events span more than this says how long they took. */
+const NOTABLE_SPAN_MS = 10_000;
+
+interface LinesProps {
+  /** Oldest first. */
+  readonly lines: readonly Line[];
+  /** The whole line leads to its moment, and those after `at` are set apart. */
+  readonly around?: { readonly at: number | undefined };
+}
+
+export function Lines({ lines, around }: LinesProps): JSX.Element {
+  const at = around?.at ?? Infinity;
+  const today = dayText(Date.now());
+  const newestFirst = lines.toReversed();
+  const current = around?.at === undefined ? undefined : newestFirst.find(({ fromMs }) => fromMs <= at);
+  return (
+    <ol class={around === undefined ? 'story' : 'story story-around'}>
+      {newestFirst.map((line, index) => {
+        const day = dayText(line.fromMs);
+        const above = newestFirst[index - 1];
+        return (
+          <Fragment key={line.eventId}>
+            {line === current && <li class="story-moment">Shown: {clockText(at)}</li>}
+            {day !== (above === undefined ? today : dayText(above.fromMs)) && (
+              <li class="story-day">{day}</li>
+            )}
+            <Row line={line} isLater={line.fromMs > at} hasLink={around === undefined} />
+          </Fragment>
+        );
+      })}
+    </ol>
+  );
+}
+
+/** The page of an event's object, as it was if the event removed it. */
+function objectHref({ kind, action, objectId, name, serviceId, atMs }: HistoryEvent): string | null {
+  if (action === 'removed')
+    return kind === 'service' || kind === 'node' ? href([kind, objectId], { at: atMs - 1 }) : null;
+  if (kind === 'task') return serviceId === undefined ? null : href(['service', serviceId]);
+  return href([kind, kind === 'stack' ? name : objectId]);
+}
+
+function Row({
+  line,
+  isLater,
+  hasLink,
+}: {
+  readonly line: Line;
+  readonly isLater: boolean;
+  readonly hasLink: boolean;
+}): JSX.Element {
+  const { fromMs, toMs, message, by, alert, count, event } = line;
+  const isFailure = event !== undefined && FAILURE_ACTIONS.includes(event.action);
+  const severity = alert === undefined ? (isFailure ? 'is-troubled' : '') : 'is-broken';
+  const notes = [
+    ...(event !== undefined && count > 1 ? [`${count} times`] : []),
+    ...(by === undefined ? [] : [`by ${by}`]),
+    ...(toMs - fromMs > NOTABLE_SPAN_MS ? [`over ${roughDuration(toMs - fromMs)}`] : []),
+  ];
+  const link = hasLink && event !== undefined ? objectHref(event) : null;
+  const chain = message.split(' → ').map((part, index) => (
+    <>
+      {index > 0 && <span class="story-arrow"> → </span>}
+      {part}
+    </>
+  ));
+  return (
+    <li class={isLater ? 'story-line story-later' : 'story-line'}>
+      <a class="story-time" href={hrefWith({ at: fromMs })} title="Show this moment">
+        {clockText(fromMs)}
+      </a>
+      <span class={`status ${severity}`} aria-hidden="true">
+        <span class="mark" />
+      </span>
+      <div>
+        {link === null ? (
+          chain
+        ) : (
+          <a class="story-object" href={link}>
+            {chain}
+          </a>
+        )}{' '}
+        {alert !== undefined && <Badge severity="broken">{alert.replace('-', ' ')}</Badge>}{' '}
+        {notes.length > 0 && <span class="soft small">{notes.join(', ')}</span>}
+      </div>
+    </li>
+  );
+}
+
+export function Gaps({ gaps }: Pick<Coverage, 'gaps'>): JSX.Element | null {
+  if (gaps.length === 0) return null;
+  return (
+    <div class="story-foot">
+      <Notice severity="troubled" title="Events may be missing">
+        {gaps.slice(-3).map(gapText).join(' ')}
+        {gaps.length > 3 && ' There are earlier gaps too.'}
+      </Notice>
+    </div>
+  );
+}

@@ -1,0 +1,144 @@
+/** Arranges summaries as the cards and tiles of the map. A card that did not change keeps its identity. */
+import type { NodeSummary, ServiceSummary, TaskSummary } from '../../../../model/summary/api.ts';
+
+/** A card counts its further tasks. It shows those that need attention. */
+export const TILES_MAX = 200;
+
+const collator = new Intl.Collator('en', { numeric: true });
+
+export type Phase = 'running' | 'starting' | 'stopping' | 'failing';
+export type Version = 'current' | 'old' | 'canary';
+
+export interface Tile {
+  readonly task: TaskSummary;
+  /** `shop_web.2`. */
+  readonly name: string;
+  readonly stack: string;
+  readonly isMatch: boolean;
+}
+
+export interface MapCard {
+  /** Empty for the tasks that have no node. */
+  readonly id: string;
+  readonly node: NodeSummary | undefined;
+  /** In the order of the summaries, which is cheap to compare. */
+  readonly unsorted: readonly Tile[];
+  readonly tiles: readonly Tile[];
+}
+
+/** What to highlight. An empty value matches everything. */
+export interface Highlight {
+  readonly stack: string;
+  /** A name. */
+  readonly service: string;
+  readonly text: string;
+  readonly hidesOthers: boolean;
+}
+
+export interface MapInput {
+  /** In the order of their cards. */
+  readonly nodes: readonly NodeSummary[];
+  readonly services: ReadonlyMap<string, ServiceSummary>;
+  readonly tasks: ReadonlyMap<string, TaskSummary>;
+  readonly highlight: Highlight;
+}
+
+export function phaseOf({ state, desiredState, severity }: TaskSummary): Phase {
+  if (desiredState === 'shutdown' || desiredState === 'remove') return 'stopping';
+  if (severity === 'broken' || severity === 'troubled') return 'failing';
+  return state === 'running' ? 'running' : 'starting';
+}
+
+export function versionOf({ isCanary, isCurrent }: TaskSummary): Version {
+  if (isCanary === true) return 'canary';
+  return isCurrent ? 'current' : 'old';
+}
+
+export function byName<T extends { readonly id: string; readonly name: string }>(a: T, b: T): number {
+  return collator.compare(a.name, b.name) || collator.compare(a.id, b.id);
+}
+
+/** A replacement stands after the task that it replaces. */
+export function inTileOrder(a: Tile, b: Tile): number {
+  return (
+    collator.compare(a.name, b.name) ||
+    Number(a.task.isCurrent) - Number(b.task.isCurrent) ||
+    collator.compare(a.task.id, b.task.id)
+  );
+}
+
+function shownTiles(tiles: readonly Tile[]): Tile[] {
+  const sorted = tiles.toSorted(inTileOrder);
+  if (sorted.length <= TILES_MAX) return sorted;
+  const rank = ({ task, isMatch }: Tile): number =>
+    (isMatch ? 0 : 4) + (phaseOf(task) === 'failing' ? 0 : 2) + Number(phaseOf(task) === 'running');
+  const kept = new Set(sorted.toSorted((a, b) => rank(a) - rank(b)).slice(0, TILES_MAX));
+  return sorted.filter((tile) => kept.has(tile));
+}
+
+function isSameTile(a: Tile, b: Tile | undefined): boolean {
+  return a.task === b?.task && a.name === b.name && a.stack === b.stack && a.isMatch === b.isMatch;
+}
+
+/** The cards by id: the tasks without a node first, if there are any, and then the nodes. */
+export function layOut(
+  { nodes, services, tasks, highlight }: MapInput,
+  previous: ReadonlyMap<string, MapCard>,
+): Map<string, MapCard> {
+  const words = highlight.text.toLowerCase().split(/\s+/).filter(Boolean);
+  const hasWords = (text: string): boolean => words.every((word) => text.toLowerCase().includes(word));
+  const isNarrowed = highlight.stack !== '' || highlight.service !== '';
+  const byNode = Map.groupBy(tasks.values(), ({ nodeId }) => nodeId);
+  const cards = new Map<string, MapCard>();
+  for (const node of [undefined, ...nodes]) {
+    const id = node?.id ?? '';
+    const all = (byNode.get(id) ?? []).map((task): Tile => {
+      const { name: service = task.serviceId.slice(0, 12), stack = '' } = services.get(task.serviceId) ?? {};
+      const name = task.slot === 0 ? service : `${service}.${task.slot}`;
+      const isMatch =
+        (highlight.stack === '' || highlight.stack === stack) &&
+        (highlight.service === '' || highlight.service === service) &&
+        (words.length === 0 ||
+          hasWords(`${name} ${node?.name ?? ''} ${task.state} ${phaseOf(task)} ${versionOf(task)}`));
+      return { task, name, stack, isMatch };
+    });
+    const unsorted = highlight.hidesOthers ? all.filter(({ isMatch }) => isMatch) : all;
+    const standsEmpty =
+      node !== undefined && (!highlight.hidesOthers || (!isNarrowed && hasWords(node.name)));
+    if (unsorted.length === 0 && !standsEmpty) continue;
+    const old = previous.get(id);
+    const isSame =
+      old?.unsorted.length === unsorted.length &&
+      unsorted.every((tile, at) => isSameTile(tile, old.unsorted[at]));
+    if (isSame) cards.set(id, old.node === node ? old : { ...old, node });
+    else cards.set(id, { id, node, unsorted, tiles: shownTiles(unsorted) });
+  }
+  return cards;
+}
+
+/** The tasks of a service that has more than one version. */
+export interface Rollout {
+  readonly service: ServiceSummary;
+  /** Running tasks of the current version, without canaries. */
+  readonly updated: number;
+  readonly old: number;
+  readonly canaries: number;
+}
+
+export function rolloutsOf({ services, tasks }: Pick<MapInput, 'services' | 'tasks'>): Rollout[] {
+  const byService = Map.groupBy(tasks.values(), ({ serviceId }) => serviceId);
+  return Array.from(byService)
+    .flatMap(([id, own]): Rollout[] => {
+      const service = services.get(id);
+      if (service === undefined || service.mode.endsWith('job')) return [];
+      const count = (version: Version): number => own.filter((task) => versionOf(task) === version).length;
+      const [old, canaries] = [count('old'), count('canary')];
+      // The last task of an update starts when no old one is left.
+      if (old + canaries === 0 && !['Updating', 'RollingBack'].includes(service.reason)) return [];
+      const updated = own.filter(
+        (task) => versionOf(task) === 'current' && phaseOf(task) === 'running',
+      ).length;
+      return [{ service, updated, old, canaries }];
+    })
+    .toSorted((a, b) => byName(a.service, b.service));
+}
