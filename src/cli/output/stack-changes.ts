@@ -2,6 +2,7 @@
 import { escapeValue } from '../../base/control-characters.ts';
 import { routeText } from '../../compose/export/routes.ts';
 import { composeKeyAt, keyOf } from '../../compose/field-names.ts';
+import type { ChangedTasks } from '../../model/history/past.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import type { Platform } from '../../model/objects.ts';
 import { formatBytes, formatDuration } from '../../model/quantities.ts';
@@ -146,6 +147,20 @@ const MARKS = {
   keep: ['=', 'yellow'],
 } as const;
 
+/** How the tasks of a service differ between two times. */
+export function tasksText({ runningBefore, runningAfter, started, stopped, failed }: ChangedTasks): string {
+  const counts = Object.entries({ started, stopped, failed }).flatMap(([what, count]) =>
+    count > 0 ? `${count} ${what}` : [],
+  );
+  const running = runningBefore === runningAfter ? runningAfter : `${runningBefore} -> ${runningAfter}`;
+  return `${running} running (${counts.join(', ')})`;
+}
+
+/** `key: old -> new` for each changed field. */
+export function fieldLines({ kind, fields }: Pick<ShownChange, 'kind' | 'fields'>): string[] {
+  return fields.map((field) => `${keyText(kind, field)}: ${fieldText(field)}`).toSorted();
+}
+
 /** A marked line for the object, and under it one for each field, and `note` unless it is empty. */
 export function changeLines(
   cli: CliEnv,
@@ -153,7 +168,7 @@ export function changeLines(
   note: string,
 ): string[] {
   const [mark, style] = MARKS[action];
-  const details = fields.map((field) => `${keyText(kind, field)}: ${fieldText(field)}`).toSorted();
+  const details = fieldLines({ kind, fields });
   if (note !== '') details.push(note);
   const heading = styled(cli, style, escapeValue(`${mark} ${kind} ${name}`));
   return [heading, ...details.map((line) => `    ${escapeValue(line)}`)];

@@ -114,11 +114,7 @@ export async function applyAction(
 ): Promise<void> {
   const { kind, id, specVersion = -1, endsRun = false } = action;
   if (kind === 'drain' || kind === 'activate') {
-    await retryOnConflict(async () => {
-      const { meta, spec } = await api.call('node.inspect', { ref: id }, { signal });
-      const wanted: NodeSpec = { ...spec, availability: kind === 'drain' ? 'drain' : 'active' };
-      await api.call('node.update', { ref: id, version: meta.version, spec: wanted, ...keyed }, { signal });
-    });
+    await setAvailability(api, id, { availability: kind === 'drain' ? 'drain' : 'active' }, signal, keyed);
     return;
   }
   await retryOnConflict(async () => {
@@ -131,11 +127,35 @@ export async function applyAction(
   });
 }
 
-/** Describes a forecast in sentences. `isMeant` selects the action's own moves from those that would happen anyway. */
-function effectsOf(forecast: Forecast, isMeant: (move: ForecastMove) => boolean): string[] {
+/** Changes only the availability of a node, whatever else has changed meanwhile. */
+export async function setAvailability(
+  api: Calls,
+  ref: string,
+  change: Pick<NodeSpec, 'availability' | 'forceDrain'>,
+  signal: AbortSignal,
+  keyed: Keyed,
+): Promise<void> {
+  await retryOnConflict(async () => {
+    const { meta, spec } = await api.call('node.inspect', { ref }, { signal });
+    await api.call(
+      'node.update',
+      { ref, version: meta.version, spec: { ...spec, ...change }, ...keyed },
+      { signal },
+    );
+  });
+}
+
+/** The part of a forecast that an action causes. `isMeant` tells its moves from those that would happen anyway. */
+export function ownForecast(forecast: Forecast, isMeant: (move: ForecastMove) => boolean): Forecast {
   const moves = forecast.moves.filter(isMeant);
   const services = new Set(moves.map((move) => move.service));
   const shortages = forecast.shortages.filter(({ service }) => services.has(service));
+  return { ...forecast, moves, shortages };
+}
+
+/** Describes a forecast in sentences. */
+function effectsOf(forecast: Forecast, isMeant: (move: ForecastMove) => boolean): string[] {
+  const { moves, shortages } = ownForecast(forecast, isMeant);
   const more = moves.length - MOVES;
   return [
     ...(moves.length === 0 ? ['No task changes its place.'] : []),

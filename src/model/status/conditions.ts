@@ -239,3 +239,8 @@ export function waitingFor(task: TaskView): string {
       ?.message ?? ''
   );
 }
+
+/** One message for each disruption budget that keeps some of these tasks on a drained node. */
+export function drainHoldsOf(tasks: readonly TaskView[]): string[] {
+  return [...new Set(tasks.flatMap((task) => findCondition(task, 'DrainHeld')?.message ?? []))];
+}

@@ -1,12 +1,12 @@
 /** `diff`: what changed in the cluster between two times. */
-import type { ChangedTasks, ClusterDifference } from '../../../model/history/past.ts';
+import type { ClusterDifference } from '../../../model/history/past.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { historyError } from '../../connection/past.ts';
 import type { CliEnv } from '../../context.ts';
 import { localTimeText, parseTime } from '../../flags/time.ts';
 import { printError, printLine, printRaw } from '../../output/format.ts';
-import { changeLines, withKeys } from '../../output/stack-changes.ts';
+import { changeLines, tasksText, withKeys } from '../../output/stack-changes.ts';
 
 interface DiffFlags {
   readonly since?: string;
@@ -45,14 +45,6 @@ async function diff(cli: CliEnv, command: SwarmdCommand): Promise<number> {
     printLine(cli, JSON.stringify({ ...difference, changes: difference.changes.map(withKeys) }));
   else printDifference(cli, difference);
   return 0;
-}
-
-function tasksText({ runningBefore, runningAfter, started, stopped, failed }: ChangedTasks): string {
-  const counts = Object.entries({ started, stopped, failed }).flatMap(([what, count]) =>
-    count > 0 ? `${count} ${what}` : [],
-  );
-  const running = runningBefore === runningAfter ? runningAfter : `${runningBefore} -> ${runningAfter}`;
-  return `${running} running (${counts.join(', ')})`;
 }
 
 function printDifference(cli: CliEnv, { sinceMs, untilMs, changes, tasks }: ClusterDifference): void {

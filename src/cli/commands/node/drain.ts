@@ -2,7 +2,7 @@
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import type { NodeView } from '../../../model/api.ts';
-import { findCondition, type TaskView } from '../../../model/status/conditions.ts';
+import { drainHoldsOf, type TaskView } from '../../../model/status/conditions.ts';
 import { isTerminalState } from '../../../model/task-state.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
@@ -17,13 +17,9 @@ async function tasksLeft(cli: CliEnv, api: ApiConnection, node: NodeView): Promi
   return tasks.filter(({ status }) => !isTerminalState(status.state));
 }
 
-function holdsOf(tasks: readonly TaskView[]): string[] {
-  return [...new Set(tasks.flatMap((task) => findCondition(task, 'DrainHeld')?.message ?? []))];
-}
-
 /** One message for each budget that holds the node's drain. */
 export async function drainHolds(cli: CliEnv, api: ApiConnection, node: NodeView): Promise<string[]> {
-  return holdsOf(await tasksLeft(cli, api, node));
+  return drainHoldsOf(await tasksLeft(cli, api, node));
 }
 
 /** Prints what holds the drain. With `waits`, it goes on until no task is left or the drain is called off. */
@@ -37,7 +33,7 @@ export async function followDrain(
   for (let node = drained; ; ) {
     const tasks = await tasksLeft(cli, api, node);
     const hint = `To ignore budgets: swarmd node update --availability drain --force ${node.description.hostname}`;
-    const holds = holdsOf(tasks);
+    const holds = drainHoldsOf(tasks);
     for (const line of holds.length === 0 ? [] : [...holds, hint]) {
       if (!printed.has(line)) printError(cli, escapeValue(line));
       printed.add(line);

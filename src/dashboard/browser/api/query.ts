@@ -2,6 +2,7 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { type SwarmdError, toSwarmdError } from '../../../base/errors.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../model/api.ts';
+import type { AtTime } from '../../../model/history/at-time.ts';
 import type { Topic } from '../../../model/summary/api.ts';
 import { call } from './client.ts';
 import { Store, useStore } from './store.ts';
@@ -79,12 +80,41 @@ export function useRead<T>(
   return useStore(reader.result);
 }
 
-/** {@link useRead} for one method. Null parameters read nothing. */
+/** How many reads have yet to catch up with the time machine. It says so meanwhile. */
+export const readsBehind: Store<number> = new Store(0);
+
+/**
+ * {@link useRead} for a moment, or the present. The data of the last moment stays while the next is read, so that the
+ * page does not flicker, but never stands in for a moment that cannot be read.
+ */
+export function useReadAt<T>(
+  key: string | null,
+  at: number | undefined,
+  read: (signal: AbortSignal) => Promise<T>,
+  versions: readonly unknown[] = [],
+): Query<T> {
+  const { data, error } = useRead(key, async (signal) => ({ at, value: await read(signal) }), [
+    at,
+    ...versions,
+  ]);
+  const isOther = data?.at !== at;
+  const isBehind = key !== null && isOther && error === null;
+  useEffect(() => {
+    if (!isBehind) return undefined;
+    readsBehind.set(readsBehind.value + 1);
+    return () => readsBehind.set(readsBehind.value - 1);
+  }, [isBehind]);
+  const value = isOther && error !== null ? undefined : data?.value;
+  return useMemo(() => ({ data: value, error }), [value, error]);
+}
+
+/** {@link useReadAt} for one method. Null parameters read nothing. */
 export function useQuery<M extends ApiMethod>(
   method: M,
   params: ApiParams<M> | null,
   versions: readonly unknown[] = [],
 ): Query<ApiResult<M>> {
-  const key = params === null ? null : JSON.stringify([method, params]);
-  return useRead(key, (signal) => call(method, params as ApiParams<M>, { signal }), versions);
+  const { at, ...others } = (params ?? {}) as AtTime;
+  const key = params === null ? null : JSON.stringify([method, others]);
+  return useReadAt(key, at, (signal) => call(method, params as ApiParams<M>, { signal }), versions);
 }

@@ -15,6 +15,7 @@ import { href, place, useAt } from './location.ts';
 import { type PageEntry, pages } from './pages.ts';
 import { Sidebar } from './sidebar.tsx';
 import { ThemeButton } from './theme.tsx';
+import { TimeMachine, TimeMachineButton } from './time-machine.tsx';
 
 export function App(): JSX.Element {
   useClusterSource();
@@ -43,14 +44,14 @@ export function App(): JSX.Element {
         </a>
         {/* Search */}
         <span class="spacer" />
-        {/* The time machine's button */}
+        <TimeMachineButton />
         <ThemeButton />
         {/* The account */}
       </header>
       <Sidebar />
       <main>
         <ConnectionNotice />
-        {/* The time machine */}
+        <TimeMachine />
         {entry === undefined ? <UnknownPage /> : <CurrentPage key={`${first}/${id}`} entry={entry} id={id} />}
       </main>
       <Toasts />

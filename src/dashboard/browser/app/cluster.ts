@@ -1,9 +1,8 @@
 /** The summaries that pages show: live, or as they were at the time machine's moment. */
-import { useEffect, useMemo } from 'preact/hooks';
-import type { SwarmdError } from '../../../base/errors.ts';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
 import type { ClusterSummary, SummarySelection, TaskFilter } from '../../../model/summary/api.ts';
 import { call } from '../api/client.ts';
-import { live, type Query, useRead } from '../api/query.ts';
+import { live, type Query, useReadAt } from '../api/query.ts';
 import { session } from '../api/session.ts';
 import { Store, useStore } from '../api/store.ts';
 import { NOTHING_WATCHED, type Rows, watch, type Watched } from '../api/watch.ts';
@@ -25,10 +24,8 @@ function rowsOf({ nodes, services, tasks }: ClusterSummary): Rows {
 /** Reads the selection at the time machine's moment. While the slider moves, the rows of the last moment stay. */
 function usePast(selection: SummarySelection): Query<Rows> {
   const { at } = useAt();
-  return useRead(
-    at === undefined ? null : JSON.stringify(selection),
-    async (signal) => rowsOf(await call('cluster.summary', { ...selection, at: at ?? 0 }, { signal })),
-    [at],
+  return useReadAt(at === undefined ? null : JSON.stringify(selection), at, async (signal) =>
+    rowsOf(await call('cluster.summary', { ...selection, at: at ?? 0 }, { signal })),
   );
 }
 
@@ -55,15 +52,18 @@ function queryOf<T>(watched: Watched, data: T): Query<T> {
   return watched.isLoaded ? { data, error: null } : { data: undefined, error: watched.error };
 }
 
-/** The rows of another moment must not stand in for a moment that cannot be read. */
-function pastQuery<T>(data: T | undefined, error: SwarmdError | null): Query<T> {
-  return { data: error === null ? data : undefined, error };
+/** Between the present and the past, the last rows stay until the next arrive, so that the page stays mounted. */
+function useBridged<T>(key: string, query: Query<T>): Query<T> {
+  const last = useRef({ key, query });
+  const isPending = query.data === undefined && query.error === null;
+  if (!isPending || last.current.key !== key) last.current = { key, query };
+  return last.current.query;
 }
 
 /** All nodes and services that the signed-in person may see. */
 export function useCluster(): Query<Cluster> {
   const [watched, earlier] = [useStore(live), useStore(past)];
-  return useAt().at === undefined ? queryOf(watched, watched) : pastQuery(earlier.data, earlier.error);
+  return useBridged<Cluster>('', useAt().at === undefined ? queryOf(watched, watched) : earlier);
 }
 
 /** The tasks that match a filter, by id. Each use opens a stream. */
@@ -73,5 +73,6 @@ export function useTasks(filter: TaskFilter): Query<Rows['tasks']> {
   const store = useMemo(() => new Store(NOTHING_WATCHED), [JSON.stringify(filter), isPast]);
   useWatch(store, selection, !isPast);
   const [watched, earlier] = [useStore(store), usePast(selection)];
-  return isPast ? pastQuery(earlier.data?.tasks, earlier.error) : queryOf(watched, watched.tasks);
+  const query = isPast ? { ...earlier, data: earlier.data?.tasks } : queryOf(watched, watched.tasks);
+  return useBridged(JSON.stringify(filter), query);
 }

@@ -23,6 +23,13 @@ export const pages: Readonly<Record<string, PageEntry>> = {
   '': { load: async () => (await import('../pages/overview/overview.tsx')).OverviewPage, hasPast: true },
 
   // Nodes and events
+  nodes: { load: async () => (await import('../pages/nodes/nodes-page.tsx')).NodesPage, hasPast: true },
+  node: {
+    load: async () => (await import('../pages/nodes/node-page.tsx')).NodePage,
+    section: 'nodes',
+    hasPast: true,
+  },
+  events: { load: async () => (await import('../pages/history/events-page.tsx')).EventsPage, hasPast: true },
 
   // Stacks
 

@@ -2,7 +2,7 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { EventListParams, Timeline, TimeRange } from '../../../../model/history/event-api.ts';
 import { call } from '../../api/client.ts';
-import { live, type Query, useRead } from '../../api/query.ts';
+import { live, type Query, useReadAt } from '../../api/query.ts';
 import { EventFeed, type Events, type Subject, TimelineFeed } from './feeds.ts';
 
 /** In a busy cluster, a feed reads at most this often. */
@@ -44,12 +44,12 @@ export function useEvents(params: EventListParams, count: number): Query<Events>
   const { sinceMs, untilMs, ...filter } = params;
   const key = JSON.stringify(filter);
   const feed = useMemo(() => new EventFeed(), [key]);
-  return useRead(key, (signal) => feed.read((page) => call('event.list', page, { signal }), params, count), [
-    sinceMs,
+  return useReadAt(
+    key,
     untilMs,
-    count,
-    useChanges(untilMs === undefined),
-  ]);
+    (signal) => feed.read((page) => call('event.list', page, { signal }), params, count),
+    [sinceMs, count, useChanges(untilMs === undefined)],
+  );
 }
 
 export function useTimeline(subject: Subject, range: TimeRange): Query<Timeline> {
@@ -68,5 +68,5 @@ export function useTimeline(subject: Subject, range: TimeRange): Query<Timeline>
       subject,
       range,
     );
-  return useRead(key, read, [range.sinceMs, range.untilMs, changes]);
+  return useReadAt(key, range.untilMs, read, [range.sinceMs, changes]);
 }

@@ -1,0 +1,107 @@
+/** One node. */
+import type { JSX } from 'preact';
+import { nodeLines } from '../../../../cli/output/pretty.ts';
+import type { NodeSummary } from '../../../../model/summary/api.ts';
+import { useQuery } from '../../api/query.ts';
+import { useCluster } from '../../app/cluster.ts';
+import { href, useAt } from '../../app/location.ts';
+import type { PageProps } from '../../app/pages.ts';
+import { Card, type Fact, Facts, Page, Stat, Stats } from '../../ui/layout.tsx';
+import { Empty, Loaded } from '../../ui/states.tsx';
+import { Age, Badge } from '../../ui/status.tsx';
+import { UsageCharts } from '../charts/usage.tsx';
+import { Timeline } from '../history/timeline.tsx';
+import { Findings } from '../overview/findings.tsx';
+import { TaskTable } from '../tasks/task-table.tsx';
+import { DrainProgress, NodeActions } from './drain.tsx';
+import { CpuMeter, cpus, gibibytes, MemoryMeter, roleOf, sizeOf, stateOf } from './node-parts.tsx';
+
+export function NodePage({ id }: PageProps): JSX.Element {
+  const cluster = useCluster();
+  const isPast = useAt().at !== undefined;
+  const nodes = cluster.data?.nodes;
+  const node = nodes?.get(id) ?? [...(nodes?.values() ?? [])].find(({ name }) => name === id);
+  const crumbs = [['Nodes', href(['nodes'])]] as const;
+  if (node === undefined)
+    return (
+      <Page title="Node" crumbs={crumbs}>
+        <Loaded query={cluster}>
+          {() => (
+            <Empty
+              title={isPast ? 'This node was not in the cluster at this moment' : 'There is no such node'}
+            >
+              {!isPast && 'It may have been removed. '}
+              <a href={href(['events'], { kind: 'node', range: 'all' })}>See the events of nodes</a>
+            </Empty>
+          )}
+        </Loaded>
+      </Page>
+    );
+  return (
+    <Page
+      title={node.name}
+      crumbs={crumbs}
+      status={<Badge severity={node.severity}>{stateOf(node)}</Badge>}
+      subtitle={`${roleOf(node)} · ${sizeOf(node)}`}
+      actions={<NodeActions node={node} />}
+    >
+      <Findings nodes={[node]} services={[]} />
+      {node.availability === 'drain' && node.state === 'ready' && <DrainProgress node={node} />}
+      <Stats>
+        <Stat
+          label="State"
+          value={node.state}
+          detail={node.since === undefined ? `Availability: ${node.availability}` : <Age ms={node.since} />}
+        />
+        <Stat label="Tasks" value={node.tasks} />
+        <Stat
+          label="CPU reserved"
+          value={<CpuMeter node={node} />}
+          detail={`${cpus(node.reservedNanoCpus)} of ${cpus(node.nanoCpus)}`}
+        />
+        <Stat
+          label="Memory reserved"
+          value={<MemoryMeter node={node} />}
+          detail={`${gibibytes(node.reservedMemoryBytes)} of ${gibibytes(node.memoryBytes)}`}
+        />
+      </Stats>
+      <UsageCharts scope={{ kind: 'node', id: node.id }} />
+      <Card title="Tasks" flush>
+        <TaskTable filter={{ node: node.id }} />
+      </Card>
+      <div class="grid">
+        <Details node={node} />
+        <Timeline kind="node" id={node.id} />
+      </div>
+    </Page>
+  );
+}
+
+function Details({ node }: { readonly node: NodeSummary }): JSX.Element {
+  const at = useAt();
+  const query = useQuery('node.inspect', { ref: node.id, ...at }, [node.version]);
+  // The history does not record which manager led or could be reached.
+  const omitted = ['Hostname:', 'Joined:', ...(at.at === undefined ? [] : ['Manager:'])];
+  return (
+    <Card title="Details">
+      <Loaded query={query}>
+        {(view) => (
+          <Facts
+            facts={[
+              ...nodeLines(view)
+                .filter(([label]) => !omitted.includes(label))
+                .map(
+                  ([label, value]): Fact => [
+                    label.replace(/:$/, ''),
+                    label === 'Memory:' ? gibibytes(node.memoryBytes) : value,
+                  ],
+                ),
+              ['Joined', <Age ms={view.meta.createdAt} />],
+              ['Warnings', view.description.warnings?.join('\n')],
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
