@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { type Plugin, rolldown, type RolldownOptions } from 'rolldown';
 import { threadModules } from '../../src/system/program.ts';
 import { unusedPackages } from '../../src/worker/runtime/docker/dockerode.ts';
+import { bundleDashboard, bundleText } from '../dashboard/bundle.ts';
 import { addons } from './addons.ts';
 import { DATA_PLANE_CHUNK, MAIN_CHUNK } from './assets.ts';
 import { root } from './project.ts';
@@ -14,6 +15,8 @@ export interface Bundle {
   readonly loader: string;
   /** Source by chunk name; each evaluates to a function of `exports`, `require` and `module`. */
   readonly chunks: ReadonlyMap<string, string>;
+  /** The files that browsers load, as one JSON object. */
+  readonly dashboard: string;
   /** Absolute paths of all files that went in. */
   readonly inputs: ReadonlySet<string>;
 }
@@ -50,7 +53,9 @@ const singleExecutable: Plugin = {
   },
 };
 
-async function generate(input: RolldownOptions['input'] & object): Promise<Omit<Bundle, 'loader'>> {
+async function generate(
+  input: RolldownOptions['input'] & object,
+): Promise<Pick<Bundle, 'chunks' | 'inputs'>> {
   const build = await rolldown({
     input,
     cwd: root,
@@ -60,7 +65,7 @@ async function generate(input: RolldownOptions['input'] & object): Promise<Omit<
     // A module of Node that a chunk does not use is not loaded for it.
     treeshake: { moduleSideEffects: 'no-external' },
     // Read only by src/system/program.ts, and there only in the other forms of the program.
-    transform: { define: { 'import.meta.url': 'undefined', 'import.meta.resolve': 'undefined' } },
+    transform: { define: { 'import.meta.url': 'undefined' } },
     onLog(level, log) {
       if (level === 'warn' && log.code !== 'INEFFECTIVE_DYNAMIC_IMPORT')
         throw new Error(`bundler: ${log.message}`);
@@ -98,5 +103,11 @@ export async function bundle(): Promise<Bundle> {
   });
   const [loader = ''] = (await generate([runtime('loader.ts')])).chunks.values();
   const wrap = (code: string): string => `(function (exports, require, module) {${code}\n})`;
-  return { loader, chunks: new Map([...chunks].map(([name, code]) => [name, wrap(code)])), inputs };
+  const browser = await bundleDashboard();
+  return {
+    loader,
+    chunks: new Map([...chunks].map(([name, code]) => [name, wrap(code)])),
+    dashboard: bundleText(browser),
+    inputs: new Set([...inputs, ...browser.inputs]),
+  };
 }

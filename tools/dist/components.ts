@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { addons } from './addons.ts';
 import type { Bundle } from './bundle.ts';
 import { packageDirectory } from './platform-packages.ts';
-import { browserModules } from './program-files.ts';
 import { type Architecture, readManifest } from './project.ts';
 
 /** Third-party software in the executable. */
@@ -80,7 +79,7 @@ function levelComponents(): Component[] {
 export function componentsOf(bundle: Bundle, arch: Architecture): Component[] {
   const directories = new Set([
     ...[...bundle.inputs].flatMap((path) => PACKAGE_DIRECTORY.exec(path) ?? []),
-    ...[...browserModules, ...addons.flatMap((addon) => addon.file(arch)?.[0] ?? [])].map(packageDirectory),
+    ...addons.flatMap((addon) => addon.file(arch)?.[0] ?? []).map(packageDirectory),
   ]);
   const all = [nodeComponent(arch), ...levelComponents(), ...[...directories].map(npmComponent)];
   const unique = new Map(all.map((component) => [component.purl, component]));

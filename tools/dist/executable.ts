@@ -11,12 +11,12 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { DASHBOARD_BUNDLE } from '../../src/system/dashboard-bundle.ts';
 import { addons } from './addons.ts';
 import { addonAsset, codeAsset } from './assets.ts';
 import type { Bundle } from './bundle.ts';
 import { packageDirectory } from './platform-packages.ts';
-import { browserModules, programFiles } from './program-files.ts';
+import { programFiles } from './program-files.ts';
 import { type Architecture, root } from './project.ts';
 
 /**
@@ -39,11 +39,10 @@ function assetsOf(bundle: Bundle, { arch, version }: Target): Map<string, string
     // src/remote/binary.ts finds this text to read the version of an executable that it cannot run.
     ['package.json', JSON.stringify({ name: 'swarmd', version })],
     ['loader.js', bundle.loader],
+    [DASHBOARD_BUNDLE, bundle.dashboard],
   ]);
   for (const [name, code] of bundle.chunks) assets.set(codeAsset(name), code);
   for (const path of programFiles()) assets.set(path, readFileSync(join(root, path)));
-  for (const name of browserModules)
-    assets.set(`browser/${name}`, readFileSync(fileURLToPath(import.meta.resolve(name))));
   for (const addon of addons) {
     const file = addon.file(arch);
     if (file !== null)

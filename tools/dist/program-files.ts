@@ -3,16 +3,7 @@ import { globSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './project.ts';
 
-const PATTERNS = [
-  'completions/*',
-  'examples/hello/compose.yml',
-  'examples/swarmd.service',
-  'packaging/**',
-  'src/dashboard/browser/*.{ts,html,css,svg}',
-];
-
-/** Dependencies that the dashboard serves to browsers. */
-export const browserModules: readonly string[] = ['preact'];
+const PATTERNS = ['completions/*', 'examples/hello/compose.yml', 'examples/swarmd.service', 'packaging/**'];
 
 /** Their paths, relative to the project's root. */
 export function programFiles(): string[] {

@@ -9,3 +9,4 @@ esac
 
 rm -rf lib
 node_modules/.bin/tsc --project tools/npm
+node tools/dashboard/print.ts > lib/dashboard/bundle.json

@@ -3,6 +3,7 @@ import { hash, randomBytes } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { extname } from 'node:path/posix';
 import { toSwarmdError } from '../../base/errors.ts';
+import { DASHBOARD_CALLBACK } from '../../model/access/oidc.ts';
 import { statusOfCode } from '../wire.ts';
 import { acceptsGzip, compress, GZIP_HEADERS } from './compression.ts';
 import { securityHeaders } from './policy.ts';
@@ -11,7 +12,7 @@ import { securityHeaders } from './policy.ts';
 export type Bundle = Readonly<Record<string, string>>;
 
 /** The paths of the page. A sign-in provider sends the browser back to the second. */
-const PAGE_PATHS: readonly string[] = ['/', '/callback'];
+const PAGE_PATHS: readonly string[] = ['/', DASHBOARD_CALLBACK];
 /** Every script but the entry has a hash of its content in its name. */
 const isImmutable = (name: string): boolean => name.endsWith('.js') && name !== 'main.js';
 

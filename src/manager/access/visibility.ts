@@ -145,6 +145,7 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'oidc.set': CLOSED,
   'oidc.inspect': CLOSED,
   'oidc.unset': CLOSED,
+  'oidc.status': PUBLIC,
   'oidc.begin': PUBLIC,
   'oidc.finish': PUBLIC,
   'oidc.logout': PUBLIC,

@@ -185,6 +185,9 @@ const traits: { readonly [M in LeaderMethod]?: Traits } = {
   // A change that is in flight when the first quota is set has reserved no room.
   'quota.set': { claims: 'all' },
   'service.remove': { claims: [] },
+  'oidc.status': { isRead: true },
+  // It stores nothing, and only the manager that received it knows the origins of its dashboard.
+  'oidc.begin': { isRead: true },
   // Its caller is anonymous. The change is recorded under the name that the provider vouches for.
   'oidc.finish': { isUnguarded: true },
   'identity.create': {

@@ -43,6 +43,10 @@ export function theProvider(view: StateView): OidcProvider {
   );
 }
 
+export function providerStatus({ view }: ApiContext): ApiResult<'oidc.status'> {
+  return { hasProvider: view.get('provider', PROVIDER_ID) !== undefined };
+}
+
 /** Oldest first, including the expired ones. */
 export function signInsOf(view: StateView): Identity[] {
   const signIns = [...view.all('identity')].filter(({ kind }) => kind === 'oidc');

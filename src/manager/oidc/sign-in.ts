@@ -7,7 +7,6 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import {
   authorityOfGroups,
-  isLoopback,
   type OidcProvider,
   SIGN_IN_ATTEMPT_MS,
   SIGN_IN_MS,
@@ -24,9 +23,11 @@ import { withAudit } from '../audit/changes.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import type { Person } from './claims.ts';
+import { checkedRedirect } from './redirect.ts';
 import type { RelyingParty } from './relying-party.ts';
 import {
   inspectProvider,
+  providerStatus,
   setProvider,
   SIGN_INS_LOCK,
   signInsOf,
@@ -39,6 +40,7 @@ export const oidcMethods = {
   'oidc.set': setProvider,
   'oidc.inspect': inspectProvider,
   'oidc.unset': unsetProvider,
+  'oidc.status': providerStatus,
   'oidc.begin': beginSignIn,
   'oidc.finish': finishSignIn,
   'oidc.logout': signOut,
@@ -48,7 +50,6 @@ export const oidcMethods = {
 export const PROVIDER_CALLS_MAX = 32;
 /** How long the provider's metadata is reused. */
 const METADATA_MS = 10 * 60_000;
-const REDIRECT_LENGTH_MAX = 256;
 
 interface Link {
   calls: number;
@@ -90,19 +91,13 @@ async function beginSignIn(
   { redirectUri }: ApiParams<'oidc.begin'>,
 ): Promise<ApiResult<'oidc.begin'>> {
   const provider = theProvider(context.view);
-  const redirect = redirectUri === null ? null : loopbackRedirect(redirectUri);
+  const redirect =
+    redirectUri === null ? null : checkedRedirect(redirectUri, context.caller.dashboardOrigins);
   const { attempt, ...prompt } = await withProvider(provider, context.nowMs(), (party) =>
     redirect === null ? party.beginWithDevice() : party.beginWithRedirect(redirect),
   );
   const ticket = { id: newId(context.random), expiresAt: context.nowMs() + SIGN_IN_ATTEMPT_MS, attempt };
   return { ...prompt, ticket: sealTicket(ticket, provider.ticketKey) };
-}
-
-/** With any other redirect, an anonymous client could begin a sign-in and have a person's browser deliver the code to them. */
-function loopbackRedirect(text: string): string {
-  const url = text.length <= REDIRECT_LENGTH_MAX ? URL.parse(text) : null;
-  if (url?.protocol === 'http:' && isLoopback(url) && url.href === url.origin + url.pathname) return url.href;
-  throw new SwarmdError('INVALID_ARGUMENT', 'redirectUri must be an http URL on loopback, without a query');
 }
 
 /** `context` has neither admission nor audit: its caller is an anonymous client, and the change is the person's. */

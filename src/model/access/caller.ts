@@ -29,6 +29,8 @@ export interface Caller extends Authority {
   readonly expiresAt?: number;
   /** The id of the manager that received the call. */
   readonly through?: string;
+  /** Only for `oidc.begin` at a dashboard port: that dashboard's origins, from the daemon's configuration. */
+  readonly dashboardOrigins?: readonly string[];
 }
 
 /** The names of swarmd's own callers. A space and the name of a node or join token may follow. */

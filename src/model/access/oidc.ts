@@ -10,6 +10,8 @@ export const SIGN_INS_PER_PERSON_MAX = 10;
 /** Leaves room for tokens among the identities, and lets one log entry end them all. */
 export const SIGN_INS_MAX = 5_000;
 export const GROUP_MAPPINGS_MAX = 200;
+/** The path of the dashboard to which the provider sends a browser back. */
+export const DASHBOARD_CALLBACK = '/callback';
 
 /** The role of a group's members. */
 export interface GroupMapping {
@@ -79,7 +81,11 @@ export interface OidcMethods {
   };
   'oidc.inspect': { params: Record<never, never>; result: OidcView };
   'oidc.unset': { params: Record<never, never>; result: { readonly endedSignIns: number } };
-  /** Without a `redirectUri`, begins the device flow. */
+  'oidc.status': { params: Record<never, never>; result: { readonly hasProvider: boolean } };
+  /**
+   * `redirectUri` is on loopback or, at a manager's dashboard port, the dashboard's own origin with
+   * {@link DASHBOARD_CALLBACK}. Without one, begins the device flow.
+   */
   'oidc.begin': { params: { redirectUri: string | null }; result: SignInPrompt };
   /** `query` is that of the redirect; null in the device flow. */
   'oidc.finish': {

@@ -34,6 +34,7 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'oidc.set': ['admin', 'change'],
   'oidc.inspect': ['admin', 'read'],
   'oidc.unset': ['admin', 'change'],
+  'oidc.status': ['viewer', 'read', 'anonymous'],
   'oidc.begin': ['viewer', 'read', 'anonymous'],
   'oidc.finish': ['viewer', 'change', 'anonymous'],
   'oidc.logout': ['viewer', 'change'],

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { DASHBOARD_BUNDLE } from '../../../src/system/dashboard-bundle.ts';
 import { programFiles } from '../../../tools/dist/program-files.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
 import { type Host, makeTestBed, type TestBed } from '../lib/hosts.ts';
@@ -51,11 +52,11 @@ test('it ships every file that the program reads, and neither source nor tests',
   const listed = (await execChecked(['tar', '-tzf', tarball])).split('\n');
   const paths = listed.map((path) => path.replace(/^package\//, ''));
   assert.deepEqual(
-    programFiles().filter((path) => !paths.includes(path)),
+    [...programFiles(), DASHBOARD_BUNDLE].filter((path) => !paths.includes(path)),
     [],
   );
   assert.deepEqual(
-    paths.filter((path) => /^(test|bench|tools)\/|^src\/(?!dashboard\/browser\/)/.test(path)),
+    paths.filter((path) => /^(test|bench|tools|src)\//.test(path)),
     [],
   );
 });

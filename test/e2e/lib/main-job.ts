@@ -69,10 +69,11 @@ export async function checkWholeProduct(installed: Installed, dataDir: string): 
   );
   await waitFor('the dashboard', () => dashboard.output().includes('The dashboard is at'), SLOW);
   const page = async (path: string) => await host.fetch(`http://127.0.0.1:7000${path}`, SLOW);
-  assert.match((await page('/')).body, /src="\/main\.ts"/);
-  assert.match((await page('/main.ts')).body, /from '\/preact\.mjs'/);
-  assert.match((await page('/preact.mjs')).body, /export\s*\{/);
-  assert.equal((await page('/missing.ts')).status, 404);
+  assert.match((await page('/')).body, /content="command".*src="\/main\.js"/s);
+  const [, chunk] = /["'`]\.(\/[\w-]+\.js)["'`]/.exec((await page('/main.js')).body) ?? [];
+  for (const path of [chunk ?? assert.fail('main.js loads no page'), '/style.css', '/icon.svg'])
+    assert.equal((await page(path)).status, 200, path);
+  assert.equal((await page('/missing.js')).status, 404);
   await dashboard.stop();
 
   await swarmd('leave', '--force');

@@ -49,6 +49,7 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
     'oidc.set': { issuer: ref, clientId: ref, groups: [] },
     'oidc.inspect': {},
     'oidc.unset': {},
+    'oidc.status': {},
     'oidc.begin': { redirectUri: null },
     'oidc.finish': { ticket: ref, query: null },
     'oidc.logout': {},

@@ -22,7 +22,7 @@ function typeCheckedFiles(project: string): string[] {
 test('the type checker reads every source file, and no test, benchmark or example', () => {
   const checked = ['.', 'src/dashboard/browser'].flatMap(typeCheckedFiles);
   assert.deepEqual(
-    [...new Set(checked.filter((path) => path.endsWith('.ts')))].toSorted(),
+    [...new Set(checked.filter((path) => /\.tsx?$/.test(path)))].toSorted(),
     readSources(`{${SOURCE.join(',')}}/**/*.{ts,tsx}`).map(({ path }) => path),
   );
 });

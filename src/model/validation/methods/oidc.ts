@@ -25,9 +25,14 @@ export const oidcShapes = {
   },
   'oidc.inspect': { summary: "Returns the provider's settings, without the client secret.", parameters: {} },
   'oidc.unset': { summary: 'Removes the provider and ends all sign-ins.', parameters: {} },
+  'oidc.status': { summary: 'Tells whether a provider is set. Needs no credentials.', parameters: {} },
   'oidc.begin': {
     summary: 'Begins a sign-in, and returns its ticket and the URL for the person. Needs no credentials.',
-    parameters: { redirectUri: stringOrNull('An http URL on loopback; null for the device flow.') },
+    parameters: {
+      redirectUri: stringOrNull(
+        "An http URL on loopback, or the dashboard's `/callback`; null for the device flow.",
+      ),
+    },
   },
   'oidc.finish': {
     summary: 'Completes a sign-in and returns a token, unless it is still pending. Needs no credentials.',
