@@ -13,6 +13,9 @@
 #api-addr: 0.0.0.0:2376
 #api-certs: /etc/swarmd/certs
 #metrics-addr: 127.0.0.1:9323
+#dashboard-addr: 0.0.0.0:8378
+#dashboard-certs: /etc/swarmd/dashboard
+#dashboard-url: https://swarmd.example.com:8378
 #dns-addr: 127.0.0.1:5353
 
 #node-generic-resource: [ssd=3]

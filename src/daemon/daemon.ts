@@ -21,6 +21,7 @@ import { parseParams } from '../model/validation/api-schema.ts';
 import { releaseRegularly } from '../system/trim-memory.ts';
 import { abandonMembership } from './recovery/abandon.ts';
 import { ApiListener } from './api-listener.ts';
+import { DashboardListener } from './dashboard-listener.ts';
 import { DUPLICATE_EXIT_CODE } from './identity/duplicates.ts';
 import { formatAddress } from '../rpc/address.ts';
 import { initRequest, joinRequest, type MembershipRequest } from './join-options.ts';
@@ -89,6 +90,7 @@ class Daemon implements RunningNode {
     ...this.#audit.metrics(),
   }));
   readonly #metrics: MetricsListener | null;
+  readonly #dashboard: DashboardListener | null;
   /** The queue that serializes joins and leaves. */
   #change: Promise<unknown> = Promise.resolve();
   #starting: Promise<void> | null = null;
@@ -106,6 +108,8 @@ class Daemon implements RunningNode {
     const { metrics: address } = options;
     const read = (): Promise<Buffer> => this.#scrapes.read();
     this.#metrics = address === undefined ? null : new MetricsListener({ address, read, clock, log });
+    const managerHost = (): string | null => (this.#member?.role === 'manager' ? this.#member.advertisedHost : null);
+    this.#dashboard = options.dashboard === undefined ? null : new DashboardListener({ address: options.dashboard, managerHost, http: this.#httpOptions(), clock, log });
     const { promise, resolve } = Promise.withResolvers<number>();
     this.ended = promise;
     this.#end = resolve;
@@ -128,6 +132,7 @@ class Daemon implements RunningNode {
   }
 
   async start(mode: StartMode): Promise<void> {
+    await this.#dashboard?.check();
     await this.#metrics?.start();
     try {
       this.#starting = this.#startWith(mode);
@@ -152,6 +157,7 @@ class Daemon implements RunningNode {
       if (mode.kind === 'init' || mode.kind === 'join') await removeIdentity(this.#options.dataDir);
       throw error;
     }
+    this.#dashboard?.start();
     if (this.#isLocked) this.#log.warn('this manager is locked; waiting for the unlock key');
     else if (isAlone) this.#log.info('the daemon is up, in no cluster', { socket: this.socketPath });
   }
@@ -181,7 +187,10 @@ class Daemon implements RunningNode {
       taskApi: this.#taskApi,
       observer: this.#audit,
       onFatal: (error) => failed.reject(error),
-      onTrust: (rootsPem) => this.#api?.trust(rootsPem),
+      onTrust: (rootsPem) => {
+ this.#api?.trust(rootsPem);
+ this.#dashboard?.trust(rootsPem);
+ },
     });
     const started = member.start();
     try {
@@ -274,6 +283,7 @@ class Daemon implements RunningNode {
       dataDir,
       ...(api === undefined ? {} : { apiAddress: formatAddress(api.host, api.port) }),
       ...(metrics === undefined ? {} : { metricsAddress: formatAddress(metrics.host, metrics.port) }),
+      ...(this.#dashboard === null ? {} : { dashboard: this.#dashboard.view() }),
     };
     if (this.#member !== null) return { ...common, ...this.#member.info() };
     return {
@@ -424,6 +434,7 @@ class Daemon implements RunningNode {
       // The log may fail while listeners are still being created, and they would keep the process alive.
       ['start', () => this.#starting?.catch(() => {})],
       ['api', () => this.#api?.stop()],
+      ['dashboard', () => this.#dashboard?.stop()],
       ['http', () => this.#http?.close()],
       ['membership change', () => this.#change],
       ['audit', () => this.#audit.stop()],

@@ -22,6 +22,8 @@ export interface NodeOptions {
   readonly api?: ApiAddress;
   /** An unauthenticated listener for metrics. Without it they are served only on the API. */
   readonly metrics?: MetricsAddress;
+  /** Where the dashboard is served while the node is a manager. */
+  readonly dashboard?: DashboardAddress;
   /** Where to serve DNS in addition to the networks' gateways; null for nowhere else. */
   readonly dns: { readonly host: string; readonly port: number } | null;
   /** Engine socket, such as unix:///var/run/docker.sock; null: no Docker runtime. */
@@ -35,7 +37,21 @@ export interface NodeOptions {
   readonly genericResources?: GenericResources;
   /** Settings of the new cluster that differ from the defaults (init only). */
   readonly clusterSpec?: Partial<ClusterSpec>;
-  /** New addresses for a node that is already a member (resume, force-new-cluster). */
+  export interface DashboardAddress {
+  readonly host: string;
+  /** 1 .. 65535. */
+  readonly port: number;
+  /** Plain HTTP, for a proxy at `url`. */
+  readonly isPlain: boolean;
+  /** The directory of cert.pem and key.pem. If absent, the cluster issues them. */
+  readonly certificates?: string;
+  /** The https origin at which people open it. If absent, any name of this node. */
+  readonly url?: string;
+  /** Whether the daemon has used these settings before, in which case their failure does not prevent its start. */
+  readonly isKnown: boolean;
+}
+
+/** New addresses for a node that is already a member (resume, force-new-cluster). */
   readonly move?: AddressChange;
   /**
    * Retention of unused images that were pulled for tasks (default: a week), and of the named volumes of removed

@@ -39,6 +39,6 @@ export function isAccessLost({ reason }: AbortSignal): boolean {
   return reason instanceof SwarmdError && (reason.code === 'UNAUTHENTICATED' || reason.code === 'NO_LEADER');
 }
 
-function stopping(): SwarmdError {
+export function stopping(): SwarmdError {
   return new SwarmdError('UNAVAILABLE', 'the daemon is stopping; retry when it is back');
 }

@@ -157,7 +157,7 @@ function fromFastify(error: unknown): SwarmdError {
   return toSwarmdError(error, status >= 400 && status < 500 ? 'INVALID_ARGUMENT' : 'INTERNAL');
 }
 
-function parseLogsParams(body: unknown): ServiceLogsParams {
+export function parseLogsParams(body: unknown): ServiceLogsParams {
   const params = readServiceLogsParams(body);
   if (params.ok) return params.value;
   throw new SwarmdError('INVALID_ARGUMENT', `service.logs: ${params.reason}`);

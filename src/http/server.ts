@@ -1,6 +1,7 @@
 /**
  * The daemon's HTTP server, on a unix socket or on TCP with TLS. It serves swarmd's own API, the Docker API and the
- * engine proxy. Closing it aborts all requests and removes the socket file.
+ * engine proxy; on the dashboard's port, only swarmd's own API and the dashboard's files. Closing it
+ * aborts all requests and removes the socket file.
  */
 import { chmod } from 'node:fs/promises';
 import {
@@ -11,6 +12,7 @@ import {
   type ServerOptions,
 } from 'node:http';
 import { createServer as createSecureServer, type Server as SecureServer } from 'node:https';
+import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
 import Fastify, { type FastifyInstance, type FastifyReply } from 'fastify';
@@ -28,12 +30,16 @@ import { addDockerRoutes, addEngineRoute, isEnginePath } from './docker/router.t
 import { pathOf, withoutVersion } from './docker/url.ts';
 import { HEADER_BYTES_MAX, refuseUpgrade, rejectLargeBodies, rejectMalformed } from './oversized.ts';
 import { addApiRoutes, type ApiEndpoint } from './api-routes.ts';
-import { ActiveRequests } from './active-requests.ts';
+import { ActiveRequests, stopping } from './active-requests.ts';
 import { CHANNEL_METHOD } from './socket-channel.ts';
 import { removeStaleSocket, requireSocketPath } from './unix-socket.ts';
 import { REQUEST_BYTES_MAX, statusOfCode } from './wire.ts';
 import { systemClock } from '../base/clock.ts';
 import { RefusalPacer } from './access/pacer.ts';
+import { authorizationOf, type StreamMethod, streamMethodOf } from './streams/handshake.ts';
+import { StreamServer, type Upgrade } from './streams/server.ts';
+import { streamsOf } from './streams/source.ts';
+import { answerAtFront, compressResults, explainPlainRequests, foreignError, webRefusal, type WebSite, withOrigins } from './web/front.ts';
 
 /**
  * The idle timeout. It is longer than a stall of the daemon, during which a request may be waiting on an idle
@@ -50,9 +56,21 @@ export interface TlsOptions {
   readonly hasOwnCa: boolean;
 }
 
-export interface TlsCredentials {
+/** The dashboard's port. */
+export interface WebOptions {
+  readonly host: string;
+  readonly port: number;
+  /** Null: plain HTTP. */
+  readonly certificate: ServerCertificate | null;
+  readonly site: WebSite;
+}
+
+export interface ServerCertificate {
   readonly certificatePem: string;
   readonly privateKeyPem: string;
+}
+
+export interface TlsCredentials extends ServerCertificate {
   /** The CA of client certificates. */
   readonly caPem: string;
 }
@@ -79,6 +97,7 @@ export class HttpServer {
   readonly #app: FastifyInstance;
   readonly #requests = new ActiveRequests();
   readonly #channels: ChannelServer;
+  readonly #streams = new StreamServer(systemClock());
   readonly #authenticator: Authenticator;
   /** Upgraded connections that are being authenticated, or are proxied to the engine. */
   readonly #proxied = new Set<Duplex>();
@@ -88,7 +107,7 @@ export class HttpServer {
   #caPem: string;
   #closing: Promise<void> | null = null;
 
-  private constructor(options: HttpServerOptions, tls: TlsOptions | null) {
+  private constructor(options: HttpServerOptions, tls: TlsOptions | null, web: WebOptions | null = null) {
     const {
       endpoint: unchecked,
       engineHost,
@@ -109,12 +128,12 @@ export class HttpServer {
     this.#authenticator = new Authenticator({
       observer,
       pacer,
-      socketCaller: tls === null ? { ...LOCAL_ADMIN, from } : null,
+      socketCaller: tls === null && web === null ? { ...LOCAL_ADMIN, from } : null,
       verifier,
       abort: (response, reason) => this.#requests.abort(response, reason),
     });
     this.#caPem = tls?.credentials.caPem ?? '';
-    const engine = engineHost === null ? null : new EngineProxy(engineHost);
+    const engine = engineHost === null || web !== null ? null : new EngineProxy(engineHost);
     this.#app = Fastify({
       bodyLimit: REQUEST_BYTES_MAX,
       clientErrorHandler: rejectMalformed,
@@ -125,23 +144,26 @@ export class HttpServer {
         const common: ServerOptions = {
           maxHeaderSize: HEADER_BYTES_MAX,
           keepAliveTimeout: IDLE_TIMEOUT_MS,
-          // Only task channels and the engine support upgrades; elsewhere the header is ignored.
+          // Only streams, task channels and the engine support upgrades; elsewhere the header is ignored.
           shouldUpgradeCallback: (request) =>
-            isChannelRequest(request) ||
+            streamMethodOf(request) !== null ||
+ isChannelRequest(request) ||
             (engine !== null && isEnginePath(pathOf(withoutVersion(request.url ?? '')))),
         };
+        if (web !== null) return this.#webServer(common, web, handler);
         return tls === null ? createServer(common, handler) : secureServer(common, tls, handler);
       },
     });
     this.#authenticator.guard(this.#app);
     rejectLargeBodies(this.#app);
     const gate = new Gate(callerOf, observer);
-    const endpoint = gate.around(unchecked);
+    const endpoint = gate.around(web === null ? unchecked : withOrigins(unchecked, web.site));
     gate.guard(this.#app);
     this.#app.addHook('onSend', (_request, { statusCode }, _payload, done) => {
       if (statusCode === statusOfCode.PERMISSION_DENIED) pacer.pace(() => done());
       else done();
     });
+    if (web !== null) compressResults(this.#app);
     const signalOf = (reply: FastifyReply): AbortSignal => this.#requests.signalOf(reply.raw);
     const docker = {
       swarmOf: (request: IncomingMessage) => swarmCalls(endpoint, callerOf(request)),
@@ -154,11 +176,36 @@ export class HttpServer {
       serviceLogs: endpoint.serviceLogs.bind(endpoint),
     };
     this.#app.register(async (own) => addApiRoutes(own, { endpoint, log, signalOf, callerOf }));
-    this.#app.register(async (own) => addDockerRoutes(own, docker));
+    if (web === null) {
+ this.#app.register(async (own) => addDockerRoutes(own, docker));
     this.#app.register(async (own) => addEngineRoute(own, docker));
+}
     this.#channels = new ChannelServer(endpoint.openChannel.bind(endpoint));
+    const openStream = async (opened: Upgrade, method: StreamMethod): Promise<void> => {
+      const { request, client } = opened;
+      const refuse = (error: SwarmdError): void => this.#streams.refuse(opened, error);
+      request.headers.authorization = authorizationOf(request);
+      const lost = await this.#authenticator.upgrade(request, client, refuse);
+      if (lost === null) return;
+      const caller = callerOf(request);
+      try {
+        gate.admit(caller, method);
+      } catch (error) {
+        pacer.pace(() => refuse(toSwarmdError(error)));
+        return;
+      }
+      this.#proxied.delete(client);
+      const source = streamsOf(endpoint, caller);
+      this.#streams.serve(opened, { method, caller: caller.identityId ?? caller.name, source, lost });
+    };
     const upgrade = async (request: IncomingMessage, client: Duplex, head: Buffer): Promise<void> => {
       this.#own(client);
+      const method = streamMethodOf(request);
+      // Any page may open a WebSocket, and its browser may hold a client certificate.
+      const foreign = method === null ? null : foreignError(request, tls === null ? 'http' : 'https');
+      const refusal = web === null ? foreign : webRefusal(request, web.site);
+      if (refusal !== null) throw refusal;
+      if (method !== null) return await openStream({ request, client, head }, method);
       const lost = await this.#authenticator.upgrade(request, client);
       if (lost === null) return;
       lost.throwIfAborted();
@@ -203,11 +250,7 @@ export class HttpServer {
   /** Listens on TCP for clients with a certificate or a token. Throws PORT_IN_USE when the address is taken. */
   static async listenTls(options: HttpServerOptions, tls: TlsOptions): Promise<HttpServer> {
     const server = new HttpServer(options, tls);
-    server.#app.server.on('connection', (socket) => {
-      server.#connections.add(socket);
-      socket.once('close', () => server.#connections.delete(socket));
-      server.#authenticator.connected(socket);
-    });
+    server.#trackConnections();
     (server.#app.server as SecureServer).prependListener('secureConnection', (socket) =>
       server.#authenticator.secured(socket, tls.hasOwnCa),
     );
@@ -220,6 +263,22 @@ export class HttpServer {
         `the API cannot listen on ${tls.host}:${tls.port}: ${errorMessage(error)}`,
         { cause: error },
       );
+    }
+    return server;
+  }
+
+  /** Listens on TCP for browsers, and for programs with a token. Rejects with the system's error. */
+  static async listenWeb(options: HttpServerOptions, web: WebOptions): Promise<HttpServer> {
+    const server = new HttpServer(options, null, web);
+    server.#trackConnections();
+    server.#app.server.prependListener(web.certificate === null ? 'connection' : 'secureConnection', (socket: Socket) =>
+      server.#authenticator.tokenOnly(socket),
+    );
+    try {
+      await server.#app.listen({ host: web.host, port: web.port });
+    } catch (error) {
+      await server.#app.close();
+      throw error;
     }
     return server;
   }
@@ -237,14 +296,41 @@ export class HttpServer {
     this.#caPem = credentials.caPem;
   }
 
+  /** Replaces the certificate of the dashboard's port for new connections. */
+  setCertificate(certificate: ServerCertificate): void {
+    (this.#app.server as SecureServer).setSecureContext(contextOf(certificate));
+  }
+
   /** Aborts all requests and stops listening. Idempotent. */
   close(): Promise<void> {
     this.#requests.close();
     this.#authenticator.close();
     this.#channels.close();
+    this.#streams.close(stopping());
     for (const client of this.#proxied) client.destroy();
     this.#closing ??= this.#app.close();
     return this.#closing;
+  }
+
+  #trackConnections(): void {
+    this.#app.server.on('connection', (socket) => {
+      this.#connections.add(socket);
+      socket.once('close', () => this.#connections.delete(socket));
+      this.#authenticator.connected(socket);
+    });
+  }
+
+  /** It never asks for a client certificate. */
+  #webServer(common: ServerOptions, { certificate, site }: WebOptions, api: RequestListener): Server {
+    const handler: RequestListener = (request, response) => {
+      if (answerAtFront(request, response, site)) this.#authenticator.anonymous(request);
+      else api(request, response);
+    };
+    if (certificate === null) return createServer(common, handler);
+    const server = createSecureServer({ ...common, ...contextOf(certificate) }, handler);
+    explainPlainRequests(server);
+    server.on('secureConnection', (socket) => socket.disableRenegotiation());
+    return server as unknown as Server;
   }
 
   #own(client: Duplex): void {
@@ -256,7 +342,7 @@ export class HttpServer {
   }
 }
 
-function contextOf({ certificatePem, privateKeyPem, caPem }: TlsCredentials): SecureContextOptions {
+function contextOf({ certificatePem, privateKeyPem, caPem }: ServerCertificate & Partial<TlsCredentials>): SecureContextOptions {
   return { cert: certificatePem, key: privateKeyPem, ca: caPem, minVersion: 'TLSv1.2' };
 }
 

@@ -154,6 +154,18 @@ export interface InfoView {
   readonly apiAddress?: string;
   /** The host:port of the metrics listener; absent if metrics are served only on the socket. */
   readonly metricsAddress?: string;
+  /** Absent without `--dashboard-addr`. */
+  readonly dashboard?: DashboardView;
+}
+
+export interface DashboardView {
+  /** The host:port of its listener. */
+  readonly address: string;
+  /** Where people open it. */
+  readonly url: string;
+  readonly isServed: boolean;
+  /** Why it is not served, or its certificate is not renewed; may be empty. */
+  readonly problem: string;
 }
 
 /** Identifies a task and its node. */

@@ -182,6 +182,7 @@ function infoText(info: InfoView): string {
     ['Address:', info.advertiseAddress],
     ['DNS:', info.dnsAddress],
     ['Metrics:', info.metricsAddress ?? ''],
+    ['Dashboard:', dashboardText(info)],
     ['Managers:', info.managers.map((manager) => `${manager.nodeId} at ${manager.address}`).join(', ')],
   ];
   if (raft !== undefined) {
@@ -258,4 +259,11 @@ async function tokensOf(cli: CliEnv, api: ApiConnection): Promise<{ worker: stri
       cause: error,
     });
   }
+}
+
+function dashboardText({ dashboard }: InfoView): string {
+  if (dashboard === undefined) return '';
+  const { address, url, isServed, problem } = dashboard;
+  const where = isServed ? url : `not served on ${address}`;
+  return problem === '' ? where : `${where} (${problem})`;
 }

@@ -12,7 +12,7 @@ export const COMMAND_LINE_ONLY: ReadonlyMap<string, string> = new Map([
   ['token', 'pass it to "swarmd join --token"'],
 ]);
 
-const PATH_KEYS: readonly string[] = ['data-dir', 'socket', 'api-certs'];
+const PATH_KEYS: readonly string[] = ['data-dir', 'socket', 'api-certs', 'dashboard-certs'];
 
 /** A flag's value as commander gives it. */
 export type FlagValue = string | boolean | readonly string[];

@@ -8,7 +8,7 @@
 import { accessSync, constants, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { rejectNewerFormat } from '../../base/stored-format.ts';
-import type { NodeOptions } from '../../daemon/types.ts';
+import type { DashboardAddress, NodeOptions } from '../../daemon/types.ts';
 
 const FILE = 'daemon.json';
 const FORMAT = 1;
@@ -24,6 +24,9 @@ export interface SavedOptions {
   /** Directory of the certificates for the API over TCP. */
   readonly apiCertificates?: string;
   readonly metricsAddress?: string;
+  readonly dashboardAddress?: string;
+  readonly dashboardCertificates?: string;
+  readonly dashboardUrl?: string;
   /** The flags whose values came from the configuration file. */
   readonly fromFile?: readonly string[];
 }
@@ -34,7 +37,10 @@ type TextOption =
   | 'socket'
   | 'apiAddress'
   | 'apiCertificates'
-  | 'metricsAddress';
+  | 'metricsAddress'
+  | 'dashboardAddress'
+  | 'dashboardCertificates'
+  | 'dashboardUrl';
 
 /** The flag behind each saved field, and behind each field of `keep`. */
 const FLAGS: Readonly<Record<string, string>> = {
@@ -45,6 +51,9 @@ const FLAGS: Readonly<Record<string, string>> = {
   apiAddress: 'api-addr',
   apiCertificates: 'api-certs',
   metricsAddress: 'metrics-addr',
+  dashboardAddress: 'dashboard-addr',
+  dashboardCertificates: 'dashboard-certs',
+  dashboardUrl: 'dashboard-url',
   imageMs: 'keep-images',
   volumeMs: 'keep-volumes',
 };
@@ -73,6 +82,9 @@ export function readSavedOptions(dataDir: string): SavedOptions {
     ...text('apiAddress'),
     ...text('apiCertificates'),
     ...text('metricsAddress'),
+    ...text('dashboardAddress'),
+    ...text('dashboardCertificates'),
+    ...text('dashboardUrl'),
     ...list('fromFile'),
   };
   const before = typeof value['dataDir'] === 'string' ? value['dataDir'] : guessDataDir(saved, dataDir);
@@ -112,13 +124,13 @@ function isWritable(path: string): boolean {
 }
 
 function relocated(saved: SavedOptions, before: string, dataDir: string): SavedOptions {
-  const moved = (key: 'socket' | 'apiCertificates'): Partial<SavedOptions> => {
+  const moved = (key: TextOption): Partial<SavedOptions> => {
     const path = saved[key];
     return path !== undefined && `${path}/`.startsWith(`${before}/`)
       ? { [key]: join(dataDir, path.slice(before.length)) }
       : {};
   };
-  return { ...saved, ...moved('socket'), ...moved('apiCertificates') };
+  return { ...saved, ...moved('socket'), ...moved('apiCertificates'), ...moved('dashboardCertificates') };
 }
 
 /** The saved options that serve as defaults: those that the configuration file neither gave then nor gives now. */
@@ -156,6 +168,7 @@ export function saveOptions(options: NodeOptions, fromFile: readonly string[] = 
     ...(options.api === undefined ? {} : { apiAddress: formatAddress(options.api) }),
     ...(options.api?.files === undefined ? {} : { apiCertificates: dirname(options.api.files.cert) }),
     ...(options.metrics === undefined ? {} : { metricsAddress: formatAddress(options.metrics) }),
+    ...(options.dashboard === undefined ? {} : savedDashboard(options.dashboard)),
     ...(fromFile.length === 0 ? {} : { fromFile }),
   };
   const path = join(options.dataDir, FILE);
@@ -167,6 +180,14 @@ export function saveOptions(options: NodeOptions, fromFile: readonly string[] = 
   } catch {
     // Not fatal: the next start uses flags or defaults.
   }
+}
+
+export function savedDashboard(address: DashboardAddress): SavedOptions {
+  return {
+    dashboardAddress: `${address.isPlain ? 'http://' : ''}${formatAddress(address)}`,
+    ...(address.certificates === undefined ? {} : { dashboardCertificates: address.certificates }),
+    ...(address.url === undefined ? {} : { dashboardUrl: address.url }),
+  };
 }
 
 function formatAddress({ host, port }: { readonly host: string; readonly port: number }): string {

@@ -15,6 +15,7 @@ import { type ConfigKey, configKeysOf, flagValueOf } from '../daemon/config-file
 import type { CliEnv } from '../context.ts';
 import { FlagReader, keyValues, unwrap } from './values.ts';
 import { configEntriesOf, dataDirOf } from '../daemon/data-dir.ts';
+import { dashboardAddressOf, isKnownDashboard, withDashboardFlags } from '../daemon/dashboard-flags.ts';
 import { readSavedOptions, type SavedOptions, savedDefaults } from '../daemon/saved-options.ts';
 
 /** Default port for node-to-node traffic. */
@@ -34,7 +35,7 @@ export function withLocationFlags(command: SwarmdCommand): SwarmdCommand {
 
 /** Adds the flags every daemon command has. */
 export function withDaemonFlags(command: SwarmdCommand): SwarmdCommand {
-  return withLocationFlags(command)
+  const withListeners = withLocationFlags(command)
     .value('--socket <path>', 'API socket (default: swarmd.sock in the data directory)')
     .value('--api-addr <host:port>', 'also serve the API over TCP, with TLS (port: 2376)')
     .value(
@@ -44,7 +45,8 @@ export function withDaemonFlags(command: SwarmdCommand): SwarmdCommand {
     .value(
       '--metrics-addr <host:port>',
       'serve Prometheus metrics without authentication, or "none" (port: 9323)',
-    )
+    );
+  return withDashboardFlags(withListeners)
     .value('--dns-addr <host:port>', 'also serve DNS on this address')
     .value(
       '--engine-host <address>',
@@ -124,7 +126,7 @@ export function configKeys(): ReadonlyMap<string, ConfigKey> {
 /** Flags that have an environment variable, such as SWARMD_LISTEN_ADDR. */
 const IN_ENVIRONMENT: readonly string[] = [
   ...['listen-addr', 'advertise-addr', 'socket', 'api-addr', 'metrics-addr', 'dns-addr'],
-  ...['engine-host', 'log-level', 'log-format'],
+  ...['dashboard-addr', 'dashboard-url', 'engine-host', 'log-level', 'log-format'],
 ];
 
 /** What a daemon is explicitly configured with. */
@@ -162,7 +164,9 @@ export function nodeOptionsOf(command: SwarmdCommand, cli: CliEnv): NodeOptions 
   const { flags, fromFile } = daemonSettingsOf(command, cli);
   const last = readSavedOptions(dataDir);
   const saved = savedDefaults(last, fromFile);
-  const options = resolveOptions(command, cli, { dataDir, flags, saved, fromFile });
+  const resolved = resolveOptions(command, cli, { dataDir, flags, saved, fromFile });
+  const { dashboard } = resolved;
+  const options = dashboard === undefined ? resolved : { ...resolved, dashboard: { ...dashboard, isKnown: isKnownDashboard(dashboard, last) } };
   if (options.metrics === undefined) return options;
   const isKnown = formatAddress(options.metrics.host, options.metrics.port) === last.metricsAddress;
   return { ...options, metrics: { ...options.metrics, isKnown } };
@@ -199,6 +203,7 @@ export function resolveOptions(
   const offered = generic.length > 0 ? generic : (saved.genericResources ?? []);
   const api = apiAddressOf(command, cli, flags, saved);
   const metrics = metricsAddressOf(command, flags, saved);
+  const dashboard = dashboardAddressOf(command, cli.cwd, flags, saved);
   return {
     ...(offered.length === 0
       ? {}
@@ -211,6 +216,7 @@ export function resolveOptions(
     socketPath,
     ...(api === undefined ? {} : { api }),
     ...(metrics === undefined ? {} : { metrics }),
+    ...(dashboard === undefined ? {} : { dashboard }),
     dns: dns === undefined || dns === 'none' ? null : parseAddress(command, 'dns-addr', dns, 53),
     engineHost,
     runtimes: engineHost === null ? ['process'] : ['docker', 'process'],

@@ -5,12 +5,11 @@
  * daemon from starting, and is retried until it works.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
-import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
+import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { MetricsServer } from '../../http/metrics-server.ts';
-import { formatAddress } from '../../rpc/address.ts';
 import { isExposed, EXPOSED_METRICS_WARNING } from './exposure-warning.ts';
-import { portOwner } from '../../system/port-owner.ts';
+import { listenError } from '../listen-error.ts';
 import type { MetricsAddress } from '../types.ts';
 
 /** Delay before retrying an address that worked before. */
@@ -40,7 +39,7 @@ export class MetricsListener {
     try {
       await this.#open();
     } catch (cause) {
-      const error = await listenError(address, cause);
+      const error = await listenError('metrics', '--metrics-addr', address, cause);
       if (!address.isKnown) throw error;
       log.error('metrics are not served yet; retrying', { error: errorMessage(error) });
       this.#retryLater();
@@ -68,37 +67,5 @@ export class MetricsListener {
     this.#server = await MetricsServer.listen({ host, port, ...others });
     others.log.info('metrics are served', { host, port });
     if (isExposed(address)) others.log.warn(EXPOSED_METRICS_WARNING, { host, port });
-  }
-}
-
-async function listenError({ host, port }: MetricsAddress, cause: unknown): Promise<SwarmdError> {
-  const where = `metrics cannot be served on ${formatAddress(host, port)}`;
-  switch (systemErrorCode(cause)) {
-    case 'EADDRINUSE': {
-      const owner = (await portOwner(port)) ?? 'another process';
-      return new SwarmdError(
-        'PORT_IN_USE',
-        `${where}: ${owner} listens there; stop it, or choose another port with --metrics-addr`,
-        { cause },
-      );
-    }
-    case 'EADDRNOTAVAIL':
-    case 'ENOTFOUND':
-    case 'EAI_AGAIN':
-      return new SwarmdError(
-        'INVALID_ARGUMENT',
-        `${where}: the address does not belong to this machine; choose another one with --metrics-addr`,
-        { cause },
-      );
-    case 'EACCES':
-      return new SwarmdError(
-        'PERMISSION_DENIED',
-        `${where}: ports below 1024 need root; choose a higher one`,
-        {
-          cause,
-        },
-      );
-    default:
-      return new SwarmdError('UNAVAILABLE', `${where}: ${errorMessage(cause)}`, { cause });
   }
 }

@@ -17,7 +17,7 @@ import type { Credential } from '../../model/access/identity.ts';
 import { allowsAnonymous, type Operation, permissions } from '../../model/access/permissions.ts';
 import { unauthenticated } from '../../model/access/token.ts';
 import { API_PREFIX, statusOfCode } from '../wire.ts';
-import { isCredential, type Peer, type Proof, proofOf, tlsPeer } from './credentials.ts';
+import { isCredential, type Peer, type Proof, proofOf, tlsPeer, tokenOnlyPeer } from './credentials.ts';
 import { SignInLimits } from './sign-in-limits.ts';
 import { AnonymousConnections } from './anonymous-connections.ts';
 import { pathOf } from '../docker/url.ts';
@@ -88,6 +88,17 @@ export class Authenticator {
     this.#peers.set(socket, tlsPeer(socket, hasOwnCa));
   }
 
+  /** Instead of {@link secured}, for a connection on which only tokens count. */
+  tokenOnly(socket: Socket): void {
+    this.#peers.set(socket, tokenOnlyPeer(socket));
+  }
+
+  /** Takes note of a request that needs no credentials. The connection is an anonymous client's, with its time started again. */
+  anonymous({ socket }: IncomingMessage): void {
+    this.#anonymous.admit(socket);
+    this.#anonymous.add(socket);
+  }
+
   /** Closes the connections that have not authenticated, which would delay the server's stop. */
   close(): void {
     this.#anonymous.closeAll();
@@ -122,9 +133,9 @@ export class Authenticator {
 
   /**
    * Authenticates an upgrade. Resolves with a signal that aborts when the caller loses access, shortly before the
-   * connection is destroyed, or with null after rejecting the request.
+   * connection is destroyed, or with null after rejecting the request. `reject` replaces the HTTP response.
    */
-  async upgrade(request: IncomingMessage, client: Duplex): Promise<AbortSignal | null> {
+  async upgrade(request: IncomingMessage, client: Duplex, reject?: (error: SwarmdError) => void): Promise<AbortSignal | null> {
     const lost = new AbortController();
     const end = (reason: SwarmdError): void => {
       lost.abort(reason);
@@ -135,13 +146,10 @@ export class Authenticator {
       await this.#admit(request, proof, { isRechecked: () => false, stream: client, end });
       return lost.signal;
     } catch (error) {
-      const { status, headers, body } = errorResponse(request, this.#refuse(request, error));
+      const refusal = this.#refuse(request, error);
       await new Promise<void>((resolve) => this.#options.pacer.pace(resolve));
-      const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
-      client.end(
-        `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}Connection: close\r\n\r\n${body}`,
-      );
-      client.resume();
+      if (reject === undefined) rejectUpgrade(request, client, refusal);
+      else reject(refusal);
       return null;
     }
   }
@@ -164,15 +172,13 @@ export class Authenticator {
     this.#anonymous.admit(request.socket);
   }
 
-  /** The connection stays an anonymous client's, with its time started again. */
   async #admitAnonymous(request: IncomingMessage): Promise<void> {
     const { from } = this.#peerOf(request);
     this.#signIns.admit(from, request.headers);
     // A worker's error would tell an anonymous client the managers' addresses.
     await this.#verifier();
     if (request.socket.destroyed) throw new SwarmdError('CANCELLED', 'the client went away');
-    this.#anonymous.admit(request.socket);
-    this.#anonymous.add(request.socket);
+    this.anonymous(request);
     callers.set(request, anonymousCaller(from));
   }
 
@@ -271,4 +277,11 @@ function sendError(request: IncomingMessage, response: ServerResponse, error: Sw
   const { status, headers, body } = errorResponse(request, error);
   // A client that is still sending would get a reset instead of the response if the connection closed now.
   response.writeHead(status, { ...headers, Connection: request.complete ? 'close' : 'keep-alive' }).end(body);
+}
+
+function rejectUpgrade(request: IncomingMessage, client: Duplex, error: SwarmdError): void {
+  const { status, headers, body } = errorResponse(request, error);
+  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
+  client.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}Connection: close\r\n\r\n${body}`);
+  client.resume();
 }

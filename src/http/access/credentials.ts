@@ -48,6 +48,11 @@ export function tlsPeer(socket: TLSSocket, hasOwnCa: boolean): Peer {
   return { from, proof: certificateProof(socket, from, hasOwnCa) };
 }
 
+/** The peer of a connection to the dashboard's port, where a browser must never act by a certificate that it holds. */
+export function tokenOnlyPeer(socket: Socket): Peer {
+  return { from: addressOf(socket), proof: unauthenticated('missing', 'sign in, or send a token') };
+}
+
 function certificateProof(socket: TLSSocket, from: string, hasOwnCa: boolean): Proof {
   // A resumed session without a certificate counts as `authorized`, so its absence is checked first.
   const certificate = socket.getPeerX509Certificate();
