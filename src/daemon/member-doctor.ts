@@ -47,14 +47,14 @@ export interface DoctorParts extends MemberParts {
 
 /** Runs the host checks of a daemon. */
 export async function examineDaemonHost(
-  { dataDir, engineHost, api, listen }: NodeOptions,
+  { dataDir, engineHost, api, dashboard, listen }: NodeOptions,
   signal: AbortSignal,
   known: Partial<HostSettings> = {},
 ): Promise<NodeExamination> {
   // Loaded on demand: most daemons are never examined.
   const { examineHost } = await import('../doctor/observe-host.ts');
   return await examineHost(
-    { dataDir, engineHost, apiCertificate: api?.files?.cert, clusterPort: listen.port, ...known },
+    { dataDir, engineHost, apiCertificate: api?.files?.cert, dashboardCertificates: dashboard?.certificates, clusterPort: listen.port, ...known },
     signal,
   );
 }
@@ -107,7 +107,7 @@ const NO_SESSION = {
   remedy: 'Repair cluster.port.cluster if it fails; otherwise run "swarmd doctor" on a manager.',
 } as const;
 
-function memberFacts({ identity, manager }: DoctorParts, worker: WorkerAssembly): MemberFacts {
+function memberFacts({ identity, manager, options: { dashboard } }: DoctorParts, worker: WorkerAssembly): MemberFacts {
   const { capabilities, networks, hadEngine, routerPorts } = worker.diagnostics();
   const address = identity.dataPathAddress;
   const [device = '', own] =
@@ -126,6 +126,7 @@ function memberFacts({ identity, manager }: DoctorParts, worker: WorkerAssembly)
     usesWireguard: networks.some(({ encrypted, peers }) => encrypted === true && peers.length > 0),
     hadEngine,
     routerPorts,
+    dashboardPort: manager === null || /^(?:127\.|::1$|localhost$)/.test(dashboard?.host ?? '') ? undefined : dashboard?.port,
     // The name of a secondary address has a label after the device.
     device: device.split(':')[0] ?? '',
     subnet: own !== undefined && isIPv4(address) ? subnetOf(address, own.netmask, own.cidr ?? '') : '',

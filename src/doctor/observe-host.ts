@@ -40,6 +40,8 @@ export interface HostSettings extends Partial<Pick<HostFacts, 'member' | 'cluste
   readonly engineHost: string | null;
   /** Path of the certificate of the API over TCP, where the user provides one. */
   readonly apiCertificate?: string | undefined;
+  /** The directory of the dashboard's own certificate. */
+  readonly dashboardCertificates?: string | undefined;
 }
 
 /** Runs the host checks. The result has no probes of other nodes. */
@@ -168,6 +170,7 @@ function observeClock(): Result<boolean> {
 async function observeCertificates({
   dataDir,
   apiCertificate,
+  dashboardCertificates,
 }: HostSettings): Promise<HostFacts['certificates']> {
   const lifetime = (kind: CertificateFacts['kind'], pem: string): CertificateFacts => {
     const { validFromDate, validToDate } = new X509Certificate(pem);
@@ -187,6 +190,7 @@ async function observeCertificates({
     if (rootPem === null) throw new Error("it did not sign the node's certificate");
     found.push(lifetime('root', rootPem));
     if (apiCertificate !== undefined) found.push(lifetime('API', await read(apiCertificate)));
+    if (dashboardCertificates !== undefined) found.push(lifetime('dashboard', await read(join(dashboardCertificates, 'cert.pem'))));
     return ok(found);
   } catch (error) {
     if (systemErrorCode(error) === 'EACCES') throw error;

@@ -38,6 +38,7 @@ export function configKeysOf(command: SwarmdCommand): ReadonlyMap<string, Config
 export function flagValueOf({ option, isList }: ConfigKey, node: YamlNode, home: string): FlagValue {
   const key = option.name();
   if (isList) return listOf(option, node);
+  if (key === 'dashboard-certs' && textOf(key, node) === 'none') return 'none';
   if (PATH_KEYS.includes(key)) return pathOf(key, node, home);
   const text = textOf(key, node);
   const choices = option.isBoolean() ? ['true', 'false'] : option.argChoices;

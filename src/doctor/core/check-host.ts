@@ -15,7 +15,7 @@ const INODES_MIN = 1_000;
 /** Nodes renew their certificate by 80 % of its lifetime; past this share the renewal is failing. */
 const RENEWAL_OVERDUE = 0.85;
 /** Notice for certificates that are not renewed automatically. A root must outlast the node certificates it signs. */
-const NOTICE_MS = { root: 180 * DAY_MS, API: 14 * DAY_MS };
+const NOTICE_MS = { root: 180 * DAY_MS, API: 14 * DAY_MS, dashboard: 14 * DAY_MS };
 
 /** The commands that swarmd runs, with the Debian package of each. */
 export const TOOL_PACKAGES: Readonly<Record<string, string>> = {
@@ -162,6 +162,7 @@ const REPLACE = {
   node: `If the clock is right, restart swarmd on a manager. On a worker: ${REJOIN}`,
   root: 'swarmd swarm ca --rotate',
   API: 'Replace the certificate that the API is served with over TCP, and restart swarmd.',
+  dashboard: 'Replace cert.pem and key.pem in the directory of --dashboard-certs.',
 };
 
 function checkCertificates({ certificates, nowMs }: HostFacts): Check[] {

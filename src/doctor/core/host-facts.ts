@@ -16,6 +16,8 @@ export interface MemberFacts {
   readonly usesWireguard: boolean;
   /** The ports on which the HTTP router listens. */
   readonly routerPorts?: readonly number[];
+  /** The dashboard's port, if this node serves it to other hosts. */
+  readonly dashboardPort?: number | undefined;
   /** Whether the engine has responded since the daemon started. */
   readonly hadEngine: boolean;
   /** The device with the data path address and its subnet; empty if unknown. */
@@ -44,7 +46,7 @@ export interface DiskFacts {
 }
 
 export interface CertificateFacts {
-  readonly kind: 'node' | 'root' | 'API';
+  readonly kind: 'node' | 'root' | 'API' | 'dashboard';
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
 }

@@ -5,7 +5,8 @@ import { after, before, describe, it } from 'node:test';
 import type { LogPiece, Overview, Page, Plan, ServicePage } from '../../../src/dashboard/views.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { NodeExplanation } from '../../../src/model/forecast.ts';
-import { readSources } from '../../../tools/imports/check.ts';
+import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
+import { TestStream } from '../../support/access/stream.ts';
 import { aServiceSpec } from '../../support/fixtures/builders.ts';
 import { type CliResult, TestCli } from '../../support/cli.ts';
 
@@ -238,24 +239,66 @@ describe('swarmd dashboard', () => {
       '/%2e%2e/server.ts',
       '/tsconfig.json',
       '/index.html',
-      '/none.ts',
+      '/none.js',
+      '/main.tsx',
       '/api/x',
     ]) {
       assert.equal((await ask(path)).status, 404, path);
     }
   });
 
-  it('gives browsers every module they are told to import, without types', async () => {
-    const modules = readSources('src/dashboard/browser/*.ts').map(({ path }) => `/${path.split('/').at(-1)}`);
-    assert.ok(modules.includes('/main.ts'));
-    for (const path of modules) {
-      const { status, headers, body } = await ask(path);
+  it('gives browsers every script that they are told to import, and lets them keep it', async () => {
+    const paths = new Set(['/main.js']);
+    for (const path of paths) {
+      const { status, headers, body } = await ask(path, { authorization: undefined });
       assert.deepEqual([status, headers['content-type']], [200, 'text/javascript; charset=utf-8'], path);
-      for (const [, imported = ''] of body.matchAll(/^(?:import|\}).* from '([^']+)'/gm)) {
-        assert.equal((await ask(new URL(imported, `http://x${path}`).pathname)).status, 200, imported);
-      }
-      assert.doesNotMatch(body, /from '[^./]|^import type|interface /m, path);
+      assert.match(String(headers['cache-control']), path === '/main.js' ? /^no-cache$/ : /immutable/);
+      assert.equal((await ask(path, { 'if-none-match': String(headers['etag']) })).status, 304);
+      for (const [, imported = ''] of body.matchAll(/(?:from|import\(?)\s*["'`]\.(\/[\w.-]+)["'`]/g)) paths.add(imported);
     }
+    assert.ok(paths.size > 1, 'pages are loaded lazily');
+    assert.equal((await ask('/main.js', { 'accept-encoding': 'br, gzip' })).headers['content-encoding'], 'gzip');
+    assert.equal((await ask('/main.js', { 'accept-encoding': 'gzip;q=0' })).headers['content-encoding'], undefined);
+  });
+
+  it('gives each page a nonce of its own', async () => {
+    const nonces = new Set();
+    for (const path of ['/', '/callback?code=x']) {
+      const { headers, body } = await ask(path);
+      const [, nonce] = /name="csp-nonce" content="(\w{32})"/.exec(body) ?? [];
+      assert.ok(String(headers['content-security-policy']).includes(`style-src 'self' 'nonce-${nonce}'`));
+      assert.match(body, /name="served-by" content="command"/);
+      nonces.add(nonce);
+    }
+    assert.equal(nonces.size, 2);
+  });
+
+  it('forwards the calls of pages, and no others', async () => {
+    const call = async (method: string, sent = '{}', headers = {}) => {
+      const { status, body } = await ask(`/swarmd/v1/${method}`, headers, 'POST', sent);
+      return [status, JSON.parse(body).code ?? JSON.parse(body).spec.name];
+    };
+    assert.deepEqual(await call('service.inspect', '{"ref":"web"}'), [200, 'web']);
+    assert.deepEqual(await call('service.inspect', '{"ref":"none"}'), [404, 'NOT_FOUND']);
+    assert.deepEqual(await call('service.inspect', '{'), [400, 'INVALID_ARGUMENT']);
+    assert.deepEqual(await call('info', ' '.repeat(REQUEST_BYTES_MAX + 1)), [429, 'RESOURCE_EXHAUSTED']);
+    assert.deepEqual(await call('info', '{}', { authorization: undefined }), [401, 'UNAUTHENTICATED']);
+    assert.deepEqual(await call('info', '{}', { origin: 'http://evil.example' }), [403, 'PERMISSION_DENIED']);
+    assert.deepEqual(await call('info', '{}', { 'sec-fetch-site': 'same-site' }), [403, 'PERMISSION_DENIED']);
+    assert.deepEqual(await call('no.such'), [404, 'NOT_FOUND']);
+    for (const method of ['cluster.snapshot', 'cluster.tokens', 'cluster.unlock-key', 'join-token.issue', 'node.leave'])
+      assert.deepEqual(await call(method), [403, 'PERMISSION_DENIED'], method);
+  });
+
+  it('forwards streams to who has the token, and tells a page that lacks it', async () => {
+    const url = `ws://${address.host}/swarmd/v1/service.logs`;
+    const token = address.hash.slice('#token='.length);
+    cli.api.logBatches = [];
+    assert.deepEqual(await new TestStream(url, token, { ref: 'web' }).ended, { code: 1000, error: undefined });
+    for (const wrong of ['', 'x'])
+      assert.equal((await new TestStream(url, wrong, { ref: 'web' }).ended).error?.code, 'UNAUTHENTICATED');
+    await assert.rejects(new TestStream(url, token, {}, { origin: 'http://evil.example' }).ended, /403/);
+    await assert.rejects(new TestStream(url, token, {}, { headers: { host: 'evil.example' } }).ended, /421/);
   });
 
   it('reports what the daemon refuses', async () => {
