@@ -2,7 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { StreamSource } from '../../http/streams/server.ts';
 import { isOperation, type Operation, permissions } from '../../model/access/permissions.ts';
-import type { ApiClient, ApiMethod } from '../../model/api.ts';
+import type { ApiClient, ApiMethod, WatchingClient } from '../../model/api.ts';
 
 /**
  * What the pages do besides reading. The printed token reaches nothing else: no snapshot, join token, unlock key or
@@ -52,9 +52,9 @@ export async function forwardCall(
   );
 }
 
-export function forwardedStreams(api: ApiClient): StreamSource {
+export function forwardedStreams(api: WatchingClient): StreamSource {
   return {
-    watch: (params, signal) => (api as any).watch(params as never, { signal }),
+    watch: (params, signal) => api.watch(params as never, { signal }),
     logs: (params, signal) => api.serviceLogs(params as never, { signal }),
     channel: (params, signal) => api.openChannel(params as never, { signal }),
   };

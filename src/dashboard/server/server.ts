@@ -8,7 +8,7 @@ import { createServer, type IncomingMessage, type ServerResponse, STATUS_CODES }
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { Clock } from '../../base/clock.ts';
+import { type Clock, systemClock } from '../../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import { authorizationOf, streamMethodOf } from '../../http/streams/handshake.ts';
 import { StreamServer, type Upgrade } from '../../http/streams/server.ts';
@@ -17,7 +17,7 @@ import { WebFiles } from '../../http/web/files.ts';
 import { securityHeaders } from '../../http/web/policy.ts';
 import { type ErrorBody, requestBytesMax, statusOfCode, tooLargeMessage } from '../../http/wire.ts';
 import { loadDashboardBundle } from '../../system/dashboard-bundle.ts';
-import type { ApiClient } from '../../model/api.ts';
+import type { ApiClient, WatchingClient } from '../../model/api.ts';
 import { applyAction, planAction } from '../shared/actions.ts';
 import { readAction } from './action-request.ts';
 import { PageData } from './page-data.ts';
@@ -34,7 +34,7 @@ const ACTION_BYTES_MAX = 4_096;
 export interface DashboardOptions {
   /** 0 picks a free port. */
   readonly port: number;
-  readonly api: ApiClient;
+  readonly api: WatchingClient;
   readonly clock: Clock;
   /** Aborts all responses. */
   readonly signal: AbortSignal;
@@ -51,7 +51,7 @@ export async function serveDashboard(options: DashboardOptions): Promise<Dashboa
   const pages = new PageData(options.api, options.clock, options.signal);
   const token = randomBytes(24).toString('hex');
   const served = { ...options, token, files: new WebFiles(loadDashboardBundle, 'command') };
-  const streams = new StreamServer(options.clock);
+  const streams = new StreamServer(systemClock());
   const server = createServer(
     { shouldUpgradeCallback: (request) => streamMethodOf(request) !== null },
     (request, response) => void respond(request, response, pages, served),
