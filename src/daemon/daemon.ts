@@ -108,8 +108,18 @@ class Daemon implements RunningNode {
     const { metrics: address } = options;
     const read = (): Promise<Buffer> => this.#scrapes.read();
     this.#metrics = address === undefined ? null : new MetricsListener({ address, read, clock, log });
-    const managerHost = (): string | null => (this.#member?.role === 'manager' ? this.#member.advertisedHost : null);
-    this.#dashboard = options.dashboard === undefined ? null : new DashboardListener({ address: options.dashboard, managerHost, http: this.#httpOptions(), clock, log });
+    const managerHost = (): string | null =>
+      this.#member?.role === 'manager' ? this.#member.advertisedHost : null;
+    this.#dashboard =
+      options.dashboard === undefined
+        ? null
+        : new DashboardListener({
+            address: options.dashboard,
+            managerHost,
+            http: this.#httpOptions(),
+            clock,
+            log,
+          });
     const { promise, resolve } = Promise.withResolvers<number>();
     this.ended = promise;
     this.#end = resolve;
@@ -188,9 +198,9 @@ class Daemon implements RunningNode {
       observer: this.#audit,
       onFatal: (error) => failed.reject(error),
       onTrust: (rootsPem) => {
- this.#api?.trust(rootsPem);
- this.#dashboard?.trust(rootsPem);
- },
+        this.#api?.trust(rootsPem);
+        this.#dashboard?.trust(rootsPem);
+      },
     });
     const started = member.start();
     try {

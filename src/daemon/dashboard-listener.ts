@@ -120,8 +120,8 @@ export class DashboardListener {
     if (this.#serving === null) {
       const origins = originsOf(address, advertised);
       const site = { files: this.#files, origins, isBehindProxy: certificate === null };
-      const server = await HttpServer.listenWeb(http, { ...address, certificate, site }).catch((cause: unknown) =>
-        this.#rejectAddress(cause),
+      const server = await HttpServer.listenWeb(http, { ...address, certificate, site }).catch(
+        (cause: unknown) => this.#rejectAddress(cause),
       );
       this.#serving = { server, advertised };
       log.info('the dashboard is served', { url: origins[0] ?? '' });

@@ -4,7 +4,12 @@ import { formatAddress, type HostPort } from '../rpc/address.ts';
 import { portOwner } from '../system/port-owner.ts';
 
 /** `subject` is what would be served, and `flag` sets its address. */
-export async function listenError(subject: string, flag: string, { host, port }: HostPort, cause: unknown): Promise<SwarmdError> {
+export async function listenError(
+  subject: string,
+  flag: string,
+  { host, port }: HostPort,
+  cause: unknown,
+): Promise<SwarmdError> {
   const where = `${subject} cannot be served on ${formatAddress(host, port)}`;
   switch (systemErrorCode(cause)) {
     case 'EADDRINUSE': {

@@ -54,7 +54,14 @@ export async function examineDaemonHost(
   // Loaded on demand: most daemons are never examined.
   const { examineHost } = await import('../doctor/observe-host.ts');
   return await examineHost(
-    { dataDir, engineHost, apiCertificate: api?.files?.cert, dashboardCertificates: dashboard?.certificates, clusterPort: listen.port, ...known },
+    {
+      dataDir,
+      engineHost,
+      apiCertificate: api?.files?.cert,
+      dashboardCertificates: dashboard?.certificates,
+      clusterPort: listen.port,
+      ...known,
+    },
     signal,
   );
 }
@@ -107,7 +114,10 @@ const NO_SESSION = {
   remedy: 'Repair cluster.port.cluster if it fails; otherwise run "swarmd doctor" on a manager.',
 } as const;
 
-function memberFacts({ identity, manager, options: { dashboard } }: DoctorParts, worker: WorkerAssembly): MemberFacts {
+function memberFacts(
+  { identity, manager, options: { dashboard } }: DoctorParts,
+  worker: WorkerAssembly,
+): MemberFacts {
   const { capabilities, networks, hadEngine, routerPorts } = worker.diagnostics();
   const address = identity.dataPathAddress;
   const [device = '', own] =
@@ -126,7 +136,10 @@ function memberFacts({ identity, manager, options: { dashboard } }: DoctorParts,
     usesWireguard: networks.some(({ encrypted, peers }) => encrypted === true && peers.length > 0),
     hadEngine,
     routerPorts,
-    dashboardPort: manager === null || /^(?:127\.|::1$|localhost$)/.test(dashboard?.host ?? '') ? undefined : dashboard?.port,
+    dashboardPort:
+      manager === null || /^(?:127\.|::1$|localhost$)/.test(dashboard?.host ?? '')
+        ? undefined
+        : dashboard?.port,
     // The name of a secondary address has a label after the device.
     device: device.split(':')[0] ?? '',
     subnet: own !== undefined && isIPv4(address) ? subnetOf(address, own.netmask, own.cidr ?? '') : '',

@@ -37,21 +37,7 @@ export interface NodeOptions {
   readonly genericResources?: GenericResources;
   /** Settings of the new cluster that differ from the defaults (init only). */
   readonly clusterSpec?: Partial<ClusterSpec>;
-  export interface DashboardAddress {
-  readonly host: string;
-  /** 1 .. 65535. */
-  readonly port: number;
-  /** Plain HTTP, for a proxy at `url`. */
-  readonly isPlain: boolean;
-  /** The directory of cert.pem and key.pem. If absent, the cluster issues them. */
-  readonly certificates?: string;
-  /** The https origin at which people open it. If absent, any name of this node. */
-  readonly url?: string;
-  /** Whether the daemon has used these settings before, in which case their failure does not prevent its start. */
-  readonly isKnown: boolean;
-}
-
-/** New addresses for a node that is already a member (resume, force-new-cluster). */
+  /** New addresses for a node that is already a member (resume, force-new-cluster). */
   readonly move?: AddressChange;
   /**
    * Retention of unused images that were pulled for tasks (default: a week), and of the named volumes of removed
@@ -79,6 +65,21 @@ export interface MetricsAddress {
   /** 1 .. 65535. */
   readonly port: number;
   /** Whether the daemon has used this address before, in which case a failure to bind does not prevent its start. */
+  readonly isKnown: boolean;
+}
+
+/** Where a manager serves the dashboard. */
+export interface DashboardAddress {
+  readonly host: string;
+  /** 1 .. 65535. */
+  readonly port: number;
+  /** Plain HTTP, for a proxy at `url`. */
+  readonly isPlain: boolean;
+  /** The directory of cert.pem and key.pem. If absent, the cluster issues them. */
+  readonly certificates?: string;
+  /** The https origin at which people open it. If absent, any name of this node. */
+  readonly url?: string;
+  /** Whether the daemon has used these settings before, in which case their failure does not prevent its start. */
   readonly isKnown: boolean;
 }
 

@@ -190,7 +190,8 @@ async function observeCertificates({
     if (rootPem === null) throw new Error("it did not sign the node's certificate");
     found.push(lifetime('root', rootPem));
     if (apiCertificate !== undefined) found.push(lifetime('API', await read(apiCertificate)));
-    if (dashboardCertificates !== undefined) found.push(lifetime('dashboard', await read(join(dashboardCertificates, 'cert.pem'))));
+    if (dashboardCertificates !== undefined)
+      found.push(lifetime('dashboard', await read(join(dashboardCertificates, 'cert.pem'))));
     return ok(found);
   } catch (error) {
     if (systemErrorCode(error) === 'EACCES') throw error;

@@ -39,7 +39,15 @@ import { RefusalPacer } from './access/pacer.ts';
 import { authorizationOf, type StreamMethod, streamMethodOf } from './streams/handshake.ts';
 import { StreamServer, type Upgrade } from './streams/server.ts';
 import { streamsOf } from './streams/source.ts';
-import { answerAtFront, compressResults, explainPlainRequests, foreignError, webRefusal, type WebSite, withOrigins } from './web/front.ts';
+import {
+  answerAtFront,
+  compressResults,
+  explainPlainRequests,
+  foreignError,
+  webRefusal,
+  type WebSite,
+  withOrigins,
+} from './web/front.ts';
 
 /**
  * The idle timeout. It is longer than a stall of the daemon, during which a request may be waiting on an idle
@@ -147,7 +155,7 @@ export class HttpServer {
           // Only streams, task channels and the engine support upgrades; elsewhere the header is ignored.
           shouldUpgradeCallback: (request) =>
             streamMethodOf(request) !== null ||
- isChannelRequest(request) ||
+            isChannelRequest(request) ||
             (engine !== null && isEnginePath(pathOf(withoutVersion(request.url ?? '')))),
         };
         if (web !== null) return this.#webServer(common, web, handler);
@@ -177,9 +185,9 @@ export class HttpServer {
     };
     this.#app.register(async (own) => addApiRoutes(own, { endpoint, log, signalOf, callerOf }));
     if (web === null) {
- this.#app.register(async (own) => addDockerRoutes(own, docker));
-    this.#app.register(async (own) => addEngineRoute(own, docker));
-}
+      this.#app.register(async (own) => addDockerRoutes(own, docker));
+      this.#app.register(async (own) => addEngineRoute(own, docker));
+    }
     this.#channels = new ChannelServer(endpoint.openChannel.bind(endpoint));
     const openStream = async (opened: Upgrade, method: StreamMethod): Promise<void> => {
       const { request, client } = opened;
@@ -271,8 +279,9 @@ export class HttpServer {
   static async listenWeb(options: HttpServerOptions, web: WebOptions): Promise<HttpServer> {
     const server = new HttpServer(options, null, web);
     server.#trackConnections();
-    server.#app.server.prependListener(web.certificate === null ? 'connection' : 'secureConnection', (socket: Socket) =>
-      server.#authenticator.tokenOnly(socket),
+    server.#app.server.prependListener(
+      web.certificate === null ? 'connection' : 'secureConnection',
+      (socket: Socket) => server.#authenticator.tokenOnly(socket),
     );
     try {
       await server.#app.listen({ host: web.host, port: web.port });
@@ -342,7 +351,11 @@ export class HttpServer {
   }
 }
 
-function contextOf({ certificatePem, privateKeyPem, caPem }: ServerCertificate & Partial<TlsCredentials>): SecureContextOptions {
+function contextOf({
+  certificatePem,
+  privateKeyPem,
+  caPem,
+}: ServerCertificate & Partial<TlsCredentials>): SecureContextOptions {
   return { cert: certificatePem, key: privateKeyPem, ca: caPem, minVersion: 'TLSv1.2' };
 }
 

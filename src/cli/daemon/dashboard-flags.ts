@@ -14,8 +14,14 @@ export function withDashboardFlags(command: SwarmdCommand): SwarmdCommand {
       '--dashboard-addr <host:port>',
       `as a manager, serve the dashboard over HTTPS (port: ${DASHBOARD_PORT}); http://HOST:PORT behind a proxy, or "none"`,
     )
-    .value('--dashboard-certs <dir>', 'directory with cert.pem and key.pem of the dashboard, or "none" (default: the cluster\'s own)')
-    .value('--dashboard-url <url>', 'https address at which people open the dashboard, or "none" (default: this node\'s)');
+    .value(
+      '--dashboard-certs <dir>',
+      'directory with cert.pem and key.pem of the dashboard, or "none" (default: the cluster\'s own)',
+    )
+    .value(
+      '--dashboard-url <url>',
+      'https address at which people open the dashboard, or "none" (default: this node\'s)',
+    );
 }
 
 /** Throws UsageError. */
@@ -38,12 +44,16 @@ export function dashboardAddressOf(
   const { host, port } = address.value;
   if (port === 0) throw invalid(`--dashboard-addr: "${given}" has port 0; use a fixed port`);
   if (isPlain && url === undefined)
-    throw invalid('--dashboard-addr: plain HTTP is only for a proxy or a route; give its https address with --dashboard-url');
+    throw invalid(
+      '--dashboard-addr: plain HTTP is only for a proxy or a route; give its https address with --dashboard-url',
+    );
   if (isPlain && directory !== undefined)
     throw invalid('--dashboard-certs: plain HTTP needs no certificate; set it to "none"');
   const parsed = url === undefined ? undefined : URL.parse(url);
   if (parsed !== undefined && (parsed?.protocol !== 'https:' || parsed.href !== `${parsed.origin}/`))
-    throw invalid(`--dashboard-url: "${url}" is not of the form https://HOST[:PORT]; the dashboard needs a host of its own`);
+    throw invalid(
+      `--dashboard-url: "${url}" is not of the form https://HOST[:PORT]; the dashboard needs a host of its own`,
+    );
   return {
     host: host === '' ? '0.0.0.0' : host,
     port,

@@ -166,7 +166,10 @@ export function nodeOptionsOf(command: SwarmdCommand, cli: CliEnv): NodeOptions 
   const saved = savedDefaults(last, fromFile);
   const resolved = resolveOptions(command, cli, { dataDir, flags, saved, fromFile });
   const { dashboard } = resolved;
-  const options = dashboard === undefined ? resolved : { ...resolved, dashboard: { ...dashboard, isKnown: isKnownDashboard(dashboard, last) } };
+  const options =
+    dashboard === undefined
+      ? resolved
+      : { ...resolved, dashboard: { ...dashboard, isKnown: isKnownDashboard(dashboard, last) } };
   if (options.metrics === undefined) return options;
   const isKnown = formatAddress(options.metrics.host, options.metrics.port) === last.metricsAddress;
   return { ...options, metrics: { ...options.metrics, isKnown } };

@@ -88,7 +88,12 @@ function neededPorts({ member, clusterPort, consensusPort }: HostFacts): NeededP
     ...(member?.routerPorts ?? []).map(
       (port): NeededPort => ({ port, protocol: 'tcp', purpose: 'HTTP routes', status: 'warning' }),
     ),
-    member?.dashboardPort !== undefined && { port: member.dashboardPort, protocol: 'tcp', purpose: 'dashboard', status: 'warning' },
+    member?.dashboardPort !== undefined && {
+      port: member.dashboardPort,
+      protocol: 'tcp',
+      purpose: 'dashboard',
+      status: 'warning',
+    },
   ];
   return ports.filter((port) => port !== false);
 }

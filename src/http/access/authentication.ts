@@ -135,7 +135,11 @@ export class Authenticator {
    * Authenticates an upgrade. Resolves with a signal that aborts when the caller loses access, shortly before the
    * connection is destroyed, or with null after rejecting the request. `reject` replaces the HTTP response.
    */
-  async upgrade(request: IncomingMessage, client: Duplex, reject?: (error: SwarmdError) => void): Promise<AbortSignal | null> {
+  async upgrade(
+    request: IncomingMessage,
+    client: Duplex,
+    reject?: (error: SwarmdError) => void,
+  ): Promise<AbortSignal | null> {
     const lost = new AbortController();
     const end = (reason: SwarmdError): void => {
       lost.abort(reason);
@@ -282,6 +286,8 @@ function sendError(request: IncomingMessage, response: ServerResponse, error: Sw
 function rejectUpgrade(request: IncomingMessage, client: Duplex, error: SwarmdError): void {
   const { status, headers, body } = errorResponse(request, error);
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
-  client.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}Connection: close\r\n\r\n${body}`);
+  client.end(
+    `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}Connection: close\r\n\r\n${body}`,
+  );
   client.resume();
 }

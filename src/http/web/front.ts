@@ -54,7 +54,11 @@ export function answerAtFront(request: IncomingMessage, response: ServerResponse
   if (refusal !== null) sendError(response, refusal);
   else if (request.url?.startsWith(`${API_PREFIX}/`) === true) return false;
   else if (request.method === 'GET' || request.method === 'HEAD') void site.files.serve(request, response);
-  else sendError(response, new SwarmdError('NOT_FOUND', `this port serves the dashboard and ${API_PREFIX} only`));
+  else
+    sendError(
+      response,
+      new SwarmdError('NOT_FOUND', `this port serves the dashboard and ${API_PREFIX} only`),
+    );
   return true;
 }
 
@@ -69,7 +73,12 @@ export function withOrigins(endpoint: ApiEndpoint, { origins: dashboardOrigins }
   return {
     ...endpoint,
     call: (method, params, signal, caller) =>
-      endpoint.call(method, params, signal, method === 'oidc.begin' ? { ...caller, dashboardOrigins } : caller),
+      endpoint.call(
+        method,
+        params,
+        signal,
+        method === 'oidc.begin' ? { ...caller, dashboardOrigins } : caller,
+      ),
   };
 }
 
@@ -95,7 +104,9 @@ export function explainPlainRequests(server: Server): void {
         for (const handshake of handshakes) handshake.call(server, socket);
       } else {
         const head = 'HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close';
-        socket.end(`${head}\r\n\r\nThe dashboard is served over HTTPS. Put https:// before this address.\n`).resume();
+        socket
+          .end(`${head}\r\n\r\nThe dashboard is served over HTTPS. Put https:// before this address.\n`)
+          .resume();
       }
     });
   });

@@ -24,7 +24,10 @@ let node: Daemon;
 let ca: string;
 
 async function ask(path: string, options = {}, body?: string) {
-  const [response] = await once(request(`${origin}${path}`, { ca, agent: false, ...options }).end(body), 'response');
+  const [response] = await once(
+    request(`${origin}${path}`, { ca, agent: false, ...options }).end(body),
+    'response',
+  );
   const { serialNumber } = response.socket.getPeerCertificate();
   return { status: response.statusCode, headers: response.headers, serialNumber, body: await text(response) };
 }
@@ -65,12 +68,28 @@ test('a worker says why it does not serve it, and does once it is promoted', asy
 test('it serves its own API only, to tokens only, and to no other page', async () => {
   const headers = { authorization: `Bearer ${await newToken('ann', 'admin')}` };
   assert.equal((await call('whoami', {}, headers)).name, 'ann');
-  for (const path of ['/metrics', '/_ping', '/v1.43/services', '/containers/json', '/swarmd/v1/../../metrics'])
+  for (const path of [
+    '/metrics',
+    '/_ping',
+    '/v1.43/services',
+    '/containers/json',
+    '/swarmd/v1/../../metrics',
+  ])
     assert.equal((await ask('', { path, headers })).status, 404, path);
-  const { certificatePem: cert, privateKeyPem: key } = await leader.call('cluster.certificate', { name: 'bob', hosts: null, role: 'admin' });
+  const { certificatePem: cert, privateKeyPem: key } = await leader.call('cluster.certificate', {
+    name: 'bob',
+    hosts: null,
+    role: 'admin',
+  });
   assert.equal((await call('whoami', {}, {}, { cert, key })).code, 'UNAUTHENTICATED');
-  assert.equal((await call('whoami', {}, { ...headers, origin: 'https://evil.example' })).code, 'PERMISSION_DENIED');
-  await assert.rejects(open('cluster.watch', '', {}, { headers, origin: 'https://evil.example' }).ended, /403/);
+  assert.equal(
+    (await call('whoami', {}, { ...headers, origin: 'https://evil.example' })).code,
+    'PERMISSION_DENIED',
+  );
+  await assert.rejects(
+    open('cluster.watch', '', {}, { headers, origin: 'https://evil.example' }).ended,
+    /403/,
+  );
   const large = await ask('/swarmd/v1/openapi.json', { headers: { ...headers, 'accept-encoding': 'gzip' } });
   assert.equal(large.headers['content-encoding'], 'gzip');
 });
@@ -93,12 +112,19 @@ test('a stream reports a refusal, and ends when its token is revoked', async () 
 test('a sign-in returns to the configured origin, whatever Host the client names', async () => {
   assert.deepEqual(await call('oidc.status'), { hasProvider: false });
   const groups = [{ group: 'staff', role: 'viewer', stacks: [] }];
-  await leader.call('oidc.set', { issuer: provider.issuer, clientId: 'swarmd', clientSecret: CLIENT_SECRET, groups });
+  await leader.call('oidc.set', {
+    issuer: provider.issuer,
+    clientId: 'swarmd',
+    clientSecret: CLIENT_SECRET,
+    groups,
+  });
   await waitFor('the provider', async () => (await call('oidc.status')).hasProvider, slow);
   const { url } = await call('oidc.begin', { redirectUri: `${origin}/callback` });
   assert.equal(new URL(url).searchParams.get('redirect_uri'), `${origin}/callback`);
   const forged = { host: 'evil.example', origin: 'https://evil.example' };
-  const refused = await call('oidc.begin', { redirectUri: 'https://evil.example/callback' }, forged, { servername: 'localhost' });
+  const refused = await call('oidc.begin', { redirectUri: 'https://evil.example/callback' }, forged, {
+    servername: 'localhost',
+  });
   assert.match(refused.message, /--dashboard-url/);
 });
 
@@ -107,7 +133,15 @@ test('a demotion closes the port and its streams', async () => {
   await watch.next();
   await leader.run('node', 'demote', (await node.call('info', {})).nodeId);
   assert.notEqual((await watch.ended).code, 1000);
-  await waitFor('the port to close', () => ask('/').then(() => false, ({ code }) => code === 'ECONNREFUSED'), slow);
+  await waitFor(
+    'the port to close',
+    () =>
+      ask('/').then(
+        () => false,
+        ({ code }) => code === 'ECONNREFUSED',
+      ),
+    slow,
+  );
 });
 
 test("new settings must work at once, and the operator's certificate is reloaded", async () => {

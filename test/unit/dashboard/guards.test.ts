@@ -9,11 +9,13 @@ import { readSources } from '../../../tools/imports/check.ts';
 
 const OWN = 'https://swarmd.example.com';
 const isAllowed = (method: string, headers: object, isBehindProxy = false): boolean =>
-  webRefusal({ method, headers: { host: 'm1:8378', ...headers } }, { origins: [OWN], isBehindProxy }) === null;
+  webRefusal({ method, headers: { host: 'm1:8378', ...headers } }, { origins: [OWN], isBehindProxy }) ===
+  null;
 
 test('programs and its own pages are let through, and no other page', () => {
   assert.ok(isAllowed('POST', {}));
-  for (const origin of ['https://m1:8378', OWN]) assert.ok(isAllowed('POST', { origin, 'sec-fetch-site': 'same-origin' }));
+  for (const origin of ['https://m1:8378', OWN])
+    assert.ok(isAllowed('POST', { origin, 'sec-fetch-site': 'same-origin' }));
   for (const origin of ['null', 'http://m1:8378', 'https://m1', `${OWN}.evil.example`, `${OWN}:1`])
     for (const method of ['GET', 'POST', 'OPTIONS']) assert.ok(!isAllowed(method, { origin }), origin);
 });
@@ -23,7 +25,8 @@ test('another site may link to the page, but neither embed it nor post to it', (
     const from = (destination: string) => ({ 'sec-fetch-site': site, 'sec-fetch-dest': destination });
     assert.ok(isAllowed('GET', from('document')));
     assert.ok(!isAllowed('POST', from('document')));
-    for (const destination of ['iframe', 'script', 'empty', 'websocket']) assert.ok(!isAllowed('GET', from(destination)));
+    for (const destination of ['iframe', 'script', 'empty', 'websocket'])
+      assert.ok(!isAllowed('GET', from(destination)));
   }
 });
 
@@ -35,16 +38,32 @@ test("a plain port answers only to the proxy's name", () => {
 });
 
 test('a sign-in returns only to the callback of a configured origin, or to loopback', () => {
-  for (const uri of [`${OWN}/callback`, 'http://127.0.0.1:5000/callback']) assert.equal(checkedRedirect(uri, [OWN]), uri);
+  for (const uri of [`${OWN}/callback`, 'http://127.0.0.1:5000/callback'])
+    assert.equal(checkedRedirect(uri, [OWN]), uri);
   assert.throws(() => checkedRedirect(`${OWN}/callback`), /on loopback/);
-  for (const rest of ['/', '/callback/x', '/callback?to=x', '/callback#x', '.evil.example/callback', '@evil.example/callback', ':1/callback'])
+  for (const rest of [
+    '/',
+    '/callback/x',
+    '/callback?to=x',
+    '/callback#x',
+    '.evil.example/callback',
+    '@evil.example/callback',
+    ':1/callback',
+  ])
     assert.throws(() => checkedRedirect(OWN + rest, [OWN]), /--dashboard-url/, rest);
 });
 
 test('the command forwards the changes that pages make', () => {
-  const code = readSources('src/dashboard/{browser,shared}/**/*.{ts,tsx}').map(({ text }) => text).join('\n');
+  const code = readSources('src/dashboard/{browser,shared}/**/*.{ts,tsx}')
+    .map(({ text }) => text)
+    .join('\n');
   const named = new Set(code.match(/(?<=['"])[a-z-]+\.[a-z-]+(?=['"])/g));
   // Its pages need no sign-in.
-  const changes = [...named].filter((name) => isOperation(name) && permissions[name][1] !== 'read' && !name.startsWith('oidc.'));
-  assert.deepEqual(changes.filter((name) => !FORWARDED_CHANGES.includes(name)), []);
+  const changes = [...named].filter(
+    (name) => isOperation(name) && permissions[name][1] !== 'read' && !name.startsWith('oidc.'),
+  );
+  assert.deepEqual(
+    changes.filter((name) => !FORWARDED_CHANGES.includes(name)),
+    [],
+  );
 });

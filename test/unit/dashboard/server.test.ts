@@ -254,11 +254,18 @@ describe('swarmd dashboard', () => {
       assert.deepEqual([status, headers['content-type']], [200, 'text/javascript; charset=utf-8'], path);
       assert.match(String(headers['cache-control']), path === '/main.js' ? /^no-cache$/ : /immutable/);
       assert.equal((await ask(path, { 'if-none-match': String(headers['etag']) })).status, 304);
-      for (const [, imported = ''] of body.matchAll(/(?:from|import\(?)\s*["'`]\.(\/[\w.-]+)["'`]/g)) paths.add(imported);
+      for (const [, imported = ''] of body.matchAll(/(?:from|import\(?)\s*["'`]\.(\/[\w.-]+)["'`]/g))
+        paths.add(imported);
     }
     assert.ok(paths.size > 1, 'pages are loaded lazily');
-    assert.equal((await ask('/main.js', { 'accept-encoding': 'br, gzip' })).headers['content-encoding'], 'gzip');
-    assert.equal((await ask('/main.js', { 'accept-encoding': 'gzip;q=0' })).headers['content-encoding'], undefined);
+    assert.equal(
+      (await ask('/main.js', { 'accept-encoding': 'br, gzip' })).headers['content-encoding'],
+      'gzip',
+    );
+    assert.equal(
+      (await ask('/main.js', { 'accept-encoding': 'gzip;q=0' })).headers['content-encoding'],
+      undefined,
+    );
   });
 
   it('gives each page a nonce of its own', async () => {
@@ -286,7 +293,13 @@ describe('swarmd dashboard', () => {
     assert.deepEqual(await call('info', '{}', { origin: 'http://evil.example' }), [403, 'PERMISSION_DENIED']);
     assert.deepEqual(await call('info', '{}', { 'sec-fetch-site': 'same-site' }), [403, 'PERMISSION_DENIED']);
     assert.deepEqual(await call('no.such'), [404, 'NOT_FOUND']);
-    for (const method of ['cluster.snapshot', 'cluster.tokens', 'cluster.unlock-key', 'join-token.issue', 'node.leave'])
+    for (const method of [
+      'cluster.snapshot',
+      'cluster.tokens',
+      'cluster.unlock-key',
+      'join-token.issue',
+      'node.leave',
+    ])
       assert.deepEqual(await call(method), [403, 'PERMISSION_DENIED'], method);
   });
 
@@ -294,7 +307,10 @@ describe('swarmd dashboard', () => {
     const url = `ws://${address.host}/swarmd/v1/service.logs`;
     const token = address.hash.slice('#token='.length);
     cli.api.logBatches = [];
-    assert.deepEqual(await new TestStream(url, token, { ref: 'web' }).ended, { code: 1000, error: undefined });
+    assert.deepEqual(await new TestStream(url, token, { ref: 'web' }).ended, {
+      code: 1000,
+      error: undefined,
+    });
     for (const wrong of ['', 'x'])
       assert.equal((await new TestStream(url, wrong, { ref: 'web' }).ended).error?.code, 'UNAUTHENTICATED');
     await assert.rejects(new TestStream(url, token, {}, { origin: 'http://evil.example' }).ended, /403/);

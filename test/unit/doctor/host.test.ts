@@ -62,7 +62,10 @@ const cases: readonly (readonly [Partial<HostFacts>, RegExp])[] = [
   [certificate('node', 3, 93), /^fault host.certificates: .*clock is probably behind/],
   [certificate('node', -85, 5), /^warning host.certificates: .*should have been renewed/],
   [certificate('root', -7000, 100), /^warning host.certificates: .*swarmd swarm ca --rotate/],
-  [certificate('dashboard', -80, 10), /^warning host.certificates: the dashboard certificate .*--dashboard-certs/],
+  [
+    certificate('dashboard', -80, 10),
+    /^warning host.certificates: the dashboard certificate .*--dashboard-certs/,
+  ],
   [certificate('API', -80, 10), /^warning host.certificates: the API certificate expires in 10 days/],
 ];
 for (const [facts, expected] of cases) {

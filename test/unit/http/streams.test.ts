@@ -6,7 +6,12 @@ import { test, type TestContext } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { streamMethodOf } from '../../../src/http/streams/handshake.ts';
-import { CALLER_STREAMS_MAX, FIRST_MESSAGE_MS, STREAM_MESSAGE_BYTES_MAX, StreamServer } from '../../../src/http/streams/server.ts';
+import {
+  CALLER_STREAMS_MAX,
+  FIRST_MESSAGE_MS,
+  STREAM_MESSAGE_BYTES_MAX,
+  StreamServer,
+} from '../../../src/http/streams/server.ts';
 import { PING_MS } from '../../../src/http/streams/socket.ts';
 import { STREAM_WINDOW } from '../../../src/http/wire.ts';
 import { TestStream } from '../../support/access/stream.ts';
@@ -60,14 +65,19 @@ test('it sends one window ahead of the acknowledgements, and the reason when acc
   stream.send('ack');
   assert.deepEqual(await stream.next(), { n: STREAM_WINDOW });
   lost.abort(new SwarmdError('UNAUTHENTICATED', 'revoked'));
-  assert.deepEqual(await stream.next(), { error: { code: 'UNAUTHENTICATED', message: 'revoked', details: {} } });
+  assert.deepEqual(await stream.next(), {
+    error: { code: 'UNAUTHENTICATED', message: 'revoked', details: {} },
+  });
   await released;
 });
 
 test('a channel carries more input than fits in any buffer, and its end', async (t) => {
   const stream = (await serve(t)).open('task.channel', {});
   await once(stream.socket, 'open');
-  const frames = Array.from({ length: 100 }, (_, n) => ({ kind: 'data', bytes: Buffer.alloc(30_000, n).toString('base64') }));
+  const frames = Array.from({ length: 100 }, (_, n) => ({
+    kind: 'data',
+    bytes: Buffer.alloc(30_000, n).toString('base64'),
+  }));
   for (const frame of [...frames, { kind: 'end' }]) stream.send(frame);
   for (const frame of [...frames, { kind: 'exit', code: 0 }]) {
     assert.deepEqual(await stream.next(), frame);

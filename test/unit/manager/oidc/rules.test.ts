@@ -16,7 +16,7 @@ import { isPermitted, permissions } from '../../../../src/model/access/permissio
 
 it('an anonymous client may only sign in', () => {
   const open = Object.keys(permissions).filter((name) => isPermitted(anonymousCaller(''), name));
-  assert.deepEqual(open, ['oidc.begin', 'oidc.finish']);
+  assert.deepEqual(open, ['oidc.status', 'oidc.begin', 'oidc.finish']);
 });
 
 it('a name that a person can choose differs from every address and from that of anybody else', () => {
