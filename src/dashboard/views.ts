@@ -132,9 +132,10 @@ export interface NodePage {
   readonly actions: readonly ActionOffer[];
 }
 
+/** The actions that the routes below `/api/action/` accept. */
 export const actionKinds = ['scale', 'restart', 'rollback', 'run', 'drain', 'activate'] as const;
 /** An action on a service or a node. */
-export type ActionKind = (typeof actionKinds)[number];
+export type ActionKind = (typeof actionKinds)[number] | 'promote' | 'remove';
 
 export interface ActionOffer {
   readonly kind: ActionKind;

@@ -60,7 +60,7 @@ function filesText(files: ContainerSpec['secrets'] | ContainerSpec['configs']): 
     .join(', ');
 }
 
-function mountDetails({ readOnly, volume = {} }: Mount): (string | false)[] {
+export function mountDetails({ readOnly, volume = {} }: Mount): (string | false)[] {
   const { scope, memory, subpath, uid, gid, mode } = volume;
   return [
     readOnly && 'read only',

@@ -60,7 +60,8 @@ function updateLines(title: string, config: UpdateConfig, spec: ServiceSpec): Li
 const podText = ({ name, container, sidecar, mayExit }: PodContainer): string =>
   `${name} (${container.image || 'process'}${sidecar === true ? ', sidecar' : ''}${mayExit === true ? ', may exit' : ''})`;
 
-function amounts(amount: ResourceAmount | undefined): string {
+/** `0.5 CPU, 256MiB`; empty if nothing is set. */
+export function amounts(amount: ResourceAmount | undefined): string {
   return [
     amount?.nanoCpus === undefined ? '' : `${amount.nanoCpus / 1e9} CPU`,
     amount?.memoryBytes === undefined ? '' : formatBytes(amount.memoryBytes),

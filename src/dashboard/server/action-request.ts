@@ -1,13 +1,13 @@
 /** Reads the body of a request to `/api/action/`. */
 import { SwarmdError } from '../../base/errors.ts';
-import { type ActionKind, actionKinds, type ActionRequest } from '../views.ts';
+import { actionKinds, type ActionRequest } from '../views.ts';
 
 /** Parses an untrusted action request. Throws INVALID_ARGUMENT if it is malformed. */
 export function readAction(text: string): ActionRequest {
   const action = parseJson(text) as Partial<ActionRequest> | null;
   const isValid =
     typeof action === 'object' &&
-    actionKinds.includes(action?.kind as ActionKind) &&
+    actionKinds.some((kind) => kind === action?.kind) &&
     typeof action?.id === 'string' &&
     ['number', 'undefined'].includes(typeof action.specVersion) &&
     ['boolean', 'undefined'].includes(typeof action.endsRun);

@@ -5,6 +5,10 @@
 import { assertNever } from '../../base/assert.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient, Keyed, ServiceView } from '../../model/api.ts';
+import { keepScaledReplicas } from '../../model/autoscale.ts';
+import { awaitsPromotion, canariesText, canaryCount } from '../../model/canary/status.ts';
+import { counted } from '../../model/history/event.ts';
+import { STACK_LABEL } from '../../model/objects.ts';
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';
 import { forecastNotes } from '../../cli/output/forecast.ts';
@@ -45,7 +49,15 @@ export async function planAction(api: Calls, action: ActionRequest, signal: Abor
     ];
     return plan(`Run ${name} now`, 'Run', effects, { endsRun });
   }
+  if (kind === 'remove') return plan(`Remove ${name}`, 'Remove', removalEffects(service));
+  if (kind === 'promote')
+    return plan(`Promote the canaries of ${name}`, 'Promote', promotionEffects(service));
   const spec = resultingSpec(service, action);
+  if (kind === 'rollback' && awaitsPromotion(service))
+    return plan(`Abort the update of ${name}`, 'Abort', [
+      `The update stops, with its ${canariesText(canaryCount(service.spec))}.`,
+      `The old tasks keep running ${serviceWorkOf(spec)}.`,
+    ]);
   const forecast = await api.call('service.forecast', { service: id, spec }, { signal });
   const effects = effectsOf(forecast, (move) => move.service === name);
   switch (kind) {
@@ -65,6 +77,31 @@ export async function planAction(api: Calls, action: ActionRequest, signal: Abor
   }
 }
 
+function removalEffects({ spec, taskCounts: { running } }: ServiceView): string[] {
+  const stack = spec.labels[STACK_LABEL];
+  const routes = spec.routes?.length ?? 0;
+  return [
+    running === 0 ? 'It runs no task.' : `It stops ${counted(running, 'running task')}.`,
+    ...(routes === 0 ? [] : [`It no longer serves its ${counted(routes, 'route')}.`]),
+    'Its settings and logs are deleted. Named volumes stay.',
+    ...(stack === undefined
+      ? []
+      : [`The next deployment of stack ${stack} creates it again, if the file still has it.`]),
+  ];
+}
+
+function promotionEffects(service: ServiceView): string[] {
+  const { spec, taskCounts } = service;
+  if (!awaitsPromotion(service))
+    throw new SwarmdError('FAILED_PRECONDITION', `service ${spec.name} has no canaries to promote`);
+  const others =
+    (spec.mode.kind === 'replicated' ? spec.mode.replicas : taskCounts.desired) - canaryCount(spec);
+  return [
+    `Each canary replaces the old task of its slot, and keeps running ${serviceWorkOf(spec)}.`,
+    ...(others > 0 ? [`The update goes on with ${counted(others, 'more task')}, ${paceOf(spec)}.`] : []),
+  ];
+}
+
 function paceOf(spec: ServiceSpec): string {
   const { parallelism } = spec.update;
   return limitsText(spec, spec.update) ?? (parallelism === 0 ? 'all at once' : `${parallelism} at a time`);
@@ -77,7 +114,7 @@ function hasRun({ scheduleStatus, taskCounts }: ServiceView): boolean {
 
 /** The service spec that an action results in. */
 function resultingSpec({ spec, previousSpec }: ServiceView, { kind, count = 0 }: ActionRequest): ServiceSpec {
-  if (kind === 'rollback') return previousSpec ?? spec;
+  if (kind === 'rollback') return keepScaledReplicas(previousSpec ?? spec, spec);
   if (kind === 'scale') {
     if (spec.mode.kind === 'replicated') return { ...spec, mode: { ...spec.mode, replicas: count } };
     throw new SwarmdError('FAILED_PRECONDITION', `service ${spec.name} has no number of tasks to change`);
@@ -123,6 +160,8 @@ export async function applyAction(
     const latest = { ref: id, version: service.meta.version, ...keyed };
     if (kind === 'run') await api.call('service.run', { ref: id, replace: endsRun, ...keyed }, { signal });
     else if (kind === 'rollback') await api.call('service.rollback', latest, { signal });
+    else if (kind === 'promote') await api.call('service.promote', latest, { signal });
+    else if (kind === 'remove') await api.call('service.remove', { ref: id, ...keyed }, { signal });
     else await api.call('service.update', { ...latest, spec: resultingSpec(service, action) }, { signal });
   });
 }

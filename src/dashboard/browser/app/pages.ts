@@ -21,6 +21,22 @@ export interface PageEntry {
 export const pages: Readonly<Record<string, PageEntry>> = {
   // The overview, services, tasks and jobs
   '': { load: async () => (await import('../pages/overview/overview.tsx')).OverviewPage, hasPast: true },
+  services: {
+    load: async () => (await import('../pages/services/services.tsx')).ServicesPage,
+    hasPast: true,
+  },
+  service: {
+    load: async () => (await import('../pages/services/service.tsx')).ServicePage,
+    section: 'services',
+    hasPast: true,
+  },
+  tasks: { load: async () => (await import('../pages/tasks/tasks.tsx')).TasksPage, hasPast: true },
+  task: {
+    load: async () => (await import('../pages/tasks/task.tsx')).TaskPage,
+    section: 'tasks',
+    hasPast: true,
+  },
+  jobs: { load: async () => (await import('../pages/jobs/jobs.tsx')).JobsPage, hasPast: true },
 
   // Nodes and events
   nodes: { load: async () => (await import('../pages/nodes/nodes-page.tsx')).NodesPage, hasPast: true },

@@ -1,12 +1,16 @@
 /** The parts that pages are built from. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
+import type { Severity } from '../../../model/summary/api.ts';
 import { hrefWith, useParameter } from '../app/location.ts';
+import { SeverityIcon } from './states.tsx';
 
 interface PageProps {
   readonly title: string;
   /** The pages above it. */
   readonly crumbs?: readonly (readonly [title: string, href: string])[];
+  /** For a title that is a verdict: its icon. */
+  readonly severity?: Severity;
   /** Beside the title. */
   readonly status?: ComponentChildren;
   readonly subtitle?: ComponentChildren;
@@ -14,7 +18,15 @@ interface PageProps {
   readonly children?: ComponentChildren;
 }
 
-export function Page({ title, crumbs = [], status, subtitle, actions, children }: PageProps): JSX.Element {
+export function Page({
+  title,
+  crumbs = [],
+  severity,
+  status,
+  subtitle,
+  actions,
+  children,
+}: PageProps): JSX.Element {
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => {
     document.title = `${title} – swarmd`;
@@ -37,7 +49,8 @@ export function Page({ title, crumbs = [], status, subtitle, actions, children }
               ))}
             </nav>
           )}
-          <div class="row">
+          <div class={severity === undefined ? 'row' : `row verdict is-${severity}`}>
+            {severity !== undefined && <SeverityIcon severity={severity} />}
             <h1 ref={heading} tabIndex={-1}>
               {title}
             </h1>

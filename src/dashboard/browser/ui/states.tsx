@@ -7,6 +7,11 @@ import type { Query } from '../api/query.ts';
 
 const ICONS = { broken: CircleAlert, troubled: TriangleAlert, notice: Info, fine: CircleCheck } as const;
 
+export function SeverityIcon({ severity }: { readonly severity: Severity }): JSX.Element {
+  const Icon = ICONS[severity];
+  return <Icon aria-hidden="true" />;
+}
+
 interface TitledProps {
   readonly title: string;
   readonly children?: ComponentChildren;
@@ -17,10 +22,9 @@ export function Notice({
   title,
   children,
 }: TitledProps & { readonly severity: Severity }): JSX.Element {
-  const Icon = ICONS[severity];
   return (
     <div class={`notice-box is-${severity}`} role={severity === 'broken' ? 'alert' : 'status'}>
-      <Icon aria-hidden="true" />
+      <SeverityIcon severity={severity} />
       <div>
         <strong>{title}</strong>
         {children !== undefined && <div>{children}</div>}

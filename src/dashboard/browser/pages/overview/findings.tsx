@@ -1,5 +1,4 @@
 /** What is wrong with some nodes and services, worst first, with the cause, advice and where to go next. */
-import { CircleAlert, Info, TriangleAlert } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { ServiceLogBatch } from '../../../../model/api.ts';
@@ -12,9 +11,9 @@ import { useRead } from '../../api/query.ts';
 import { href, useAt } from '../../app/location.ts';
 import { useMayChange } from '../../ui/dialog.tsx';
 import { Link } from '../../ui/links.tsx';
+import { SeverityIcon } from '../../ui/states.tsx';
 import { type NextStep, nextSteps, sentence } from './summary.ts';
 
-const ICONS = { broken: CircleAlert, troubled: TriangleAlert, notice: Info } as const;
 const LABELS = { broken: 'Broken', troubled: 'Degraded', notice: 'Note' } as const;
 /** Findings, and subjects of one finding, that are shown before "more". */
 const SHOWN = { findings: 6, subjects: 3 };
@@ -103,13 +102,12 @@ function FindingItem({
 }): JSX.Element {
   const { severity, subjects, what, why, help } = finding;
   const [isExpanded, setExpanded] = useState(false);
-  const Icon = ICONS[severity];
   const [cause = '', ...output] = why.split(LAST_OUTPUT);
   const named = isExpanded ? subjects : subjects.slice(0, SHOWN.subjects);
   return (
     <li class={`finding is-${severity}`}>
       <span class="finding-icon" role="img" aria-label={LABELS[severity]}>
-        <Icon aria-hidden="true" />
+        <SeverityIcon severity={severity} />
       </span>
       <div class="finding-text">
         <div class="finding-title">

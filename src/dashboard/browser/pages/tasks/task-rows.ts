@@ -53,3 +53,23 @@ export function taskRows(tasks: Iterable<TaskSummary>, nodes: Names, services: N
     );
   });
 }
+
+export interface RolloutCounts {
+  /** Running tasks of the new version, and of an old one. */
+  readonly updated: number;
+  readonly old: number;
+  /** Tasks of the new version that do not run yet, or are unhealthy. */
+  readonly starting: number;
+}
+
+export function rolloutCounts(tasks: Iterable<TaskSummary>): RolloutCounts {
+  const counts = { updated: 0, old: 0, starting: 0 };
+  for (const task of tasks) {
+    const phase = phaseOf(task);
+    if (phase !== 'running' && phase !== 'waiting') continue;
+    if (!task.isCurrent) counts.old++;
+    else if (phase === 'running' && task.severity === 'fine') counts.updated++;
+    else counts.starting++;
+  }
+  return counts;
+}

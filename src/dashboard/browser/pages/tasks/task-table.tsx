@@ -63,15 +63,24 @@ const COLUMNS: readonly Column<TaskRow>[] = [
   { title: 'ID', cell: ({ task }) => <code class="soft">{task.id.slice(0, 12)}</code>, isMinor: true },
 ];
 
-export function TaskTable({ filter, phase, tools }: TaskTableProps): JSX.Element {
-  const tasks = useTasks(filter);
+export function TaskTable(props: TaskTableProps): JSX.Element {
+  return <WatchedTaskTable {...props} tasks={useTasks(props.filter)} />;
+}
+
+/** For a page that watches the tasks already, with or without those that have ended. */
+export function WatchedTaskTable({
+  filter,
+  phase,
+  tools,
+  tasks,
+}: TaskTableProps & { readonly tasks: ReturnType<typeof useTasks> }): JSX.Element {
   const { nodes, services } = useCluster().data ?? {};
   const rows = useMemo(() => {
     if (tasks.data === undefined || nodes === undefined || services === undefined) return undefined;
-    return taskRows(tasks.data.values(), nodes, services).filter(
-      (row) => phase === undefined || row.phase === phase,
+    return taskRows(tasks.data.values(), nodes, services).filter((row) =>
+      phase === undefined ? filter.ended === true || !hasEnded(row.phase) : row.phase === phase,
     );
-  }, [tasks.data, nodes, services, phase]);
+  }, [tasks.data, nodes, services, phase, filter.ended]);
   const implied = [filter.service === undefined ? '' : 'Service', filter.node === undefined ? '' : 'Node'];
   const columns = COLUMNS.filter(({ title }) => !implied.includes(title));
   // The tools stay mounted while another filter loads, so that they keep the focus.

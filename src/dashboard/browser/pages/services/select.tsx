@@ -1,0 +1,39 @@
+/** A filter with many choices. */
+import type { JSX } from 'preact';
+import { useMemo } from 'preact/hooks';
+import { naturalCompare } from '../../../../cli/output/format.ts';
+
+interface SelectProps {
+  /** What is chosen, such as `stack`. */
+  readonly noun: string;
+  readonly options: readonly { readonly id: string; readonly name: string }[];
+  /** An id; empty for all. */
+  readonly value: string;
+  readonly onChange: (id: string) => void;
+}
+
+export function Select({ noun, options, value, onChange }: SelectProps): JSX.Element {
+  // There may be a thousand, whose names change far less often than their rows.
+  const items = useMemo(
+    () =>
+      options
+        .toSorted((a, b) => naturalCompare(a.name, b.name))
+        .map(({ id, name }) => (
+          <option key={id} value={id}>
+            {name}
+          </option>
+        )),
+    [options.map(({ id, name }) => `${id} ${name}`).join('\n')],
+  );
+  return (
+    <select
+      aria-label={`Filter by ${noun}`}
+      value={value}
+      onChange={({ currentTarget }) => onChange(currentTarget.value)}
+    >
+      <option value="">All {noun}s</option>
+      {value !== '' && !options.some(({ id }) => id === value) && <option value={value}>{value}</option>}
+      {items}
+    </select>
+  );
+}
