@@ -32,6 +32,8 @@ import {
 import { EXPIRED_KEPT_MS } from '../../../src/manager/access/identity-reaper.ts';
 import { IDENTITIES_MAX, PATTERNS_MAX as IDENTITY_PATTERNS_MAX } from '../../../src/model/access/identity.ts';
 import { CLIENT_SHARE, routerLimits as router, SERVICE_SHARE } from '../../../src/ingress/http/limits.ts';
+import * as streams from '../../../src/http/streams/server.ts';
+import { PING_MS } from '../../../src/http/streams/socket.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admission/refusal.ts';
 import { NODE_PROBLEMS_MAX } from '../../../src/manager/routes/list.ts';
@@ -247,6 +249,10 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'lifetime of a sign-in': time(oidc.SIGN_IN_MS),
     'sign-ins of one person': count(oidc.SIGN_INS_PER_PERSON_MAX),
     'sign-ins of a cluster': count(oidc.SIGN_INS_MAX),
+    'WebSockets of one caller at a listener': count(streams.CALLER_STREAMS_MAX),
+    "a client's message on a WebSocket": size(streams.STREAM_MESSAGE_BYTES_MAX),
+    "time until a WebSocket's parameters": time(streams.FIRST_MESSAGE_MS),
+    "time to answer a WebSocket's ping": time(PING_MS),
     'a request without credentials': size(signIn.SIGN_IN_BYTES_MAX),
     'such requests to a manager from one address': rate(signIn.SIGN_IN_CALLS_PER_ADDRESS),
     'such requests to a manager from all addresses': rate(signIn.SIGN_IN_CALLS),
