@@ -33,6 +33,7 @@ import type {
   ServiceSpec,
 } from './spec.ts';
 import type { AuditMethods } from './audit/api.ts';
+import type { ResourceMethods } from './workload/resource-api.ts';
 import type { RouteMethods } from './routes/api.ts';
 import type { SummaryMethods, SummarySelection, WatchMessage } from './summary/api.ts';
 import type { SelectionStatus } from './workload/selector.ts';
@@ -264,6 +265,7 @@ export interface ApiMethods
     GrantMethods,
     StackMethods,
     QuotaMethods,
+    ResourceMethods,
     RouteMethods,
     SummaryMethods,
     WebhookMethods,

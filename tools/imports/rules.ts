@@ -58,6 +58,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/traffic/**',
       'manager/quotas/**',
       'manager/routes/**',
+      'manager/resources/**',
       'manager/selectors/**',
       'manager/summary/**',
       'manager/webhooks/**',

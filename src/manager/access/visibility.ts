@@ -277,6 +277,9 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
   'network.connect': CLOSED,
   'network.disconnect': CLOSED,
 
+  'reference.list': SELF_FILTERED,
+  'volume.list': SELF_FILTERED,
+
   'secret.list': { params: inScope, result: listOf((scope, one) => scope.sees('secret', one), shownPayload) },
   'secret.inspect': { params: seen('secret'), result: shownPayload },
   'secret.create': { result: shownPayload },

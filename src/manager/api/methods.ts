@@ -56,6 +56,8 @@ import { timelineOf } from '../events/timeline.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../follow/sources.ts';
 import { untagImage } from '../images/untag.ts';
 import { quotaMethods } from '../quotas/methods.ts';
+import { listReferences } from '../resources/references.ts';
+import { listVolumes } from '../resources/volumes.ts';
 import { applyStack, forecastStack, planStack, removeStack } from '../stacks/methods.ts';
 import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
 import { summarizeCluster } from '../summary/summarize.ts';
@@ -140,6 +142,8 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'network.remove': removeNetwork,
   'network.connect': connectContainer,
   'network.disconnect': disconnectContainer,
+  'reference.list': ({ view, caller }, { kind }) => listReferences(view, caller, kind),
+  'volume.list': ({ view, caller }, { name }) => listVolumes(view, caller, name),
   'audit.list': listAudit,
   'image.list': ({ view }) => listImages(view),
   'image.inspect': ({ view }, { ref }) => inspectImage(view, ref),

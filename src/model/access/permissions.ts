@@ -55,6 +55,8 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'node.unlock': ['admin', 'change'],
 
   'route.list': ['viewer', 'read'],
+  'reference.list': ['viewer', 'read'],
+  'volume.list': ['viewer', 'read'],
 
   'service.list': ['viewer', 'read'],
   'service.inspect': ['viewer', 'read'],

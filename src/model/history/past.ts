@@ -13,6 +13,7 @@ export const pastMethods = [
   'task.inspect',
   'network.list',
   'network.inspect',
+  'reference.list',
   'stack.list',
   'stack.inspect',
 ] as const;

@@ -20,6 +20,7 @@ import {
 } from './objects.ts';
 import { oidcShapes } from './methods/oidc.ts';
 import { quotaShapes } from './methods/quota.ts';
+import { resourceShapes } from './methods/resources.ts';
 import { certificateShapes } from './methods/certificate.ts';
 import { webhookShapes } from './methods/webhook.ts';
 import { grantShapes } from './methods/grant.ts';
@@ -334,6 +335,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   },
   'network.list': { summary: 'Lists networks.', parameters: { stack, at }, returns: ['NetworkSpec'] },
   'network.inspect': { summary: 'Returns a network.', parameters: { ref, at }, returns: 'NetworkSpec' },
+  ...resourceShapes,
   'network.remove': { summary: 'Removes an unused network.', parameters: { ref, once } },
   'network.connect': {
     summary: 'Connects a standalone container to an attachable network.',

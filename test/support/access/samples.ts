@@ -122,6 +122,8 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
     'source.sync': { stack: other, force: false },
     'source.remove': { stack: other },
 
+    'reference.list': { kind: 'network' },
+    'volume.list': { name: null },
     'network.list': { stack: null },
     'network.inspect': { ref: `${stack}_net` },
     'network.create': { spec: {} },

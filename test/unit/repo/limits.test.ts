@@ -39,6 +39,7 @@ import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admissi
 import { NODE_PROBLEMS_MAX } from '../../../src/manager/routes/list.ts';
 import * as routeLimits from '../../../src/model/routes/limits.ts';
 import { POLICY_ENTRIES_MAX } from '../../../src/model/workload/network-policy.ts';
+import { LISTED_VOLUMES_MAX } from '../../../src/model/workload/resource-api.ts';
 import { HOST_LENGTH_MAX, PATH_LENGTH_MAX } from '../../../src/model/routes/normalize.ts';
 import { GRANT_LENGTH_MAX, GRANTS_MAX } from '../../../src/model/access/grant.ts';
 import { SUBNET_PREFIX_MAX } from '../../../src/manager/allocator/network-allocation.ts';
@@ -402,6 +403,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'refusals on one listener': `${count(REFUSALS_PER_SECOND)} a second`,
     'a log line': size(LOG_LINE_BYTES_MAX),
     'local volumes that a node reports': count(REPORTED_VOLUMES_MAX),
+    'volumes in the result of `volume.list`': count(LISTED_VOLUMES_MAX),
     'DNS queries waiting for upstream servers': count(WAITING_CLIENTS_MAX),
   });
 });
