@@ -1,13 +1,14 @@
 /** The browser's entry point. */
-import { render } from 'preact';
-import { call } from './api/client.ts';
-import { session, storeToken } from './api/session.ts';
+import { type JSX, render } from 'preact';
+import { SignInPage } from './account/sign-in.tsx';
+import { startSession } from './account/lifecycle.ts';
+import { session } from './api/session.ts';
+import { useStore } from './api/store.ts';
 import { App } from './app/app.tsx';
 
-const [, token] = /^#token=(\w+)$/.exec(location.hash) ?? [];
-if (token !== undefined) {
-  storeToken(token);
-  history.replaceState(null, '', '/');
+function Root(): JSX.Element {
+  return useStore(session).caller === null ? <SignInPage /> : <App />;
 }
-void call('whoami', {}).then((caller) => session.set({ caller, status: 'active', reason: '' }));
-render(<App />, document.body);
+
+void startSession();
+render(<Root />, document.body);

@@ -16,7 +16,8 @@ function idsUsedBy(service: Service, kind: ReferenceKind): readonly string[] {
 }
 
 export function listReferences(view: StateView, caller: Authority, kind: ReferenceKind): References[] {
-  const isOwn = ({ spec }: { readonly spec: Annotations }): boolean => isInScope(caller, spec.labels[STACK_LABEL]);
+  const isOwn = ({ spec }: { readonly spec: Annotations }): boolean =>
+    isInScope(caller, spec.labels[STACK_LABEL]);
   const users = new Map<string, Set<string>>();
   const others = new Set<string>();
   for (const service of view.all('service')) {
@@ -29,7 +30,8 @@ export function listReferences(view: StateView, caller: Authority, kind: Referen
     }
   }
   if (kind === 'network')
-    for (const { containers = [] } of view.all('node')) for (const { networkId } of containers) others.add(networkId);
+    for (const { containers = [] } of view.all('node'))
+      for (const { networkId } of containers) others.add(networkId);
   return [...view.all(kind)].flatMap((object): References[] => {
     const found = { id: object.id, serviceIds: [...(users.get(object.id) ?? [])] };
     if (others.has(object.id) && isOwn(object)) return [{ ...found, hasOthers: true }];

@@ -27,7 +27,9 @@ function namedMounts(service: Service): Mount[] {
   return taskSpecsInUse(service)
     .flatMap(containersOf)
     .flatMap(({ mounts }) => mounts)
-    .filter(({ type, source = '', volume }) => type === 'volume' && source !== '' && volume?.scope !== 'task');
+    .filter(
+      ({ type, source = '', volume }) => type === 'volume' && source !== '' && volume?.scope !== 'task',
+    );
 }
 
 function addMounts(view: StateView, service: Service, entry: Entry): void {
@@ -35,7 +37,10 @@ function addMounts(view: StateView, service: Service, entry: Entry): void {
     const use = (name: string): Found | undefined => {
       const found = entry(name);
       found?.services.add(service.id);
-      return found && Object.assign(found, { isLocal: isLocalStorage(volume), driver: volume.driver ?? found.driver });
+      return (
+        found &&
+        Object.assign(found, { isLocal: isLocalStorage(volume), driver: volume.driver ?? found.driver })
+      );
     };
     if (!source.includes('{{')) use(source);
     for (const task of view.tasksOfService(service.id)) {
@@ -44,13 +49,19 @@ function addMounts(view: StateView, service: Service, entry: Entry): void {
       const data = taskTemplateData(task, node.description);
       const name = expandTemplate(source, data, {}, { left: SETTINGS_BUDGET });
       // During an update, an old task may not have the mount.
-      const isMounted = containersOf(task.spec).some(({ mounts }) => mounts.some((one) => one.source === source));
+      const isMounted = containersOf(task.spec).some(({ mounts }) =>
+        mounts.some((one) => one.source === source),
+      );
       if (name.ok && isMounted) use(name.value)?.nodes.add(node.id);
     }
   }
 }
 
-export function listVolumes(view: StateView, caller: Authority, only: string | null): ApiResult<'volume.list'> {
+export function listVolumes(
+  view: StateView,
+  caller: Authority,
+  only: string | null,
+): ApiResult<'volume.list'> {
   const all = new Map<string, Found>();
   const entry: Entry = (name) => {
     if (only !== null && name !== only) return undefined;
@@ -64,7 +75,8 @@ export function listVolumes(view: StateView, caller: Authority, only: string | n
   for (const record of view.all('volume')) {
     const [name, service] = [volumeName(record), view.byName('service', record.user?.service ?? '')];
     if (!isOwn(service) || record.unused === true || view.get('node', record.nodeId) === undefined) continue;
-    const isPerSlot = record.id === name && localVolumeSources(service.spec.task).some((one) => one.includes('{{'));
+    const isPerSlot =
+      record.id === name && localVolumeSources(service.spec.task).some((one) => one.includes('{{'));
     const found = isPerSlot ? entry(name) : all.get(name);
     if (isPerSlot) found?.services.add(service.id);
     if (found?.services.has(service.id) === true) found.nodes.add(record.nodeId);

@@ -4,9 +4,12 @@ import type { JSX } from 'preact';
 import { useEffect, useErrorBoundary, useState } from 'preact/hooks';
 import { toSwarmdError } from '../../../base/errors.ts';
 import { denialOf } from '../../../model/access/permissions.ts';
+import { AccountMenu } from '../account/menu.tsx';
+import { EndedSession } from '../account/sign-in.tsx';
 import { live, useRead } from '../api/query.ts';
 import { session } from '../api/session.ts';
 import { useStore } from '../api/store.ts';
+import { SearchButton } from '../search/button.tsx';
 import { Page } from '../ui/layout.tsx';
 import { Empty, Failure, Loaded, Notice } from '../ui/states.tsx';
 import { Toasts } from '../ui/toast.tsx';
@@ -42,11 +45,11 @@ export function App(): JSX.Element {
           <img src="/icon.svg" alt="" />
           swarmd
         </a>
-        {/* Search */}
+        <SearchButton />
         <span class="spacer" />
         <TimeMachineButton />
         <ThemeButton />
-        {/* The account */}
+        <AccountMenu />
       </header>
       <Sidebar />
       <main>
@@ -61,6 +64,7 @@ export function App(): JSX.Element {
 
 function ConnectionNotice(): JSX.Element | null {
   const { error, hasLeader, isLoaded } = useStore(live);
+  if (useStore(session).status === 'ended') return <EndedSession />;
   if (error !== null && isLoaded)
     return (
       <Notice severity="broken" title="Disconnected">

@@ -10,7 +10,14 @@ import { NEW_META, STACK_LABEL } from '../../../../src/model/meta.ts';
 import type { Service, TableName } from '../../../../src/model/objects.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
 import { LISTED_HOLDERS_MAX, LISTED_VOLUMES_MAX } from '../../../../src/model/workload/resource-api.ts';
-import { aNetwork, aNode, aService, aServiceSpec, aTask, aTaskSpec } from '../../../support/fixtures/builders.ts';
+import {
+  aNetwork,
+  aNode,
+  aService,
+  aServiceSpec,
+  aTask,
+  aTaskSpec,
+} from '../../../support/fixtures/builders.ts';
 import { clusterOf } from '../../../support/fixtures/dispatcher.ts';
 
 const SHOP: Authority = { role: 'viewer', stacks: ['shop'] };
@@ -31,7 +38,10 @@ const mounting = (...mounts: Partial<Mount>[]): TaskSpec =>
     },
   });
 const holder = (id: string, local: string[], other: string[] = []): Action =>
-  create('node', aNode(id, { description: { ...aNode(id).description, volumes: { engineId: id, local, other } } }));
+  create(
+    'node',
+    aNode(id, { description: { ...aNode(id).description, volumes: { engineId: id, local, other } } }),
+  );
 
 test("a scoped caller learns that a neighbour uses its network, and nothing of the neighbour's", () => {
   const view = clusterOf(
@@ -52,7 +62,9 @@ test("a scoped caller learns that a neighbour uses its network, and nothing of t
 });
 
 test("a route's password file counts as a use of that secret", () => {
-  const routes = [{ scheme: 'http', host: 'a.test', path: '/', targetPort: 80, basicAuth: { id: 'users', name: 'users' } }];
+  const routes = [
+    { scheme: 'http', host: 'a.test', path: '/', targetPort: 80, basicAuth: { id: 'users', name: 'users' } },
+  ];
   const view = clusterOf(
     create('secret', { id: 'users', meta: NEW_META, spec: { name: 'users', labels: {}, data: '' } }),
     create('service', service('shop_web', aTaskSpec(), { routes } as unknown as Partial<ServiceSpec>)),
@@ -62,7 +74,12 @@ test("a route's password file counts as a use of that secret", () => {
 });
 
 test('volumes come from mounts, records and reports, and a scoped caller gets only its own', () => {
-  const task = mounting({ source: 'data-{{.Task.Slot}}' }, { source: 'logs' }, { source: 'tmp', volume: { scope: 'task' } }, {});
+  const task = mounting(
+    { source: 'data-{{.Task.Slot}}' },
+    { source: 'logs' },
+    { source: 'tmp', volume: { scope: 'task' } },
+    {},
+  );
   const user = { taskId: 't0', service: 'shop_db', slot: 2, createdAt: 0, constraints: [] };
   const view = clusterOf(
     holder('n1', ['data-1', 'logs']),
@@ -73,8 +90,14 @@ test('volumes come from mounts, records and reports, and a scoped caller gets on
     create('volume', { id: 'data-2', meta: NEW_META, nodeId: 'n2', user }),
   );
   const rows = (caller: Authority, name: string | null = null): string[] =>
-    listVolumes(view, caller, name).volumes.map((one) => `${one.name} ${one.isLocal} [${one.serviceIds}] [${one.nodeIds}]`);
-  assert.deepEqual(rows(SHOP), ['data-1 true [shop_db] [n1]', 'logs true [shop_db] [n1]', 'data-2 true [shop_db] [n2]']);
+    listVolumes(view, caller, name).volumes.map(
+      (one) => `${one.name} ${one.isLocal} [${one.serviceIds}] [${one.nodeIds}]`,
+    );
+  assert.deepEqual(rows(SHOP), [
+    'data-1 true [shop_db] [n1]',
+    'logs true [shop_db] [n1]',
+    'data-2 true [shop_db] [n2]',
+  ]);
   assert.deepEqual(rows(SHOP, 'forgotten'), []);
   assert.deepEqual(rows(LOCAL_ADMIN), [
     'data-1 true [shop_db] [n1]',
@@ -87,7 +110,9 @@ test('volumes come from mounts, records and reports, and a scoped caller gets on
 
 test('a list of volumes is bounded, and a volume by name has all its nodes', () => {
   const names = (node: number): string[] => Array.from({ length: 250 }, (_, at) => `v${node}-${at}`);
-  const view = clusterOf(...Array.from({ length: 21 }, (_, node) => holder(`n${node}`, ['all', ...names(node)])));
+  const view = clusterOf(
+    ...Array.from({ length: 21 }, (_, node) => holder(`n${node}`, ['all', ...names(node)])),
+  );
   const { volumes, total } = listVolumes(view, LOCAL_ADMIN, null);
   assert.deepEqual([volumes.length, total], [LISTED_VOLUMES_MAX, 21 * 250 + 1]);
   assert.deepEqual([volumes[0]?.nodeIds.length, volumes[0]?.nodes], [LISTED_HOLDERS_MAX, 21]);
