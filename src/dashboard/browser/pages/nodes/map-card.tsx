@@ -5,7 +5,7 @@ import { counted } from '../../../../model/history/event.ts';
 import { href } from '../../app/location.ts';
 import { Link } from '../../ui/links.tsx';
 import { Badge, Status } from '../../ui/status.tsx';
-import { inTileOrder, type MapCard, phaseOf, type Tile, versionOf } from './map-layout.ts';
+import { inTileOrder, type MapCard, phaseOf, type Tile, tileText, versionOf } from './map-layout.ts';
 import { CpuMeter, MemoryMeter, roleOf, stateOf } from './node-parts.tsx';
 
 /** As long as the animation of a tile that leaves. */
@@ -146,10 +146,10 @@ function Tiles({ card: { id, node, tiles, unsorted } }: Pick<CardProps, 'card'>)
       onKeyDown={moveFocus}
     >
       {shown.map((tile) => {
-        const { task, name, stack, isMatch } = tile;
+        const { task, isMatch } = tile;
         const [phase, version, isLeaving] = [phaseOf(task), versionOf(task), leaving.includes(tile)];
         const motion = isLeaving ? 'map-leaves' : initial.has(task.id) ? '' : 'map-enters';
-        const isQuiet = phase === 'running' && version === 'current';
+        const { title, note, label } = tileText(tile);
         return (
           <a
             key={task.id}
@@ -159,11 +159,10 @@ function Tiles({ card: { id, node, tiles, unsorted } }: Pick<CardProps, 'card'>)
             data-card={id}
             inert={isLeaving}
             tabIndex={tile === tiles[0] ? 0 : -1}
-            aria-label={`${name}, ${phase}, ${version} version`}
+            aria-label={label}
           >
             <i class="map-glyph" />
-            <b>{name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name}</b>
-            <small>{isQuiet ? stack || phase : version === 'current' ? phase : version}</small>
+            <b>{title}</b> <small>{note}</small>
           </a>
         );
       })}

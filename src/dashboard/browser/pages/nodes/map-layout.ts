@@ -54,6 +54,17 @@ export function versionOf({ isCanary, isCurrent }: TaskSummary): Version {
   return isCurrent ? 'current' : 'old';
 }
 
+/** A tile's two lines, and its name for a screen reader, which begins with them. */
+export function tileText({ task, name, stack }: Tile): Readonly<Record<'title' | 'note' | 'label', string>> {
+  const [phase, version] = [phaseOf(task), versionOf(task)];
+  const state = task.state === 'pending' ? task.state : phase;
+  const title = name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name;
+  const remark = version === 'current' ? state : version;
+  const isQuiet = remark === 'running' && stack !== '';
+  const note = [stack, isQuiet ? '' : remark].filter(Boolean).join(' · ');
+  return { title, note, label: `${title} ${note}${isQuiet || remark !== state ? `, ${state}` : ''}` };
+}
+
 export function byName<T extends { readonly id: string; readonly name: string }>(a: T, b: T): number {
   return collator.compare(a.name, b.name) || collator.compare(a.id, b.id);
 }

@@ -207,6 +207,7 @@ function Tips({ cards, children }: TipsProps): JSX.Element {
       <ul
         class="map-cards"
         aria-label="Nodes"
+        style={{ '--cards': Math.max(2, cards.size - Number(cards.has(''))) }}
         onPointerOver={show}
         onFocusIn={show}
         onPointerLeave={hide}

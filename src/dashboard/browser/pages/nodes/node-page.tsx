@@ -57,7 +57,7 @@ export function NodePage({ id }: PageProps): JSX.Element {
         <Stat
           label="CPU reserved"
           value={<CpuMeter node={node} />}
-          detail={`${cpus(node.reservedNanoCpus)} of ${cpus(node.nanoCpus)}`}
+          detail={`${Number((node.reservedNanoCpus / 1e9).toFixed(2))} of ${cpus(node.nanoCpus)}`}
         />
         <Stat
           label="Memory reserved"
