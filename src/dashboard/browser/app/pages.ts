@@ -52,6 +52,46 @@ export const pages: Readonly<Record<string, PageEntry>> = {
   // Logs and terminals
 
   // Routes, networks and storage
+  routes: { load: async () => (await import('../pages/routes/routes.tsx')).RoutesPage, hasPast: true },
+  route: {
+    load: async () => (await import('../pages/routes/routes.tsx')).RoutePage,
+    section: 'routes',
+    hasPast: true,
+  },
+  certificates: {
+    load: async () => (await import('../pages/routes/certificates.tsx')).CertificatesPage,
+    hasPast: true,
+  },
+  networks: {
+    load: async () => (await import('../pages/resources/networks.tsx')).NetworksPage,
+    hasPast: true,
+  },
+  network: {
+    load: async () => (await import('../pages/resources/networks.tsx')).NetworkPage,
+    section: 'networks',
+    hasPast: true,
+  },
+  volumes: { load: async () => (await import('../pages/resources/volumes.tsx')).VolumesPage },
+  volume: {
+    load: async () => (await import('../pages/resources/volumes.tsx')).VolumePage,
+    section: 'volumes',
+  },
+  configs: { load: async () => (await import('../pages/resources/files.tsx')).ConfigsPage },
+  config: { load: async () => (await import('../pages/resources/files.tsx')).ConfigPage, section: 'configs' },
+  secrets: {
+    load: async () => (await import('../pages/resources/files.tsx')).SecretsPage,
+    needs: 'secret.list',
+  },
+  secret: {
+    load: async () => (await import('../pages/resources/files.tsx')).SecretPage,
+    section: 'secrets',
+    needs: 'secret.list',
+  },
 
   // Access
+  tokens: {
+    load: async () => (await import('../pages/access/tokens.tsx')).TokensPage,
+    needs: 'identity.list',
+  },
+  audit: { load: async () => (await import('../pages/access/audit.tsx')).AuditPage, needs: 'audit.list' },
 };

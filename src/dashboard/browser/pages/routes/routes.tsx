@@ -1,0 +1,163 @@
+/** The list of routes, and the page of one. */
+import { ExternalLink } from 'lucide-preact';
+import type { JSX } from 'preact';
+import { formatBytes, formatDuration } from '../../../../model/quantities.ts';
+import type { RouteView } from '../../../../model/routes/api.ts';
+import { routeDefaults } from '../../../../model/routes/route.ts';
+import { href, useAt, useNow } from '../../app/location.ts';
+import type { PageProps } from '../../app/pages.ts';
+import { Card, type Fact, Facts, Page, Stat, Stats } from '../../ui/layout.tsx';
+import { Link } from '../../ui/links.tsx';
+import { Empty, Loaded, Notice } from '../../ui/states.tsx';
+import { Age, Badge } from '../../ui/status.tsx';
+import { TrafficCharts } from '../charts/traffic.tsx';
+import { RetryButton } from './certificates.tsx';
+import { certificateHealth, expiryOf, ISSUERS, routeHealth, routeProblems, siteOf } from './health.ts';
+import { RouteTable } from './route-table.tsx';
+import { useRoutes } from './use-routes.ts';
+
+export function RoutesPage(): JSX.Element {
+  return (
+    <Page title="Routes" subtitle="The host names and paths at which the cluster serves HTTP">
+      <Card flush>
+        <RouteTable />
+      </Card>
+    </Page>
+  );
+}
+
+function settingsOf(route: RouteView): Fact[] {
+  const { path, exact, stripPrefix, backendProtocol, sticky, accessLog, scheme } = route;
+  const { timeoutMs, idleTimeoutMs, holdMs, drainMs } = { ...routeDefaults, ...route };
+  return [
+    ['Matches', exact === true ? `only ${path}` : `${path} and below`],
+    ['Plain HTTP', scheme === 'https' ? 'redirected to HTTPS' : 'served'],
+    ['Path sent to tasks', stripPrefix === true ? `without ${path}` : 'unchanged'],
+    ['Protocol to tasks', backendProtocol === 'h2c' ? 'HTTP/2 without TLS' : 'HTTP/1.1, and HTTP/2 for gRPC'],
+    ['Sticky sessions', sticky === true ? 'on' : 'off'],
+    ['Response timeout', formatDuration(timeoutMs)],
+    ['Idle timeout', idleTimeoutMs === 0 ? 'none' : formatDuration(idleTimeoutMs)],
+    ['Wait for a ready task', formatDuration(holdMs)],
+    ['Drain time', formatDuration(drainMs)],
+    ['Access log', accessLog === true ? 'on' : 'off'],
+  ];
+}
+
+function guardsOf({ allow, basicAuth, rateLimit: rate, bodyBytesMax, maintenance }: RouteView): Fact[] {
+  return [
+    ['Allowed clients', allow?.join('\n') ?? 'all'],
+    ['Password file', basicAuth === undefined ? 'none' : <Link kind="secret" {...basicAuth} />],
+    [
+      'Rate limit',
+      rate === undefined
+        ? 'none'
+        : `${rate.requests} requests in ${formatDuration(rate.perMs)}, ${rate.burst ?? rate.requests} at once`,
+    ],
+    ['Largest body', bodyBytesMax === undefined ? 'no limit' : formatBytes(bodyBytesMax)],
+    [
+      'Maintenance page',
+      maintenance &&
+        (maintenance.page === undefined ? 'built in' : <Link kind="config" {...maintenance.page} />),
+    ],
+  ];
+}
+
+function CertificateCard({
+  route: { tls, host, certificate },
+}: {
+  readonly route: RouteView;
+}): JSX.Element | null {
+  const nowMs = useNow();
+  if (tls === undefined) return null;
+  const [{ severity, state }, expiresAt] = [certificateHealth(tls, nowMs), expiryOf(tls)];
+  const own = certificate?.kind === 'secret' ? certificate : undefined;
+  return (
+    <Card
+      title="Certificate"
+      actions={
+        <>
+          <Badge severity={severity}>{state}</Badge>
+          <RetryButton host={host} tls={tls} />
+        </>
+      }
+    >
+      <Facts
+        facts={[
+          ['Issuer', ISSUERS[tls.source]],
+          [
+            'In use meanwhile',
+            tls.issuedBy !== undefined && tls.issuedBy !== tls.source && ISSUERS[tls.issuedBy],
+          ],
+          ['Expires', expiresAt !== undefined && <Age ms={expiresAt} />],
+          ['Next attempt', tls.retryAt !== undefined && <Age ms={tls.retryAt} />],
+          ['Chain', own && <Link kind="secret" {...own.chain} />],
+          ['Key', own?.key && <Link kind="secret" {...own.key} />],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function RouteDetails({ route }: { readonly route: RouteView }): JSX.Element {
+  const { service, serviceId, stack, tasks, targetPort, key } = route;
+  return (
+    <>
+      {routeProblems(route, useNow()).map(({ severity, state, why }) => (
+        <Notice severity={severity} title={state}>
+          {why}
+        </Notice>
+      ))}
+      <Stats>
+        <Stat label="Service" value={service} href={href(['service', serviceId])} />
+        {stack !== '' && <Stat label="Stack" value={stack} href={href(['stack', stack])} />}
+        <Stat label="Ready tasks" value={`${tasks.ready} of ${tasks.desired}`} />
+        <Stat label="Port in the task" value={targetPort} />
+      </Stats>
+      <TrafficCharts serviceId={serviceId} route={key} />
+      <div class="grid">
+        <Card title="Settings">
+          <Facts facts={settingsOf(route)} />
+        </Card>
+        <div class="stack">
+          <Card title="Guards">
+            <Facts facts={guardsOf(route)} />
+          </Card>
+          <CertificateCard route={route} />
+        </div>
+      </div>
+    </>
+  );
+}
+
+export function RoutePage({ id }: PageProps): JSX.Element {
+  const [query, nowMs, { at }] = [useRoutes({}), useNow(), useAt()];
+  const route = query.data?.find(({ key }) => key === id || key === `${id}/`);
+  const [health, site] = route === undefined ? [] : [routeHealth(route, nowMs), siteOf(route)];
+  return (
+    <Page
+      title={route?.url ?? id}
+      crumbs={[['Routes', href(['routes'])]]}
+      status={health && <Badge severity={health.severity}>{health.state}</Badge>}
+      actions={
+        typeof site === 'string' &&
+        at === undefined && (
+          <a class="button" href={site} target="_blank" rel="noopener noreferrer">
+            Open <ExternalLink aria-hidden="true" />
+          </a>
+        )
+      }
+    >
+      <Loaded query={query}>
+        {() =>
+          route === undefined ? (
+            <Card>
+              <Empty title="There is no such route">It was removed, or is outside your stacks.</Empty>
+            </Card>
+          ) : (
+            <RouteDetails route={route} />
+          )
+        }
+      </Loaded>
+    </Page>
+  );
+}
