@@ -18,6 +18,7 @@ import { serviceLogs } from './api/logs.ts';
 import { originOf, requireContainer } from './api/task-lookup.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import type { Leadership } from './leadership.ts';
+import { queryLogs } from './log-query.ts';
 import type { StoreStateMachine } from './state-machine.ts';
 import { ReverseConnections } from './reverse-connections.ts';
 import type { Task } from '../model/objects.ts';
@@ -66,8 +67,12 @@ export class TaskAccess {
     this.links = new ReverseConnections(dependencies.clock);
   }
 
-  /** The logs of a service or task, from all nodes involved. */
-  async *serviceLogs(
+  /** The logs of services or tasks, from all nodes involved. */
+  serviceLogs(params: ServiceLogsParams, signal: AbortSignal, caller: Caller): AsyncGenerator<ServiceLogBatch> {
+    return queryLogs(params, (one, either) => this.#resumedLogs(one, either, caller), signal);
+  }
+
+  async *#resumedLogs(
     params: ServiceLogsParams,
     signal: AbortSignal,
     caller: Caller,

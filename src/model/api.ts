@@ -36,6 +36,7 @@ import type { AuditMethods } from './audit/api.ts';
 import type { ResourceMethods } from './workload/resource-api.ts';
 import type { RouteMethods } from './routes/api.ts';
 import type { SummaryMethods, SummarySelection, WatchMessage } from './summary/api.ts';
+import type { LogFilter } from './workload/log-filter.ts';
 import type { SelectionStatus } from './workload/selector.ts';
 
 /** A node with its Raft status, as seen by the responding manager. */
@@ -416,9 +417,11 @@ export type ApiParams<M extends ApiMethod> = ApiMethods[M]['params'];
 export type ApiResult<M extends ApiMethod> = ApiMethods[M]['result'];
 
 /** Parameters of the log stream of a service or one task. */
-export interface ServiceLogsParams extends LogSelection {
+export interface ServiceLogsParams extends LogSelection, LogFilter {
   /** Service name or id, or a task. */
   readonly ref: string;
+  /** More services or tasks for the same stream. One that does not exist then gives a notice instead of an error. */
+  readonly moreRefs?: readonly string[];
   /** Positions from earlier batches, by task id. Reading resumes after them. */
   readonly after?: Readonly<Record<string, string>>;
 }

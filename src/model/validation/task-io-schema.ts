@@ -13,6 +13,7 @@ import type {
   LogWish,
   TerminalSize,
 } from '../task-io.ts';
+import { LOG_REFS_MAX, LOG_SEARCH_LENGTH_MAX } from '../workload/log-filter.ts';
 
 const taskId = z.custom<TaskId>((value) => typeof value === 'string' && isId(value), 'expected a task ID');
 
@@ -29,6 +30,9 @@ const serviceLogsParams = object<ServiceLogsParams>({
   ref: nonEmptyText,
   ...selection,
   after: record(text).optional(),
+  moreRefs: z.array(nonEmptyText).max(LOG_REFS_MAX - 1, `a stream has at most ${LOG_REFS_MAX} services and tasks`).optional(),
+  contains: z.string().max(LOG_SEARCH_LENGTH_MAX, `a search has at most ${LOG_SEARCH_LENGTH_MAX} characters`).optional(),
+  untilMs: number(0).optional(),
 });
 const logSubscriptions = list(
   object<LogWish>({ taskId, after: text.optional(), isNew: z.boolean().optional() }),
