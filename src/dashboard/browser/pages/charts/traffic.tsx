@@ -1,5 +1,8 @@
 /** Charts of requests, errors and latency. */
 import type { JSX } from 'preact';
+import { call } from '../../api/client.ts';
+import { ChartGroup } from './chart-group.tsx';
+import { trafficSpecs } from './specs.ts';
 
 interface TrafficProps {
   readonly serviceId: string;
@@ -7,6 +10,14 @@ interface TrafficProps {
   readonly route?: string;
 }
 
-export function TrafficCharts(_props: TrafficProps): JSX.Element | null {
-  return null;
+export function TrafficCharts({ serviceId, route }: TrafficProps): JSX.Element {
+  const params = { serviceId, ...(route === undefined ? {} : { route }) };
+  return (
+    <ChartGroup
+      title="Traffic"
+      subject={JSON.stringify(params)}
+      read={(range, signal) => call('samples.traffic', { ...params, ...range }, { signal })}
+      specsOf={trafficSpecs}
+    />
+  );
 }

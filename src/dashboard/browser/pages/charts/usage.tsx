@@ -1,11 +1,18 @@
 /** Charts of CPU, memory, network and restarts. */
 import type { JSX } from 'preact';
+import type { UsageScope } from '../../../../model/samples/api.ts';
+import { call } from '../../api/client.ts';
+import { ChartGroup } from './chart-group.tsx';
+import { MEMBERS_SHOWN, usageSpecs } from './specs.ts';
 
-export type UsageScope =
-  | { readonly kind: 'cluster' }
-  | { readonly kind: 'node' | 'service' | 'task'; readonly id: string }
-  | { readonly kind: 'stack'; readonly name: string };
-
-export function UsageCharts(_props: { readonly scope: UsageScope }): JSX.Element | null {
-  return null;
+export function UsageCharts({ scope }: { readonly scope: UsageScope }): JSX.Element {
+  const members = scope.kind === 'task' ? 0 : MEMBERS_SHOWN;
+  return (
+    <ChartGroup
+      title="Usage"
+      subject={JSON.stringify(scope)}
+      read={(range, signal) => call('samples.usage', { scope, members, ...range }, { signal })}
+      specsOf={(samples) => usageSpecs(samples, scope.kind === 'stack' ? `${scope.name}_` : '')}
+    />
+  );
 }
