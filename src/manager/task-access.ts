@@ -68,7 +68,11 @@ export class TaskAccess {
   }
 
   /** The logs of services or tasks, from all nodes involved. */
-  serviceLogs(params: ServiceLogsParams, signal: AbortSignal, caller: Caller): AsyncGenerator<ServiceLogBatch> {
+  serviceLogs(
+    params: ServiceLogsParams,
+    signal: AbortSignal,
+    caller: Caller,
+  ): AsyncGenerator<ServiceLogBatch> {
     return queryLogs(params, (one, either) => this.#resumedLogs(one, either, caller), signal);
   }
 

@@ -15,13 +15,16 @@ export interface BrowserBundle {
 
 const read = (path: string): string => readFileSync(join(SOURCE, path), 'utf8');
 
-/** One sheet: the shared styles first, then those of the pages. */
+const LIBRARY_SHEETS = ['uplot/dist/uPlot.min.css', '@xterm/xterm/css/xterm.css'];
+
+/** One sheet: those of libraries, the shared styles, then those of the pages. */
 function styleSheet(): string {
   const isShared = (path: string): number => Number(path.startsWith('styles/'));
-  return globSync('**/*.css', { cwd: SOURCE })
+  const libraries = LIBRARY_SHEETS.map((name) => readFileSync(new URL(import.meta.resolve(name)), 'utf8'));
+  const own = globSync('**/*.css', { cwd: SOURCE })
     .toSorted((a, b) => isShared(b) - isShared(a) || a.localeCompare(b, 'en'))
-    .map(read)
-    .join('\n');
+    .map(read);
+  return [...libraries, ...own].join('\n');
 }
 
 export async function bundleDashboard(): Promise<BrowserBundle> {

@@ -261,6 +261,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   commander: ['cli/**'],
   preact: ['dashboard/browser/**'],
   'lucide-preact': ['dashboard/browser/**'],
+  '@dagrejs/dagre': ['dashboard/browser/pages/stacks/**'],
   uplot: ['dashboard/browser/pages/charts/**'],
   '@xterm/xterm': ['dashboard/browser/pages/terminal/**'],
   '@xterm/addon-fit': ['dashboard/browser/pages/terminal/**'],

@@ -30,8 +30,14 @@ const serviceLogsParams = object<ServiceLogsParams>({
   ref: nonEmptyText,
   ...selection,
   after: record(text).optional(),
-  moreRefs: z.array(nonEmptyText).max(LOG_REFS_MAX - 1, `a stream has at most ${LOG_REFS_MAX} services and tasks`).optional(),
-  contains: z.string().max(LOG_SEARCH_LENGTH_MAX, `a search has at most ${LOG_SEARCH_LENGTH_MAX} characters`).optional(),
+  moreRefs: z
+    .array(nonEmptyText)
+    .max(LOG_REFS_MAX - 1, `a stream has at most ${LOG_REFS_MAX} services and tasks`)
+    .optional(),
+  contains: z
+    .string()
+    .max(LOG_SEARCH_LENGTH_MAX, `a search has at most ${LOG_SEARCH_LENGTH_MAX} characters`)
+    .optional(),
   untilMs: number(0).optional(),
 });
 const logSubscriptions = list(

@@ -50,6 +50,16 @@ export const pages: Readonly<Record<string, PageEntry>> = {
   // Stacks
 
   // Logs and terminals
+  logs: {
+    load: async () => (await import('../pages/logs/logs-page.tsx')).LogsPage,
+    section: 'services',
+    hasPast: true,
+  },
+  terminal: {
+    load: async () => (await import('../pages/terminal/terminal-page.tsx')).TerminalPage,
+    section: 'tasks',
+    needs: 'task.channel',
+  },
 
   // Routes, networks and storage
   routes: { load: async () => (await import('../pages/routes/routes.tsx')).RoutesPage, hasPast: true },

@@ -2,7 +2,15 @@
 import type { JSX, RefObject } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { SwarmdError } from '../../../../base/errors.ts';
-import { COARSE_SPAN_MS, COARSE_STEP_MS, FINE_SPAN_MS, FINE_STEP_MS, type SampleFrame, type SampleRange } from '../../../../model/samples/api.ts';
+import {
+  COARSE_SPAN_MS,
+  COARSE_STEP_MS,
+  FINE_SPAN_MS,
+  FINE_STEP_MS,
+  type SampleFrame,
+  type SampleRange,
+} from '../../../../model/samples/api.ts';
+import { unsupportedPart } from '../../../../model/unsupported.ts';
 import { useRead } from '../../api/query.ts';
 import { useAt, useParameter } from '../../app/location.ts';
 import { Choice } from '../../ui/form.tsx';
@@ -63,20 +71,29 @@ interface ChartGroupProps<T> {
 }
 
 function Unavailable({ error }: { readonly error: SwarmdError }): JSX.Element {
-  // An older daemon answers so to a method that it does not know.
-  if (error.code === 'NOT_FOUND' && error.message.includes('samples.'))
-    return <Empty title="No charts yet">They appear once the managers run a version that keeps samples.</Empty>;
+  if (unsupportedPart(error) === 'method')
+    return (
+      <Empty title="No charts yet">They appear once the managers run a version that keeps samples.</Empty>
+    );
   if (error.code === 'PERMISSION_DENIED') return <Empty title="Your role does not allow these charts" />;
   return <Failure error={error} />;
 }
 
-export function ChartGroup<T extends SampleFrame>({ title, subject, read, specsOf }: ChartGroupProps<T>): JSX.Element {
+export function ChartGroup<T extends SampleFrame>({
+  title,
+  subject,
+  read,
+  specsOf,
+}: ChartGroupProps<T>): JSX.Element {
   const section = useRef<HTMLElement>(null);
   const [chosen, setRange] = useParameter('range', DEFAULT_RANGE);
   const range = RANGES.has(chosen) ? chosen : DEFAULT_RANGE;
   const rangeMs = RANGES.get(range) ?? FINE_SPAN_MS;
   const { at } = useAt();
-  const steps = useVisibleSteps(section, at !== undefined ? null : rangeMs > FINE_SPAN_MS ? COARSE_STEP_MS : FINE_STEP_MS);
+  const steps = useVisibleSteps(
+    section,
+    at !== undefined ? null : rangeMs > FINE_SPAN_MS ? COARSE_STEP_MS : FINE_STEP_MS,
+  );
   const { data, error } = useRead(
     steps === 0 ? null : subject,
     (signal) => read({ rangeMs, ...(at === undefined ? {} : { untilMs: at }) }, signal),
@@ -89,10 +106,19 @@ export function ChartGroup<T extends SampleFrame>({ title, subject, read, specsO
     <section ref={section} class="chart-group">
       <div class="row">
         <h2 class="spacer">{title}</h2>
-        <Choice label={`Time range of ${title.toLowerCase()}`} options={[...RANGES.keys()].map((name) => [name, name])} value={range} onChange={setRange} />
+        <Choice
+          label={`Time range of ${title.toLowerCase()}`}
+          options={[...RANGES.keys()].map((name) => [name, name])}
+          value={range}
+          onChange={setRange}
+        />
       </div>
-      {data === undefined && steps > 0 && <div class="card">{error === null ? <Loading /> : <Unavailable error={error} />}</div>}
-      {data !== undefined && error !== null && <p class="soft small">These charts are not up to date: {error.message}</p>}
+      {data === undefined && steps > 0 && (
+        <div class="card">{error === null ? <Loading /> : <Unavailable error={error} />}</div>
+      )}
+      {data !== undefined && error !== null && (
+        <p class="soft small">These charts are not up to date: {error.message}</p>
+      )}
       {data !== undefined && (
         <div class={specs.length % 2 === 0 ? 'chart-grid is-even' : 'chart-grid'}>
           {specs.map((spec) => (
@@ -102,7 +128,9 @@ export function ChartGroup<T extends SampleFrame>({ title, subject, read, specsO
       )}
       {deployments.length > 0 && (
         <ul class="chart-deployments small soft" aria-label="Deployments">
-          {deployments.length > DEPLOYMENTS_NAMED && <li>{deployments.length - DEPLOYMENTS_NAMED} earlier</li>}
+          {deployments.length > DEPLOYMENTS_NAMED && (
+            <li>{deployments.length - DEPLOYMENTS_NAMED} earlier</li>
+          )}
           {deployments.slice(-DEPLOYMENTS_NAMED).map(({ atMs, text }) => (
             <li>
               {clockText(atMs, detail)} {text}

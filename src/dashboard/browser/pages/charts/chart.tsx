@@ -5,13 +5,28 @@ import { FINE_STEP_MS, type SampleFrame } from '../../../../model/samples/api.ts
 import { useRead } from '../../api/query.ts';
 import { useStore } from '../../api/store.ts';
 import { theme } from '../../app/theme.tsx';
-import { type ChartSpec, clockText, deploymentsOf, describeChart, measured, restingValue, timeOfPoint, valueText } from './series.ts';
+import {
+  type ChartSpec,
+  clockText,
+  deploymentsOf,
+  describeChart,
+  measured,
+  restingValue,
+  timeOfPoint,
+  valueText,
+} from './series.ts';
 
 /** The cursor names the deployments within this fraction of the range. */
 const NEAR = 0.015;
 const NAMED_MAX = 4;
 
-export function Chart({ spec, frame }: { readonly spec: ChartSpec; readonly frame: SampleFrame }): JSX.Element {
+export function Chart({
+  spec,
+  frame,
+}: {
+  readonly spec: ChartSpec;
+  readonly frame: SampleFrame;
+}): JSX.Element {
   const { title, unit, series, levels, empty } = spec;
   const host = useRef<HTMLDivElement>(null);
   const library = useRead('plot', () => import('./plot.ts'));
@@ -26,14 +41,19 @@ export function Chart({ spec, frame }: { readonly spec: ChartSpec; readonly fram
   const atMs = index === null ? null : timeOfPoint(frame, index);
   const reachMs = Math.max(0.5, NEAR * frame.points) * frame.stepMs;
   const detail = frame.stepMs > FINE_STEP_MS ? 'day' : 'seconds';
-  const near = atMs === null ? [] : deploymentsOf(frame.deployments).filter((one) => Math.abs(one.atMs - atMs) <= reachMs);
+  const near =
+    atMs === null
+      ? []
+      : deploymentsOf(frame.deployments).filter((one) => Math.abs(one.atMs - atMs) <= reachMs);
   return (
     <figure class="card chart">
       <figcaption class="row">
         <h3>{title}</h3>
         {unit === 'cpu' && <span class="soft small">100% is one core</span>}
         <span class="spacer" />
-        {index !== null && <span class="soft small">{clockText(frame.startMs + index * frame.stepMs, detail)}</span>}
+        {index !== null && (
+          <span class="soft small">{clockText(frame.startMs + index * frame.stepMs, detail)}</span>
+        )}
       </figcaption>
       <div class="chart-area">
         {hasValues && <div ref={host} class="chart-plot" role="img" aria-label={describeChart(spec)} />}
@@ -54,7 +74,9 @@ export function Chart({ spec, frame }: { readonly spec: ChartSpec; readonly fram
         {series.map(({ name, color, values }) => (
           <li>
             <i style={{ borderColor: `var(--${color})` }} />
-            <span class="soft" title={name}>{name}</span>
+            <span class="soft" title={name}>
+              {name}
+            </span>
             <b>{valueText(unit, index === null ? restingValue(unit, values) : values[index])}</b>
           </li>
         ))}

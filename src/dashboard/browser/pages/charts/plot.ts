@@ -31,7 +31,9 @@ function seriesOptions({ values, color, shape }: Series, paint: Paint): uPlot.Se
     return { fill: stroke, width: 0, points: { show: false }, ...(paths === undefined ? {} : { paths }) };
   }
   // A value between two gaps has no line, so it gets a dot.
-  const lone = [...values.keys()].filter((at) => values[at] !== null && (values[at - 1] ?? values[at + 1] ?? null) === null);
+  const lone = [...values.keys()].filter(
+    (at) => values[at] !== null && (values[at - 1] ?? values[at + 1] ?? null) === null,
+  );
   const fill = ({ ctx, bbox }: uPlot): CanvasGradient => {
     const gradient = ctx.createLinearGradient(0, bbox.top, 0, bbox.top + bbox.height);
     gradient.addColorStop(0, paint(color, 0.3));
@@ -62,7 +64,8 @@ function drawMarks(plot: uPlot, { spec, frame }: PlotOptions, paint: Paint): voi
   ctx.setLineDash([4 * px, 3 * px]);
   for (const { name, value } of spec.levels) {
     const y = Math.round(plot.valToPos(value, 'y', true));
-    if (y >= bbox.top - 1) dashed(paint(name === 'Limit' ? 'broken' : 'soft'), [bbox.left, y], [bbox.left + bbox.width, y]);
+    if (y >= bbox.top - 1)
+      dashed(paint(name === 'Limit' ? 'broken' : 'soft'), [bbox.left, y], [bbox.left + bbox.width, y]);
   }
   ctx.fillStyle = paint('notice');
   for (const x of new Set(frame.deployments.map(({ atMs }) => Math.round(plot.valToPos(atMs, 'x', true))))) {
@@ -80,7 +83,9 @@ function drawMarks(plot: uPlot, { spec, frame }: PlotOptions, paint: Paint): voi
 function tickText(ms: number): string {
   const date = new Date(ms);
   const isMidnight = date.getHours() === 0 && date.getMinutes() === 0;
-  return isMidnight ? date.toLocaleDateString([], { month: 'short', day: 'numeric' }) : clockText(ms, 'minutes');
+  return isMidnight
+    ? date.toLocaleDateString([], { month: 'short', day: 'numeric' })
+    : clockText(ms, 'minutes');
 }
 
 /** Fills `host` with the chart, also when its size changes. Returns the function that removes it. */
@@ -88,7 +93,10 @@ export function drawPlot(host: HTMLElement, options: PlotOptions): () => void {
   const { spec, frame, onCursor } = options;
   const paint = paintOf(host);
   const ticks = ticksOf(spec);
-  const size = (): { width: number; height: number } => ({ width: host.clientWidth, height: host.clientHeight });
+  const size = (): { width: number; height: number } => ({
+    width: host.clientWidth,
+    height: host.clientHeight,
+  });
   const axis = {
     stroke: paint('soft'),
     font: `11px ${getComputedStyle(host).fontFamily}`,
@@ -102,14 +110,24 @@ export function drawPlot(host: HTMLElement, options: PlotOptions): () => void {
       ms: 1,
       padding: [10, 14, 0, 0],
       legend: { show: false },
-      cursor: { y: false, drag: { x: false, y: false }, sync: { key: 'page' }, points: { size: 7, fill: (_plot, index) => paint(spec.series[index - 1]?.color ?? 'soft') } },
+      cursor: {
+        y: false,
+        drag: { x: false, y: false },
+        sync: { key: 'page' },
+        points: { size: 7, fill: (_plot, index) => paint(spec.series[index - 1]?.color ?? 'soft') },
+      },
       scales: {
         x: { range: [frame.startMs, frame.startMs + frame.points * frame.stepMs] },
         y: { range: [0, ticks.at(-1) ?? 1] },
       },
       axes: [
         { ...axis, size: 24, space: 64, values: (_plot, splits) => splits.map(tickText) },
-        { ...axis, size: 68, splits: ticks, values: ticks.map((tick) => (tick === 0 ? '0' : valueText(spec.unit, tick))) },
+        {
+          ...axis,
+          size: 68,
+          splits: ticks,
+          values: ticks.map((tick) => (tick === 0 ? '0' : valueText(spec.unit, tick))),
+        },
       ],
       series: [{}, ...spec.series.map((series) => seriesOptions(series, paint))],
       hooks: {

@@ -55,7 +55,14 @@ export function measured(values: Column): number[] {
 }
 
 /** The least height of an axis, so that noise does not fill a chart. */
-const LEAST: Readonly<Record<Unit, number>> = { cpu: 0.01, bytes: 1024, 'bytes/s': 100, count: 2, 'requests/s': 0.1, ms: 1 };
+const LEAST: Readonly<Record<Unit, number>> = {
+  cpu: 0.01,
+  bytes: 1024,
+  'bytes/s': 100,
+  count: 2,
+  'requests/s': 0.1,
+  ms: 1,
+};
 /** A level further above the peak than this factor would flatten the lines. The legend still has it. */
 const LEVEL_REACH = { Limit: 20, Reserved: 4, Capacity: 4 } as const;
 
@@ -83,10 +90,14 @@ export function describeChart({ title, unit, series, levels }: ChartSpec): strin
     const known = measured(values);
     if (known.length === 0) return `${name}: no data`;
     if (unit === 'count') return `${name}: ${valueText(unit, restingValue(unit, values))} in all`;
-    const [least, most, last] = [Math.min(...known), Math.max(...known), known.at(-1)].map((value) => valueText(unit, value));
+    const [least, most, last] = [Math.min(...known), Math.max(...known), known.at(-1)].map((value) =>
+      valueText(unit, value),
+    );
     return `${name}: ${least} to ${most}, last ${last}`;
   });
-  return [title, ...parts, ...levels.map(({ name, value }) => `${name}: ${valueText(unit, value)}`)].join('. ');
+  return [title, ...parts, ...levels.map(({ name, value }) => `${name}: ${valueText(unit, value)}`)].join(
+    '. ',
+  );
 }
 
 /** The middle of a point's step. */
@@ -108,7 +119,9 @@ export interface Deployment {
 export function deploymentsOf(marks: readonly DeploymentMark[]): Deployment[] {
   const groups: [DeploymentMark, ...DeploymentMark[]][] = [];
   for (const mark of marks) {
-    const group = groups.findLast(([first]) => first.kind === mark.kind && mark.atMs - first.atMs <= TOGETHER_MS);
+    const group = groups.findLast(
+      ([first]) => first.kind === mark.kind && mark.atMs - first.atMs <= TOGETHER_MS,
+    );
     if (group === undefined) groups.push([mark]);
     else group.push(mark);
   }

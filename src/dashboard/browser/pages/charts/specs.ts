@@ -11,7 +11,10 @@ const NO_SAMPLES = 'No samples in this time';
 export function usageSpecs(samples: UsageSamples, prefix: string): ChartSpec[] {
   const { total, memberCount, limit, reserved, capacity } = samples;
   // By name, so that a member keeps its colour when the ranking changes.
-  const members = memberCount > 1 ? samples.members.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })) : [];
+  const members =
+    memberCount > 1
+      ? samples.members.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
+      : [];
   const seriesOf = (field: keyof UsageAmounts): Series[] => [
     { name: members.length > 0 ? 'Total' : 'Used', values: total[field], color: 'series-1', shape: 'area' },
     ...members.map(
@@ -33,7 +36,13 @@ export function usageSpecs(samples: UsageSamples, prefix: string): ChartSpec[] {
     ).filter(({ value }) => value > 0);
   return [
     { title: 'CPU', unit: 'cpu', series: seriesOf('cpu'), levels: levelsOf('cpu'), empty: NO_SAMPLES },
-    { title: 'Memory', unit: 'bytes', series: seriesOf('memoryBytes'), levels: levelsOf('memoryBytes'), empty: NO_SAMPLES },
+    {
+      title: 'Memory',
+      unit: 'bytes',
+      series: seriesOf('memoryBytes'),
+      levels: levelsOf('memoryBytes'),
+      empty: NO_SAMPLES,
+    },
     {
       title: 'Network',
       unit: 'bytes/s',

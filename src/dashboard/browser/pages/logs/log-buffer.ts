@@ -50,7 +50,14 @@ export class LogBuffer {
       const orderMs = Math.max(known.lastMs, atMs);
       known.lastMs = orderMs;
       this.#characters += text.length;
-      this.#pending.push({ id: this.#added++, atMs, orderMs, task: known.task, isError: stream === 'stderr', text });
+      this.#pending.push({
+        id: this.#added++,
+        atMs,
+        orderMs,
+        task: known.task,
+        isError: stream === 'stderr',
+        text,
+      });
     }
     // A hidden tab takes no snapshots.
     if (this.#pending.length > LOG_PAGE_LINES_MAX || this.#characters > 2 * LOG_PAGE_CHARACTERS_MAX)

@@ -46,7 +46,10 @@ export function LogLineList(props: LogLinesProps): JSX.Element {
     const observer = new ResizeObserver(() => {
       const { clientWidth = 0, clientHeight = 0 } = view.current ?? {};
       const columnPx = (ruler.current?.getBoundingClientRect().width || 400) / RULER.length;
-      setSize({ columns: Math.floor((clientWidth - 2 * PADDING_PX) / columnPx), rows: clientHeight / ROW_PX });
+      setSize({
+        columns: Math.floor((clientWidth - 2 * PADDING_PX) / columnPx),
+        rows: clientHeight / ROW_PX,
+      });
     });
     if (view.current !== null) observer.observe(view.current);
     return () => observer.disconnect();
@@ -57,14 +60,22 @@ export function LogLineList(props: LogLinesProps): JSX.Element {
 
   const isWide = size.columns >= WIDE_COLUMNS;
   const hasDate = localTime(lines[0]?.atMs ?? Date.now()).slice(0, 10) !== localTime(Date.now()).slice(0, 10);
-  const timeOf = (ms: number): string => localTime(ms).slice(hasDate ? 5 : 11, isWide ? 23 : 19).replace('T', ' ');
+  const timeOf = (ms: number): string =>
+    localTime(ms)
+      .slice(hasDate ? 5 : 11, isWide ? 23 : 19)
+      .replace('T', ' ');
   const nameOf = (name: string): string => (name.startsWith(prefix) ? name.slice(prefix.length) : name);
-  const longest = useMemo(() => lines.reduce((most, { task }) => Math.max(most, nameOf(task.name).length), 0), [lines]);
+  const longest = useMemo(
+    () => lines.reduce((most, { task }) => Math.max(most, nameOf(task.name).length), 0),
+    [lines],
+  );
   const sourceColumns = Math.min(longest, isWide ? SOURCE_COLUMNS_MAX : SOURCE_COLUMNS_MAX / 2);
   const indent = timeOf(0).length + sourceColumns + 4;
   const offsets = useMemo(() => {
     if (!isWrapped) return rowOffsets(lines, Infinity, 0);
-    return isWide ? rowOffsets(lines, size.columns - indent, 0) : rowOffsets(lines, Math.max(1, size.columns), indent);
+    return isWide
+      ? rowOffsets(lines, size.columns - indent, 0)
+      : rowOffsets(lines, Math.max(1, size.columns), indent);
   }, [lines, isWrapped, size.columns, indent]);
   const rows = offsets[lines.length] ?? 0;
   const top = isAtEnd ? rows - size.rows : scrollTop / ROW_PX;

@@ -94,7 +94,8 @@ export class LogReader {
   #requests(): ServiceLogsParams[] {
     const { refs, contains, untilMs, ...selection } = this.#query;
     const most = this.#isOlder ? LOG_PAGE_STREAMS_MAX : LOG_REFS_MAX;
-    if (refs.length > most) this.#notices.set('limit', `Only the first ${most} of ${refs.length} services are read.`);
+    if (refs.length > most)
+      this.#notices.set('limit', `Only the first ${most} of ${refs.length} services are read.`);
     const [ref, ...moreRefs] = refs.slice(0, most);
     if (ref === undefined) return [];
     const follow = this.#phase === 'following';

@@ -14,7 +14,8 @@ interface SelectProps {
 }
 
 function Select({ label, parameter, value, options }: SelectProps): JSX.Element {
-  const choose = (next: string): void => setParameters({ [parameter]: next === options[0]?.[0] ? null : next });
+  const choose = (next: string): void =>
+    setParameters({ [parameter]: next === options[0]?.[0] ? null : next });
   return (
     <select aria-label={label} value={value} onChange={({ currentTarget }) => choose(currentTarget.value)}>
       {options.map(([option, title]) => (
@@ -26,7 +27,11 @@ function Select({ label, parameter, value, options }: SelectProps): JSX.Element 
   );
 }
 
-function TimeInput(props: { readonly label: string; readonly parameter: string; readonly ms: number | null }): JSX.Element {
+function TimeInput(props: {
+  readonly label: string;
+  readonly parameter: string;
+  readonly ms: number | null;
+}): JSX.Element {
   const { label, parameter, ms } = props;
   return (
     <label class="row soft">
@@ -72,7 +77,11 @@ export function LogTools({ choices, containers, children }: LogToolsProps): JSX.
         label="Stream"
         parameter="logs.stream"
         value={stream}
-        options={[['', 'Both streams'], ['stdout', 'stdout'], ['stderr', 'stderr']]}
+        options={[
+          ['', 'Both streams'],
+          ['stdout', 'stdout'],
+          ['stderr', 'stderr'],
+        ]}
       />
       {names.length > 0 && (
         <Select

@@ -87,13 +87,34 @@ export function LogView(props: LogViewProps): JSX.Element {
   return (
     <section class="card log-view" aria-label="Logs">
       <LogTools choices={choices} containers={useContainers(sources)}>
-        <button type="button" class="icon-button" aria-label="Wrap lines" title="Wrap lines" aria-pressed={wrap !== 'off'} onClick={() => setWrap(wrap === 'off' ? 'on' : 'off')}>
+        <button
+          type="button"
+          class="icon-button"
+          aria-label="Wrap lines"
+          title="Wrap lines"
+          aria-pressed={wrap !== 'off'}
+          onClick={() => setWrap(wrap === 'off' ? 'on' : 'off')}
+        >
           <TextWrap aria-hidden="true" />
         </button>
-        <button type="button" class="icon-button" aria-label="Equivalent command" title="Equivalent command" aria-pressed={hasCommand} onClick={() => setHasCommand(!hasCommand)}>
+        <button
+          type="button"
+          class="icon-button"
+          aria-label="Equivalent command"
+          title="Equivalent command"
+          aria-pressed={hasCommand}
+          onClick={() => setHasCommand(!hasCommand)}
+        >
           <SquareChevronRight aria-hidden="true" />
         </button>
-        <button type="button" class="icon-button" aria-label="Download these lines" title="Download these lines" disabled={shown.lines.length === 0} onClick={() => download(stack ?? sources[0]?.name ?? 'logs', shown.lines)}>
+        <button
+          type="button"
+          class="icon-button"
+          aria-label="Download these lines"
+          title="Download these lines"
+          disabled={shown.lines.length === 0}
+          onClick={() => download(stack ?? sources[0]?.name ?? 'logs', shown.lines)}
+        >
           <Download aria-hidden="true" />
         </button>
         {link !== null && (
@@ -172,9 +193,14 @@ function Progress({ query, state, isPaused }: StateProps & { readonly isPaused: 
   const { phase, error } = state;
   const status = (): JSX.Element => {
     if (phase === 'done')
-      return error === null ? <Status severity="notice">Not following</Status> : <Status severity="broken">Stopped</Status>;
+      return error === null ? (
+        <Status severity="notice">Not following</Status>
+      ) : (
+        <Status severity="broken">Stopped</Status>
+      );
     if (error !== null) return <Status severity="troubled">Connecting again: {error.message}</Status>;
-    if (phase === 'reading') return <Status severity="notice">{query.contains === undefined ? 'Reading…' : 'Searching…'}</Status>;
+    if (phase === 'reading')
+      return <Status severity="notice">{query.contains === undefined ? 'Reading…' : 'Searching…'}</Status>;
     return isPaused ? <Status severity="notice">Paused</Status> : <Status severity="fine">Live</Status>;
   };
   return <span role="status">{status()}</span>;

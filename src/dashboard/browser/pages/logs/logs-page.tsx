@@ -10,7 +10,10 @@ import { Empty, Loaded } from '../../ui/states.tsx';
 import { LogView } from './log-view.tsx';
 
 /** `services` are the stack's. */
-export function StackLogs(props: { readonly stack: string; readonly services: readonly ServiceSummary[] }): JSX.Element {
+export function StackLogs(props: {
+  readonly stack: string;
+  readonly services: readonly ServiceSummary[];
+}): JSX.Element {
   // A selector service would repeat the lines of those that it selects.
   const own = props.services.filter(({ mode }) => mode !== 'selector');
   return <LogView stack={props.stack} sources={own.map(({ id, name }) => ({ ref: id, name }))} />;
@@ -20,7 +23,10 @@ function Picker({ services }: Pick<Cluster, 'services'>): JSX.Element {
   const all = [...services.values()].sort((a, b) => naturalCompare(a.name, b.name));
   const stacks = [...new Set(all.map(({ stack }) => stack))].filter(Boolean);
   return (
-    <select aria-label="Stack or service" onChange={({ currentTarget }) => location.assign(currentTarget.value)}>
+    <select
+      aria-label="Stack or service"
+      onChange={({ currentTarget }) => location.assign(currentTarget.value)}
+    >
       <option value={href(['logs'])}>Choose…</option>
       <optgroup label="Stacks">
         {stacks.map((stack) => (
@@ -37,13 +43,20 @@ function Picker({ services }: Pick<Cluster, 'services'>): JSX.Element {
 }
 
 export function LogsPage(): JSX.Element {
-  const [[serviceRef], [stack], [taskRef]] = [useParameter('service'), useParameter('stack'), useParameter('task')];
+  const [[serviceRef], [stack], [taskRef]] = [
+    useParameter('service'),
+    useParameter('stack'),
+    useParameter('task'),
+  ];
   const cluster = useCluster();
   const task = useQuery('task.inspect', taskRef === '' ? null : { ref: taskRef });
   const all = [...(cluster.data?.services.values() ?? [])];
   const service = all.find(({ id, name }) => id === serviceRef || name === serviceRef);
   const members = all.filter((one) => stack !== '' && one.stack === stack);
-  const taskName = task.data === undefined ? taskRef : `${task.data.serviceAnnotations.name}.${task.data.slot || task.data.id.slice(0, 12)}`;
+  const taskName =
+    task.data === undefined
+      ? taskRef
+      : `${task.data.serviceAnnotations.name}.${task.data.slot || task.data.id.slice(0, 12)}`;
   const owners = [
     [taskName, href(['task', task.data?.id ?? taskRef])],
     [stack, href(['stack', stack])],
@@ -65,7 +78,10 @@ export function LogsPage(): JSX.Element {
   };
   return (
     <div class="log-page">
-      <Page title={owner === undefined ? 'Logs' : `Logs of ${owner[0]}`} crumbs={owner === undefined ? [] : [owner]}>
+      <Page
+        title={owner === undefined ? 'Logs' : `Logs of ${owner[0]}`}
+        crumbs={owner === undefined ? [] : [owner]}
+      >
         <Loaded query={cluster}>{content}</Loaded>
       </Page>
     </div>

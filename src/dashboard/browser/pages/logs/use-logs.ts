@@ -33,7 +33,8 @@ async function* open(params: ServiceLogsParams, signal: AbortSignal): AsyncGener
   });
   try {
     yield* openStream<ServiceLogBatch>(LOGS_METHOD, params, AbortSignal.any([signal, stale.signal]));
-    if (stale.signal.aborted || params.follow) throw new SwarmdError('UNAVAILABLE', 'the connection was lost');
+    if (stale.signal.aborted || params.follow)
+      throw new SwarmdError('UNAVAILABLE', 'the connection was lost');
   } finally {
     unsubscribe();
   }

@@ -21,7 +21,8 @@ HTMLSpanElement.prototype.setAttribute = function setAttribute(name: string, val
 function withNonce(create: () => void): void {
   const nonce = document.querySelector<HTMLMetaElement>('meta[name="csp-nonce"]')?.content ?? '';
   const createElement = document.createElement.bind(document);
-  const value = (name: string): HTMLElement => Object.assign(createElement(name), name === 'style' ? { nonce } : {});
+  const value = (name: string): HTMLElement =>
+    Object.assign(createElement(name), name === 'style' ? { nonce } : {});
   Object.defineProperty(document, 'createElement', { value, configurable: true });
   try {
     create();

@@ -24,5 +24,7 @@ export function bytesOf(binary: string): Uint8Array {
 
 /** Whether a runtime's error or first output says that the program does not exist. */
 export function isMissingProgram(text: string): boolean {
-  return /executable file .*not found|exec.*no such file or directory|command not found in|ENOENT/i.test(text);
+  return /executable file .*not found|exec.*no such file or directory|command not found in|ENOENT/i.test(
+    text,
+  );
 }

@@ -51,7 +51,8 @@ export async function runSession(exec: Exec, terminal: Terminal, signal: AbortSi
   try {
     for await (const frame of stream) {
       if (frame.kind === 'exit') {
-        const hasNotStarted = frame.code >= 126 && start.length < ENGINE_MESSAGE_LENGTH && isMissingProgram(start);
+        const hasNotStarted =
+          frame.code >= 126 && start.length < ENGINE_MESSAGE_LENGTH && isMissingProgram(start);
         return hasNotStarted ? missing : { kind: 'exited', code: frame.code };
       }
       if (frame.kind !== 'data') continue;

@@ -101,10 +101,24 @@ function Console({ task }: { readonly task: TaskView }): JSX.Element {
         <form class="terminal-tools row" onSubmit={submit}>
           <label class="row">
             Command
-            <input class="mono" value={line} disabled={isOpen} aria-invalid={!words.ok} autocomplete="off" autocapitalize="off" spellcheck={false} onInput={({ currentTarget }) => setLine(currentTarget.value)} />
+            <input
+              class="mono"
+              value={line}
+              disabled={isOpen}
+              aria-invalid={!words.ok}
+              autocomplete="off"
+              autocapitalize="off"
+              spellcheck={false}
+              onInput={({ currentTarget }) => setLine(currentTarget.value)}
+            />
           </label>
           {containers.length > 0 && (
-            <select aria-label="Container" value={container} disabled={isOpen} onChange={({ currentTarget }) => setContainer(currentTarget.value)}>
+            <select
+              aria-label="Container"
+              value={container}
+              disabled={isOpen}
+              onChange={({ currentTarget }) => setContainer(currentTarget.value)}
+            >
               <option value="">Main container</option>
               {containers.map((name) => (
                 <option key={name}>{name}</option>
@@ -124,10 +138,22 @@ function Console({ task }: { readonly task: TaskView }): JSX.Element {
         </form>
         <div class="terminal-screen">
           <div ref={host} class="terminal-host" />
-          {state.kind === 'new' && <p>Connect to run the command in this task. The audit log records that you did.</p>}
+          {state.kind === 'new' && (
+            <p>Connect to run the command in this task. The audit log records that you did.</p>
+          )}
         </div>
       </section>
-      <Command args={['exec', '-it', '-e', TERM, ...(container === '' ? [] : ['--container', container]), task.id, ...command]} />
+      <Command
+        args={[
+          'exec',
+          '-it',
+          '-e',
+          TERM,
+          ...(container === '' ? [] : ['--container', container]),
+          task.id,
+          ...command,
+        ]}
+      />
     </>
   );
 }
