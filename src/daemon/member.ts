@@ -156,6 +156,7 @@ export class Member {
         this.#consensus?.setKeys(keys);
         this.#historyCipher.setKeys(keys);
         void this.#manager?.history?.reseal();
+        this.#manager?.samples?.reseal();
       },
     });
     this.#trust = new RootTrust({

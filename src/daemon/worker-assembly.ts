@@ -278,6 +278,8 @@ export class WorkerAssembly {
           };
         },
         traffic: async (query, signal) => (await this.#dataPlane.count(query, signal))?.services ?? [],
+        routeCounters: async (signal) =>
+          (await this.#dataPlane.count({ withRoutes: true }, signal))?.routes ?? null,
         onRouting: (routing) => this.#route(routing),
         onManagers: (peers) => dependencies.onManagers(peers),
         onRole: (role, raftId) => dependencies.onRole(role, raftId),

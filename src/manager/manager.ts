@@ -34,7 +34,7 @@ import type { NodeApiContext } from './api/context.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import type { Repositories } from './follow/repositories.ts';
-import { type AssemblyDependencies, openHistory } from './history/assembly.ts';
+import { openHistory } from './history/assembly.ts';
 import type { History } from './history/history.ts';
 import { BlockedNodes, translateLeaderError, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
 import { callLarge } from './large-calls.ts';
@@ -47,6 +47,7 @@ import type { Action, Proposer } from './state/actions.ts';
 import { clusterLevel } from './state/feature-levels.ts';
 import { STACKS_LEVEL } from '../stack/older-clusters.ts';
 import { RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
+import { openSamples, type Samples, type SamplesAssembly } from './samples/samples.ts';
 import { SessionRelay } from './session-relay.ts';
 import { StoreStateMachine, takeCheckpoint } from './state-machine.ts';
 import { TaskAccess } from './task-access.ts';
@@ -73,7 +74,7 @@ export type OpenRaft = (
   dependencies: RaftNodeDependencies,
 ) => Promise<RaftNode>;
 
-export interface ManagerDependencies extends Pick<AssemblyDependencies, 'historyCipher'> {
+export interface ManagerDependencies extends Pick<SamplesAssembly, 'historyCipher' | 'sampleIntervalMs'> {
   readonly pool: Pick<ConnectionPool, 'get' | 'notify'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -103,6 +104,7 @@ export class Manager {
   readonly tasks: TaskAccess;
   readonly metrics: ManagerMetrics;
   history: History | undefined;
+  samples: Samples | undefined;
   readonly identities: IdentityVerifier;
   readonly #options: ManagerOptions;
   readonly #dependencies: ManagerDependencies;
@@ -171,8 +173,9 @@ export class Manager {
     const manager = new Manager(options, dependencies);
     const members = () => manager.#raft.status().members;
     manager.history = await openHistory(options, dependencies, manager.stateMachine, members);
+    manager.samples = openSamples(options, dependencies, manager.stateMachine, members);
     await manager.#open().catch(async (error: unknown) => {
-      await manager.history?.stop();
+      await Promise.all([manager.history?.stop(), manager.samples?.stop()]);
       throw error;
     });
     void manager.history?.startWhen(manager.untilCurrent());
@@ -315,6 +318,7 @@ export class Manager {
       relay: this.#relay,
       tasks: this.tasks,
       history: this.history,
+      samples: this.samples,
       raft: this.#raft,
       api: () => this.#apiContext(),
       announcement: () => this.#announcement(),
@@ -380,7 +384,7 @@ export class Manager {
     await this.#leadership?.stop();
     this.#leadership = null;
     await this.#raft.stop();
-    await this.history?.stop();
+    await Promise.all([this.history?.stop(), this.samples?.stop()]);
   }
 
   #onStatus(): void {
@@ -416,6 +420,7 @@ export class Manager {
       alerts: this.#alerts,
       lastClockOffsetMs: this.#leaderClockMs,
     });
+    this.samples?.collect(this.#leadership.dispatcher, this.#leadership.ended);
     this.#calls.notify();
   }
 
@@ -452,6 +457,7 @@ export class Manager {
       transferLeadership: (signal) => this.#raft.transferLeadership(null, signal),
       leaving: this.#leaving,
       events: this.history,
+      samples: this.samples,
       history: this.history,
       withLocks: (claims, run) => this.#writes.run(claims, run),
       withoutPlanning: (run) => this.#leadership?.stacks.withoutPlanning(run) ?? run(),
@@ -476,8 +482,7 @@ export class Manager {
 
   /** The dispatcher of this term. On a follower, throws an error with the leader's address. */
   #dispatcher(): DispatcherServer {
-    const leadership = this.#leadership;
-    if (leadership !== null) return leadership.dispatcher;
+    if (this.#leadership !== null) return this.#leadership.dispatcher;
     const leader = this.#leader();
     throw new SwarmdError('FAILED_PRECONDITION', 'this manager is not the leader', {
       details: { leaderAddress: leader === null || leader === 'self' ? null : leader.address },

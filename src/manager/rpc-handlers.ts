@@ -30,6 +30,7 @@ import type { LeaderForwarder } from './leader-forwarder.ts';
 import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './membership/node-claims.ts';
 import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachments.ts';
 import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
+import { sampleCalls, type StepHolder } from './samples/copying.ts';
 import type { TaskAccess } from './task-access.ts';
 import { auditCalls } from './audit/delivery.ts';
 import { type Caller, clusterCaller } from '../model/access/caller.ts';
@@ -44,6 +45,7 @@ export interface RpcDependencies {
   readonly relay: SessionRelay;
   readonly tasks: TaskAccess;
   readonly history?: History | undefined;
+  readonly samples?: StepHolder | undefined;
   readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void } & ImageCallDependencies['raft'];
   api(): NodeApiContext;
   announcement(): AnnouncementContext;
@@ -84,6 +86,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
   return {
     calls: {
       ...history.calls,
+      ...sampleCalls(manager.samples, requireManager),
       ...imageCalls(manager),
       ...auditCalls(manager),
       'api.call': (params, context) => {

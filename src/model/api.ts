@@ -35,6 +35,7 @@ import type {
 import type { AuditMethods } from './audit/api.ts';
 import type { ResourceMethods } from './workload/resource-api.ts';
 import type { RouteMethods } from './routes/api.ts';
+import type { SampleMethods } from './samples/api.ts';
 import type { SummaryMethods, SummarySelection, WatchMessage } from './summary/api.ts';
 import type { LogFilter } from './workload/log-filter.ts';
 import type { SelectionStatus } from './workload/selector.ts';
@@ -268,6 +269,7 @@ export interface ApiMethods
     QuotaMethods,
     ResourceMethods,
     RouteMethods,
+    SampleMethods,
     SummaryMethods,
     WebhookMethods,
     CertificateMethods,

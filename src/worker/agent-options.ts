@@ -7,6 +7,7 @@ import type { ManagerPeer } from '../model/session/messages.ts';
 import type { RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import type { ManagerLink } from './connection/manager-link.ts';
 import type { TaskSockets } from './tasks/listening-sockets.ts';
+import type { SamplerDependencies } from './tasks/sampler.ts';
 import type { TaskStreamDependencies } from './tasks/streams.ts';
 import type { RoutingState, Runtime, TaskNetworkProvider } from './types.ts';
 import type { WorkerStore } from './store.ts';
@@ -42,6 +43,7 @@ export interface AgentDependencies {
   onRouting(state: RoutingState): Promise<void>;
   /** The router's counters; none for services that it does not serve. */
   readonly traffic?: TaskStreamDependencies['traffic'];
+  readonly routeCounters?: SamplerDependencies['routeCounters'];
   onManagers(peers: readonly ManagerPeer[]): void;
   /** The node's desired role. Called for each new session and on every change. */
   onRole?(role: 'manager' | 'worker', raftId: number): void;

@@ -33,6 +33,7 @@ import { ManagerLink } from './connection/manager-link.ts';
 import { ReverseDialer } from './connection/reverse-dialer.ts';
 import { OperationRunner } from './operations.ts';
 import { TaskProbes } from './tasks/probes.ts';
+import { NodeSampler } from './tasks/sampler.ts';
 import { taskStreamHandlers } from './tasks/streams.ts';
 import type { Runtime, RuntimeTaskState } from './types.ts';
 import { WorkerStore } from './store.ts';
@@ -61,6 +62,7 @@ export class Agent {
   readonly #store: WorkerStore;
   readonly #operations: OperationRunner;
   readonly #probes: TaskProbes;
+  readonly #sampler: NodeSampler;
   readonly #reverseDialer: ReverseDialer;
   readonly #abort = new AbortController();
   readonly #loops: Promise<void>[] = [];
@@ -95,6 +97,11 @@ export class Agent {
       applyProbes: (runtime, taskId, seen) => this.#probes.apply(runtime, taskId, seen),
       dispatch: (event) => this.#dispatch(event),
     });
+    this.#sampler = new NodeSampler({
+      clock: dependencies.clock,
+      routeCounters: dependencies.routeCounters,
+      runtimeOf: (taskId, signal) => this.#runtimeOf(taskId, signal),
+    });
     this.#reverseDialer = new ReverseDialer({
       connect: dependencies.connect,
       handlers: () => this.#handlers(),
@@ -115,6 +122,7 @@ export class Agent {
     return taskStreamHandlers({
       clock,
       traffic,
+      sampler: this.#sampler,
       runtimeOf: (taskId, signal) => this.#runtimeOf(taskId, signal),
       connectBack: (request) => this.#reverseDialer.connectBack(request),
     });

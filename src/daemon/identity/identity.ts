@@ -165,7 +165,8 @@ export async function removeIdentity(dataDir: string): Promise<void> {
 
 /** Removes the Raft log and the history. */
 export async function removeManagerData(dataDir: string): Promise<void> {
-  for (const name of ['raft', 'history']) await rm(join(dataDir, name), { recursive: true, force: true });
+  for (const name of ['raft', 'history', 'samples'])
+    await rm(join(dataDir, name), { recursive: true, force: true });
 }
 
 async function writeDurably(path: string, text: string, mode: number): Promise<void> {

@@ -238,6 +238,10 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
     }),
   },
 
+  // They also answer for objects that are no longer in the state.
+  'samples.usage': SELF_FILTERED,
+  'samples.traffic': SELF_FILTERED,
+
   'stack.list': { result: listOf((scope, { id }) => scope.seesStack(id), shownStack) },
   'stack.inspect': { params: existingStack, result: shownStack },
   'stack.history': { params: existingStack, result: redacted },

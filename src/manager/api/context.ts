@@ -11,6 +11,7 @@ import type { EventLog } from '../history/event-log.ts';
 import type { History } from '../history/history.ts';
 import type { Claims } from '../keyed-lock.ts';
 import type { PendingRemovals } from '../membership/pending-removals.ts';
+import type { SampleSource } from '../samples/core/query.ts';
 import type { Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import type { IdempotencyKey } from './idempotency.ts';
@@ -52,6 +53,8 @@ export interface NodeApiContext extends FollowContext {
   readonly events?: EventLog | undefined;
   /** This manager's past states. Absent in the simulator. */
   readonly history?: Pick<History, 'viewAt'> | undefined;
+  /** This manager's time series. Absent in the simulator. */
+  readonly samples?: SampleSource | undefined;
   /** Set if `view` and `nowMs` are those of a past time, for which `raftStatus` does not hold. */
   readonly isPast?: true;
   /** Removes a manager from the Raft cluster; resolves once that is committed. */

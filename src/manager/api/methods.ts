@@ -63,6 +63,7 @@ import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory
 import { summarizeCluster } from '../summary/summarize.ts';
 import { certificateMethods } from '../certificates/methods.ts';
 import { createdWebhook, webhookMethods } from '../webhooks/methods.ts';
+import { sampleMethods } from '../samples/methods.ts';
 import { taskStats } from './stats.ts';
 import { listRoutes } from '../routes/list.ts';
 
@@ -136,6 +137,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'task.inspect': (context, { ref }) => inspectTask(context.view, ref),
   'task.explain': explainTaskOf,
   'task.stats': taskStats,
+  ...sampleMethods,
   'network.create': createNetwork,
   'network.list': (context, { stack }) => ofStack(context.view.all('network'), stack),
   'network.inspect': (context, { ref }) => findNetwork(context.view, ref),
@@ -180,6 +182,8 @@ const traits: { readonly [M in LeaderMethod]?: Traits } = {
   'cluster.summary': { isRead: true },
   'event.timeline': { isRead: true },
   'history.diff': { isRead: true },
+  'samples.usage': { isRead: true },
+  'samples.traffic': { isRead: true },
   'stack.plan': { isRead: true },
   'stack.forecast': { isRead: true },
   'stack.history': { isRead: true },

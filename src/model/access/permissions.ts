@@ -79,6 +79,8 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'task.inspect': ['viewer', 'read'],
   'task.explain': ['viewer', 'read'],
   'task.stats': ['viewer', 'read'],
+  'samples.usage': ['viewer', 'read'],
+  'samples.traffic': ['viewer', 'read'],
 
   'stack.list': ['viewer', 'read'],
   'stack.inspect': ['viewer', 'read'],

@@ -8,6 +8,9 @@
 /** The interval between samples, and the step of the last hour. */
 export const FINE_STEP_MS = 15_000;
 export const FINE_SPAN_MS = 3_600_000;
+/** The step of the last day. */
+export const MEDIUM_STEP_MS = 300_000;
+export const MEDIUM_SPAN_MS = 24 * 3_600_000;
 /** The step of everything older. */
 export const COARSE_STEP_MS = 1_800_000;
 export const COARSE_SPAN_MS = 7 * 24 * 3_600_000;
@@ -18,7 +21,7 @@ export const DEPLOYMENTS_MAX = 200;
 
 export type Column = readonly (number | null)[];
 
-/** A range that begins within the last hour has the fine step, and any other the coarse one. */
+/** A range has the finest step that is still kept at its beginning. */
 export interface SampleRange {
   /** The length of the range; at most a week. Default: an hour. */
   readonly rangeMs?: number;
@@ -36,7 +39,8 @@ export interface UsageParams extends SampleRange {
   readonly scope: UsageScope;
   /**
    * Also returns up to this many of the largest members: the nodes of the cluster, the services of a stack, or the tasks
-   * of a service or node. At most {@link MEMBERS_MAX}. Default: 0.
+   * of a service or node. A caller with stack patterns gets its services in place of the nodes.
+   * At most {@link MEMBERS_MAX}. Default: 0.
    */
   readonly members?: number;
   /** What makes a member large. Default: `cpu`. */
@@ -58,7 +62,7 @@ export interface UsageColumns {
 export interface UsageMember extends UsageColumns {
   readonly kind: 'node' | 'service' | 'task';
   readonly id: string;
-  /** A hostname, a service's name or `service.slot`; the id if the object no longer exists. */
+  /** A hostname, a service's name or `service.slot`; also of an object that no longer exists. */
   readonly name: string;
 }
 
@@ -73,14 +77,14 @@ export interface DeploymentMark {
   readonly atMs: number;
   readonly kind: 'create' | 'update' | 'rollback';
   readonly serviceId: string;
-  /** The service's name; its id if it no longer exists. */
+  /** The service's name. */
   readonly name: string;
 }
 
 /** Why an answer has less than was asked for. */
 export interface SampleNotice {
   /**
-   * - `not-kept`: a limit on the number of series was reached.
+   * - `not-kept`: a limit on memory, or on the number of series, was reached.
    * - `partial`: the sums cover only the stacks that the caller may see.
    * - `not-stored`: this manager cannot write its samples to disk.
    */
@@ -113,7 +117,7 @@ export interface UsageSamples extends SampleFrame {
 
 export interface TrafficParams extends SampleRange {
   readonly serviceId: string;
-  /** The name of one of its routes. Default: all of them together. */
+  /** The host and path of one of its routes, such as `shop.example.com/api`. Default: all of them together. */
   readonly route?: string;
 }
 

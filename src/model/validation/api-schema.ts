@@ -19,6 +19,7 @@ import {
   secretSpecSchema,
 } from './objects.ts';
 import { oidcShapes } from './methods/oidc.ts';
+import { sampleShapes } from './methods/samples.ts';
 import { quotaShapes } from './methods/quota.ts';
 import { resourceShapes } from './methods/resources.ts';
 import { certificateShapes } from './methods/certificate.ts';
@@ -315,6 +316,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   },
   ...quotaShapes(once),
   ...eventShapes,
+  ...sampleShapes,
   ...webhookShapes(once),
   ...certificateShapes(once),
   ...pastShapes,

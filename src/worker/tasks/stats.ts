@@ -42,7 +42,7 @@ export async function taskMetrics(
 }
 
 /** Resolves with null on abort or on any error, since the task may just have exited. */
-function withinSignal<T>(request: Promise<T | null>, signal: AbortSignal): Promise<T | null> {
+export function withinSignal<T>(request: Promise<T | null>, signal: AbortSignal): Promise<T | null> {
   return new Promise((resolve) => {
     const onAbort = (): void => resolve(null);
     signal.addEventListener('abort', onAbort, { once: true });

@@ -14,6 +14,7 @@ import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
 import type { ServiceId, TaskId } from '../../model/ids.ts';
 import type { ServiceTraffic } from '../../model/routes/traffic.ts';
+import { parseSampleRequest, SAMPLE_METHOD } from '../../model/samples/report.ts';
 import { parseServiceIds } from '../../model/validation/routes/traffic.ts';
 import type {
   ChannelFrame,
@@ -34,6 +35,7 @@ import {
 import type { RpcContext, RpcHandlers, RpcStream } from '../../rpc/types.ts';
 import { FrameChannel, unexpectedFrame, writeBytes } from '../runtime/frame-channel.ts';
 import type { Runtime, TaskAddress } from '../types.ts';
+import { NodeSampler } from './sampler.ts';
 
 export interface TaskStreamDependencies {
   readonly clock: Clock;
@@ -47,6 +49,8 @@ export interface TaskStreamDependencies {
         signal: AbortSignal,
       ) => Promise<readonly ServiceTraffic[]>)
     | undefined;
+  /** Shared by all connections, so that its counters outlive a leader. */
+  readonly sampler?: NodeSampler;
 }
 
 /** Delay before a task's logs are requested again after an engine outage. */
@@ -60,9 +64,14 @@ export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHan
     const services = parseServiceIds(params);
     return (await dependencies.traffic?.({ services, withResponses }, context.signal)) ?? [];
   };
+  const { sampler = new NodeSampler(dependencies) } = dependencies;
   return {
     notifications: {},
     calls: {
+      [SAMPLE_METHOD]: async (params, context) => {
+        requireManager(context);
+        return await sampler.sample(parseSampleRequest(params), context.signal);
+      },
       'worker.stats': async (params, context) => {
         requireManager(context);
         return await statsOf(dependencies, parsed(readTaskIds(params)), context.signal);

@@ -109,6 +109,8 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
     'task.inspect': { ref: taskId },
     'task.explain': { ref: taskId },
     'task.stats': { service: null },
+    'samples.usage': { scope: { kind: 'stack', name: stack }, members: 5 },
+    'samples.traffic': { serviceId: service },
 
     'stack.list': {},
     'stack.inspect': { stack },

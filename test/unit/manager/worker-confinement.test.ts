@@ -148,6 +148,9 @@ const rules = {
     'relay.leader': MANAGERS,
     'relay.node': MANAGERS,
     'images.register': MANAGERS,
+    'samples.list': MANAGERS,
+    'samples.get': MANAGERS,
+    'samples.put': MANAGERS,
     'audit.deliver.forwarded': MANAGERS,
     async 'audit.deliver'() {
       leader.log.apply([{ kind: 'raise-level', level: 4 }]);
