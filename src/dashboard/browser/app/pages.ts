@@ -48,6 +48,12 @@ export const pages: Readonly<Record<string, PageEntry>> = {
   events: { load: async () => (await import('../pages/history/events-page.tsx')).EventsPage, hasPast: true },
 
   // Stacks
+  stacks: { load: async () => (await import('../pages/stacks/stacks-page.tsx')).StacksPage, hasPast: true },
+  stack: {
+    load: async () => (await import('../pages/stacks/stack-page.tsx')).StackPage,
+    section: 'stacks',
+    hasPast: true,
+  },
 
   // Logs and terminals
   logs: {

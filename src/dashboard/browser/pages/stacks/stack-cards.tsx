@@ -1,0 +1,196 @@
+/** The cards of a stack's page: its repository, its quotas and its other objects. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { matchesPattern } from '../../../../model/access/caller.ts';
+import { amountText, quotaResources } from '../../../../model/access/quota.ts';
+import { problemLines, refText, shortCommit, type SourceView } from '../../../../model/follow/source.ts';
+import { counted } from '../../../../model/history/event.ts';
+import type { StackView } from '../../../../model/stack/api.ts';
+import { call } from '../../api/client.ts';
+import { useQuery, useTopic } from '../../api/query.ts';
+import { useMay } from '../../api/session.ts';
+import { href, useAt } from '../../app/location.ts';
+import { ActionButton, ActionDialog } from '../../ui/dialog.tsx';
+import { Card, type Fact, Facts } from '../../ui/layout.tsx';
+import { Link } from '../../ui/links.tsx';
+import { Notice } from '../../ui/states.tsx';
+import { Age, Meter, Status } from '../../ui/status.tsx';
+import { toast } from '../../ui/toast.tsx';
+import { SOURCE_STATES } from './stack-rows.ts';
+
+interface SourceProps {
+  readonly stack: string;
+  readonly source: SourceView;
+}
+
+function SyncDialog({ stack, source, onClose }: SourceProps & { readonly onClose: () => void }): JSX.Element {
+  const [force, setForce] = useState(false);
+  const apply = async (): Promise<void> => {
+    const { commit, changes } = await call('source.sync', { stack, force });
+    toast(`Commit ${shortCommit(commit.id)} is ${changes === null ? 'already ' : ''}deployed`);
+  };
+  return (
+    <ActionDialog
+      title={`Sync ${stack}`}
+      onClose={onClose}
+      command={['stack', 'sync', ...(force ? ['--force'] : []), stack]}
+      confirm="Sync"
+      apply={apply}
+    >
+      <p>
+        The leader fetches the {refText(source.spec)} now, and deploys its latest commit
+        {force ? (
+          ''
+        ) : (
+          <>
+            {' '}
+            unless that is still <code>{shortCommit(source.applied.id)}</code>
+          </>
+        )}
+        .
+      </p>
+      <label class="row">
+        <input type="checkbox" checked={force} onChange={() => setForce(!force)} />
+        Also undo changes and rollbacks that were made by hand
+      </label>
+      {force && source.drift.length > 0 && (
+        <Notice severity="troubled" title="These differences are undone">
+          <span class="lines">{source.drift.join('\n')}</span>
+        </Notice>
+      )}
+    </ActionDialog>
+  );
+}
+
+export function SourceCard({ stack, source }: SourceProps): JSX.Element {
+  const { spec, applied, drift } = source;
+  const { severity, state } = SOURCE_STATES[source.state];
+  const sync = (
+    <ActionButton label="Sync now" needs="source.sync">
+      {(close) => <SyncDialog stack={stack} source={source} onClose={close} />}
+    </ActionButton>
+  );
+  return (
+    <Card title="Repository" actions={sync}>
+      <Facts
+        facts={[
+          ['State', <Status severity={severity}>{state}</Status>],
+          ['Follows', `${spec.url}, ${refText(spec)}`],
+          [
+            'Commit',
+            <>
+              <code>{shortCommit(applied.id)}</code> {applied.subject}
+            </>,
+          ],
+          ['Applied', <Age ms={applied.at} />],
+          ['Differences', drift.join('\n')],
+          ['Warnings', applied.warnings.join('\n')],
+        ]}
+      />
+    </Card>
+  );
+}
+
+const RESOURCE_TITLES = { tasks: 'Tasks', nanoCpus: 'CPUs', memoryBytes: 'Memory' } as const;
+
+/** Renders nothing without a quota, or in the past. `version` changes with what the stack uses. */
+export function QuotaCards({
+  stack,
+  version,
+}: {
+  readonly stack: string;
+  readonly version: unknown;
+}): JSX.Element {
+  const { data = [] } = useQuery('quota.list', useAt().at === undefined ? {} : null, [
+    version,
+    useTopic('cluster'),
+    useTopic('stack'),
+  ]);
+  return (
+    <>
+      {data
+        .filter(({ id }) => matchesPattern(id, stack))
+        .map(({ id, limits, used, servicesWithoutLimits }) => {
+          const facts = quotaResources.map((resource): Fact => {
+            const [title, limit] = [RESOURCE_TITLES[resource], limits[resource]];
+            return [
+              title,
+              limit !== undefined && (
+                <span class="row">
+                  <Meter label={`${title} in use`} fraction={used[resource] / limit} />
+                  <span class="soft">
+                    {amountText(resource, used[resource])} of {amountText(resource, limit)}
+                  </span>
+                </span>
+              ),
+            ];
+          });
+          const uncounted =
+            servicesWithoutLimits > 0 && `${counted(servicesWithoutLimits, 'service')} without limits`;
+          return (
+            <Card key={id} title={id === stack ? 'Quota' : `Quota shared by ${id}`}>
+              <Facts facts={[...facts, ['Not counted', uncounted]]} />
+            </Card>
+          );
+        })}
+    </>
+  );
+}
+
+export function ObjectsCard({ view }: { readonly view: StackView }): JSX.Element | null {
+  const maySeeSecrets = useMay('secret.inspect');
+  const links = (kind: 'network' | 'config' | 'secret'): JSX.Element | false =>
+    view.objects[`${kind}s`].length > 0 && (
+      <span class="stack-objects">
+        {view.objects[`${kind}s`].map((name) =>
+          kind === 'secret' && !maySeeSecrets ? <span>{name}</span> : <Link kind={kind} name={name} />,
+        )}
+      </span>
+    );
+  const facts: Fact[] = [
+    ['Package', view.package !== undefined && `${view.package.name} ${view.package.version}`],
+    ['Networks', links('network')],
+    ['Configs', links('config')],
+    ['Secrets', links('secret')],
+  ];
+  if (facts.every(([, value]) => value === false)) return null;
+  return (
+    <Card title="Objects">
+      <Facts facts={facts} />
+    </Card>
+  );
+}
+
+/** What is wrong with the stack as a whole. */
+export function StackNotices({ view }: { readonly view: StackView }): JSX.Element {
+  const { id, atomic, source, drifted, revision } = view;
+  const hasFailed = atomic?.state === 'rolled-back' || atomic?.state === 'rollback-failed';
+  return (
+    <>
+      {atomic?.state === 'watching' && (
+        <Notice severity="notice" title={`Revision ${atomic.revision} is being deployed`}>
+          It is rolled back if a service fails.{' '}
+          <a href={href(['rollout', id], { revision: atomic.revision })}>Follow it</a>
+        </Notice>
+      )}
+      {hasFailed && revision <= atomic.revision + 1 && (
+        <Notice
+          severity={atomic.state === 'rolled-back' ? 'troubled' : 'broken'}
+          title={`Revision ${atomic.revision} failed, and ${atomic.state === 'rolled-back' ? 'was' : 'could not be'} rolled back`}
+        >
+          <span class="lines">{atomic.message}</span>
+        </Notice>
+      )}
+      {source?.problem !== undefined && (
+        <Notice severity="troubled" title="The stack is not at its repository's latest commit">
+          <span class="lines">{problemLines(source.problem).join('\n')}</span>
+        </Notice>
+      )}
+      {drifted.length > 0 && (
+        <Notice severity="notice" title={`Changed since revision ${revision}`}>
+          {drifted.join(', ')}
+        </Notice>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,161 @@
+/** The page of one stack. A stack that exists only as labels has one too. */
+import type { JSX } from 'preact';
+import { useMemo } from 'preact/hooks';
+import { counted } from '../../../../model/history/event.ts';
+import { call } from '../../api/client.ts';
+import { useRead, useTopic } from '../../api/query.ts';
+import { useCluster } from '../../app/cluster.ts';
+import { href, useAt } from '../../app/location.ts';
+import type { PageProps } from '../../app/pages.ts';
+import { ActionButton, useMayChange } from '../../ui/dialog.tsx';
+import { Card, Page, Tabs } from '../../ui/layout.tsx';
+import { Empty, Loaded } from '../../ui/states.tsx';
+import { Age, Badge } from '../../ui/status.tsx';
+import { UsageCharts } from '../charts/usage.tsx';
+import { StackRollbackButton } from '../deploy/rollback.tsx';
+import { RecentEvents } from '../history/recent.tsx';
+import { StackLogs } from '../logs/logs-page.tsx';
+import { TaskMap } from '../nodes/map.tsx';
+import { Findings } from '../overview/findings.tsx';
+import { RouteTable } from '../routes/route-table.tsx';
+import { ServiceTable } from '../services/service-table.tsx';
+import { TaskTable } from '../tasks/task-table.tsx';
+import { Graph } from './graph.tsx';
+import { RemoveStackDialog } from './remove.tsx';
+import { Revisions } from './revisions.tsx';
+import { ObjectsCard, QuotaCards, SourceCard, StackNotices } from './stack-cards.tsx';
+import { type StackRow, stackRow } from './stack-rows.ts';
+import { useDeployments } from './use-deployments.ts';
+
+const NO_NODES = [] as const;
+
+/** Changes when the stack's services are created, updated or removed. */
+const specVersions = (services: StackRow['services']): string =>
+  services
+    .map(({ id, specVersion }) => `${id} ${specVersion}`)
+    .sort()
+    .join();
+
+export function StackPage({ id: stack }: PageProps): JSX.Element {
+  const cluster = useCluster();
+  const at = useAt();
+  const all = cluster.data?.services;
+  const services = useMemo(
+    () => [...(all?.values() ?? [])].filter((one) => stack !== '' && one.stack === stack),
+    [all],
+  );
+  const topics = [useTopic('stack'), useTopic('network'), useTopic('config'), useTopic('secret')];
+  const stored = useRead(stack, (signal) => call('stack.inspect', { stack, ...at }, { signal }), [
+    ...topics,
+    specVersions(services),
+    at.at,
+  ]);
+  const events = useDeployments(stack);
+  const mayDeploy = useMayChange('stack.apply');
+  const isMissing = stored.error?.code === 'NOT_FOUND';
+  const view = isMissing ? undefined : stored.data;
+  const crumbs = [['Stacks', href(['stacks'])]] as const;
+  if (cluster.data === undefined || (services.length === 0 && view === undefined)) {
+    const missing = (
+      <Card>
+        <Empty title={at.at === undefined ? 'There is no such stack' : 'This stack did not exist then'}>
+          <a href={href(['stacks'])}>Show all stacks</a>
+        </Empty>
+      </Card>
+    );
+    return (
+      <Page title={stack || 'Stack'} crumbs={crumbs}>
+        <Loaded query={cluster}>
+          {() => (isMissing ? missing : <Loaded query={stored}>{() => null}</Loaded>)}
+        </Loaded>
+      </Page>
+    );
+  }
+  const row = stackRow(stack, services, view, events);
+  const actions = view !== undefined && (
+    <>
+      <ActionButton label="Remove" needs="stack.remove">
+        {(close) => <RemoveStackDialog row={row} view={view} onClose={close} />}
+      </ActionButton>
+      {view.revision > 1 && <StackRollbackButton stack={stack} />}
+      {mayDeploy && (
+        <a class="button primary" href={href(['deploy', stack])}>
+          Edit
+        </a>
+      )}
+    </>
+  );
+  return (
+    <Page
+      title={stack}
+      crumbs={crumbs}
+      status={<Badge severity={row.severity}>{row.state}</Badge>}
+      subtitle={<Subtitle row={row} />}
+      actions={actions}
+    >
+      <Tabs
+        tabs={[
+          ['overview', 'Overview', () => <Overview row={row} />],
+          [
+            'tasks',
+            'Tasks',
+            () => (
+              <Card flush>
+                <TaskTable filter={{ stack }} />
+              </Card>
+            ),
+          ],
+          ['map', 'Map', () => <TaskMap filter={{ stack }} />],
+          [
+            'routes',
+            'Routes',
+            () => (
+              <Card flush>
+                <RouteTable stack={stack} />
+              </Card>
+            ),
+          ],
+          ['charts', 'Charts', () => <UsageCharts scope={{ kind: 'stack', name: stack }} />],
+          ['logs', 'Logs', () => <StackLogs stack={stack} services={services} />],
+          ['events', 'Events', () => <RecentEvents stack={stack} />],
+          view !== undefined && ['revisions', 'Revisions', () => <Revisions stack={stack} events={events} />],
+        ]}
+      />
+    </Page>
+  );
+}
+
+function Subtitle({ row }: { readonly row: StackRow }): JSX.Element {
+  const { services, running, desired, view, deployedAt, by } = row;
+  const revision = view?.revision ?? 0;
+  return (
+    <>
+      {counted(services.length, 'service')} · {running} of {counted(desired, 'task')} running
+      {deployedAt !== undefined && (
+        <>
+          {revision > 0 ? ` · revision ${revision}, deployed ` : ' · changed '}
+          <Age ms={deployedAt} />
+          {by !== '' && ` by ${by}`}
+        </>
+      )}
+    </>
+  );
+}
+
+function Overview({ row: { name: stack, services, view } }: { readonly row: StackRow }): JSX.Element {
+  return (
+    <>
+      <Findings nodes={NO_NODES} services={services} />
+      {view !== undefined && <StackNotices view={view} />}
+      {services.length > 0 && <Graph stack={stack} version={specVersions(services)} />}
+      <Card title="Services" flush>
+        <ServiceTable services={services} />
+      </Card>
+      <div class="grid">
+        {view?.source !== undefined && <SourceCard stack={stack} source={view.source} />}
+        <QuotaCards stack={stack} version={specVersions(services)} />
+        {view !== undefined && <ObjectsCard view={view} />}
+      </div>
+    </>
+  );
+}
