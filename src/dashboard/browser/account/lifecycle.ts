@@ -7,10 +7,11 @@
  */
 import { toSwarmdError } from '../../../base/errors.ts';
 import type { Caller } from '../../../model/access/caller.ts';
+import { DASHBOARD_CALLBACK } from '../../../model/access/oidc.ts';
 import { call } from '../api/client.ts';
 import { isServedByCommand, session, storedToken, storeToken, TOKEN_KEY } from '../api/session.ts';
 import { hrefWith } from '../app/location.ts';
-import { beginWithProvider, CALLBACK_PATH, finishWithProvider, PROVIDER_TAB } from './provider.ts';
+import { beginWithProvider, finishWithProvider, PROVIDER_TAB } from './provider.ts';
 
 const OWNER_KEY = 'owner';
 const RETRY_MS = 2_000;
@@ -108,7 +109,7 @@ export async function startSession(): Promise<void> {
       await beginWithProvider(true);
       return;
     }
-    if (location.pathname === CALLBACK_PATH) await finishWithProvider();
+    if (location.pathname === DASHBOARD_CALLBACK) await finishWithProvider();
   } catch (error) {
     // The session of another tab is not affected by a sign-in that failed.
     end(toSwarmdError(error).message);

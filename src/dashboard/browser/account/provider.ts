@@ -1,32 +1,17 @@
 /** Sign-in by OpenID Connect. The leader redeems the code; the page only carries it there. */
-import { SwarmdError, toSwarmdError } from '../../../base/errors.ts';
-import type { SignInPrompt } from '../../../model/access/oidc.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import { DASHBOARD_CALLBACK } from '../../../model/access/oidc.ts';
 import { call } from '../api/client.ts';
 import { storeToken } from '../api/session.ts';
 import { attemptOf, resumedAttempt } from './attempt.ts';
 
-export const CALLBACK_PATH = '/callback';
 /** The address of a tab that signs in for a page which must stay open. */
 export const PROVIDER_TAB = '#sign-in';
 const ATTEMPT_KEY = 'sign-in';
 
-function prompt(): Promise<SignInPrompt> {
-  return call('oidc.begin', { redirectUri: location.origin + CALLBACK_PATH }, { token: '' });
-}
-
-/** Beginning a sign-in stores nothing. A provider that fails counts, so that its button can say why. */
-export async function hasProvider(): Promise<boolean> {
-  try {
-    await prompt();
-    return true;
-  } catch (error) {
-    return toSwarmdError(error).code !== 'FAILED_PRECONDITION';
-  }
-}
-
 /** Leaves the page. */
 export async function beginWithProvider(closes: boolean): Promise<void> {
-  const begun = await prompt();
+  const begun = await call('oidc.begin', { redirectUri: location.origin + DASHBOARD_CALLBACK }, { token: '' });
   sessionStorage.setItem(ATTEMPT_KEY, JSON.stringify(attemptOf(begun, location.hash, closes)));
   location.assign(begun.url);
 }

@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type SwarmdError, toSwarmdError } from '../../../base/errors.ts';
 import { parseToken } from '../../../model/access/token.ts';
+import { call } from '../api/client.ts';
 import { useRead } from '../api/query.ts';
 import { isServedByCommand, session } from '../api/session.ts';
 import { useStore } from '../api/store.ts';
@@ -13,7 +14,7 @@ import { Dialog } from '../ui/dialog.tsx';
 import { Field } from '../ui/form.tsx';
 import { Failure, Notice } from '../ui/states.tsx';
 import { signInWithToken, signOut } from './lifecycle.ts';
-import { beginWithProvider, hasProvider, PROVIDER_TAB } from './provider.ts';
+import { beginWithProvider, PROVIDER_TAB } from './provider.ts';
 
 function CommandHelp({ reason }: { readonly reason: string }): JSX.Element {
   return (
@@ -35,7 +36,9 @@ function SignInForm({
   readonly reason: string;
   readonly keepsPage: boolean;
 }): JSX.Element {
-  const provider = useRead('provider', hasProvider).data === true;
+  const status = useRead('provider', (signal) => call('oidc.status', {}, { signal, token: '' }));
+  // If the managers cannot say, the button reports why.
+  const provider = status.data?.hasProvider ?? status.error !== null;
   const [token, setToken] = useState('');
   const [error, setError] = useState<SwarmdError | null>(null);
   const [isBusy, setBusy] = useState(false);

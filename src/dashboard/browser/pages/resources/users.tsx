@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { ReferenceKind, References } from '../../../../model/workload/resource-api.ts';
 import { type Query, useQuery } from '../../api/query.ts';
-import { useServiceChanges } from '../../api/service-changes.ts';
+import { useServiceChanges } from './service-changes.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { useAt } from '../../app/location.ts';
 import { Card } from '../../ui/layout.tsx';

@@ -4,7 +4,7 @@ import type { ApiResult } from '../../../../model/api.ts';
 import type { NodeSummary } from '../../../../model/summary/api.ts';
 import type { VolumeView } from '../../../../model/workload/resource-api.ts';
 import { type Query, useQuery, useTopic } from '../../api/query.ts';
-import { useServiceChanges } from '../../api/service-changes.ts';
+import { useServiceChanges } from './service-changes.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href } from '../../app/location.ts';
 import type { PageProps } from '../../app/pages.ts';

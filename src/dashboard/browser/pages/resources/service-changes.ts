@@ -1,7 +1,7 @@
 /** Repeats a read only for those changes of services that can alter its result. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ServiceSummary } from '../../../model/summary/api.ts';
-import { live } from './query.ts';
+import type { ServiceSummary } from '../../../../model/summary/api.ts';
+import { live } from '../../api/query.ts';
 
 /** A number for the `versions` of a query. It changes with a service's `aspect`; null leaves a service out. */
 export function useServiceChanges(aspect: (service: ServiceSummary) => string | number | null): number {
