@@ -11,7 +11,11 @@ const ATTEMPT_KEY = 'sign-in';
 
 /** Leaves the page. */
 export async function beginWithProvider(closes: boolean): Promise<void> {
-  const begun = await call('oidc.begin', { redirectUri: location.origin + DASHBOARD_CALLBACK }, { token: '' });
+  const begun = await call(
+    'oidc.begin',
+    { redirectUri: location.origin + DASHBOARD_CALLBACK },
+    { token: '' },
+  );
   sessionStorage.setItem(ATTEMPT_KEY, JSON.stringify(attemptOf(begun, location.hash, closes)));
   location.assign(begun.url);
 }

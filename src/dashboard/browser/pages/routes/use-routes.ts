@@ -9,5 +9,7 @@ export interface RouteSelection {
 }
 
 export function useRoutes({ serviceId, stack }: RouteSelection): Query<readonly RouteView[]> {
-  return useQuery('route.list', { stack: stack ?? null, service: serviceId ?? null, ...useAt() }, [useTopic('route')]);
+  return useQuery('route.list', { stack: stack ?? null, service: serviceId ?? null, ...useAt() }, [
+    useTopic('route'),
+  ]);
 }
