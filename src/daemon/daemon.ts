@@ -229,6 +229,8 @@ class Daemon implements RunningNode {
         metrics: () => this.#scrapes.read(),
         serviceLogs: (params, signal, caller) =>
           this.#requireMember().requireManager().tasks.serviceLogs(params, signal, caller),
+        watch: (params, signal, caller) =>
+          this.#requireMember().requireManager().watches.watch(params, signal, caller),
         openChannel: async (params, signal, caller) =>
           await this.#requireMember()
             .requireManager()

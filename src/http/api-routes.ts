@@ -11,9 +11,11 @@ import type { Logger } from '../base/log.ts';
 import type { Caller } from '../model/access/caller.ts';
 import type { InfoView, ServiceLogBatch, ServiceLogsParams, SnapshotInPieces } from '../model/api.ts';
 import { METRICS_TYPE } from '../model/metrics-text.ts';
+import type { WatchMessage } from '../model/summary/api.ts';
 import { readServiceLogsParams } from '../model/validation/task-io-schema.ts';
 import { METHOD_ROUTE, UNKNOWN_ROUTE } from './access/operations.ts';
 import type { OpenChannel } from './channel-server.ts';
+import { jsonOnce } from './json-once.ts';
 import { openApi } from './openapi.ts';
 import {
   API_PREFIX,
@@ -23,12 +25,15 @@ import {
   statusOfCode,
   requestBytesMax,
   STACK_METHODS,
+  WATCH_METHOD,
 } from './wire.ts';
 
 /** The daemon's implementation of the API. */
 export interface ApiEndpoint {
   call(method: string, params: unknown, signal: AbortSignal, caller: Caller): Promise<unknown>;
   serviceLogs(params: ServiceLogsParams, signal: AbortSignal, caller: Caller): AsyncIterable<ServiceLogBatch>;
+  /** `params` have not been validated. */
+  watch(params: unknown, signal: AbortSignal, caller: Caller): AsyncIterable<WatchMessage>;
   /** The metrics in the Prometheus text format. */
   metrics(caller: Caller): Promise<Buffer>;
   readonly openChannel: OpenChannel;
@@ -59,6 +64,18 @@ export function addApiRoutes(
   app.post(`${API_PREFIX}/${LOGS_METHOD}`, (request, reply) =>
     sendLogs(endpoint, request, reply, signalOf(reply), callerOf(request.raw)),
   );
+  app.post(`${API_PREFIX}/${WATCH_METHOD}`, async (request, reply) => {
+    const signal = signalOf(reply);
+    const messages = endpoint
+      .watch(request.body ?? {}, signal, callerOf(request.raw))
+      [Symbol.asyncIterator]();
+    // A watch that cannot start fails with an error status.
+    const first = await messages.next();
+    const stream = Readable.from(jsonLines(Promise.resolve(first), messages, signal));
+    // A generator that has not started skips its `finally`, as when the client has already left.
+    stream.once('close', () => void messages.return?.());
+    return reply.type('application/x-ndjson').send(stream);
+  });
   app.post(`${API_PREFIX}/${SNAPSHOT_METHOD}`, async (request, reply) => {
     const taken = await call(SNAPSHOT_METHOD, request, reply);
     return reply.type('application/json').send(Readable.from(snapshotText(taken as SnapshotInPieces)));
@@ -111,7 +128,7 @@ async function sendLogs(
   // Avoid an unhandled rejection if the client disconnects before `first` is awaited.
   first.catch(() => {});
   await Promise.race([first, setImmediate()]);
-  return reply.type('application/x-ndjson').send(Readable.from(logLines(first, records, signal)));
+  return reply.type('application/x-ndjson').send(Readable.from(jsonLines(first, records, signal)));
 }
 
 function sendError(reply: FastifyReply, error: unknown, log: Logger): FastifyReply {
@@ -123,16 +140,16 @@ function sendError(reply: FastifyReply, error: unknown, log: Logger): FastifyRep
     .send(JSON.stringify(errorBody(fault)));
 }
 
-/** Yields one JSON batch per line. An error becomes the last line. */
-async function* logLines(
-  first: Promise<IteratorResult<ServiceLogBatch>>,
-  records: AsyncIterator<ServiceLogBatch>,
+/** Yields one JSON object per line. An error becomes the last line. */
+async function* jsonLines<T>(
+  first: Promise<IteratorResult<T>>,
+  records: AsyncIterator<T>,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   try {
     let step = await first;
     while (step.done !== true) {
-      yield `${JSON.stringify(step.value)}\n`;
+      yield `${jsonOnce(step.value)}\n`;
       step = await records.next();
     }
     signal.throwIfAborted();

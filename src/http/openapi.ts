@@ -4,9 +4,10 @@ import { methodShapes, type MethodShape, paramsSchema, specSchemas } from '../mo
 import { type Operation, permissions } from '../model/access/permissions.ts';
 import type { ApiMethod } from '../model/api.ts';
 import { type JsonSchema, jsonSchemaOf } from '../model/validation/schema.ts';
+import { watchParamsSchema } from '../model/validation/methods/summary.ts';
 import { taskIoSchemas } from '../model/validation/task-io-schema.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL } from './socket-channel.ts';
-import { API_PREFIX, LOGS_METHOD, statusOfCode } from './wire.ts';
+import { API_PREFIX, LOGS_METHOD, statusOfCode, WATCH_METHOD } from './wire.ts';
 
 const objectWith = (spec: string): JsonSchema => ({
   type: 'object',
@@ -45,6 +46,7 @@ export function openApi(version: string): JsonSchema {
     paths: {
       ...Object.fromEntries(paths),
       [`${API_PREFIX}/${LOGS_METHOD}`]: { post: logs },
+      [`${API_PREFIX}/${WATCH_METHOD}`]: { post: watch },
       [`${API_PREFIX}/${CHANNEL_METHOD}`]: { post: channel },
     },
     // The empty requirement: the unix socket needs no credentials.
@@ -119,6 +121,15 @@ const logs: JsonSchema = {
     200: { description: 'A stream.', content: { 'application/x-ndjson': {} } },
     ...errorResponses,
   },
+};
+
+const watch: JsonSchema = {
+  ...logs,
+  operationId: WATCH_METHOD,
+  ...roleOf(WATCH_METHOD),
+  summary:
+    'Streams the rows of `cluster.summary` and then their changes: one JSON object per line, and a final `{"error": ...}`.',
+  requestBody: body(jsonSchemaOf(watchParamsSchema)),
 };
 
 /** OpenAPI cannot describe an upgraded connection, so this is prose. */

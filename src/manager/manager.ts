@@ -5,10 +5,8 @@
  * to the leader; a forwarded call is never forwarded again.
  */
 import { join } from 'node:path';
-import { type Clock, sleep } from '../base/clock.ts';
+import { sleep } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
-import type { Random } from '../base/random.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
 import { type Caller, clusterCaller, OWN_CALLER } from '../model/access/caller.ts';
 import type { SnapshotInPieces } from '../model/api.ts';
@@ -16,8 +14,7 @@ import { newId, type NodeId } from '../model/ids.ts';
 import { unknownMethodError } from '../model/unsupported.ts';
 import type { RaftNode } from '../raft/node.ts';
 import { openOnDisk } from '../raft/open-on-disk.ts';
-import type { RaftMember, RaftNodeDependencies, RaftNodeOptions, RaftStatus } from '../raft/types.ts';
-import type { ConnectionPool } from '../rpc/connection-pool.ts';
+import type { RaftMember, RaftStatus } from '../raft/types.ts';
 import { isListening } from '../rpc/port-probe.ts';
 import type { PeerIdentity, RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import {
@@ -31,67 +28,30 @@ import { bootstrap } from './membership/bootstrap.ts';
 import { PendingRemovals } from './membership/pending-removals.ts';
 import { isLarge, isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
 import type { NodeApiContext } from './api/context.ts';
-import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
-import type { Repositories } from './follow/repositories.ts';
 import { openHistory } from './history/assembly.ts';
 import type { History } from './history/history.ts';
 import { BlockedNodes, translateLeaderError, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
 import { callLarge } from './large-calls.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
 import { ManagerMetrics } from './metrics.ts';
+import type { ManagerDependencies, ManagerOptions } from './options.ts';
 import { KeyedLock } from './keyed-lock.ts';
 import { Leadership } from './leadership.ts';
 import { levelChecked, logProposer } from './proposer.ts';
-import type { Action, Proposer } from './state/actions.ts';
+import type { Proposer } from './state/actions.ts';
 import { clusterLevel } from './state/feature-levels.ts';
 import { STACKS_LEVEL } from '../stack/older-clusters.ts';
 import { RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
-import { openSamples, type Samples, type SamplesAssembly } from './samples/samples.ts';
+import { openSamples, type Samples } from './samples/samples.ts';
 import { SessionRelay } from './session-relay.ts';
 import { StoreStateMachine, takeCheckpoint } from './state-machine.ts';
+import { Watches } from './summary/watches.ts';
 import { TaskAccess } from './task-access.ts';
 import { deliverEntries } from './audit/delivery.ts';
 import type { DeliveredEntry } from '../model/audit/record.ts';
 import { followAlerts } from './webhooks/follow-alerts.ts';
 import type { AlertBacklog } from './webhooks/core/backlog.ts';
-
-export interface ManagerOptions {
-  readonly dataDir: string;
-  readonly self: RaftMember;
-  /** `init` writes a new cluster's first objects. `join` starts an empty member that waits to be added. */
-  readonly start:
-    | { readonly kind: 'init'; readonly actions: readonly Action[] }
-    | { readonly kind: 'join' }
-    | { readonly kind: 'resume' }
-    /** Continue as the only manager, after the others were lost. */
-    | { readonly kind: 'force-new-cluster' };
-}
-
-/** Opens this manager's Raft node, which owns its storage. */
-export type OpenRaft = (
-  options: Omit<RaftNodeOptions, 'storage'>,
-  dependencies: RaftNodeDependencies,
-) => Promise<RaftNode>;
-
-export interface ManagerDependencies extends Pick<SamplesAssembly, 'historyCipher' | 'sampleIntervalMs'> {
-  readonly pool: Pick<ConnectionPool, 'get' | 'notify'>;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
-  /** Called when the log can no longer be written. The daemon must exit. */
-  onFatal(error: Error): void;
-  /** Default: in this thread, on LevelDB in the data directory. */
-  readonly openRaft?: OpenRaft;
-  /** Receives the ids of the nodes removed from the cluster, at startup and on every change. */
-  readonly onBlocked?: (nodeIds: readonly string[]) => void;
-  /** Overrides the leader's default heartbeat budget. */
-  readonly heartbeatsPerSecond?: number;
-  /** Default: a TCP probe. The simulator supplies its own. */
-  readonly isListening?: ListenProbe;
-  /** Reads the git repositories that stacks follow. */
-  readonly repositories?: Repositories;
-}
 
 /** Delay before retrying a failed ReadIndex request. */
 const LEAD_RETRY_MS = 100;
@@ -106,6 +66,7 @@ export class Manager {
   history: History | undefined;
   samples: Samples | undefined;
   readonly identities: IdentityVerifier;
+  readonly watches: Watches;
   readonly #options: ManagerOptions;
   readonly #dependencies: ManagerDependencies;
   #raft!: RaftNode;
@@ -158,6 +119,13 @@ export class Manager {
         const read = (): Promise<number> => this.#raft.readIndex(signal);
         return this.#calls.atLeader(signal, { local: read, remote: read });
       },
+    });
+    this.watches = new Watches({
+      clock: dependencies.clock,
+      stateMachine: this.stateMachine,
+      status: () => this.#raft.status(),
+      catchUp: (signal) => this.#raft.readIndex(signal),
+      measure: (signal) => this.call('service.autoscaling', {}, signal),
     });
     this.metrics = new ManagerMetrics({
       clock: dependencies.clock,
@@ -371,6 +339,7 @@ export class Manager {
   async #shutDown(): Promise<void> {
     this.#stop.abort(new SwarmdError('CANCELLED', 'the manager is stopping'));
     this.identities.stop();
+    this.watches.stop();
     this.#calls.stop();
     this.tasks.links.stop();
     const status = this.#raft.status();
@@ -464,6 +433,7 @@ export class Manager {
       connectionOf: (nodeId) => this.#leadership?.dispatcher.connectionOf(nodeId) ?? null,
       repositories: this.#dependencies.repositories,
       autoscaling: () => this.#leadership?.autoscaler.views() ?? new Map(),
+      leaderMeasurements: () => this.watches.measurements(),
     };
   }
 

@@ -101,7 +101,9 @@ async function sendAll(
 
 describe('random well-formed requests', () => {
   it("to swarmd's own API", async () => {
-    const never = new Set(['node.leave', 'service.logs', 'task.channel'].map((name) => `/swarmd/v1/${name}`));
+    const never = new Set(
+      ['node.leave', 'cluster.watch', 'service.logs', 'task.channel'].map((name) => `/swarmd/v1/${name}`),
+    );
     await sendAll(
       openApi('1') as unknown as Description,
       (_method, path) => !never.has(path),

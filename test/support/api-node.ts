@@ -135,6 +135,7 @@ export async function startApiNode(
       serviceLogs: async function* () {
         yield* logBatches;
       },
+      watch: async function* () {},
       metrics: () => Promise.resolve(Buffer.from('')),
       openChannel: () => Promise.reject(new SwarmdError('NOT_FOUND', 'no task runs here')),
     },

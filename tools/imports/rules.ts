@@ -79,6 +79,11 @@ export const importRules: readonly ImportRule[] = [
     mayNotImport: ['manager/manager.ts'],
   },
   {
+    files: ['manager/options.ts'],
+    mayImport: [],
+    mayImportTypes: [...LEAVES, 'manager/**', 'raft/**', 'rpc/**'],
+  },
+  {
     files: ['manager/manager.ts'],
     mayImport: [...LEAVES, 'manager/**', 'stack/**', 'raft/**', 'rpc/**', 'pki/**'],
   },
@@ -156,6 +161,12 @@ export const importRules: readonly ImportRule[] = [
   { files: ['manager/webhooks/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/certificates/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/samples/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
+  {
+    files: ['manager/summary/{affected,audience,rows,topics}.ts'],
+    mayImport: [...LEAVES, 'manager/{access,api,audit,state}/**'],
+    mayImportTypes: ['raft/types.ts'],
+    pure: true,
+  },
   { files: ['manager/canary/verdict.ts'], mayImport: LEAVES, pure: true },
   { files: ['manager/follow/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/images/{plan,records}.ts'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },

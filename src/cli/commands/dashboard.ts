@@ -1,4 +1,5 @@
 /** `dashboard`: serves the web dashboard until interrupted. */
+import { SwarmdError } from '../../base/errors.ts';
 import type { Run, SwarmdCommand } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { FlagReader } from '../flags/values.ts';
@@ -24,7 +25,10 @@ async function dashboard(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const { withSummaries } = await import('../../dashboard/server/summary-fallback.ts');
   return await withApi(command, cli, async (api) => {
     // Report connection errors in the terminal, before a page is opened.
-    await api.call('node.list', {}, { signal });
+    await api.call('node.list', {}, { signal }).catch((error: unknown) => {
+      // Without a leader the pages show the last known state.
+      if (!(error instanceof SwarmdError && error.code === 'NO_LEADER')) throw error;
+    });
     const dashboard = await serveDashboard({ port, api: withSummaries(api, clock, signal), clock, signal });
     printLine(cli, `The dashboard is at ${dashboard.address}`);
     printLine(cli, 'Anyone with this address has your access to the cluster. Press Ctrl-C to stop.');

@@ -8,6 +8,7 @@ import {
   type ClusterSummary,
   type SummarySelection,
   topics,
+  wantsTopics,
   WATCH_HEARTBEAT_MS,
   type WatchMessage,
 } from '../../model/summary/api.ts';
@@ -86,7 +87,8 @@ class Fallback {
       if (read?.rows === undefined && !isDue) continue;
       const { seen: now = seen, rows = sent } = read ?? {};
       // The lists do not tell which other kinds of objects changed.
-      const changed = Number.parseInt(now, 10) === Number.parseInt(seen, 10) ? [] : topics;
+      const hasMoved = Number.parseInt(now, 10) !== Number.parseInt(seen, 10);
+      const changed = hasMoved && wantsTopics(selection) ? topics : [];
       yield { ...difference(sent, rows), changed, atMs: clock.nowMs(), hasLeader };
       [seen, sent, hadLeader, sentAtMs] = [now, rows, hasLeader, clock.monotonicMs()];
     }

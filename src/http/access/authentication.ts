@@ -16,7 +16,7 @@ import { type Caller, anonymousCaller } from '../../model/access/caller.ts';
 import type { Credential } from '../../model/access/identity.ts';
 import { allowsAnonymous, type Operation, permissions } from '../../model/access/permissions.ts';
 import { unauthenticated } from '../../model/access/token.ts';
-import { API_PREFIX, statusOfCode } from '../wire.ts';
+import { API_PREFIX, statusOfCode, WATCH_METHOD } from '../wire.ts';
 import { isCredential, type Peer, type Proof, proofOf, tlsPeer, tokenOnlyPeer } from './credentials.ts';
 import { SignInLimits } from './sign-in-limits.ts';
 import { AnonymousConnections } from './anonymous-connections.ts';
@@ -28,7 +28,7 @@ import type { RefusalPacer } from './pacer.ts';
 export interface Verifier {
   verify(credential: Credential, from: string, isRechecked: boolean): Promise<Caller>;
   rechecks(method: string): boolean;
-  watch(caller: Caller, end: (reason: SwarmdError) => void): () => void;
+  watch(caller: Caller, end: (reason: SwarmdError) => void, followsReplica?: boolean): () => void;
 }
 
 export interface AuthenticatorOptions {
@@ -49,7 +49,7 @@ const RECHECKED_ROUTES = /^\/(?:services|tasks|nodes|secrets|configs)(?:$|\/(?!.
 /** The Docker routes that change the cluster in one step. */
 const CHANGE_ROUTES = /^\/(?:services|nodes|secrets|configs|swarm)\//;
 /** The streams whose format can carry the reason for their end. */
-const EXPLAINING_ROUTES = /logs$|^\/events$/;
+const EXPLAINING_ROUTES = /logs$|watch$|^\/events$/;
 
 const NO_CREDENTIALS: Peer = { from: '', proof: unauthenticated('missing', 'the client is not known') };
 
@@ -169,7 +169,7 @@ export class Authenticator {
       const caller = await verifier.verify(proof, this.#peerOf(request).from, use.isRechecked(verifier));
       // Its `close` event has passed, so nothing would cancel the watch or the request.
       if (request.socket.destroyed) throw new SwarmdError('CANCELLED', 'the client went away');
-      const cancel = verifier.watch(caller, use.end);
+      const cancel = verifier.watch(caller, use.end, request.url === `${API_PREFIX}/${WATCH_METHOD}`);
       use.stream.once('close', cancel);
       callers.set(request, caller);
     } else callers.set(request, proof);

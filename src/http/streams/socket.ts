@@ -4,6 +4,7 @@ import type { Channel } from '../../base/channel.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { type ErrorBody, STREAM_ACK, STREAM_WINDOW } from '../wire.ts';
+import { jsonOnce } from '../json-once.ts';
 
 /** A client that sends nothing for this long gets a ping, and is dropped if it does not answer in as long again. */
 export const PING_MS = 25_000;
@@ -64,7 +65,7 @@ export class StreamSocket implements Channel<unknown, unknown> {
     if (!this.#isOpen) throw gone();
     this.#unacknowledged++;
     await new Promise<void>((resolve, reject) => {
-      this.#socket.send(JSON.stringify(message), (error) => (error ? reject(gone()) : resolve()));
+      this.#socket.send(jsonOnce(message), (error) => (error ? reject(gone()) : resolve()));
     });
   }
 

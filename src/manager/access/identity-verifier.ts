@@ -4,6 +4,7 @@
  * 1. A credential is never called unknown before the replica has caught up, so a new one works at once.
  * 2. An open request outlives neither its credential nor this manager's contact with the quorum.
  * 3. A legacy certificate is exempt from 2, as in 0.1.0: without the quorum it is checked against this replica alone.
+ * 4. An open `cluster.watch` needs no quorum either: a revocation reaches the replica before any later change does.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
@@ -29,6 +30,7 @@ export interface IdentityVerifierDependencies {
 
 interface Watch {
   readonly caller: Caller;
+  readonly followsReplica: boolean;
   end(reason: SwarmdError): void;
 }
 
@@ -78,11 +80,14 @@ export class IdentityVerifier {
     if (lapse !== null) throw lapse;
   }
 
-  /** Calls `end` once if the caller loses access. Throws if it already has. Returns the function that cancels. */
-  watch(caller: Caller, end: (reason: SwarmdError) => void): () => void {
+  /**
+   * Calls `end` once if the caller loses access. Throws if it already has. Returns the function that cancels.
+   * @param followsReplica the request only reports the changes of this replica.
+   */
+  watch(caller: Caller, end: (reason: SwarmdError) => void, followsReplica = false): () => void {
     if (this.#stopped !== null) throw this.#stopped;
     this.requireValid(caller);
-    const watch = { caller, end };
+    const watch = { caller, end, followsReplica };
     this.#watches.add(watch);
     this.#schedule();
     return () => void this.#watches.delete(watch);
@@ -122,7 +127,8 @@ export class IdentityVerifier {
       this.#endLapsed();
       if (this.#watches.size === 0) return;
       this.#schedule();
-      if (!this.#isConfirming) void this.#confirm();
+      if (!this.#isConfirming && this.#watches.values().some((one) => !one.followsReplica))
+        void this.#confirm();
     });
   }
 
@@ -133,7 +139,7 @@ export class IdentityVerifier {
       await this.#catchUp();
     } catch (error) {
       for (const watch of this.#watches)
-        if (this.#needsQuorum(watch.caller)) this.#end(watch, error as SwarmdError);
+        if (!watch.followsReplica && this.#needsQuorum(watch.caller)) this.#end(watch, error as SwarmdError);
     } finally {
       this.#isConfirming = false;
     }

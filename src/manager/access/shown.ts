@@ -65,9 +65,14 @@ export function shownNode(scope: CallerScope, node: NodeView): NodeView {
     description: {
       ...description,
       ...(volumes && { volumes: { ...volumes, local: own(volumes.local), other: own(volumes.other) } }),
-      ...(warnings && { warnings: warnings.filter((warning) => scope.redact(warning) === warning) }),
+      ...(warnings && { warnings: shownWarnings(scope, warnings) }),
     },
   };
+}
+
+/** Leaves out the warnings of a node that name a neighbour. */
+export function shownWarnings(scope: CallerScope, warnings: readonly string[]): string[] {
+  return warnings.filter((warning) => scope.redact(warning) === warning);
 }
 
 function volumesInUse({ visible }: CallerScope, { id }: NodeView): Set<string | undefined> {

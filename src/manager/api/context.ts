@@ -65,4 +65,6 @@ export interface NodeApiContext extends FollowContext {
   readonly leaving: PendingRemovals;
   /** This leader's last measurement of each autoscaled service. */
   autoscaling(): ReadonlyMap<ServiceId, AutoscaleView>;
+  /** The same from any manager, by service id; null if the leader does not answer. Absent in tests of one method. */
+  leaderMeasurements?(): Promise<Readonly<Record<string, AutoscaleView>> | null>;
 }

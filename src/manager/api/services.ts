@@ -317,13 +317,18 @@ function requireVersion(service: Service, version: number): void {
 
 type ReadContext = Pick<ApiContext, 'view' | 'nowMs'>;
 
+/** The service without the conditions of its ports and routes, which take a look at every node. */
+export function healthViewOf(context: ReadContext, service: Service): ServiceView {
+  return viewOf(context, service, [], { conditionsOf: () => [] });
+}
+
 function viewOf(
   context: ReadContext,
   service: Service,
   nodes = service.endpoint.ports.length === 0 && service.spec.routes === undefined
     ? []
     : nodesWithWarnings(context.view),
-  serving = new Serving(context),
+  serving: Pick<Serving, 'conditionsOf'> = new Serving(context),
 ): ServiceView {
   const tasks = [...context.view.tasksOfService(service.id)];
   const isOnce = runningState(service) === 'running' && runsOnce(context.view, service);

@@ -8,7 +8,12 @@ import {
   type AuditPage,
   type AuditQuery,
 } from '../../model/audit/api.ts';
-import { type AuditObject, type AuditRecord, auditKinds } from '../../model/audit/record.ts';
+import {
+  type AuditObject,
+  type AuditRecord,
+  auditKinds,
+  type StoredAuditRecord,
+} from '../../model/audit/record.ts';
 import type { TableName } from '../../model/objects.ts';
 import type { ApiContext } from '../api/context.ts';
 import { requireLevel } from '../state/feature-levels.ts';
@@ -96,6 +101,10 @@ function firstWhere(all: readonly Position[], holds: (one: Position) => boolean)
     else low = middle + 1;
   }
   return low;
+}
+
+export function mayReadStored(caller: Caller, stored: StoredAuditRecord): boolean {
+  return caller.role === 'admin' || mayRead(caller, unpack(stored));
 }
 
 /** Other roles than admin read what was done to the objects that they manage, and no denials. */

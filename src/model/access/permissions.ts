@@ -142,6 +142,7 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
 /** What is not an API method. */
 const otherPermissions = {
   'service.logs': ['viewer', 'read'],
+  'cluster.watch': ['viewer', 'read'],
   'task.channel': ['deployer', 'reveal'],
   /** A `node.update` that promotes or demotes. A manager holds every secret. */
   'node.set-role': ['admin', 'change'],

@@ -71,6 +71,22 @@ export function serviceConditions(
 export const serviceConditionsOf: typeof serviceConditions = (service, tasks, nodes, nowMs) =>
   service.conditions ?? serviceConditions(service, tasks, nodes, nowMs);
 
+/** The next time at which a service's health may change although the state does not; Infinity if there is none. */
+export function nextHealthChangeMs({ updateStatus }: Service, tasks: readonly Task[], nowMs: number): number {
+  let next = Infinity;
+  const consider = (atMs: number): void => {
+    if (atMs >= nowMs) next = Math.min(next, atMs);
+  };
+  if (updateStatus?.state === 'rollback_completed')
+    consider((updateStatus.completedAt ?? 0) + ROLLBACK_WINDOW_MS);
+  if (tasks.every(({ status }) => status.state === 'running' && status.healthy !== false)) return next;
+  for (const { status } of tasks) {
+    consider(status.at + GRACE_PERIOD_MS);
+    if (isTerminalState(status.state)) consider(status.at + FAILURE_WINDOW_MS);
+  }
+  return next;
+}
+
 /** The conditions of an autoscaled service. They depend on measurements that only the leader has. */
 export function scalingConditions(
   { spec: { autoscale } }: Service,

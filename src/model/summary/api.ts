@@ -145,6 +145,14 @@ export interface WatchMessage extends ClusterSummary {
 /** A watch sends a message at least this often, so that a client notices a dead connection. */
 export const WATCH_HEARTBEAT_MS = 10_000;
 
+/** The most watches that one caller may have open on one manager. */
+export const WATCHES_MAX = 512;
+
+/** A watch of tasks alone reports no topics: a page has several of those, and needs to hear of a topic once. */
+export function wantsTopics({ nodes, services, tasks }: SummarySelection): boolean {
+  return nodes || services || !tasks;
+}
+
 export interface SummaryMethods {
   'cluster.summary': { params: SummarySelection & AtTime; result: ClusterSummary };
 }

@@ -8,6 +8,7 @@ import * as z from 'zod';
 import { SwarmdError } from '../../base/errors.ts';
 import { isObject } from '../../base/is-object.ts';
 import type { ApiMethod, ApiParams } from '../api.ts';
+import type { SummarySelection } from '../summary/api.ts';
 import { eventShapes } from './methods/events.ts';
 import { joinTokenShapes } from './join-token.ts';
 import { certificateTerms, identityShapes } from './identity-schema.ts';
@@ -26,7 +27,7 @@ import { certificateShapes } from './methods/certificate.ts';
 import { webhookShapes } from './methods/webhook.ts';
 import { grantShapes } from './methods/grant.ts';
 import { at, pastShapes } from './methods/past.ts';
-import { summaryShapes } from './methods/summary.ts';
+import { summaryShapes, watchParamsSchema } from './methods/summary.ts';
 import { serviceSpecSchema } from './service-schema.ts';
 import { sourceSpecSchema } from './source.ts';
 import { stackDefinitionSchema } from './stack.ts';
@@ -423,9 +424,16 @@ export function paramsSchema(name: ApiMethod): z.ZodObject {
  * unknown parameter by the words "has no parameter".
  */
 export function parseParams<M extends ApiMethod>(name: M, params: unknown): ApiParams<M> {
+  return parseWith(paramsSchema(name), name, params) as ApiParams<M>;
+}
+
+export function parseWatchParams(params: unknown): SummarySelection {
+  return parseWith(watchParamsSchema, 'cluster.watch', params) as SummarySelection;
+}
+
+function parseWith(schema: z.ZodObject, name: string, params: unknown): unknown {
   const invalid = (message: string): SwarmdError => new SwarmdError('INVALID_ARGUMENT', message);
   if (!isObject(params)) throw invalid(`the parameters of ${name} are not an object`);
-  const schema = paramsSchema(name);
   const unknown = Object.keys(params).find((key) => !Object.hasOwn(schema.shape, key));
   if (unknown !== undefined)
     throw new SwarmdError(
@@ -435,11 +443,13 @@ export function parseParams<M extends ApiMethod>(name: M, params: unknown): ApiP
     );
   const given = Object.fromEntries(Object.entries(params).filter(([, value]) => (value ?? null) !== null));
   const result = schema.safeParse(given);
-  if (result.success) return result.data as ApiParams<M>;
+  if (result.success) return result.data;
   const [issue] = result.error.issues;
   const parameter = String(issue?.path[0]);
   const value = given[parameter];
   if (value === undefined) throw invalid(`${name} needs the parameter ${parameter}`);
+  if (isObject(value) && issue !== undefined && (issue.path.length > 1 || issue.code === 'unrecognized_keys'))
+    throw invalid(`parameter ${issue.path.join('.')} of ${name}: ${issue.message}`);
   const type = Array.isArray(value) ? 'array' : typeof value;
   const expected = issue?.code === 'invalid_type' ? issue.expected : 'object';
   const orNull = z.safeParse(schema.shape[parameter], null).success ? ' or null' : '';

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, request, type RequestOptions } from 'node:http';
 import { request as secureRequest, type RequestOptions as SecureOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
+import { WATCH_METHOD } from '../../../src/http/wire.ts';
 import type { Sample } from './samples.ts';
 
 export interface Answer {
@@ -31,11 +32,22 @@ export function sendSample(
       resolve({ status: 101, text: '' });
     });
     call.once('response', (response) => {
-      text(response).then((all) => resolve({ status: response.statusCode ?? 0, text: all }), reject);
+      const isEndless = path.endsWith(WATCH_METHOD) && response.statusCode === 200;
+      (isEndless ? firstLine(response) : text(response)).then((all) => resolve({ status: response.statusCode ?? 0, text: all }), reject);
     });
     call.on('error', reject);
     call.end(body === undefined ? undefined : JSON.stringify(body));
   });
+}
+
+/** Closes the response. */
+async function firstLine(response: IncomingMessage): Promise<string> {
+  let read = '';
+  for await (const chunk of response.setEncoding('utf8')) {
+    read += chunk;
+    if (read.includes('\n')) break;
+  }
+  return read;
 }
 
 /** In everything that the engine tells of its host. */

@@ -201,6 +201,7 @@ export function samples(subject: Subject): Sample[] {
     ...Object.entries(methodParams(subject))
       .filter(([name]) => 'at' in methodShapes[name as ApiMethod].parameters)
       .map(([name, params]) => own(name, { ...params, at: Date.now() })),
+    own('cluster.watch', { nodes: true, services: true, tasks: { ended: true } }),
     own('service.logs', { ref: `${subject.stack}_web`, follow: false, tail: null, sinceMs: null }),
     {
       operation: 'task.channel',

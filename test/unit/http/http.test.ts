@@ -50,6 +50,7 @@ async function serve(endpoint: Partial<ApiEndpoint>): Promise<void> {
     endpoint: {
       call: () => Promise.resolve(null),
       serviceLogs: async function* () {},
+      watch: async function* () {},
       metrics: () => Promise.resolve(Buffer.from('')),
       openChannel: () => Promise.reject(new SwarmdError('NOT_FOUND', 'no task here')),
       ...endpoint,
@@ -426,6 +427,7 @@ describe('HTTP API: the socket file', () => {
       endpoint: {
         call: () => Promise.resolve(null),
         serviceLogs: async function* () {},
+        watch: async function* () {},
         metrics: () => Promise.resolve(Buffer.from('')),
         openChannel: () => Promise.reject(new Error('none')),
       },

@@ -39,6 +39,7 @@ describe("swarmd's own API: its description", () => {
       'node.doctor',
       'cluster.snapshot',
       'image.push',
+      'cluster.watch',
       'service.logs',
       'task.channel',
     ];

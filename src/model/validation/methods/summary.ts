@@ -9,11 +9,13 @@ const filter = z.strictObject({
   ended: z.boolean().optional().describe('Include tasks that have ended.'),
 });
 
-export const summarySelection = {
+const summarySelection = {
   nodes: z.boolean().default(false).describe('Include the nodes.'),
   services: z.boolean().default(false).describe('Include the services.'),
   tasks: filter.nullable().default(null).describe('The tasks to include; null for none.'),
 };
+
+export const watchParamsSchema = z.strictObject(summarySelection);
 
 export const summaryShapes = {
   'cluster.summary': {

@@ -89,6 +89,7 @@ beforeEach(async () => {
         return [];
       },
       serviceLogs: async function* () {},
+      watch: async function* () {},
       metrics: () => Promise.resolve(Buffer.from('')),
       openChannel: () => Promise.reject(new Error('no channel here')),
     },

@@ -72,6 +72,7 @@ describe('tasks through the whole chain', () => {
       endpoint: {
         call: () => Promise.resolve(null),
         serviceLogs: async function* () {},
+        watch: async function* () {},
         metrics: () => Promise.resolve(Buffer.from('')),
         openChannel: (params, closed) => Promise.resolve(open(params, closed)),
       },
