@@ -33,7 +33,10 @@ export function sendSample(
     });
     call.once('response', (response) => {
       const isEndless = path.endsWith(WATCH_METHOD) && response.statusCode === 200;
-      (isEndless ? firstLine(response) : text(response)).then((all) => resolve({ status: response.statusCode ?? 0, text: all }), reject);
+      (isEndless ? firstLine(response) : text(response)).then(
+        (all) => resolve({ status: response.statusCode ?? 0, text: all }),
+        reject,
+      );
     });
     call.on('error', reject);
     call.end(body === undefined ? undefined : JSON.stringify(body));
