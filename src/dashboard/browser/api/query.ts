@@ -28,6 +28,14 @@ class Reader<T> {
   readonly stop = new AbortController();
   #next: ((signal: AbortSignal) => Promise<T>) | null = null;
   #isBusy = false;
+  #isUrgent = false;
+  #endRest = (): void => {};
+
+  /** Skips the pause before the next read, for which a person is waiting. */
+  hurry(): void {
+    this.#isUrgent = true;
+    this.#endRest();
+  }
 
   async request(read: (signal: AbortSignal) => Promise<T>): Promise<void> {
     this.#next = read;
@@ -37,6 +45,7 @@ class Reader<T> {
     while (this.#next !== null && !signal.aborted) {
       const next = this.#next;
       this.#next = null;
+      this.#isUrgent = false;
       const begunMs = performance.now();
       try {
         this.result.set({ data: await next(signal), error: null });
@@ -44,9 +53,16 @@ class Reader<T> {
         this.result.set({ data: this.result.value.data, error: toSwarmdError(error) });
       }
       const restMs = Math.max(REST.leastMs, Math.min(5_000, REST.factor * (performance.now() - begunMs)));
-      await new Promise((resolve) => setTimeout(resolve, restMs));
+      await this.#rest(restMs);
     }
     this.#isBusy = false;
+  }
+
+  #rest(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.#endRest = resolve;
+      setTimeout(resolve, this.#isUrgent ? 0 : ms);
+    });
   }
 }
 
@@ -64,19 +80,21 @@ export function useTopic(topic: Topic): number {
 
 /**
  * Runs `read`. A new `key` starts over without data; a null key reads nothing. New `versions` and a restored
- * connection repeat the read and keep the data until then.
+ * connection repeat the read and keep the data until then. So does a new `choice`, a person's, without a pause.
  */
 export function useRead<T>(
   key: string | null,
   read: (signal: AbortSignal) => Promise<T>,
   versions: readonly unknown[] = [],
+  choice?: unknown,
 ): Query<T> {
   const epoch = useLive((watched) => watched.epoch);
   const reader = useMemo(() => new Reader<T>(), [key]);
   useEffect(() => () => reader.stop.abort(), [reader]);
+  useEffect(() => reader.hurry(), [reader, choice]);
   useEffect(() => {
     if (key !== null) void reader.request(read);
-  }, [reader, epoch, ...versions]);
+  }, [reader, epoch, choice, ...versions]);
   return useStore(reader.result);
 }
 
@@ -93,10 +111,7 @@ export function useReadAt<T>(
   read: (signal: AbortSignal) => Promise<T>,
   versions: readonly unknown[] = [],
 ): Query<T> {
-  const { data, error } = useRead(key, async (signal) => ({ at, value: await read(signal) }), [
-    at,
-    ...versions,
-  ]);
+  const { data, error } = useRead(key, async (signal) => ({ at, value: await read(signal) }), versions, at);
   const isOther = data?.at !== at;
   const isBehind = key !== null && isOther && error === null;
   useEffect(() => {

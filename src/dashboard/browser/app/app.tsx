@@ -53,8 +53,8 @@ export function App(): JSX.Element {
       </header>
       <Sidebar />
       <main>
-        <ConnectionNotice />
         <TimeMachine />
+        <ConnectionNotice />
         {entry === undefined ? <UnknownPage /> : <CurrentPage key={`${first}/${id}`} entry={entry} id={id} />}
       </main>
       <Toasts />

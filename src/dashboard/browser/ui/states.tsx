@@ -45,6 +45,8 @@ const FAILURE_TITLES: Readonly<Partial<Record<ErrorCode, string>>> = {
 };
 
 export function Failure({ error }: { readonly error: SwarmdError }): JSX.Element {
+  if (Object.hasOwn(error.details, 'beginsAtMs'))
+    return <Empty title="This moment is not recorded">Choose another one, or go back to now.</Empty>;
   return (
     <Notice severity="broken" title={FAILURE_TITLES[error.code] ?? 'The request failed'}>
       <span class="lines">{error.message}</span>

@@ -109,6 +109,11 @@ test('a running task that is told to stop is stopping', () => {
   assert.equal(phaseOf(task('a', { desiredState: 'shutdown' })), 'stopping');
 });
 
+test('a task that waits to start again in a crash loop is failing', () => {
+  assert.equal(phaseOf(task('a', { state: 'ready' })), 'starting');
+  assert.equal(phaseOf(task('a', { state: 'ready' }), true), 'failing');
+});
+
 test('an update counts running tasks of the new version apart from canaries, and jobs have none', () => {
   const tasks = [
     task('a'),

@@ -10,7 +10,7 @@ import { useAt } from '../../app/location.ts';
 import { Choice } from '../../ui/form.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { Badge } from '../../ui/status.tsx';
-import { type Line, lineOf, type Subject, subjectFilter } from './feeds.ts';
+import { EVENTS_PAGE, foldedLines, type Line, lineOf, type Subject, subjectFilter } from './feeds.ts';
 import { Lines } from './lines.tsx';
 import { clockText } from './moments.ts';
 import { useChanges, useEvents, useTimeline } from './use-history.ts';
@@ -78,7 +78,7 @@ function Story({ subject, range }: { readonly subject: Subject; readonly range: 
 
 function Events({ filter }: { readonly filter: EventListParams }): JSX.Element {
   const { at } = useAt();
-  const before = useEvents({ ...filter, ...(at !== undefined && { untilMs: at }) }, AROUND.before);
+  const before = useEvents({ ...filter, ...(at !== undefined && { untilMs: at }) }, EVENTS_PAGE);
   const [room, setRoom] = useState(true);
   const after = useReadAt(
     at === undefined ? null : JSON.stringify(filter),
@@ -99,7 +99,10 @@ function Events({ filter }: { readonly filter: EventListParams }): JSX.Element {
   const later = (after.data ?? []).filter(({ atMs }) => atMs > lastMs);
   return (
     <Around
-      query={{ data: before.data && [...before.data.events, ...later].map(lineOf), error: before.error }}
+      query={{
+        data: before.data && [...foldedLines(before.data.events), ...later.map(lineOf)],
+        error: before.error,
+      }}
     />
   );
 }

@@ -38,7 +38,8 @@ export function Slider({ window, endsNow, at, deployments, failures, onMove }: S
         onClick={() => onMove(event.atMs)}
       />
     ));
-  const gaps = (deployments?.gaps ?? []).filter(({ toMs }) => toMs > window.fromMs);
+  const unrecorded = { fromMs: window.fromMs, toMs: Math.min(window.toMs, deployments?.beginsAtMs ?? 0) };
+  const gaps = [unrecorded, ...(deployments?.gaps ?? [])].filter(({ toMs }) => toMs > window.fromMs);
   const markedFromMs = Math.max(
     ...[deployments, failures].map((found) => (found?.hasOlder === true ? (found.events[0]?.atMs ?? 0) : 0)),
   );

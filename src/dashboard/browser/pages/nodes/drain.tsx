@@ -98,10 +98,11 @@ function AvailabilityDialog({ node, availability, isForced = false, close }: Dia
 
 function Outcome({ move: { kind, to, reason } }: { readonly move: ForecastMove }): JSX.Element {
   const isStuck = kind === 'pending';
+  const stuck = reason.startsWith('no suitable node') ? 'cannot be placed' : 'has to wait';
   return (
     <>
       <Status severity={isStuck ? 'troubled' : kind === 'remove' ? 'notice' : 'fine'}>
-        {isStuck ? 'cannot move' : kind === 'remove' ? 'stops' : `moves to ${to}`}
+        {isStuck ? stuck : kind === 'remove' ? 'stops' : `moves to ${to}`}
       </Status>
       {reason !== '' && <div class="soft small lines">{reason}</div>}
     </>

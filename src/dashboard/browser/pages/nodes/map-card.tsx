@@ -5,7 +5,7 @@ import { counted } from '../../../../model/history/event.ts';
 import { href } from '../../app/location.ts';
 import { Link } from '../../ui/links.tsx';
 import { Badge, Status } from '../../ui/status.tsx';
-import { inTileOrder, type MapCard, phaseOf, type Tile, tileText, versionOf } from './map-layout.ts';
+import { inTileOrder, type MapCard, type Tile, tileText, versionOf } from './map-layout.ts';
 import { CpuMeter, MemoryMeter, roleOf, stateOf } from './node-parts.tsx';
 
 /** As long as the animation of a tile that leaves. */
@@ -146,8 +146,8 @@ function Tiles({ card: { id, node, tiles, unsorted } }: Pick<CardProps, 'card'>)
       onKeyDown={moveFocus}
     >
       {shown.map((tile) => {
-        const { task, isMatch } = tile;
-        const [phase, version, isLeaving] = [phaseOf(task), versionOf(task), leaving.includes(tile)];
+        const { task, phase, isMatch } = tile;
+        const [version, isLeaving] = [versionOf(task), leaving.includes(tile)];
         const motion = isLeaving ? 'map-leaves' : initial.has(task.id) ? '' : 'map-enters';
         const { title, note, label } = tileText(tile);
         return (

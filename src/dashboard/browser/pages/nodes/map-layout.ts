@@ -14,6 +14,7 @@ export interface Tile {
   /** `shop_web.2`. */
   readonly name: string;
   readonly stack: string;
+  readonly phase: Phase;
   readonly isMatch: boolean;
 }
 
@@ -43,10 +44,12 @@ export interface MapInput {
   readonly highlight: Highlight;
 }
 
-export function phaseOf({ state, desiredState, severity }: TaskSummary): Phase {
+/** In a crash loop, a slot spends most of its time waiting to start again. */
+export function phaseOf({ state, desiredState, severity }: TaskSummary, isCrashLoop = false): Phase {
   if (desiredState === 'shutdown' || desiredState === 'remove') return 'stopping';
   if (severity === 'broken' || severity === 'troubled') return 'failing';
-  return state === 'running' ? 'running' : 'starting';
+  if (state === 'running') return 'running';
+  return isCrashLoop ? 'failing' : 'starting';
 }
 
 export function versionOf({ isCanary, isCurrent }: TaskSummary): Version {
@@ -55,8 +58,13 @@ export function versionOf({ isCanary, isCurrent }: TaskSummary): Version {
 }
 
 /** A tile's two lines, and its name for a screen reader, which begins with them. */
-export function tileText({ task, name, stack }: Tile): Readonly<Record<'title' | 'note' | 'label', string>> {
-  const [phase, version] = [phaseOf(task), versionOf(task)];
+export function tileText({
+  task,
+  name,
+  stack,
+  phase,
+}: Tile): Readonly<Record<'title' | 'note' | 'label', string>> {
+  const version = versionOf(task);
   const state = task.state === 'pending' ? task.state : phase;
   const title = name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name;
   const remark = version === 'current' ? state : version;
@@ -81,14 +89,20 @@ export function inTileOrder(a: Tile, b: Tile): number {
 function shownTiles(tiles: readonly Tile[]): Tile[] {
   const sorted = tiles.toSorted(inTileOrder);
   if (sorted.length <= TILES_MAX) return sorted;
-  const rank = ({ task, isMatch }: Tile): number =>
-    (isMatch ? 0 : 4) + (phaseOf(task) === 'failing' ? 0 : 2) + Number(phaseOf(task) === 'running');
+  const rank = ({ phase, isMatch }: Tile): number =>
+    (isMatch ? 0 : 4) + (phase === 'failing' ? 0 : 2) + Number(phase === 'running');
   const kept = new Set(sorted.toSorted((a, b) => rank(a) - rank(b)).slice(0, TILES_MAX));
   return sorted.filter((tile) => kept.has(tile));
 }
 
 function isSameTile(a: Tile, b: Tile | undefined): boolean {
-  return a.task === b?.task && a.name === b.name && a.stack === b.stack && a.isMatch === b.isMatch;
+  return (
+    a.task === b?.task &&
+    a.name === b.name &&
+    a.stack === b.stack &&
+    a.phase === b.phase &&
+    a.isMatch === b.isMatch
+  );
 }
 
 /** The cards by id: the tasks without a node first, if there are any, and then the nodes. */
@@ -104,14 +118,19 @@ export function layOut(
   for (const node of [undefined, ...nodes]) {
     const id = node?.id ?? '';
     const all = (byNode.get(id) ?? []).map((task): Tile => {
-      const { name: service = task.serviceId.slice(0, 12), stack = '' } = services.get(task.serviceId) ?? {};
+      const {
+        name: service = task.serviceId.slice(0, 12),
+        stack = '',
+        reason,
+      } = services.get(task.serviceId) ?? {};
       const name = task.slot === 0 ? service : `${service}.${task.slot}`;
+      const phase = phaseOf(task, reason === 'CrashLoop');
       const isMatch =
         (highlight.stack === '' || highlight.stack === stack) &&
         (highlight.service === '' || highlight.service === service) &&
         (words.length === 0 ||
-          hasWords(`${name} ${node?.name ?? ''} ${task.state} ${phaseOf(task)} ${versionOf(task)}`));
-      return { task, name, stack, isMatch };
+          hasWords(`${name} ${node?.name ?? ''} ${task.state} ${phase} ${versionOf(task)}`));
+      return { task, name, stack, phase, isMatch };
     });
     const unsorted = highlight.hidesOthers ? all.filter(({ isMatch }) => isMatch) : all;
     const standsEmpty =

@@ -16,7 +16,6 @@ import {
   type Highlight,
   layOut,
   type MapCard,
-  phaseOf,
   type Rollout,
   rolloutsOf,
   versionOf,
@@ -246,7 +245,7 @@ function Tip({
     <div class="card map-tip small" role="tooltip" style={style}>
       <strong>{name}</strong>
       <span>
-        {phaseOf(task) === 'stopping' ? 'stopping' : task.state}
+        {tile.phase === 'stopping' ? 'stopping' : task.state}
         {card?.node !== undefined && ` on ${card.node.name}`}
       </span>
       <span class="soft">
