@@ -55,18 +55,28 @@ export async function planAction(api: Calls, action: ActionRequest, signal: Abor
   const spec = resultingSpec(service, action);
   if (kind === 'rollback' && awaitsPromotion(service))
     return plan(`Abort the update of ${name}`, 'Abort', [
-      `The update stops, with its ${canariesText(canaryCount(service.spec))}.`,
+      'The update ends, and its canaries stop.',
       `The old tasks keep running ${serviceWorkOf(spec)}.`,
     ]);
-  const forecast = await api.call('service.forecast', { service: id, spec }, { signal });
+  const forecast = await api.call(
+    'service.forecast',
+    { service: id, spec: kind === 'rollback' ? asRollback(spec) : spec },
+    { signal },
+  );
   const effects = effectsOf(forecast, (move) => move.service === name);
   switch (kind) {
     case 'scale': {
       const after = spec.autoscale === undefined ? [] : ['Autoscaling continues from there.'];
       return plan(`Scale ${name}`, `Scale to ${action.count ?? 0}`, [...effects, ...after]);
     }
-    case 'restart':
-      return plan(`Restart ${name}`, 'Restart', [`Its tasks are replaced, ${paceOf(spec)}.`, ...effects]);
+    case 'restart': {
+      const canaries = canaryCount(spec);
+      const first = canaries === 0 ? '' : `, after the promotion of ${canariesText(canaries)}`;
+      return plan(`Restart ${name}`, 'Restart', [
+        `Its tasks are replaced, ${paceOf(spec)}${first}.`,
+        ...effects,
+      ]);
+    }
     case 'rollback':
       return plan(`Roll back ${name}`, 'Roll back', [
         `It runs ${serviceWorkOf(spec)} with the settings before its last change.`,
@@ -75,6 +85,11 @@ export async function planAction(api: Calls, action: ActionRequest, signal: Abor
     default:
       return assertNever(kind);
   }
+}
+
+/** A forecast simulates an update, but a rollback has no canaries and a pace of its own. */
+function asRollback({ canary: _canary, ...spec }: ServiceSpec): ServiceSpec {
+  return { ...spec, update: spec.rollback };
 }
 
 function removalEffects({ spec, taskCounts: { running } }: ServiceView): string[] {

@@ -12,7 +12,7 @@ import {
   waitingFor,
 } from './conditions.ts';
 import type { ClusterNode, Service, Task } from '../objects.ts';
-import { failedTaskIn, isPortWarning, isRouterPortWarning } from './texts.ts';
+import { failedTaskIn, isPortWarning, isRouterPortWarning, READ_OUTPUT_HINT } from './texts.ts';
 import { isUpToDate } from '../task-currency.ts';
 import { isTerminalState } from '../task-state.ts';
 import { dependencyHealth } from './dependency-conditions.ts';
@@ -239,7 +239,7 @@ function problemReason({ unschedulable, abandoned, slow, service }: Evidence): P
 function hintOf({ abandoned, recentFailures }: Evidence): Pick<HealthCondition, 'hint'> {
   if (abandoned.length > 0)
     return { hint: 'its restart policy does not start it again; an update or a restart does' };
-  return recentFailures.length > 0 ? { hint: 'its output may say more' } : {};
+  return recentFailures.length > 0 ? { hint: READ_OUTPUT_HINT } : {};
 }
 
 function healthWithoutProblem({ service, failed, recentFailures, done, nowMs }: Evidence): HealthCondition {

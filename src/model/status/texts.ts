@@ -90,6 +90,9 @@ export function isNodeChangedError(error: string): boolean {
 /** The error of a task between the exit of its container and the engine's report of the outcome. */
 export const EXIT_UNCONFIRMED = 'its container has exited; waiting for the engine to report the exit code';
 
+/** The advice for a service whose tasks fail. */
+export const READ_OUTPUT_HINT = 'its output may say more';
+
 /** The exit code and the reason, such as `out of memory`, in a failed task's error; null if it names no exit. */
 export function exitIn(error: string): { readonly code: number; readonly reason: string } | null {
   const match = /^task: non-zero exit \((-?\d+)\)(?:: (.*))?$/s.exec(error);

@@ -144,7 +144,7 @@ function columnsOf(nowMs: number, mayRun: boolean): Column<JobRow>[] {
       cell: ({ view }) => (view && nextRunText(view, nowMs)) || '–',
     },
     {
-      title: 'Runs',
+      title: 'Image',
       value: ({ work }) => work,
       cell: ({ work }) => <code class="lines">{work}</code>,
       isMinor: true,

@@ -1,7 +1,9 @@
 /** What is wrong with some nodes and services, worst first, with the cause, advice and where to go next. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { LOGS_METHOD } from '../../../../http/wire.ts';
 import type { ServiceLogBatch } from '../../../../model/api.ts';
+import { READ_OUTPUT_HINT } from '../../../../model/status/texts.ts';
 import type { NodeSummary, ServiceSummary } from '../../../../model/summary/api.ts';
 import { grouped, managerFindings, summaryFindings } from '../../../shared/findings.ts';
 import { LAST_OUTPUT, Reasons, withReasons } from '../../../shared/reasons.ts';
@@ -12,7 +14,7 @@ import { href, useAt } from '../../app/location.ts';
 import { useMayChange } from '../../ui/dialog.tsx';
 import { Link } from '../../ui/links.tsx';
 import { SeverityIcon } from '../../ui/states.tsx';
-import { type NextStep, nextSteps, sentence } from './summary.ts';
+import { errorText, type NextStep, nextSteps, sentence } from './summary.ts';
 
 const LABELS = { broken: 'Broken', troubled: 'Degraded', notice: 'Note' } as const;
 /** Findings, and subjects of one finding, that are shown before "more". */
@@ -36,7 +38,7 @@ function useReasons(findings: readonly Finding[], services: readonly ServiceSumm
       new Reasons(
         {
           call,
-          serviceLogs: (params, { signal }) => openStream<ServiceLogBatch>('service.logs', params, signal),
+          serviceLogs: (params, { signal }) => openStream<ServiceLogBatch>(LOGS_METHOD, params, signal),
         },
         { monotonicMs: () => performance.now() },
         stop.signal,
@@ -128,14 +130,16 @@ function FindingItem({
           {subjects.length > 1 ? ': each ' : ' '}
           {what}
         </div>
-        {cause !== '' && <div class="lines">{sentence(cause)}</div>}
+        {cause !== '' && <div class="lines">{sentence(errorText(cause))}</div>}
         {output.length > 0 && (
           <div class="finding-output">
             <span class="soft small nowrap">Last output</span>
             <code class="lines">{output.join(LAST_OUTPUT)}</code>
           </div>
         )}
-        {help !== '' && <div class="soft lines">{sentence(help)}</div>}
+        {help !== '' && !(help === READ_OUTPUT_HINT && output.length > 0) && (
+          <div class="soft lines">{sentence(help)}</div>
+        )}
       </div>
       <div class="row finding-steps">
         {steps.map(({ label, segments, parameters }) => (

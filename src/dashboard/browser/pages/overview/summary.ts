@@ -1,6 +1,7 @@
 /** What the overview derives from the summaries. */
 import { naturalCompare } from '../../../../cli/output/format.ts';
 import { counted } from '../../../../model/history/event.ts';
+import { exitIn } from '../../../../model/status/texts.ts';
 import type { NodeSummary, ServiceSummary, Severity } from '../../../../model/summary/api.ts';
 import { compareSeverities, managerFindings } from '../../../shared/findings.ts';
 import type { Finding } from '../../../views.ts';
@@ -17,6 +18,13 @@ export function worstFirst(a: Rated, b: Rated): number {
 /** Capitalizes the first word, unless it may be a name, such as `shop_db` or `node-2`. */
 export function sentence(text: string): string {
   return /^[a-z]+ /.test(text) ? `${text.charAt(0).toUpperCase()}${text.slice(1)}` : text;
+}
+
+/** A task's error for people: `exited with code 137: out of memory`. */
+export function errorText(error: string): string {
+  const exit = exitIn(error);
+  if (exit === null) return error;
+  return `exited with code ${exit.code}${exit.reason === '' ? '' : `: ${exit.reason}`}`;
 }
 
 const ROLLOUT_REASONS: ReadonlySet<string> = new Set([
@@ -87,10 +95,10 @@ export function isJob({ mode }: Pick<ServiceSummary, 'mode'>): boolean {
 /** A job between runs lacks no task, and a selector service counts the tasks of others. */
 function taskCounts(services: readonly ServiceSummary[]): Pick<Totals, 'running' | 'desired'> {
   const own = services.filter(({ mode }) => mode !== 'selector');
-  return {
-    running: sum(own, ({ running }) => running),
-    desired: sum(own, (one) => (isJob(one) || one.reason === 'Complete' ? one.running : one.desired)),
-  };
+  // The canaries of one service must not make up for the missing tasks of another.
+  const desiredOf = (one: ServiceSummary): number =>
+    isJob(one) || one.reason === 'Complete' ? one.running : Math.max(one.running, one.desired);
+  return { running: sum(own, ({ running }) => running), desired: sum(own, desiredOf) };
 }
 
 export function totalsOf(nodes: readonly NodeSummary[], services: readonly ServiceSummary[]): Totals {

@@ -59,6 +59,7 @@ function ServiceDialog({ service, offer, onClose, onPreviewAgain }: ServiceDialo
   const { id, spec, specVersion } = service;
   const [text, setText] = useState(spec.mode.kind === 'replicated' ? String(spec.mode.replicas) : '');
   const [isApplying, setApplying] = useState(false);
+  const isRemoved = useRef(false);
   const count = parseCount(text);
   const action = kind !== 'scale' ? { kind, id } : count === null ? null : { kind, id, count };
   const plan = usePlan(action);
@@ -70,7 +71,7 @@ function ServiceDialog({ service, offer, onClose, onPreviewAgain }: ServiceDialo
       throw error;
     });
     toast(`${done} ${spec.name}`);
-    if (kind === 'remove') location.hash = href(['services']);
+    isRemoved.current = kind === 'remove';
   };
   return (
     <ActionDialog
@@ -79,7 +80,7 @@ function ServiceDialog({ service, offer, onClose, onPreviewAgain }: ServiceDialo
       command={commandOf(spec.name, plan.data?.action ?? action ?? { kind, id })}
       isDestructive={kind === 'remove' || (kind === 'scale' && count === 0)}
       apply={plan.apply === null || isOutdated ? null : apply}
-      onClose={onClose}
+      onClose={() => (isRemoved.current ? location.replace(href(['services'])) : onClose())}
     >
       {kind === 'scale' && (
         <Field

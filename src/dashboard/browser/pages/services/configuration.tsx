@@ -11,6 +11,7 @@ import type { ContainerSpec, PodContainer } from '../../../../model/spec.ts';
 import { splitVariable } from '../../../../stack/fields.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
 import { useAt, useNow } from '../../app/location.ts';
+import { shellWord } from '../../ui/command-line.ts';
 import { Card, type Fact, Facts } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { type Group, groupSettings, settingsOf } from './settings.ts';
@@ -33,7 +34,10 @@ export function Configuration({ service }: { readonly service: ServiceView }): J
     networks,
     useNow(),
   );
+  const pairs = Object.entries(service.spec.labels).map(([name, value]) => `${name}=${value}`);
+  const labels: Fact[] = pairs.length === 0 ? [] : [['Labels', <code>{pairs.join('\n')}</code>]];
   const linked: Partial<Record<Group, readonly Fact[]>> = {
+    Image: imageFacts(task.container),
     Network: networkFacts(service, networks),
     'Files and storage': fileFacts(task.container),
     Dependencies: dependsOn.map(({ service: name, condition, required, restart }) => [
@@ -50,7 +54,7 @@ export function Configuration({ service }: { readonly service: ServiceView }): J
         const plain = settings.map(
           ([label, value]): Fact => [label, TIMES.has(label) ? new Date(value).toLocaleString() : value],
         );
-        const facts = [...(linked[group] ?? []), ...plain];
+        const facts = [...(linked[group] ?? []), ...plain, ...(group === 'General' ? labels : [])];
         return (
           <>
             {facts.length > 0 && (
@@ -74,6 +78,15 @@ export function Configuration({ service }: { readonly service: ServiceView }): J
       ))}
     </div>
   );
+}
+
+function imageFacts({ image, command = [], args = [] }: ContainerSpec): Fact[] {
+  const words = [...command, ...args].map(shellWord).join(' ');
+  const facts = [
+    ['Image', image.split('@')[0] ?? ''],
+    ['Command', words],
+  ] as const;
+  return facts.filter(([, text]) => text !== '').map(([label, text]) => [label, <code>{text}</code>]);
 }
 
 function networkFacts({ spec, endpoint }: ServiceView, networks: readonly Network[]): Fact[] {
@@ -133,8 +146,7 @@ function fileFacts({ mounts, secrets, configs }: ContainerSpec): Fact[] {
 function PodMember({ role, member }: { readonly role: string; readonly member: PodContainer }): JSX.Element {
   const { name, container, limits, sidecar, mayExit } = member;
   const facts: Fact[] = [
-    ['Image', container.image],
-    ['Command', [...(container.command ?? []), ...(container.args ?? [])].join(' ')],
+    ...imageFacts(container),
     ['Lifetime', sidecar === true ? 'keeps running as a sidecar' : mayExit === true && 'may exit'],
     ['Limits', amounts(limits)],
     ...fileFacts(container),

@@ -45,7 +45,7 @@ const COLUMNS: readonly Column<ServiceSummary>[] = [
   STACK,
   { title: 'Mode', value: ({ mode }) => mode.replace('-', ' '), isMinor: true },
   {
-    title: 'Runs',
+    title: 'Image',
     value: ({ work }) => work,
     cell: ({ work }) => <code class="lines">{work}</code>,
     isMinor: true,

@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { canaryFacts } from '../../../../cli/output/canary.ts';
 import type { ServiceView } from '../../../../model/api.ts';
+import { counted } from '../../../../model/history/event.ts';
 import { exitIn } from '../../../../model/status/texts.ts';
 import type { ServiceSummary } from '../../../../model/summary/api.ts';
 import { call } from '../../api/client.ts';
@@ -24,7 +25,7 @@ import { Runs } from '../jobs/runs.tsx';
 import { LogView } from '../logs/log-view.tsx';
 import { TaskMap } from '../nodes/map.tsx';
 import { Findings } from '../overview/findings.tsx';
-import { isJob, sentence } from '../overview/summary.ts';
+import { errorText, isJob, sentence } from '../overview/summary.ts';
 import { RouteTable } from '../routes/route-table.tsx';
 import { type TaskRow, taskRows } from '../tasks/task-rows.ts';
 import { WatchedTaskTable } from '../tasks/task-table.tsx';
@@ -35,6 +36,7 @@ import { Placement } from './placement.tsx';
 import { RolloutBar } from './rollout-bar.tsx';
 
 const FAILURES_SHOWN = 5;
+const NO_NODES = [] as const;
 
 export function ServicePage({ id }: PageProps): JSX.Element {
   const cluster = useCluster();
@@ -83,7 +85,7 @@ function Service({
   const [hasTasks, hasRuns] = [mode !== 'selector', isJob(summary)];
   const details = [
     mode.replace('-', ' '),
-    hasRuns ? '' : `${running} of ${desired} tasks ${hasTasks ? 'running' : 'ready'}`,
+    hasRuns ? '' : `${running} of ${counted(desired, 'task')} ${hasTasks ? 'running' : 'ready'}`,
     work,
     ports,
   ];
@@ -132,8 +134,6 @@ function Service({
   );
 }
 
-const NO_NODES = [] as const;
-
 const UPDATE_TITLES: Readonly<Record<string, string>> = {
   updating: 'Update in progress',
   paused: 'Update paused',
@@ -171,7 +171,7 @@ function Update({
 const FAILURE_COLUMNS: readonly Column<TaskRow>[] = [
   { title: 'Task', cell: ({ task, name }) => <Link kind="task" id={task.id} name={name} /> },
   { title: 'Exit code', cell: ({ task }) => exitIn(task.reason)?.code ?? '–' },
-  { title: 'Error', cell: ({ task }) => <span class="lines">{task.reason || task.state}</span> },
+  { title: 'Error', cell: ({ task }) => <span class="lines">{errorText(task.reason) || task.state}</span> },
   {
     title: 'Node',
     cell: ({ task, node }) => node !== '' && <Link kind="node" id={task.nodeId} name={node} />,
@@ -242,9 +242,11 @@ function ServicePlacement({
   readonly cluster: Cluster;
 }): JSX.Element {
   const isPast = useAt().at !== undefined;
+  // A node's summary also changes with each of its tasks, which is too often to evaluate all nodes again.
+  const nodeVersions = cluster.nodes.values().reduce((sum, { version }) => sum + version, 0);
   const query = useQuery('service.explain', isPast ? null : { ref: summary.id }, [
     summary.revision,
-    cluster.nodes,
+    nodeVersions,
   ]);
   return (
     <Card title="Where the next task could run" flush>

@@ -3,18 +3,9 @@
 export type Setting = readonly [label: string, value: string];
 
 const GROUPS = {
-  General: ['ID', 'Mode', 'Labels', 'Created', 'Last update', 'Update started', 'Update completed'],
+  General: ['ID', 'Mode', 'Created', 'Last update', 'Update started', 'Update completed'],
   Selector: ['Selector', 'Stands for', 'Ordinal', 'Includes unready', 'Port map', 'Selected services'],
-  Image: [
-    'Runs',
-    'Entrypoint',
-    'Image digest',
-    'Runtime',
-    'Pull policy',
-    'Auto-update',
-    'Auto-updated',
-    'Not updated',
-  ],
+  Image: ['Image digest', 'Runtime', 'Pull policy', 'Auto-update', 'Auto-updated', 'Not updated'],
   Schedule: ['Schedule', 'Last run', 'Skipped', 'Next run'],
   Resources: ['Reserved', 'Limits', 'Ulimits'],
   Autoscaling: ['Autoscale', 'Scale to 0', 'Last scaled', 'Held back'],
@@ -57,10 +48,13 @@ const GROUPS = {
 
 export type Group = keyof typeof GROUPS;
 
-/** Shown elsewhere: as links, in cards of their own, or masked. */
+/** Shown in another form: as code, as links, in cards of their own, or masked. */
 const OMITTED: ReadonlySet<string> = new Set([
   'Name',
+  'Runs',
+  'Entrypoint',
   'Tasks',
+  'Labels',
   'Environment',
   'Networks',
   'Mounts',

@@ -18,7 +18,7 @@ import { Age, Badge } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { UsageCharts } from '../charts/usage.tsx';
 import { LogView } from '../logs/log-view.tsx';
-import { sentence } from '../overview/summary.ts';
+import { errorText, sentence } from '../overview/summary.ts';
 import { Placement } from '../services/placement.tsx';
 import { TerminalButton } from '../terminal/button.tsx';
 
@@ -93,7 +93,7 @@ function Task({ task, isGone }: { readonly task: TaskView; readonly isGone: bool
         const [severity, title] = CONDITIONS[type] ?? ['notice', type];
         return (
           <Notice severity={severity} title={title}>
-            <span class="lines">{sentence(message)}</span>
+            <span class="lines">{sentence(errorText(message))}</span>
           </Notice>
         );
       })}
