@@ -2,7 +2,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { rolldown } from 'rolldown';
+import { type OutputChunk, rolldown } from 'rolldown';
 
 const SOURCE = fileURLToPath(new URL('../../src/dashboard/browser', import.meta.url));
 
@@ -27,6 +27,27 @@ function styleSheet(): string {
   return [...libraries, ...own].join('\n');
 }
 
+/** The editor's worker, in which the stack loaders find replacements for the modules of Node that they use. */
+export async function bundleLoader(): Promise<OutputChunk> {
+  const directory = join(SOURCE, 'pages/deploy/loader');
+  const replacements = new Map([
+    ['node:buffer', 'buffer.ts'],
+    ['node:crypto', 'crypto.ts'],
+    ['node:module', 'module.ts'],
+    ['node:path/posix', 'path.ts'],
+  ]);
+  const resolveId = (id: string): string | null =>
+    replacements.has(id) ? join(directory, 'node', replacements.get(id) ?? '') : null;
+  await using build = await rolldown({
+    input: { loader: join(directory, 'worker.ts') },
+    platform: 'browser',
+    plugins: [{ name: 'node', resolveId: { filter: { id: /^node:/ }, handler: resolveId } }],
+    external: (id) => id.startsWith('node:') && !replacements.has(id),
+    treeshake: { moduleSideEffects: (_id, isExternal) => (isExternal ? false : undefined) },
+  });
+  return (await build.generate({ format: 'es', minify: true })).output[0];
+}
+
 export async function bundleDashboard(): Promise<BrowserBundle> {
   await using build = await rolldown({
     input: { main: join(SOURCE, 'main.tsx') },
@@ -37,7 +58,7 @@ export async function bundleDashboard(): Promise<BrowserBundle> {
     treeshake: { moduleSideEffects: (_id, isExternal) => (isExternal ? false : undefined) },
   });
   const { output } = await build.generate({ format: 'es', minify: true, chunkFileNames: '[name]-[hash].js' });
-  const chunks = output.filter((file) => file.type === 'chunk');
+  const chunks = [...output.filter((file) => file.type === 'chunk'), await bundleLoader()];
   for (const { fileName, code } of chunks) {
     const [, builtin] = /\b(?:from|import)\s*["'`](node:[\w/]+)/.exec(code) ?? [];
     if (builtin !== undefined) throw new Error(`${fileName} needs ${builtin}, which browsers lack`);

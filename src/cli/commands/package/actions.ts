@@ -30,7 +30,13 @@ import {
   printList,
 } from '../../output/format.ts';
 import { asConfigRevision, copyToConfig } from './config-revisions.ts';
-import { type Installation, type Release, type Revision, STACK_NAME_MAX, storedRelease } from './release.ts';
+import {
+  type Installation,
+  type Release,
+  type Revision,
+  STACK_NAME_MAX,
+  storedRelease,
+} from '../../../compose/package/release.ts';
 import { listInstallations, readRevision } from './revisions.ts';
 import { fetchPackage } from './source.ts';
 import { readGivenBytes } from '../stack/compose-files.ts';

@@ -14,7 +14,12 @@ import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { ApiConnection } from '../../context.ts';
 import { listConfigs } from '../../connection/lookup.ts';
 import { isRejection } from '../stack/older-clusters/deploy.ts';
-import { type Installation, type Release, type Revision, storedRelease } from './release.ts';
+import {
+  type Installation,
+  type Release,
+  type Revision,
+  storedRelease,
+} from '../../../compose/package/release.ts';
 
 const REVISION_FORMAT = 1;
 

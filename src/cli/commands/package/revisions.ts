@@ -5,7 +5,7 @@ import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { ApiConnection } from '../../context.ts';
 import { storesStacks } from '../stack/managers.ts';
 import { listConfigRevisions, readConfigRevision } from './config-revisions.ts';
-import { type Installation, type Release, type Revision } from './release.ts';
+import { type Installation, type Release, type Revision } from '../../../compose/package/release.ts';
 
 /** The installed packages by the name of their stack. */
 export async function listInstallations(

@@ -1,10 +1,8 @@
 /** Loads a stack in whichever format its files have. */
 import type { LoadStackInput, StackPlan } from '../../../compose/load-stack.ts';
+import { clusterFacts } from '../../../formats/cluster-facts.ts';
 import type { Manifests } from '../../../formats/detect.ts';
 import type { ClusterFacts } from '../../../formats/stack-builder.ts';
-import { routerDefaults } from '../../../model/routes/settings.ts';
-import { STACK_LABEL } from '../../../model/objects.ts';
-import type { Annotations } from '../../../model/spec.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
@@ -61,24 +59,5 @@ async function factsOf(cli: CliEnv, api: ApiConnection, stack: string): Promise<
       may ? api.call('secret.list', { stack: null }, { signal }) : [],
     ),
   ]);
-  const namesOf = (objects: readonly { readonly spec: Annotations }[]): string[] =>
-    objects.filter(({ spec }) => spec.labels[STACK_LABEL] === undefined).map(({ spec }) => spec.name);
-  const services = all.filter(({ pendingDelete }) => !pendingDelete);
-  const others = services.filter(({ spec }) => spec.labels[STACK_LABEL] !== stack);
-  const { httpPort, httpsPort } = { ...routerDefaults, ...cluster?.spec.router };
-  const routerPorts = [httpPort, httpsPort];
-  const ports = new Map<string, string>();
-  for (const { spec, endpoint } of others) {
-    for (const { publishedPort, protocol } of [...spec.endpoint.ports, ...endpoint.ports])
-      ports.set(`${publishedPort}/${protocol}`, `service ${spec.name}`);
-    if (spec.routes !== undefined)
-      for (const port of routerPorts) ports.set(`${port}/tcp`, 'the HTTP router');
-  }
-  return {
-    isUpgrade: others.length < services.length,
-    ports,
-    routerPorts,
-    secrets: namesOf(secrets),
-    configs: namesOf(configs),
-  };
+  return clusterFacts(stack, { all, cluster, configs, secrets });
 }

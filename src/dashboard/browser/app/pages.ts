@@ -53,6 +53,19 @@ export const pages: Readonly<Record<string, PageEntry>> = {
     load: async () => (await import('../pages/stacks/stack-page.tsx')).StackPage,
     section: 'stacks',
     hasPast: true,
+  deploy: {
+    load: async () => (await import('../pages/deploy/editor/page.tsx')).DeployPage,
+    section: 'stacks',
+    needs: 'stack.apply',
+  },
+  install: {
+    load: async () => (await import('../pages/deploy/package/page.tsx')).InstallPage,
+    section: 'stacks',
+    needs: 'stack.apply',
+  },
+  rollout: {
+    load: async () => (await import('../pages/deploy/rollout/page.tsx')).RolloutPage,
+    section: 'stacks',
   },
 
   // Logs and terminals

@@ -1,6 +1,6 @@
 /** What an installed package consists of, wherever its revisions are stored. */
-import type { OptionValues, Package } from '../../../compose/package/package.ts';
-import type { StackPackage } from '../../../model/stack/definition.ts';
+import type { OptionValues, Package } from './package.ts';
+import type { StackPackage } from '../../model/stack/definition.ts';
 
 /** Maximum length of an installation's name, which leaves room for the suffixes of its revisions and secrets. */
 export const STACK_NAME_MAX = 40;

@@ -1,0 +1,74 @@
+/** Opening, dropping and saving files. */
+import type { ComponentChildren, JSX } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import { SwarmdError } from '../../../../base/errors.ts';
+import { formatBytes } from '../../../../model/quantities.ts';
+import type { Attachment } from './editor/draft.ts';
+
+/** Throws INVALID_ARGUMENT, before it reads a file that is too large. */
+export function readFiles(files: readonly File[], bytesMax: number): Promise<Attachment[]> {
+  const read = async (file: File): Promise<Attachment> => {
+    if (file.size > bytesMax)
+      throw new SwarmdError('INVALID_ARGUMENT', `${file.name} is larger than ${formatBytes(bytesMax)}`);
+    try {
+      return { file: file.name, content: new Uint8Array(await file.arrayBuffer()) };
+    } catch (cause) {
+      const message = `cannot read ${file.name}; if it is a directory, open its files`;
+      throw new SwarmdError('INVALID_ARGUMENT', message, { cause });
+    }
+  };
+  return Promise.all(files.map(read));
+}
+
+interface FilesProps {
+  readonly onFiles: (files: readonly File[]) => void;
+  readonly children: ComponentChildren;
+}
+
+export function OpenButton(
+  props: FilesProps & { readonly label?: string; readonly isMultiple?: boolean },
+): JSX.Element {
+  const input = useRef<HTMLInputElement>(null);
+  const open = ({ currentTarget }: { readonly currentTarget: HTMLInputElement }): void => {
+    const files = [...(currentTarget.files ?? [])];
+    // The same file can then be opened again.
+    currentTarget.value = '';
+    if (files.length > 0) props.onFiles(files);
+  };
+  return (
+    <>
+      <button type="button" class="button" aria-label={props.label} onClick={() => input.current?.click()}>
+        {props.children}
+      </button>
+      <input ref={input} type="file" hidden multiple={props.isMultiple === true} onChange={open} />
+    </>
+  );
+}
+
+export function DropZone({ onFiles, children }: FilesProps): JSX.Element {
+  const [isOver, setOver] = useState(false);
+  const handle = (event: DragEvent): void => {
+    if (event.dataTransfer?.types.includes('Files') !== true) return;
+    event.preventDefault();
+    setOver(event.type === 'dragover');
+    if (event.type === 'drop') onFiles([...event.dataTransfer.files]);
+  };
+  return (
+    <div
+      class={isOver ? 'deploy-drop is-over' : 'deploy-drop'}
+      onDragOver={handle}
+      onDragLeave={handle}
+      onDrop={handle}
+    >
+      {children}
+    </div>
+  );
+}
+
+export function download(file: string, text: string): void {
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(new Blob([text], { type: 'application/octet-stream' }));
+  link.download = file;
+  link.click();
+  URL.revokeObjectURL(link.href);
+}

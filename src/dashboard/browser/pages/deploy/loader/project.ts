@@ -1,0 +1,160 @@
+/** Loads the files of the editor with the loaders of `stack deploy`, and reports what else they ask for. */
+import { SwarmdError } from '../../../../../base/errors.ts';
+import { ok, refuse } from '../../../../../base/result.ts';
+import { decodeText } from '../../../../../base/text-file.ts';
+import { toDefinition } from '../../../../../compose/definition.ts';
+import { type LoadStackInput, loadStack, type StackPlan } from '../../../../../compose/load-stack.ts';
+import { withVariableFiles } from '../../../../../compose/variables.ts';
+import type { StackWarning } from '../../../../../compose/yaml/reader.ts';
+import { type Format, readManifests } from '../../../../../formats/detect.ts';
+import { loadManifests, requireStackName } from '../../../../../formats/load.ts';
+import type { ClusterFacts } from '../../../../../formats/stack-builder.ts';
+import type { StackDefinition } from '../../../../../model/stack/definition.ts';
+import { attachmentFor, ENV_FILE, NOT_KEPT, type Project } from '../editor/draft.ts';
+import { type Problem, problemOf, problemsIn } from './problems.ts';
+
+/** Stands for the files' directory, so that paths which depend on it can be found. */
+const DIRECTORY = '/swarmd-editor-has-no-directory';
+const HOME = `${DIRECTORY}/~`;
+const UNNAMED = 'unnamed-stack';
+
+export interface LoadRequest {
+  readonly project: Project;
+  readonly facts?: ClusterFacts | undefined;
+}
+
+export interface Checked {
+  readonly format: Format | 'compose';
+  /** The stack's name; empty if it has none, or the files have errors. */
+  readonly name: string;
+  readonly problems: readonly Problem[];
+  /** The variables and the paths that the files asked for. */
+  readonly variables: readonly string[];
+  readonly files: readonly string[];
+  readonly hasProfiles: boolean;
+  /** The variables and attachments that have no part in a secret. Null if the files have errors. */
+  readonly plain: { readonly variables: readonly string[]; readonly files: readonly string[] } | null;
+}
+
+export interface LoadedProject {
+  readonly checked: Checked;
+  readonly definition: StackDefinition | null;
+}
+
+export function loadProject({ project, facts }: LoadRequest): LoadedProject {
+  const asked = { variables: new Set<string>(), files: new Set<string>() };
+  const problems = omittedSecrets(project);
+  let format: Checked['format'] = 'compose';
+  let plan: StackPlan | null = null;
+  try {
+    const manifests = readManifests(project.sources);
+    if (manifests === null) {
+      const input = inputOf(project, asked);
+      problems.push(...(input.notes ?? []).flatMap((note) => problemsIn(note, 'warning')));
+      plan = loadStack(input);
+    } else {
+      format = manifests.format;
+      plan = loadManifests(manifests, requireStackName(project.name || UNNAMED), facts);
+    }
+    problems.push(...localDependencies(plan), ...plan.warnings.map(problemOf));
+  } catch (error) {
+    if (!(error instanceof SwarmdError)) throw error;
+    const unset = (error.details['unset'] ?? []) as readonly StackWarning[];
+    problems.push(...problemsIn(error.message, 'error'), ...unset.map(problemOf));
+  }
+  const valid = problems.some(({ level }) => level === 'error') ? null : plan;
+  const checked: Checked = {
+    format,
+    name: plan === null || (project.name === '' && plan.name === UNNAMED) ? '' : plan.name,
+    problems: problems.map((one) => ({ ...one, file: relative(one.file), message: relative(one.message) })),
+    variables: [...asked.variables].filter((name) => !/^COMPOSE_(?:PROFILES|PROJECT_NAME)$/.test(name)),
+    files: [...asked.files],
+    hasProfiles: project.profiles !== '' || (plan?.disabledServices.length ?? 0) > 0,
+    plain: valid === null ? null : plainInputs(project, valid, asked.files),
+  };
+  return { checked, definition: valid === null ? null : toDefinition(valid) };
+}
+
+function relative(text: string): string {
+  return text.replaceAll(`${DIRECTORY}/`, '');
+}
+
+function inputOf(project: Project, asked: Record<'variables' | 'files', Set<string>>): LoadStackInput {
+  const { sources, name, profiles, variables, attachments } = project;
+  const environment = (variable: string): string | undefined => {
+    asked.variables.add(variable);
+    return Object.hasOwn(variables, variable) ? variables[variable] : undefined;
+  };
+  const envFiles = attachments.filter(({ file }) => file === ENV_FILE);
+  const read = withVariableFiles({ environment, formerEnvironment: environment }, envFiles);
+  if (!read.ok) throw new SwarmdError('COMPOSE', read.reason);
+  return {
+    sources,
+    stack: name === '' ? null : name,
+    fallbackName: UNNAMED,
+    profiles: profiles.split(/[\s,]+/).filter(Boolean),
+    ...read.value,
+    readFile(absolute) {
+      const path = relative(absolute);
+      asked.files.add(path);
+      const found = attachmentFor(attachments, path);
+      return found === undefined ? refuse(`no such file: ${path}; add it under Files`) : ok(found.content);
+    },
+    directory: DIRECTORY,
+    home: HOME,
+  };
+}
+
+/** The marker of a restored draft must never become the content of a secret. */
+function omittedSecrets({ sources }: Project): Problem[] {
+  const message = 'the content of this secret was not kept with the draft; enter it again';
+  return sources
+    .filter(({ text }) => text.includes(NOT_KEPT))
+    .flatMap(({ file, text }) =>
+      text
+        .split('\n')
+        .flatMap((line, at) =>
+          line.includes(NOT_KEPT) ? [{ level: 'error', file, line: at + 1, message } as const] : [],
+        ),
+    );
+}
+
+/** What only a command on the machine that has the files can do. */
+function localDependencies({ builds, relativeBinds, services, declaredAt }: StackPlan): Problem[] {
+  const advice =
+    'a browser has no directory to share with the nodes; use an absolute path, a volume or a config';
+  const bound = new Set(relativeBinds.map(({ service }) => service));
+  const places = [
+    ...relativeBinds.map(({ origin }) => origin),
+    ...services
+      .filter((spec) => !bound.has(spec.name) && JSON.stringify(spec).includes(DIRECTORY))
+      .map(({ name }) => declaredAt.services.get(name) ?? name),
+  ];
+  return [
+    ...builds.map(({ file, line, key, hasImage }): Problem => {
+      const what = hasImage
+        ? 'the service runs the image that it names'
+        : 'name an `image`, or use "swarmd stack deploy --build"';
+      const message = `services.${key}.build: the dashboard builds nothing; ${what}`;
+      return { level: hasImage ? 'warning' : 'error', file, line, message };
+    }),
+    ...places.flatMap((place) => problemsIn(`${place}: a path is relative, and ${advice}`, 'error')),
+  ];
+}
+
+function plainInputs(project: Project, { secrets }: StackPlan, read: ReadonlySet<string>): Checked['plain'] {
+  const contents = secrets.map(({ data }) =>
+    decodeText(Uint8Array.from(atob(data), (byte) => byte.charCodeAt(0))),
+  );
+  const isPlain = (text: string): boolean =>
+    contents.every((secret) => secret === '' || !(secret.includes(text) || text.includes(secret.trim())));
+  const variables = Object.keys(project.variables).filter((name) => isPlain(project.variables[name] ?? ''));
+  const used = new Set([...read].map((path) => attachmentFor(project.attachments, path)));
+  // A file of variables, or an included file, may hold a part of a secret, or an encoding of it.
+  const mayHoldPart = (file: string): boolean =>
+    secrets.length > 0 && (file === ENV_FILE || /\.ya?ml$/.test(file));
+  const files = project.attachments
+    .filter((one) => (used.has(one) || one.file === ENV_FILE) && !mayHoldPart(one.file))
+    .filter(({ content }) => isPlain(decodeText(content)));
+  return { variables, files: files.map(({ file }) => file) };
+}

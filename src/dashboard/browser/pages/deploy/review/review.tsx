@@ -1,0 +1,230 @@
+/**
+ * The review of a deployment, and the button that applies it.
+ * Invariant: the definition and the digest that are applied are those of the plan on the screen.
+ */
+import { Download } from 'lucide-preact';
+import type { ComponentChildren, JSX } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { type SwarmdError, toSwarmdError } from '../../../../../base/errors.ts';
+import { hasChanges } from '../../../../../cli/output/stack-changes.ts';
+import type { StackSource } from '../../../../../compose/load-stack.ts';
+import type { StackChanges, StackTarget } from '../../../../../model/stack/api.ts';
+import { call } from '../../../api/client.ts';
+import { useRead } from '../../../api/query.ts';
+import { href } from '../../../app/location.ts';
+import { Command } from '../../../ui/command.tsx';
+import { useMayChange } from '../../../ui/dialog.tsx';
+import { Card } from '../../../ui/layout.tsx';
+import { Failure, Loading, Notice } from '../../../ui/states.tsx';
+import { applyOnce, newKey } from '../apply.ts';
+import { Conflict, isConflict, useStack } from '../conflict.tsx';
+import { ChangeList } from '../diff.tsx';
+import type { Base } from '../editor/draft.ts';
+import { download } from '../files.tsx';
+import type { Prepared } from '../loader/jobs.ts';
+import { problemText } from '../loader/problems.ts';
+import { withImages } from '../reads.ts';
+import { Placement } from './placement.tsx';
+
+/** The default of `--timeout`. */
+const ATOMIC_TIMEOUT_MS = 600_000;
+const WARNINGS_SHOWN = 20;
+
+interface ReviewProps {
+  readonly stack: string;
+  readonly base: Base | null;
+  readonly onBase: (base: Base | null) => void;
+  readonly prepare: () => Promise<Prepared>;
+  /** A package always prunes, and records its options even if no object changes. */
+  readonly isPackage?: boolean;
+  /** The equivalent command without the flags of the options, and the files and the variables that it reads. */
+  readonly command: readonly string[];
+  readonly files: readonly StackSource[];
+  readonly variables: readonly string[];
+  readonly onBack: () => void;
+  readonly onApplied: () => void;
+}
+
+interface Reviewed {
+  readonly target: StackTarget;
+  readonly plan: StackChanges;
+  readonly warnings: readonly string[];
+  readonly once: string;
+}
+
+async function review(
+  prepare: ReviewProps['prepare'],
+  prune: boolean,
+  updatesImages: boolean,
+): Promise<Reviewed> {
+  const loaded = await prepare();
+  const { definition, warnings } = await withImages(loaded.definition, updatesImages ? 'always' : 'changed');
+  const target = { stack: definition.name, definition, revision: null, prune };
+  const plan = await call('stack.plan', target);
+  const own = loaded.problems.filter(({ level }) => level === 'warning').map(problemText);
+  return { target, plan, warnings: [...plan.warnings, ...warnings, ...own], once: newKey() };
+}
+
+export function Review(props: ReviewProps): JSX.Element {
+  const { stack, base, onBase, prepare, isPackage = false, onBack, onApplied } = props;
+  const [prune, setPrune] = useState(isPackage || base !== null);
+  const [atomic, setAtomic] = useState(false);
+  const [updatesImages, setUpdatesImages] = useState(false);
+  const [round, setRound] = useState(0);
+  const [isBusy, setBusy] = useState(false);
+  const [failure, setFailure] = useState<SwarmdError | null>(null);
+  const view = useStack(stack);
+  const mayApply = useMayChange('stack.apply');
+  const key = JSON.stringify([prune, updatesImages, base, round]);
+  // A restored connection repeats a read. It must not replace a plan that is being reviewed, or was sent.
+  const shown = useRef<{ readonly key: string; readonly reviewed: Reviewed }>(null);
+  const { data, error } = useRead(key, async () =>
+    shown.current?.key === key ? shown.current.reviewed : await review(prepare, prune, updatesImages),
+  );
+  if (data !== undefined) shown.current = { key, reviewed: data };
+  useEffect(() => setFailure(null), [key]);
+  const isUnknown = failure?.code === 'OUTCOME_UNKNOWN';
+  const isSent = isBusy || isUnknown;
+  const apply = async ({ target, plan, once }: Reviewed): Promise<void> => {
+    setBusy(true);
+    try {
+      const watch = atomic ? { atomicTimeoutMs: ATOMIC_TIMEOUT_MS } : {};
+      const request = { ...target, ...watch, digest: plan.digest, baseRevision: base?.revision ?? 0, once };
+      const { revision } = await applyOnce((params) => call('stack.apply', params), request);
+      onApplied();
+      location.hash = href(['rollout', stack], { revision });
+    } catch (cause) {
+      setFailure(toSwarmdError(cause));
+      setBusy(false);
+    }
+  };
+  const hasWork = data !== undefined && (isPackage || hasChanges(data.plan));
+  const isCurrent = isUnknown || (view !== undefined && !isConflict(view, base));
+  const flags = [
+    ...(prune && !isPackage ? ['--prune'] : []),
+    ...(atomic ? ['--atomic'] : []),
+    ...(updatesImages || base === null ? [] : ['--resolve-image', 'changed']),
+  ];
+  return (
+    <>
+      {!isSent && <Conflict stack={stack} view={view} base={base} onAccept={onBase} />}
+      <div class="deploy-columns">
+        <div class="stack">
+          {error !== null && <Failure error={error} />}
+          {data === undefined ? error === null && <Loading /> : <Plan {...data} />}
+        </div>
+        <Card title="Apply">
+          <div class="stack">
+            {!isPackage && base !== null && (
+              <Check label="Prune" value={prune} onChange={setPrune} isDisabled={isSent}>
+                Remove services that are not in the files.
+              </Check>
+            )}
+            <Check label="Atomic" value={atomic} onChange={setAtomic} isDisabled={isSent}>
+              Roll everything back if a service fails, or is not up in 10 minutes.
+            </Check>
+            {base !== null && (
+              <Check
+                label="Update images"
+                value={updatesImages}
+                onChange={setUpdatesImages}
+                isDisabled={isSent}
+              >
+                Look up unchanged tags again.
+              </Check>
+            )}
+            <Equivalent {...props} command={[...props.command, ...flags]} />
+            {failure !== null && <Failure error={failure} />}
+            <div class="row end">
+              <button type="button" class="button" disabled={isBusy} onClick={onBack}>
+                Back
+              </button>
+              {(error !== null || failure?.code === 'CONFLICT') && (
+                <button type="button" class="button" onClick={() => setRound(round + 1)}>
+                  Review again
+                </button>
+              )}
+              <button
+                type="button"
+                class="button primary"
+                disabled={!hasWork || !isCurrent || isBusy || !mayApply}
+                onClick={() => data !== undefined && void apply(data)}
+              >
+                {isBusy ? 'Applying…' : isUnknown ? 'Try again' : 'Apply'}
+              </button>
+            </div>
+          </div>
+        </Card>
+      </div>
+    </>
+  );
+}
+
+function Plan({ target, plan: { changes, digest }, warnings }: Reviewed): JSX.Element {
+  const counts = (['create', 'update', 'remove'] as const).map(
+    (action) => `${changes.filter((change) => change.action === action).length} to ${action}`,
+  );
+  return (
+    <>
+      {warnings.length > 0 && (
+        <Notice
+          severity="troubled"
+          title={warnings.length === 1 ? '1 warning' : `${warnings.length} warnings`}
+        >
+          {warnings.slice(0, WARNINGS_SHOWN).map((warning) => (
+            <p class="lines">{warning}</p>
+          ))}
+          {warnings.length > WARNINGS_SHOWN && <p>and {warnings.length - WARNINGS_SHOWN} more</p>}
+        </Notice>
+      )}
+      <Card title="Changes" actions={<span class="soft">{counts.join(', ')}</span>}>
+        <ChangeList changes={changes} />
+      </Card>
+      <Card title="Placement">
+        <Placement target={target} digest={digest} changes={changes} />
+      </Card>
+    </>
+  );
+}
+
+function Equivalent({ command, files, variables }: ReviewProps): JSX.Element {
+  return (
+    <div class="field">
+      <span>Equivalent command</span>
+      <Command args={command} />
+      {variables.length > 0 && <small class="soft">With {variables.join(', ')} in its environment.</small>}
+      <div class="row">
+        {files.map(({ file, text }) => (
+          <button
+            key={file}
+            type="button"
+            class="button"
+            aria-label={`Download ${file}`}
+            onClick={() => download(file, text)}
+          >
+            <Download aria-hidden="true" />
+            {file}
+          </button>
+        ))}
+      </div>
+    </div>
+  );
+}
+
+interface CheckProps {
+  readonly label: string;
+  readonly value: boolean;
+  readonly onChange: (value: boolean) => void;
+  readonly isDisabled: boolean;
+  readonly children: ComponentChildren;
+}
+
+function Check({ label, value, onChange, isDisabled, children }: CheckProps): JSX.Element {
+  return (
+    <label class="deploy-check">
+      <input type="checkbox" checked={value} disabled={isDisabled} onChange={() => onChange(!value)} />
+      <span class="name">{label}</span>
+      <small class="soft">{children}</small>
+    </label>
+  );
+}

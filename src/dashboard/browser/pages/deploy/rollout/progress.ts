@@ -1,0 +1,94 @@
+/** How far the services of a stack have come towards their specs. */
+import type { StackView } from '../../../../../model/stack/api.ts';
+import type { ServiceSummary, Severity, TaskSummary } from '../../../../../model/summary/api.ts';
+
+export interface Progress {
+  readonly service: ServiceSummary;
+  readonly phase: 'failing' | 'working' | 'done';
+  /** Tasks of the current spec that run or have completed, and how many there should be. */
+  readonly ready: number;
+  readonly wanted: number;
+}
+
+const PHASES = ['failing', 'working', 'done'] as const;
+/** The reasons of services that have nothing left to do. */
+const SETTLED =
+  /^(?:Running|RecentFailures|Complete|ScaledToZero|Suspended|Selecting|AwaitingSchedule|RolledBack)$/;
+const FAILED = /^(?:RollingBack|RolledBack|DependencyFail\w+)$/;
+
+/**
+ * What is wrong comes first. `tasks` are those that have not ended.
+ * @param sinceMs when the deployment was made; a service that was rolled back before is not its failure.
+ */
+export function progressOf(
+  services: readonly ServiceSummary[],
+  tasks: Iterable<TaskSummary>,
+  sinceMs: number,
+): Progress[] {
+  const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
+  const rows = services.map((service): Progress => {
+    const { id, mode, severity, reason, running, desired, completed, changedAt, problems } = service;
+    const isUp = ({ state, isCurrent }: TaskSummary): boolean => state === 'running' && isCurrent;
+    const isJob = mode.endsWith('job');
+    const ready = isJob
+      ? completed
+      : mode === 'selector'
+        ? running
+        : (byService.get(id) ?? []).filter(isUp).length;
+    const wanted = isJob ? completed + Math.max(running, desired) : desired;
+    const isAtLimit = service.state === 'at its limit' && problems.length > 0;
+    const isFailing = FAILED.test(reason)
+      ? reason !== 'RolledBack' || changedAt >= sinceMs
+      : (severity === 'broken' || severity === 'troubled') && !isAtLimit;
+    const isDone = (SETTLED.test(reason) || isAtLimit) && (reason !== 'Running' || ready >= wanted);
+    return { service, phase: isFailing ? 'failing' : isDone ? 'done' : 'working', ready, wanted };
+  });
+  return rows.sort(
+    (a, b) =>
+      PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase) || a.service.name.localeCompare(b.service.name),
+  );
+}
+
+export interface Verdict {
+  readonly severity: Severity;
+  readonly title: string;
+  readonly detail: string;
+}
+
+export function verdictOf(view: StackView, revision: number, rows: readonly Progress[]): Verdict {
+  const atomic = view.atomic?.revision === revision ? view.atomic : undefined;
+  if (atomic?.state === 'rolled-back')
+    return {
+      severity: 'broken',
+      title: `Revision ${revision} failed and was rolled back`,
+      detail: atomic.message,
+    };
+  if (atomic?.state === 'rollback-failed')
+    return {
+      severity: 'broken',
+      title: `Revision ${revision} failed and cannot be rolled back`,
+      detail: atomic.message,
+    };
+  if (view.revision > revision) {
+    const detail = 'The services below are those of the newer revision.';
+    return {
+      severity: 'notice',
+      title: `Revision ${view.revision} has replaced revision ${revision}`,
+      detail,
+    };
+  }
+  const count = (phase: Progress['phase']): number => rows.filter((row) => row.phase === phase).length;
+  const isWatched = atomic?.state === 'watching';
+  const watch = isWatched ? ' The managers roll the stack back if it does not come up.' : '';
+  const detail = `${count('done')} of ${rows.length} services are ready.${watch}`;
+  if (count('failing') > 0) {
+    const title =
+      count('failing') === 1 ? '1 service is failing' : `${count('failing')} services are failing`;
+    return { severity: 'broken', title, detail };
+  }
+  // The summaries may not have all of the revision's services yet.
+  const isBehind = view.revision < revision || rows.length < view.objects.services.length;
+  if (count('working') > 0 || isWatched || isBehind)
+    return { severity: 'notice', title: `Rolling out revision ${revision}`, detail };
+  return { severity: 'fine', title: `Revision ${revision} is deployed`, detail };
+}
