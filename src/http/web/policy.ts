@@ -15,7 +15,8 @@ export function securityHeaders(styleNonce?: string): Record<string, string> {
       "form-action 'none'",
       "frame-ancestors 'none'",
       "require-trusted-types-for 'script'",
-      "trusted-types 'none'",
+      // The editor's policy, which names the script of its worker.
+      'trusted-types loader',
     ].join('; '),
     'Cache-Control': 'no-store',
     'Cross-Origin-Opener-Policy': 'same-origin',

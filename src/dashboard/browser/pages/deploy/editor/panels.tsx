@@ -95,7 +95,7 @@ export function Variables({ draft, change, wanted }: InputsProps): JSX.Element |
         {names.map((name) => (
           <Field key={name} label={name}>
             <input
-              type={isRevealed ? 'text' : 'password'}
+              {...(isRevealed ? { type: 'text' } : { type: 'password' })}
               autocomplete="new-password"
               placeholder={attachmentFor(draft.attachments, ENV_FILE) ? `as in ${ENV_FILE}` : 'not set'}
               value={values.get(name) ?? ''}
