@@ -9,6 +9,7 @@ import { toSwarmdError } from '../../../base/errors.ts';
 import type { Caller } from '../../../model/access/caller.ts';
 import { DASHBOARD_CALLBACK } from '../../../model/access/oidc.ts';
 import { call } from '../api/client.ts';
+import { dropDrafts } from '../api/drafts.ts';
 import { isServedByCommand, session, storedToken, storeToken, TOKEN_KEY } from '../api/session.ts';
 import { hrefWith } from '../app/location.ts';
 import { beginWithProvider, finishWithProvider, PROVIDER_TAB } from './provider.ts';
@@ -29,6 +30,7 @@ function restart(): void {
   checking.abort();
   session.set({ caller: null, status: 'checking', reason: '' });
   setTimeout(() => {
+    dropDrafts();
     sessionStorage.clear();
     location.reload();
   });

@@ -63,8 +63,8 @@ function keep<T>(key: string, codec: DraftCodec<T>): KeptDraft<T> {
   return { draft, isUnsaved };
 }
 
-/** For signing out. */
+/** For signing out: a draft in memory would be stored again when the page unloads. */
 export function dropDrafts(): void {
   for (const { draft } of kept.values()) draft.set(null);
-  for (const key of Object.keys(sessionStorage)) if (key.startsWith(PREFIX)) sessionStorage.removeItem(key);
+
 }
