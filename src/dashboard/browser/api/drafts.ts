@@ -66,5 +66,4 @@ function keep<T>(key: string, codec: DraftCodec<T>): KeptDraft<T> {
 /** For signing out: a draft in memory would be stored again when the page unloads. */
 export function dropDrafts(): void {
   for (const { draft } of kept.values()) draft.set(null);
-
 }

@@ -53,6 +53,7 @@ export const pages: Readonly<Record<string, PageEntry>> = {
     load: async () => (await import('../pages/stacks/stack-page.tsx')).StackPage,
     section: 'stacks',
     hasPast: true,
+  },
   deploy: {
     load: async () => (await import('../pages/deploy/editor/page.tsx')).DeployPage,
     section: 'stacks',
