@@ -4,7 +4,6 @@ import type { StackExport } from '../../../../compose/export/export-stack.ts';
 import { clusterFacts } from '../../../../formats/cluster-facts.ts';
 import type { ClusterFacts } from '../../../../formats/stack-builder.ts';
 import type { ResolveMode } from '../../../../model/image-origin.ts';
-import { volumeAffinityWarning } from '../../../../model/placement/local-volumes.ts';
 import type { StackView } from '../../../../model/stack/api.ts';
 import type { StackDefinition } from '../../../../model/stack/definition.ts';
 import { pinServices } from '../../../../registry/pin-images.ts';
@@ -63,11 +62,7 @@ export async function withImages(
     return found;
   });
   const before = existing.map(({ spec }) => spec);
-  const volumes = volumeAffinityWarning(
-    services,
-    before,
-    '"x-volume-affinity: required" under deploy.placement',
-  );
+  const volumes = await runJob('volumeWarning', { services, before });
   return {
     definition: { ...definition, services },
     warnings: volumes === null ? warnings : [...warnings, volumes],

@@ -7,6 +7,7 @@ import { type ClusterObjects, runningStack } from '../../../../../compose/export
 import { type Package, readPackage } from '../../../../../compose/package/package.ts';
 import { notesOf, planPackage } from '../../../../../compose/package/plan.ts';
 import { storedRelease } from '../../../../../compose/package/release.ts';
+import { volumeAffinityWarning } from '../../../../../model/placement/local-volumes.ts';
 import type { StackDefinition, StackPackage } from '../../../../../model/stack/definition.ts';
 import { type Checked, type LoadRequest, loadProject } from './project.ts';
 import { type Problem, problemOf } from './problems.ts';
@@ -29,6 +30,11 @@ export const jobs = {
   check: (request: LoadRequest): Checked => loadProject(request).checked,
   export: ({ stack, ...objects }: ClusterObjects & { readonly stack: string }): StackExport =>
     exportStack(runningStack(stack, objects)),
+  volumeWarning: ({
+    services,
+    before,
+  }: Record<'services' | 'before', StackDefinition['services']>): string | null =>
+    volumeAffinityWarning(services, before, '"x-volume-affinity: required" under deploy.placement'),
   readPackage: ({ file, text }: Omit<PackageSource, 'values'>): Package => readPackage(file, text),
   notes: ({ file, text, values }: PackageSource): string =>
     notesOf(readPackage(file, text), new Map(Object.entries(values))),

@@ -81,12 +81,14 @@ function relative(text: string): string {
 
 function inputOf(project: Project, asked: Record<'variables' | 'files', Set<string>>): LoadStackInput {
   const { sources, name, profiles, variables, attachments } = project;
+  const formerEnvironment = (variable: string): string | undefined =>
+    Object.hasOwn(variables, variable) ? variables[variable] : undefined;
   const environment = (variable: string): string | undefined => {
     asked.variables.add(variable);
-    return Object.hasOwn(variables, variable) ? variables[variable] : undefined;
+    return formerEnvironment(variable);
   };
   const envFiles = attachments.filter(({ file }) => file === ENV_FILE);
-  const read = withVariableFiles({ environment, formerEnvironment: environment }, envFiles);
+  const read = withVariableFiles({ environment, formerEnvironment }, envFiles);
   if (!read.ok) throw new SwarmdError('COMPOSE', read.reason);
   return {
     sources,

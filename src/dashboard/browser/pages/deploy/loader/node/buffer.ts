@@ -1,5 +1,5 @@
 /** `node:buffer` for the loaders. */
-// The slash selects the package instead of Node's module.
+// The file's name selects the package instead of Node's module.
 export { Buffer } from 'buffer/index.js';
 
 export function isUtf8(content: Uint8Array): boolean {
