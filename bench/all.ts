@@ -24,6 +24,7 @@ const benchmarks: readonly string[] = [
   'large-overlay',
   'endpoints',
   'history/run',
+  'dashboard/run',
   'idle',
   'ingress',
   'http/run',

@@ -161,12 +161,6 @@ export const importRules: readonly ImportRule[] = [
   { files: ['manager/webhooks/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/certificates/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/samples/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
-  {
-    files: ['manager/summary/{affected,audience,rows,topics}.ts'],
-    mayImport: [...LEAVES, 'manager/{access,api,audit,state}/**'],
-    mayImportTypes: ['raft/types.ts'],
-    pure: true,
-  },
   { files: ['manager/canary/verdict.ts'], mayImport: LEAVES, pure: true },
   { files: ['manager/follow/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   { files: ['manager/images/{plan,records}.ts'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },

@@ -34,6 +34,8 @@ import { IDENTITIES_MAX, PATTERNS_MAX as IDENTITY_PATTERNS_MAX } from '../../../
 import { CLIENT_SHARE, routerLimits as router, SERVICE_SHARE } from '../../../src/ingress/http/limits.ts';
 import * as streams from '../../../src/http/streams/server.ts';
 import { PING_MS } from '../../../src/http/streams/socket.ts';
+import { QUEUE_MAX as WATCH_QUEUE_MAX } from '../../../src/manager/summary/broadcast.ts';
+import { WATCHES_MAX } from '../../../src/model/summary/api.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admission/refusal.ts';
 import { NODE_PROBLEMS_MAX } from '../../../src/manager/routes/list.ts';
@@ -254,6 +256,8 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     "a client's message on a WebSocket": size(streams.STREAM_MESSAGE_BYTES_MAX),
     "time until a WebSocket's parameters": time(streams.FIRST_MESSAGE_MS),
     "time to answer a WebSocket's ping": time(PING_MS),
+    'watches of one caller on a manager': count(WATCHES_MAX),
+    'messages that wait for the reader of a watch': count(WATCH_QUEUE_MAX),
     'a request without credentials': size(signIn.SIGN_IN_BYTES_MAX),
     'such requests to a manager from one address': rate(signIn.SIGN_IN_CALLS_PER_ADDRESS),
     'such requests to a manager from all addresses': rate(signIn.SIGN_IN_CALLS),
