@@ -422,7 +422,7 @@ export type ApiResult<M extends ApiMethod> = ApiMethods[M]['result'];
 export interface ServiceLogsParams extends LogSelection, LogFilter {
   /** Service name or id, or a task. */
   readonly ref: string;
-  /** More services or tasks for the same stream. One that does not exist then gives a notice instead of an error. */
+  /** More services or tasks for the same stream. Of several, one that does not exist gives a notice and no error. */
   readonly moreRefs?: readonly string[];
   /** Positions from earlier batches, by task id. Reading resumes after them. */
   readonly after?: Readonly<Record<string, string>>;

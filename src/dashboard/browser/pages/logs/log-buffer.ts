@@ -19,7 +19,8 @@ export interface LogLine {
 
 export interface LogTask {
   readonly id: string;
-  readonly serviceName: string;
+  /** Counts the tasks in the order of their first lines. */
+  readonly index: number;
   /** `web.2`, or `agent.node-1` for a global service. */
   readonly name: string;
   readonly hostname: string;
@@ -41,9 +42,10 @@ export class LogBuffer {
   readonly #tasks = new Map<string, { readonly task: LogTask; lastMs: number }>();
 
   add(batch: Extract<ServiceLogBatch, { kind: 'lines' }>): void {
+    if (batch.records.length === 0) return;
     const { taskId: id, serviceName, slot, hostname } = batch;
     const name = `${serviceName}.${slot > 0 ? slot : hostname}`;
-    const known = this.#tasks.get(id) ?? { task: { id, serviceName, name, hostname }, lastMs: 0 };
+    const known = this.#tasks.get(id) ?? { task: { id, index: this.#tasks.size, name, hostname }, lastMs: 0 };
     this.#tasks.set(id, known);
     for (const { atMs, stream, line } of batch.records) {
       const text = plainLogText(line);

@@ -30,12 +30,6 @@ interface LogLinesProps {
   readonly children?: ComponentChildren;
 }
 
-function colorOf(name: string): string {
-  let sum = 0;
-  for (const character of name) sum += character.codePointAt(0) ?? 0;
-  return `var(--series-${1 + (sum % 6)})`;
-}
-
 export function LogLineList(props: LogLinesProps): JSX.Element {
   const { lines, search, isWrapped, prefix, isAtEnd, onAtEnd, children } = props;
   const view = useRef<HTMLDivElement>(null);
@@ -97,7 +91,7 @@ export function LogLineList(props: LogLinesProps): JSX.Element {
         href={href(['task', task.id])}
         tabIndex={-1}
         title={`${task.name} on ${task.hostname}`}
-        style={{ width: `${sourceColumns}ch`, '--series': colorOf(task.name) }}
+        style={{ width: `${sourceColumns}ch`, '--series': `var(--series-${1 + (task.index % 6)})` }}
       >
         {nameOf(task.name)}
       </a>

@@ -106,7 +106,8 @@ export class LogReader {
       {
         ...common,
         ref,
-        ...(moreRefs.length === 0 ? {} : { moreRefs }),
+        // Even if empty, it makes the manager join small batches.
+        moreRefs,
         ...(contains === undefined ? {} : { contains }),
         ...(untilMs === undefined ? {} : { untilMs }),
       },

@@ -88,7 +88,7 @@ function layered(
 /** The result is wider than `room` only if its layers need that. With too many edges it has none. */
 export function layOut({ nodes, edges }: StackGraph, room: number): GraphLayout {
   const isDown = room < NARROW;
-  const width = isDown ? 156 : 200;
+  const width = isDown ? 168 : 200;
   const drawn = edges.length > GRAPH_EDGES_MAX ? [] : edges;
   const linked = new Set(drawn.flatMap(({ from, to }) => [from, to]));
   const top: GraphLayout =

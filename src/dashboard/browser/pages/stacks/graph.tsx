@@ -19,6 +19,9 @@ import { isJob } from './stack-rows.ts';
 
 const EDGE_TITLES = { route: 'routes to', selects: 'selects', needs: 'depends on' } as const;
 
+/** A graph that is too wide shrinks this far, and then scrolls. */
+const ZOOM_LEAST = 0.72;
+
 interface Tile {
   readonly icon: LucideIcon;
   readonly title: string;
@@ -45,9 +48,9 @@ function routeTile(route: RouteView, nowMs: number): Tile {
   const { severity, state } = routeHealth(route, nowMs);
   return {
     icon: Globe,
-    title: route.key.replace(/\/$/, ''),
+    title: route.host,
     severity,
-    detail: state,
+    detail: route.path === '/' ? state : `${route.path} · ${state}`,
     count: '',
     href: href(['route', route.key]),
   };
@@ -110,7 +113,13 @@ export function Graph({ stack, version }: GraphProps): JSX.Element {
     >
       <div ref={frame} class="graph-frame" tabIndex={0} role="group" aria-label={`Graph of ${stack}`}>
         <Loaded query={{ data: layout, error: specs.error ?? library.error }}>
-          {(placed) => <Drawing layout={placed} tileOf={tileOf} />}
+          {(placed) => (
+            <Drawing
+              layout={placed}
+              zoom={Math.max(ZOOM_LEAST, Math.min(1, room / placed.width))}
+              tileOf={tileOf}
+            />
+          )}
         </Loaded>
       </div>
     </Card>
@@ -119,9 +128,11 @@ export function Graph({ stack, version }: GraphProps): JSX.Element {
 
 function Drawing({
   layout,
+  zoom,
   tileOf,
 }: {
   readonly layout: GraphLayout;
+  readonly zoom: number;
   readonly tileOf: (name: string) => Tile;
 }): JSX.Element {
   const { width, height, boxes, edges } = layout;
@@ -130,7 +141,7 @@ function Drawing({
   const classOf = ({ from, to, kind }: GraphEdge): string =>
     `is-${kind}${focus === null ? '' : from === focus || to === focus ? ' is-near' : ' is-far'}`;
   return (
-    <div class="graph" style={{ width: `${width}px`, height: `${height}px` }}>
+    <div class="graph" style={{ width: `${width}px`, height: `${height}px`, zoom }}>
       <svg width={width} height={height} aria-hidden="true">
         <marker
           id={arrow}

@@ -31,14 +31,13 @@ const COLUMNS: readonly Column<StackRow>[] = [
     value: ({ state }) => state,
     cell: ({ severity, state }) => <Status severity={severity}>{state}</Status>,
   },
-  { title: 'Services', isNumeric: true, isMinor: true, value: ({ services }) => services.length },
+  { title: 'Services', isMinor: true, value: ({ services }) => services.length },
   {
     title: 'Tasks',
-    isNumeric: true,
     value: ({ running }) => running,
     cell: ({ running, desired }) => `${running}/${desired}`,
   },
-  { title: 'Revision', isNumeric: true, isMinor: true, value: ({ view }) => view?.revision || '' },
+  { title: 'Revision', isMinor: true, value: ({ view }) => view?.revision || '' },
   {
     title: 'Last deployment',
     isMinor: true,
