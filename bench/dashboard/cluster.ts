@@ -1,5 +1,6 @@
 /** The cluster that the dashboard's benchmark watches, and the steady change that it undergoes. */
 import { setTimeout } from 'node:timers/promises';
+import { retryOnConflict } from '../../src/cli/connection/conflict-retry.ts';
 import { connectApi } from '../../src/http/client.ts';
 import type { WatchingClient } from '../../src/model/api.ts';
 import { STACK_LABEL } from '../../src/model/objects.ts';
@@ -69,10 +70,12 @@ export class SteadyChange {
     const index = (Math.floor(this.#count / 20) * 10 + (this.#count % 10)) % size.services;
     this.#count += 1;
     const ref = `stack${Math.floor(index / SERVICES_PER_STACK)}_service${index}`;
-    const { id, meta, spec, specVersion } = await api.call('service.inspect', { ref }, forever);
     const mode = { kind: 'replicated', replicas: size.replicas + Number(isUp) } as const;
+    await retryOnConflict(async () => {
+    const { id, meta, spec, specVersion } = await api.call('service.inspect', { ref }, forever);
     this.requestedAtMs.set(changeKey(id, specVersion + 1), performance.now());
     await api.call('service.update', { ref, version: meta.version, spec: { ...spec, mode } }, forever);
+});
   }
 }
 
