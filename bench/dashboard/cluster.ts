@@ -72,10 +72,10 @@ export class SteadyChange {
     const ref = `stack${Math.floor(index / SERVICES_PER_STACK)}_service${index}`;
     const mode = { kind: 'replicated', replicas: size.replicas + Number(isUp) } as const;
     await retryOnConflict(async () => {
-    const { id, meta, spec, specVersion } = await api.call('service.inspect', { ref }, forever);
-    this.requestedAtMs.set(changeKey(id, specVersion + 1), performance.now());
-    await api.call('service.update', { ref, version: meta.version, spec: { ...spec, mode } }, forever);
-});
+      const { id, meta, spec, specVersion } = await api.call('service.inspect', { ref }, forever);
+      this.requestedAtMs.set(changeKey(id, specVersion + 1), performance.now());
+      await api.call('service.update', { ref, version: meta.version, spec: { ...spec, mode } }, forever);
+    });
   }
 }
 

@@ -13,8 +13,6 @@ import {
 } from '../../model/autoscale.ts';
 import { humanDuration } from './format.ts';
 
-export type { ScaledView };
-
 type Scaled = Pick<ScaledView, 'spec' | 'autoscaleStatus' | 'autoscaling'>;
 
 /** Adds the leader's measurements to autoscaled services. Makes no call if there are none. */

@@ -3,7 +3,7 @@ import { escapeValue } from '../../base/control-characters.ts';
 import { routeText } from '../../compose/export/routes.ts';
 import type { NetworkPolicy, PolicyRule } from '../../model/workload/network-policy.ts';
 import { NO_RULE, policyRuleText } from '../../model/workload/policy-syntax.ts';
-import type { NodeView } from '../../model/api.ts';
+import type { NodeView, ScaledView } from '../../model/api.ts';
 import type { Network } from '../../model/objects.ts';
 import type {
   PodContainer,
@@ -17,9 +17,9 @@ import type { StackView } from '../../model/stack/api.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import { formatBytes, formatDuration } from '../../model/quantities.ts';
 import { autoUpdateFacts } from './auto-update.ts';
-import { autoscaleFacts, type ScaledView } from './autoscale.ts';
+import { autoscaleFacts } from './autoscale.ts';
 import { containerLines, type Line, pairsText, withDetails } from './pretty-container.ts';
-import { workOf } from './rows.ts';
+import { workOf } from '../../model/summary/texts.ts';
 import { scheduleFacts } from './schedule.ts';
 import { sourceFacts } from './source.ts';
 import { canaryFacts } from './canary.ts';

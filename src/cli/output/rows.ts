@@ -1,18 +1,16 @@
 /** Converts objects to the rows of listings. */
 import { hostAndPath } from '../../compose/export/routes.ts';
-import type { NodeView, ServiceView } from '../../model/api.ts';
+import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
 import type { ClusterNode, PortMapping, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { conditionsOf, findCondition, type TaskView, waitingFor } from '../../model/status/conditions.ts';
-import { autoscaleText, type ScaledView } from './autoscale.ts';
+import { autoscaleText } from './autoscale.ts';
 import { humanDuration, naturalCompare, shortId, type Column, type Row } from './format.ts';
 import { lastRunText, nextRunText } from './schedule.ts';
 import { isRoutedOnly } from '../../model/routes/task-ports.ts';
 import { portsText, serviceWorkOf, workOf } from '../../model/summary/texts.ts';
 import { isExternal } from '../../model/workload/selector.ts';
-
-export { portsText, serviceWorkOf, workOf };
 
 export const serviceColumns: readonly Column[] = [
   ['ID', 'ID'],

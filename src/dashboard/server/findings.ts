@@ -1,6 +1,5 @@
 /** Derives a cluster's findings from the full objects, for the JSON routes below `/api/`. */
-import type { NodeView, ServiceView } from '../../model/api.ts';
-import type { ScaledView } from '../../cli/output/autoscale.ts';
+import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
 import { humanDuration } from '../../cli/output/format.ts';
 import type { ClusterLists } from '../../model/summary/lists.ts';
 import { nodeProblems } from '../../model/summary/node.ts';

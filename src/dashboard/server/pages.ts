@@ -1,13 +1,14 @@
 /** Converts API objects to the dashboard's page data. */
-import type { NodeView, ServiceView } from '../../model/api.ts';
+import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
 import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.ts';
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { autoscaleText, type ScaledView } from '../../cli/output/autoscale.ts';
+import { autoscaleText } from '../../cli/output/autoscale.ts';
 import { humanDuration, naturalCompare } from '../../cli/output/format.ts';
 import { nodeLines, serviceLines } from '../../cli/output/pretty.ts';
-import { replicasText, serviceWorkOf } from '../../cli/output/rows.ts';
+import { replicasText } from '../../cli/output/rows.ts';
+import { serviceWorkOf } from '../../model/summary/texts.ts';
 import { lastRunText, nextRunText } from '../../cli/output/schedule.ts';
 import { verdictText } from '../../cli/output/verdict.ts';
 import { findingsOf, nodeHealth, assessServices, nodeSubject } from './findings.ts';

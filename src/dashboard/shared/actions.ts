@@ -14,7 +14,7 @@ import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';
 import { forecastNotes } from '../../cli/output/forecast.ts';
 import { retryOnConflict, requireSameSpec } from '../../cli/connection/conflict-retry.ts';
 import { limitsText } from '../../cli/output/rollout.ts';
-import { serviceWorkOf } from '../../cli/output/rows.ts';
+import { serviceWorkOf } from '../../model/summary/texts.ts';
 import type { ActionRequest, Plan } from '../views.ts';
 
 type Calls = Pick<ApiClient, 'call'>;

@@ -4,8 +4,6 @@ import type { NodeSummary, Problem, ServiceSummary } from '../../model/summary/a
 import { compareSeverities } from '../../model/summary/severity.ts';
 import type { Finding, Subject } from '../views.ts';
 
-export { compareSeverities };
-
 /** The findings about these nodes and services, worst first. Those about the managers need all nodes. */
 export function summaryFindings(
   nodes: readonly NodeSummary[],

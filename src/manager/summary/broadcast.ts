@@ -133,16 +133,18 @@ export class Broadcast {
 
   #schedule(delayMs: number): void {
     this.#timer?.cancel();
-    this.#timer = this.#dependencies.clock.setTimer(delayMs, () => {
-      try {
-        this.#flush();
-      } catch (error) {
-        this.#dependencies.onFailure(error);
-      }
-    });
+    this.#timer = this.#dependencies.clock.setTimer(delayMs, () => this.#flush());
   }
 
   #flush(): void {
+    try {
+      this.#sendChanges();
+    } catch (error) {
+      this.#dependencies.onFailure(error);
+    }
+  }
+
+  #sendChanges(): void {
     const { clock, status } = this.#dependencies;
     const lastLeader = this.#status.leaderId;
     this.#status = status();

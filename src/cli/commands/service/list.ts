@@ -1,11 +1,11 @@
 /** `service ls`, `service ps`, `service inspect` and `service rm`. */
 import { SwarmdError } from '../../../base/errors.ts';
-import type { ServiceView } from '../../../model/api.ts';
+import type { ScaledView, ServiceView } from '../../../model/api.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { autoUpdateFacts } from '../../output/auto-update.ts';
-import { autoscaleFacts, type ScaledView, withAutoscaling } from '../../output/autoscale.ts';
+import { autoscaleFacts, withAutoscaling } from '../../output/autoscale.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { withApiAt, withAtFlag } from '../../connection/past.ts';

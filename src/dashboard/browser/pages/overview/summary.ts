@@ -3,7 +3,8 @@ import { naturalCompare } from '../../../../cli/output/format.ts';
 import { counted } from '../../../../model/history/event.ts';
 import { exitIn } from '../../../../model/status/texts.ts';
 import type { NodeSummary, ServiceSummary, Severity } from '../../../../model/summary/api.ts';
-import { compareSeverities, managerFindings } from '../../../shared/findings.ts';
+import { managerFindings } from '../../../shared/findings.ts';
+import { compareSeverities } from '../../../../model/summary/severity.ts';
 import type { Finding } from '../../../views.ts';
 
 interface Rated {

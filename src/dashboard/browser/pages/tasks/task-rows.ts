@@ -1,7 +1,7 @@
 /** Names, orders and selects the rows of a task table. */
 import type { NodeSummary, ServiceSummary, TaskSummary } from '../../../../model/summary/api.ts';
 import { isTerminalState } from '../../../../model/task-state.ts';
-import { compareSeverities } from '../../../shared/findings.ts';
+import { compareSeverities } from '../../../../model/summary/severity.ts';
 
 type Names = ReadonlyMap<string, Pick<NodeSummary | ServiceSummary, 'name'>>;
 
