@@ -10,7 +10,7 @@ import { isActive } from './task.ts';
 export function nodeSummary(node: NodeView, tasks: Iterable<Task>): NodeSummary {
   const { id, meta, spec, status, description, managerStatus: manager } = node;
   const claims = [...tasks].filter(isActive).map(resourceClaim);
-  const problems = nodeProblems(node);
+  const problems = nodeProblems(node, claims.length > 0);
   return {
     id,
     name: description.hostname,
@@ -31,7 +31,7 @@ export function nodeSummary(node: NodeView, tasks: Iterable<Task>): NodeSummary 
 }
 
 /** A node's problems, and its availability if that is not `active`. */
-export function nodeProblems({ status, spec, description }: NodeView): Problem[] {
+export function nodeProblems({ status, spec, description }: NodeView, hasTasks = false): Problem[] {
   const found: Problem[] = (description.warnings ?? []).map((why) => ({
     severity: 'troubled',
     what: 'has a problem',
@@ -52,6 +52,8 @@ export function nodeProblems({ status, spec, description }: NodeView): Problem[]
       why: status.message,
       help: 'start the machine or its swarmd; remove the node if it is gone for good',
     });
+  } else if (spec.availability === 'drain' && hasTasks) {
+    found.push({ severity: 'notice', what: 'is draining: some tasks have yet to leave', why: '', help: '' });
   } else if (spec.availability !== 'active') {
     found.push({
       severity: 'notice',

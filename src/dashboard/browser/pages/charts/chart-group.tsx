@@ -11,7 +11,7 @@ import {
   type SampleRange,
 } from '../../../../model/samples/api.ts';
 import { unsupportedPart } from '../../../../model/unsupported.ts';
-import { useRead } from '../../api/query.ts';
+import { useReadAt } from '../../api/query.ts';
 import { useAt, useParameter } from '../../app/location.ts';
 import { Choice } from '../../ui/form.tsx';
 import { Empty, Failure, Loading } from '../../ui/states.tsx';
@@ -94,10 +94,11 @@ export function ChartGroup<T extends SampleFrame>({
     section,
     at !== undefined ? null : rangeMs > FINE_SPAN_MS ? COARSE_STEP_MS : FINE_STEP_MS,
   );
-  const { data, error } = useRead(
+  const { data, error } = useReadAt(
     steps === 0 ? null : subject,
+    at,
     (signal) => read({ rangeMs, ...(at === undefined ? {} : { untilMs: at }) }, signal),
-    [steps, rangeMs, at],
+    [steps, rangeMs],
   );
   const specs = useMemo(() => (data === undefined ? [] : specsOf(data)), [data]);
   const deployments = deploymentsOf(data?.deployments ?? []);

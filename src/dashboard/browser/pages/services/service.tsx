@@ -6,8 +6,7 @@ import type { ServiceView } from '../../../../model/api.ts';
 import { counted } from '../../../../model/history/event.ts';
 import { exitIn } from '../../../../model/status/texts.ts';
 import type { ServiceSummary } from '../../../../model/summary/api.ts';
-import { call } from '../../api/client.ts';
-import { useQuery, useRead } from '../../api/query.ts';
+import { useQuery } from '../../api/query.ts';
 import type { Rows } from '../../api/watch.ts';
 import { type Cluster, useCluster, useTasks } from '../../app/cluster.ts';
 import { href, useAt, useParameter } from '../../app/location.ts';
@@ -75,10 +74,7 @@ function Service({
 }): JSX.Element {
   const { id, name, stack, mode, severity, state, work, ports, running, desired, revision } = summary;
   const at = useAt();
-  const query = useRead(id, (signal) => call('service.inspect', { ref: id, ...at }, { signal }), [
-    revision,
-    at.at,
-  ]);
+  const query = useQuery('service.inspect', { ref: id, ...at }, [revision]);
   const tasks = useTasks({ service: id, ended: true });
   const service = query.data;
   const services = useMemo(() => [summary], [summary]);

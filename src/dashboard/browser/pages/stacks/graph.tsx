@@ -4,8 +4,7 @@ import type { JSX } from 'preact';
 import { useId, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { RouteView } from '../../../../model/routes/api.ts';
 import type { ServiceSummary, Severity } from '../../../../model/summary/api.ts';
-import { call } from '../../api/client.ts';
-import { useRead } from '../../api/query.ts';
+import { useQuery, useRead } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt, useNow } from '../../app/location.ts';
 import { Card } from '../../ui/layout.tsx';
@@ -66,10 +65,7 @@ export function Graph({ stack, version }: GraphProps): JSX.Element {
   const at = useAt();
   const nowMs = useNow(60_000);
   const all = useCluster().data?.services;
-  const specs = useRead(stack, (signal) => call('service.list', { stack, ...at }, { signal }), [
-    version,
-    at.at,
-  ]);
+  const specs = useQuery('service.list', { stack, ...at }, [version]);
   const routes = useRoutes({ stack }).data ?? [];
   const library = useRead('layout', () => import('./graph-layout.ts'));
   const frame = useRef<HTMLDivElement>(null);

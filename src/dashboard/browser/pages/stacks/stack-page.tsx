@@ -2,8 +2,7 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { counted } from '../../../../model/history/event.ts';
-import { call } from '../../api/client.ts';
-import { useRead, useTopic } from '../../api/query.ts';
+import { useQuery, useTopic } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
 import type { PageProps } from '../../app/pages.ts';
@@ -45,11 +44,7 @@ export function StackPage({ id: stack }: PageProps): JSX.Element {
     [all],
   );
   const topics = [useTopic('stack'), useTopic('network'), useTopic('config'), useTopic('secret')];
-  const stored = useRead(stack, (signal) => call('stack.inspect', { stack, ...at }, { signal }), [
-    ...topics,
-    specVersions(services),
-    at.at,
-  ]);
+  const stored = useQuery('stack.inspect', { stack, ...at }, [...topics, specVersions(services)]);
   const events = useDeployments(stack);
   const mayDeploy = useMayChange('stack.apply');
   const isMissing = stored.error?.code === 'NOT_FOUND';

@@ -6,8 +6,7 @@ import type { PodContainer, TaskSpec } from '../../../../model/spec.ts';
 import { conditionsOf, type TaskCondition, type TaskView } from '../../../../model/status/conditions.ts';
 import type { Severity } from '../../../../model/summary/api.ts';
 import { taskSeverity } from '../../../../model/summary/task.ts';
-import { call } from '../../api/client.ts';
-import { useQuery, useRead } from '../../api/query.ts';
+import { useQuery } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
 import type { PageProps } from '../../app/pages.ts';
@@ -37,15 +36,11 @@ export function TaskPage({ id }: PageProps): JSX.Element {
   // Only the task tells which service's revision to follow.
   const [serviceId, setServiceId] = useState('');
   const revision = useCluster().data?.services.get(serviceId)?.revision;
-  const query = useRead(id, (signal) => call('task.inspect', { ref: id, ...at }, { signal }), [
-    revision,
-    at.at,
-  ]);
+  const query = useQuery('task.inspect', { ref: id, ...at }, [revision]);
   useEffect(() => setServiceId(query.data?.serviceId ?? ''), [query.data?.serviceId]);
   const isGone = query.error?.code === 'NOT_FOUND';
   const isPast = at.at !== undefined;
-  // The state of another moment must not stand in for a moment that cannot be read.
-  const task = isPast && query.error !== null ? undefined : query.data;
+  const task = query.data;
   if (task !== undefined) return <Task task={task} isGone={isGone} />;
   return (
     <Page title={isGone ? 'No such task' : 'Task'} crumbs={[['Tasks', href(['tasks'])]]}>
