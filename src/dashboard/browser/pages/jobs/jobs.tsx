@@ -5,7 +5,7 @@ import { lastRunText, nextRunText } from '../../../../cli/output/schedule.ts';
 import type { ServiceView } from '../../../../model/api.ts';
 import type { ServiceSummary } from '../../../../model/summary/api.ts';
 import { call } from '../../api/client.ts';
-import { type Query, useRead } from '../../api/query.ts';
+import { type Query, useReadAt } from '../../api/query.ts';
 import { type Cluster, useCluster } from '../../app/cluster.ts';
 import { href, useAt, useNow } from '../../app/location.ts';
 import { Command } from '../../ui/command.tsx';
@@ -39,20 +39,20 @@ export function JobsPage(): JSX.Element {
 function useViews(jobs: readonly ServiceSummary[]): Query<ReadonlyMap<string, ServiceView>> {
   const at = useAt();
   const [known] = useState(() => ({
-    revisions: new Map<string, number>(),
+    revisions: new Map<string, string>(),
     views: new Map<string, ServiceView>(),
   }));
   const read = async (signal: AbortSignal): Promise<ReadonlyMap<string, ServiceView>> => {
-    const stale = jobs.filter(({ id, revision }) => known.revisions.get(id) !== revision);
+    const stale = jobs.filter(({ id, revision }) => known.revisions.get(id) !== `${revision} ${at.at}`);
     const views =
       stale.length > INSPECTED_MAX
         ? await call('service.list', { stack: null, ...at }, { signal })
         : await Promise.all(stale.map(({ id }) => call('service.inspect', { ref: id, ...at }, { signal })));
     for (const view of views) known.views.set(view.id, view);
-    for (const { id, revision } of stale) known.revisions.set(id, revision);
+    for (const { id, revision } of stale) known.revisions.set(id, `${revision} ${at.at}`);
     return new Map(known.views);
   };
-  return useRead('jobs', read, [jobs.map(({ id, revision }) => `${id} ${revision}`).join()]);
+  return useReadAt('jobs', at.at, read, [jobs.map(({ id, revision }) => `${id} ${revision}`).join()]);
 }
 
 function Jobs({ services }: Pick<Cluster, 'services'>): JSX.Element {
