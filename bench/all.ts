@@ -25,6 +25,7 @@ const benchmarks: readonly string[] = [
   'endpoints',
   'history/run',
   'dashboard/run',
+  'dashboard/samples',
   'idle',
   'ingress',
   'http/run',

@@ -21,6 +21,7 @@
 #node-generic-resource: [ssd=3]
 #keep-images: 168h
 #keep-volumes: forever
+#sample-interval: 15s
 #log-level: info
 #log-format: text
 

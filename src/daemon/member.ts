@@ -275,6 +275,7 @@ export class Member {
         openRaft: (raftOptions, events) => this.#openConsensus(raftOptions, events),
         repositories: await GitRepositories.open({ directory: join(this.#options.dataDir, 'git') }),
         historyCipher: this.#historyCipher,
+        sampleInterval: this.#options.sampleInterval,
         onBlocked: (nodeIds) => this.#consensus?.block(nodeIds),
       },
     );

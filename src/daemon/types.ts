@@ -44,6 +44,8 @@ export interface NodeOptions {
    * services (default: forever). Null means forever.
    */
   readonly keep?: { readonly imageMs?: number | null; readonly volumeMs?: number | null };
+  /** How often a manager samples for charts, in the syntax of `--sample-interval`. */
+  readonly sampleInterval?: string;
   /** The daemon runs as a systemd service that delegates its cgroup to it. */
   readonly hasDelegatedCgroup?: boolean;
   readonly logLevel: LogLevel;

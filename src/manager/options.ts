@@ -28,7 +28,7 @@ export type OpenRaft = (
   dependencies: RaftNodeDependencies,
 ) => Promise<RaftNode>;
 
-export interface ManagerDependencies extends Pick<SamplesAssembly, 'historyCipher' | 'sampleIntervalMs'> {
+export interface ManagerDependencies extends Pick<SamplesAssembly, 'historyCipher' | 'sampleInterval'> {
   readonly pool: Pick<ConnectionPool, 'get' | 'notify'>;
   readonly clock: Clock;
   readonly random: Random;

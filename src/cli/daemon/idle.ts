@@ -17,7 +17,7 @@ import { retryOnConflict } from '../connection/conflict-retry.ts';
 /** Flags that take effect only when the daemon process starts. */
 const STARTUP_FLAGS = [
   ...['socket', 'api-addr', 'api-certs', 'dns-addr', 'engine-host', 'node-generic-resource'],
-  ...['metrics-addr', 'keep-images', 'keep-volumes', 'log-level', 'log-format'],
+  ...['metrics-addr', 'keep-images', 'keep-volumes', 'sample-interval', 'log-level', 'log-format'],
   ...['dashboard-addr', 'dashboard-certs', 'dashboard-url'],
 ];
 

@@ -24,6 +24,7 @@ export interface SavedOptions {
   /** Directory of the certificates for the API over TCP. */
   readonly apiCertificates?: string;
   readonly metricsAddress?: string;
+  readonly sampleInterval?: string;
   readonly dashboardAddress?: string;
   readonly dashboardCertificates?: string;
   readonly dashboardUrl?: string;
@@ -38,6 +39,7 @@ type TextOption =
   | 'apiAddress'
   | 'apiCertificates'
   | 'metricsAddress'
+  | 'sampleInterval'
   | 'dashboardAddress'
   | 'dashboardCertificates'
   | 'dashboardUrl';
@@ -51,6 +53,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   apiAddress: 'api-addr',
   apiCertificates: 'api-certs',
   metricsAddress: 'metrics-addr',
+  sampleInterval: 'sample-interval',
   dashboardAddress: 'dashboard-addr',
   dashboardCertificates: 'dashboard-certs',
   dashboardUrl: 'dashboard-url',
@@ -82,6 +85,7 @@ export function readSavedOptions(dataDir: string): SavedOptions {
     ...text('apiAddress'),
     ...text('apiCertificates'),
     ...text('metricsAddress'),
+    ...text('sampleInterval'),
     ...text('dashboardAddress'),
     ...text('dashboardCertificates'),
     ...text('dashboardUrl'),
@@ -168,6 +172,7 @@ export function saveOptions(options: NodeOptions, fromFile: readonly string[] = 
     ...(options.api === undefined ? {} : { apiAddress: formatAddress(options.api) }),
     ...(options.api?.files === undefined ? {} : { apiCertificates: dirname(options.api.files.cert) }),
     ...(options.metrics === undefined ? {} : { metricsAddress: formatAddress(options.metrics) }),
+    ...(options.sampleInterval === undefined ? {} : { sampleInterval: options.sampleInterval }),
     ...(options.dashboard === undefined ? {} : savedDashboard(options.dashboard)),
     ...(fromFile.length === 0 ? {} : { fromFile }),
   };

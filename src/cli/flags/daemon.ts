@@ -2,6 +2,7 @@
  * The flags that start a daemon and the options they resolve to. Precedence: flag, environment, file, saved, default.
  */
 import { join, resolve } from 'node:path';
+import { SAMPLE_INTERVALS_MS } from '../../model/samples/api.ts';
 import type { LogLevel } from '../../base/log.ts';
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
 import { parseGenericResources } from '../../model/placement/generic-resources.ts';
@@ -62,6 +63,11 @@ export function withDaemonFlags(command: SwarmdCommand): SwarmdCommand {
     .value(
       '--keep-volumes <duration>',
       'remove named volumes this long after their service is gone (default: never)',
+    )
+    .oneOf(
+      '--sample-interval <interval>',
+      'how often a manager samples tasks and routes for charts (default: 15s)',
+      Object.keys(SAMPLE_INTERVALS_MS),
     )
     .oneOf('--log-level <level>', 'log level (default: info)', ['debug', 'info', 'warn', 'error'])
     .oneOf('--log-format <format>', 'log format (default: text)', ['text', 'json'])
@@ -207,6 +213,7 @@ export function resolveOptions(
   const api = apiAddressOf(command, cli, flags, saved);
   const metrics = metricsAddressOf(command, flags, saved);
   const dashboard = dashboardAddressOf(command, cli.cwd, flags, saved);
+  const sampleInterval = flags.text('sample-interval') ?? saved.sampleInterval;
   return {
     ...(offered.length === 0
       ? {}
@@ -226,6 +233,7 @@ export function resolveOptions(
     labels: keyValues('label', flags.list('label')),
     availability: flags.oneOf('availability', ['active', 'pause', 'drain']) ?? 'active',
     ...(Object.keys(keep).length === 0 ? {} : { keep }),
+    ...(sampleInterval === undefined ? {} : { sampleInterval }),
     ...(Object.keys(clusterSpec).length === 0 ? {} : { clusterSpec }),
     ...(cli.env['SWARMD_CGROUP'] === 'delegated' ? { hasDelegatedCgroup: true } : {}),
     logLevel: (flags.text('log-level') ?? 'info') as LogLevel,

@@ -77,7 +77,7 @@ export class Collector {
     } catch (error) {
       log.debug('failed to get samples from node', { node: node.id, error: errorMessage(error) });
     }
-    round.addNode(node, tasks, report);
+    round.addNode(node, tasks, report, routesMax > 0);
   }
 
   async #ask(nodeId: NodeId, request: SampleRequest, signal: AbortSignal): Promise<NodeReport | null> {

@@ -5,7 +5,11 @@ import type { NodeApiContext } from '../api/context.ts';
 import { type QueryContext, trafficSamples, usageSamples } from './core/query.ts';
 
 async function queryContext({ samples, view, caller, nowMs }: NodeApiContext): Promise<QueryContext> {
-  if (samples === undefined) throw new SwarmdError('FAILED_PRECONDITION', 'this manager keeps no samples');
+  if (samples === undefined)
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      'this manager keeps no samples: its --sample-interval is off',
+    );
   await samples.loaded;
   return { store: samples.store, isStored: samples.isStored, view, caller, nowMs: nowMs() };
 }

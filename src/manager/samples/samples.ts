@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { FINE_STEP_MS } from '../../model/samples/api.ts';
+import { FINE_STEP_MS, SAMPLE_INTERVALS_MS } from '../../model/samples/api.ts';
 import type { RaftMember } from '../../raft/types.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 import type { NodeApiContext } from '../api/context.ts';
@@ -176,17 +176,18 @@ export class Samples {
 }
 
 export interface SamplesAssembly extends AssemblyDependencies {
-  /** The step of the finest tier. 0: this manager has no samples. */
-  readonly sampleIntervalMs?: number | undefined;
+  /** The step of the finest tier: a key of {@link SAMPLE_INTERVALS_MS}. */
+  readonly sampleInterval?: string | undefined;
 }
 
 /** Call it before Raft starts. A manager without a history, as in the simulator, has no samples either. */
 export function openSamples(
   { dataDir, self }: { readonly dataDir: string; readonly self: RaftMember },
-  { pool, clock, log, historyCipher: cipher, sampleIntervalMs = FINE_STEP_MS }: SamplesAssembly,
+  { pool, clock, log, historyCipher: cipher, sampleInterval = '' }: SamplesAssembly,
   stateMachine: StoreStateMachine,
   members: () => readonly RaftMember[],
 ): Samples | undefined {
+  const sampleIntervalMs = SAMPLE_INTERVALS_MS[sampleInterval] ?? FINE_STEP_MS;
   if (cipher === undefined || sampleIntervalMs === 0) return undefined;
   const tiers = TIERS.map((tier, index) => (index === 0 ? { ...tier, stepMs: sampleIntervalMs } : tier));
   const peers = (): Peer[] =>

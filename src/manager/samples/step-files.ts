@@ -21,7 +21,7 @@ export interface StepFilesOptions {
   readonly freeBytes?: number;
 }
 
-const FREE_BYTES = 256 * 1024 * 1024;
+export const FREE_BYTES = 256 * 1024 * 1024;
 const FILE_NAME = new RegExp(`^(\\d)-(\\d+)\\.v${STEP_FORMAT}$`);
 /** The first byte of a file. */
 const [PLAIN, SEALED] = [0, 1];

@@ -5,8 +5,17 @@
  * was measured then. All columns of an answer have `points` entries.
  */
 
-/** The interval between samples, and the step of the last hour. */
+/** The default interval between samples, which is the step of the last hour. */
 export const FINE_STEP_MS = 15_000;
+/** The values of `--sample-interval`. Each divides the next coarser step. */
+export const SAMPLE_INTERVALS_MS: Readonly<Record<string, number>> = {
+  '1s': 1_000,
+  '5s': 5_000,
+  '15s': FINE_STEP_MS,
+  '30s': 30_000,
+  '1m': 60_000,
+  off: 0,
+};
 export const FINE_SPAN_MS = 3_600_000;
 /** The step of the last day. */
 export const MEDIUM_STEP_MS = 300_000;

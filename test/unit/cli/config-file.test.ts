@@ -33,6 +33,7 @@ const SAMPLES: Readonly<Record<string, string>> = {
   availability: 'drain',
   'keep-images': '1h',
   'keep-volumes': '2h',
+  'sample-interval': 'off',
   'log-level': 'debug',
   'log-format': 'json',
   'task-history-limit': '9',

@@ -52,6 +52,12 @@ import {
   TIMELINE_LINES_MAX,
 } from '../../../src/model/history/event-api.ts';
 import { HISTORY_AGE_MS, HISTORY_BYTES } from '../../../src/model/history/retention.ts';
+import { ROUTE_ROWS_MAX } from '../../../src/manager/samples/collector.ts';
+import { CATALOG_MAX } from '../../../src/manager/samples/core/catalog.ts';
+import { ROWS_MAX, TIERS } from '../../../src/manager/samples/core/step.ts';
+import { FREE_BYTES } from '../../../src/manager/samples/step-files.ts';
+import { DEPLOYMENTS_MAX, MEMBERS_MAX } from '../../../src/model/samples/api.ts';
+import { READS_PER_ROUND_MAX, REPORT_ROWS_MAX } from '../../../src/model/samples/report.ts';
 import { PAST_CALLS_MAX } from '../../../src/manager/history/past-views.ts';
 import { recorderLimits } from '../../../src/manager/history/recorder.ts';
 import { MEASURED_ROUTES_MAX } from '../../../src/data-plane/metrics.ts';
@@ -340,6 +346,20 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'disk space that images leave free': size(RESERVED_BYTES),
     'an unused image that has a name': time(UNUSED_NAMED_MS),
     'an unused image without a name': time(UNUSED_UNNAMED_MS),
+    ...Object.fromEntries(
+      ['hour', 'day', 'week'].map((span, tier) => [
+        `samples of the last ${span} on a manager`,
+        size(TIERS[tier].bytesMax),
+      ]),
+    ),
+    'tasks, sums or routes in one round of samples': count(ROWS_MAX),
+    'tasks, services, nodes or routes that samples name': count(CATALOG_MAX),
+    'tasks that a node reads in one round': count(READS_PER_ROUND_MAX),
+    'tasks or routes that a node reports in one round': count(REPORT_ROWS_MAX),
+    'routes that all routers report in one round': count(ROUTE_ROWS_MAX),
+    'disk space that samples leave free': size(FREE_BYTES),
+    'members in a chart': count(MEMBERS_MAX),
+    'deployments in a chart': count(DEPLOYMENTS_MAX),
     'age of the history': time(HISTORY_AGE_MS),
     'size of the history on a manager': size(HISTORY_BYTES),
     'disk space that the history leaves free': size(recorderLimits.freeBytes),

@@ -23,7 +23,7 @@ import { TableBuilder } from './table.ts';
 const UNMEASURED_PART_MAX = 0.1;
 export const CLUSTER_KEY = seriesKey('cluster', '');
 
-/** The routes that each router reported in a round. */
+/** The routes in the last report of each router. */
 export type ServedRoutes = ReadonlyMap<string, readonly number[]>;
 
 interface Group {
@@ -53,6 +53,7 @@ export class Round {
   readonly #unknownRoutes = new Set<number>();
   readonly #series: Series[] = [];
   readonly #cut = new Set<TableName>();
+  #hasTraffic = false;
 
   constructor(view: StateView, catalog: Catalog, startMs: number, servedBefore: ServedRoutes = new Map()) {
     this.#view = view;
@@ -62,7 +63,7 @@ export class Round {
   }
 
   /** `report` answers the request for `tasks`; null if the node did not answer. */
-  addNode(node: ClusterNode, tasks: readonly Task[], report: NodeReport | null): void {
+  addNode(node: ClusterNode, tasks: readonly Task[], report: NodeReport | null, isRouter = true): void {
     const own = this.#group(this.#key('node', node.id, '', () => ({ name: node.description.hostname })));
     // A node that answers and runs nothing uses nothing.
     if (report !== null && tasks.length === 0) own.sums.fill(0);
@@ -88,7 +89,7 @@ export class Round {
       }));
       this.#tables.tasks.add(key, usage, from);
     }
-    this.#addRoutes(node.id, report);
+    if (isRouter) this.#addRoutes(node.id, report);
   }
 
   finish(occurrences: readonly Occurrences[]): Step {
@@ -114,8 +115,9 @@ export class Round {
       tier: 0,
       startMs: this.#startMs,
       logIndex: this.#view.index,
+      ...(occurrences[0] && { firstLogIndex: occurrences[0].logIndex }),
       tables: byTable((name) => this.#tables[name].build()),
-      weights: byTable((name) => (name === 'routes' && this.served.size === 0 ? 0 : 1)),
+      weights: byTable((name) => (name === 'routes' && !this.#hasTraffic ? 0 : 1)),
       cut: [...this.#cut],
       series: this.#series,
       marks: occurrences.flatMap(({ marks }) => marks).slice(-MARKS_MAX),
@@ -130,11 +132,16 @@ export class Round {
       this.#tables.routes.add(key, rates);
       keys.push(key);
     }
-    if (report !== null && report.routes !== null) this.served.set(nodeId, keys);
+    if (report !== null && report.routes !== null) {
+      this.served.set(nodeId, keys);
+      this.#hasTraffic = true;
+    }
     if (report?.hasMoreRoutes === true) this.#cut.add('routes');
     // Without this router, the routes that it served last time would seem to have lost their traffic.
-    if (!this.served.has(nodeId))
-      for (const key of this.#servedBefore.get(nodeId) ?? []) this.#unknownRoutes.add(key);
+    const before = this.served.has(nodeId) ? undefined : this.#servedBefore.get(nodeId);
+    if (before === undefined) return;
+    for (const key of before) this.#unknownRoutes.add(key);
+    this.served.set(nodeId, before);
   }
 
   /** Null unless the service has that route, so a node cannot invent series. */

@@ -64,6 +64,8 @@ export interface Step {
   readonly startMs: number;
   /** The last log entry whose restarts and deployments are in this step or an earlier one. */
   readonly logIndex: number;
+  /** In the step of a round, the first entry that had any. */
+  readonly firstLogIndex?: number;
   readonly tables: Readonly<Record<TableName, Table>>;
   /** The number of rounds that each table stands for; 0 if it says nothing. */
   readonly weights: Readonly<Record<TableName, number>>;

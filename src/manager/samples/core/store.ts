@@ -6,6 +6,7 @@
  */
 import { Catalog } from './catalog.ts';
 import { emptied, rollUp, type Step, stepBytes, type Tier, TIERS, withoutTasks } from './step.ts';
+import { EMPTY_TABLE } from './table.ts';
 
 export type StepId = readonly [tier: number, startMs: number];
 
@@ -39,7 +40,7 @@ export class StepStore {
     if (steps === undefined || tier === undefined || steps.has(step.startMs)) return [];
     steps.set(step.startMs, step);
     this.catalog.add(step.series, step.startMs);
-    const changed = new Set([step.startMs]);
+    const changed = new Set([step.startMs, ...(step.tier === 0 ? dropRecounted(steps, step) : [])]);
     const distance = ({ startMs }: Step): number => Math.abs(nowMs - startMs);
     const kept = [...steps.values()].sort((a, b) => distance(b) - distance(a));
     for (const { startMs } of kept.splice(0, kept.length - (tier.spanMs / tier.stepMs + 2))) {
@@ -61,16 +62,23 @@ export class StepStore {
     return [...changed].map((startMs) => [step.tier, startMs]);
   }
 
-  /** The steps that cover an interval of a tier: its own, or finer ones if it has not been rolled up. */
-  partsOf([tier, startMs]: StepId): Step[] {
-    const own = this.get([tier, startMs]);
-    if (own !== undefined) return [own];
-    const [outer, inner] = [this.tiers[tier], this.tiers[tier - 1]];
-    if (outer === undefined || inner === undefined) return [];
-    const parts: Step[] = [];
-    for (let atMs = startMs; atMs < startMs + outer.stepMs; atMs += inner.stepMs)
-      parts.push(...this.partsOf([tier - 1, atMs]));
-    return parts;
+  /** For `count` intervals of a tier, the steps that cover each: its own, or finer ones if it has not been rolled up. */
+  partsOf([tier, startMs]: StepId, count: number): Step[][] {
+    const points = Array.from({ length: count }, (): Step[] => []);
+    const tiers = this.tiers.slice(0, tier + 1);
+    const isRolledUp = (step: Step): boolean =>
+      tiers.some(
+        ({ stepMs }, outer) =>
+          outer > step.tier && this.#steps[outer]?.has(step.startMs - (step.startMs % stepMs)),
+      );
+    const { stepMs } = this.tiers[tier] as Tier;
+    for (const steps of this.#steps.slice(0, tier + 1)) {
+      for (const step of steps.values()) {
+        const parts = points[Math.floor((step.startMs - startMs) / stepMs)];
+        if (parts !== undefined && !isRolledUp(step)) parts.push(step);
+      }
+    }
+    return points.map((parts) => parts.sort((a, b) => a.startMs - b.startMs));
   }
 
   /** One step of a coarser tier that is missing and whose interval was over at `untilMs`; null if there is none. */
@@ -79,7 +87,7 @@ export class StepStore {
       for (const atMs of this.#steps[tier - 1]?.keys() ?? []) {
         const id: StepId = [tier, atMs - (atMs % stepMs)];
         const isDue = id[1] + stepMs <= untilMs && id[1] >= untilMs - spanMs;
-        if (isDue && this.get(id) === undefined) return rollUp(...id, this.partsOf(id));
+        if (isDue && this.get(id) === undefined) return rollUp(...id, this.partsOf(id, 1).flat());
       }
     }
     return null;
@@ -92,4 +100,21 @@ export class StepStore {
       if (logIndex <= appliedIndex) counted = Math.max(counted, logIndex);
     return counted;
   }
+}
+
+/**
+ * A leader may store a step and fail before it has copied it. The next one counts those restarts and deployments again,
+ * so the earlier step loses them when the two meet. Returns the times of the steps that changed.
+ */
+function dropRecounted(steps: Map<number, Step>, added: Step): number[] {
+  const changed: number[] = [];
+  for (const other of added.firstLogIndex === undefined ? [] : steps.values()) {
+    const [earlier, later] = other.startMs < added.startMs ? [other, added] : [added, other];
+    const { firstLogIndex, ...rest } = earlier;
+    if (other.startMs === added.startMs || firstLogIndex === undefined) continue;
+    if ((later.firstLogIndex ?? Infinity) > firstLogIndex || later.logIndex < earlier.logIndex) continue;
+    steps.set(rest.startMs, { ...rest, tables: { ...rest.tables, restarts: EMPTY_TABLE }, marks: [] });
+    changed.push(rest.startMs);
+  }
+  return changed;
 }

@@ -22,12 +22,11 @@ export function windowOf(store: StepStore, range: SampleRange, nowMs: number): W
   const count = Math.ceil(rangeMs / stepMs);
   // The present is left out until it has been measured, so that a chart does not end in a gap.
   for (let skipped = 0; skipped < 2 && endMs > nowMs - stepMs; skipped++) {
-    if (store.partsOf([tier, endMs - stepMs]).length > 0) break;
+    if (store.partsOf([tier, endMs - stepMs], 1).flat().length > 0) break;
     endMs -= stepMs;
   }
   const startMs = endMs - count * stepMs;
-  const points = Array.from({ length: count }, (_, at) => store.partsOf([tier, startMs + at * stepMs]));
-  return { startMs, stepMs, points };
+  return { startMs, stepMs, points: store.partsOf([tier, startMs], count) };
 }
 
 /**

@@ -1,0 +1,188 @@
+/** Rounds on a manual clock: the nodes' side, the leader's side, and the copies between managers. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, it, type TestContext } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { ManualClock } from '../../../../src/base/clock.ts';
+import { SwarmdError } from '../../../../src/base/errors.ts';
+import { silentLogger as log } from '../../../../src/base/log.ts';
+import { sampleCalls } from '../../../../src/manager/samples/copying.ts';
+import { usageSamples } from '../../../../src/manager/samples/core/query.ts';
+import { Samples } from '../../../../src/manager/samples/samples.ts';
+import { OWN_CALLER } from '../../../../src/model/access/caller.ts';
+import {
+  parseReport,
+  READS_PER_ROUND_MAX,
+  routeRatesBetween,
+  usageBetween,
+} from '../../../../src/model/samples/report.ts';
+import { NodeSampler } from '../../../../src/worker/tasks/sampler.ts';
+import { aState, change, restart, START_MS } from './sampled-cluster.ts';
+
+const { signal } = new AbortController();
+
+async function pass(clock: ManualClock, ms: number): Promise<void> {
+  for (let passed = 0; passed < ms; passed += 500) {
+    await setImmediate();
+    clock.advance(500);
+  }
+  await setImmediate();
+}
+
+/** A task that keeps half a CPU busy. */
+function statsOf(clock: ManualClock, taskId: string) {
+  return { taskId, cpuNanos: clock.monotonicMs() * 500_000 - START_MS * 500_000, memoryBytes: 100 };
+}
+
+describe('counters', () => {
+  const reading = (atMs: number, seconds: number, bytes: number) => ({
+    atMs,
+    counters: { cpuNanos: seconds * 1e9, memoryBytes: 7, network: { receivedBytes: bytes, sentBytes: 0 } },
+  });
+
+  it('give no rate without a baseline, after a reset, or over no time', () => {
+    assert.deepEqual(usageBetween(reading(0, 1, 10), reading(2_000, 2, 50)), [0.5, 7, 20, 0]);
+    assert.deepEqual(usageBetween(undefined, reading(2_000, 2, 50)), [null, 7, null, null]);
+    assert.deepEqual(usageBetween(reading(0, 9, 90), reading(2_000, 2, 50)), [null, 7, null, 0]);
+    assert.deepEqual(usageBetween(reading(0, 1, 10), reading(1, 2, 50)), [null, 7, null, null]);
+  });
+
+  it('of a router that restarted give no rates', () => {
+    const routes = (atMs: number, count: number) => ({
+      atMs,
+      counters: [{ service: 'web', route: 'a/', statuses: [0, 0, 0, 0, count], durations: [count, 0] }],
+    });
+    assert.deepEqual(routeRatesBetween(routes(0, 2), routes(2_000, 8)), [['web', 'a/', [3, 3, 0]]]);
+    assert.deepEqual(routeRatesBetween(routes(0, 8), routes(2_000, 8)), []);
+    assert.equal(routeRatesBetween(routes(0, 8), routes(2_000, 2)), null);
+  });
+
+  it('are accepted only for the requested tasks, and within bounds', () => {
+    const request = { taskIds: ['t'], routesMax: 1 };
+    const good = { usage: [1, 2, null, null], routes: [], hasMoreRoutes: false };
+    const route = ['web', 'a/', new Array(9).fill(1)];
+    assert.deepEqual(parseReport(good, request), good);
+    for (const over of [
+      ...[NaN, Infinity, -1, 1e30, '1'].map((value) => ({ usage: [value, 2, 3, 4] })),
+      { usage: new Array(8).fill(1) },
+      { routes: [route, route] },
+      { routes: [['web', 'a/', [1]]] },
+      { routes: undefined },
+    ])
+      assert.equal(parseReport({ ...good, ...over }, request), null, JSON.stringify(over));
+  });
+});
+
+it('a node with many tasks reads them in turns, and a failed read affects no other', async () => {
+  const clock = new ManualClock(START_MS);
+  let reads = 0;
+  const stats = async (id: string) => {
+    reads++;
+    if (id === 't0') throw new Error('the engine failed');
+    return statsOf(clock, id);
+  };
+  const sampler = new NodeSampler({ clock, runtimeOf: async () => ({ stats }) });
+  const taskIds = Array.from({ length: 2.5 * READS_PER_ROUND_MAX }, (_, n) => `t${n}`);
+  let report;
+  for (let round = 0; round < 4; round++) {
+    reads = 0;
+    [report] = await Promise.all([sampler.sample({ taskIds, routesMax: 0 }, signal), pass(clock, 15_000)]);
+  }
+  assert.equal(reads, READS_PER_ROUND_MAX);
+  assert.deepEqual(
+    report.usage,
+    taskIds.flatMap((id) => (id === 't0' ? [null, null, null, null] : [0.5, 100, null, null])),
+  );
+});
+
+/** Two managers on one state. Node `a` is current, and `b` a worker of 0.1.0. */
+function managers(t: TestContext) {
+  const state = aState();
+  const clock = new ManualClock(START_MS);
+  const sampler = new NodeSampler({
+    clock,
+    runtimeOf: async () => ({ stats: async (id) => statsOf(clock, id) }),
+  });
+  const connections = {
+    a: { call: (_method: string, request) => sampler.sample(request, signal) },
+    b: {
+      async call(method: string, ids: string[]) {
+        if (method !== 'worker.stats')
+          throw new SwarmdError('INVALID_ARGUMENT', 'this node serves no such call');
+        return ids.map((id) => statsOf(clock, id));
+      },
+    },
+  };
+  const link = { isUp: true };
+  const all: Samples[] = [0, 1].map((index) => {
+    const directory = mkdtempSync(join(tmpdir(), 'swarmd-samples-'));
+    const call = async (method: string, params: unknown) => {
+      if (!link.isUp) throw new Error('unreachable');
+      return await sampleCalls(all[1 - index], () => {})[method](params, {});
+    };
+    const peers = () => [{ nodeId: 'other', connect: async () => ({ call }) }];
+    const samples = new Samples(
+      { directory, cipher: { isSealing: false } },
+      { view: state.store, clock, log, peers },
+    );
+    t.after(() => samples.stop().then(() => rmSync(directory, { recursive: true })));
+    return samples;
+  });
+  state.onApplied = (changes) => {
+    for (const samples of all) samples.applied(changes, clock.nowMs());
+  };
+  const lead = async (index: number): Promise<AbortController> => {
+    const term = new AbortController();
+    await Promise.all(all.map(({ loaded }) => loaded));
+    all[index].collect({ connectionOf: (id) => connections[id] }, term.signal);
+    return term;
+  };
+  const total = (index: number, id: string, rounds: number) =>
+    usageSamples(
+      { ...all[index], isStored: true, view: state.store, caller: OWN_CALLER, nowMs: clock.nowMs() },
+      { scope: { kind: 'node', id }, rangeMs: rounds * 15_000 },
+    ).total;
+  return { state, clock, link, lead, total };
+}
+
+it('a worker of 0.1.0 is sampled through its counters', async (t) => {
+  const { clock, lead, total } = managers(t);
+  await lead(0);
+  await pass(clock, 32_000);
+  const { cpu, memoryBytes } = total(1, 'b', 2);
+  assert.deepEqual([...cpu, ...memoryBytes], [null, 0.5, 100, 100]);
+});
+
+it('a new leader gets the steps that it lacks, and counts each restart once', async (t) => {
+  const { state, clock, link, lead, total } = managers(t);
+  link.isUp = false;
+  const term = await lead(0);
+  restart(state, 'web1', 'web3');
+  await pass(clock, 17_000);
+  restart(state, 'web3', 'web4');
+  term.abort();
+  link.isUp = true;
+  await lead(1);
+  await pass(clock, 15_000);
+  for (const index of [0, 1]) {
+    const { cpu, restarts } = total(index, 'a', 2);
+    assert.deepEqual([...cpu, ...restarts], [1, 1, 1, 1]);
+  }
+});
+
+it('a leader sets no timer until a task runs', async (t) => {
+  const { state, clock, lead, total } = managers(t);
+  const setTimer = t.mock.method(clock, 'setTimer');
+  const { status } = state.store.get('task', 'web1');
+  const setState = (id: string, to: string) =>
+    change(state, 'task', id, { status: { ...status, state: to } });
+  state.apply(['web1', 'web2', 'db1'].map((id) => setState(id, 'starting')));
+  await lead(0);
+  await pass(clock, 31_000);
+  assert.equal(setTimer.mock.callCount(), 0);
+  state.apply([setState('web1', 'running')]);
+  await pass(clock, 16_000);
+  assert.deepEqual(total(0, 'a', 2).cpu, [null, 0.5]);
+});
