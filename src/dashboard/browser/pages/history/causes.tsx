@@ -18,6 +18,7 @@ import { useChanges, useEvents, useTimeline } from './use-history.ts';
 /** Lines before and after the moment. */
 const AROUND = { before: 20, after: 5 };
 const CHANGES_MAX = 100;
+const TITLES = { cluster: 'Cluster', stack: 'Stack', service: 'Service', node: 'Node' } as const;
 const VIEWS = [
   ['causes', 'Timeline'],
   ['changes', 'Changed since'],
@@ -42,7 +43,7 @@ export function Causes({ scope, range }: { readonly scope: Scope; readonly range
   return (
     <section class="card tm-causes" aria-label="Causes">
       <div class="card-head">
-        <h2>{scope === null ? 'Cluster' : `This ${scope.kind}`}</h2>
+        <h2>{TITLES[scope?.kind ?? 'cluster']}</h2>
         <Choice label="View" options={VIEWS} value={view} onChange={setView} />
       </div>
       <div class="tm-scroll" tabIndex={0} role="group" aria-label={view}>

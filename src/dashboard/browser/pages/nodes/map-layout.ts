@@ -69,7 +69,7 @@ export function tileText({
   const title = name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name;
   const remark = version === 'current' ? state : version;
   const isQuiet = remark === 'running' && stack !== '';
-  const note = [stack, isQuiet ? '' : remark].filter(Boolean).join(' · ');
+  const note = [isQuiet ? '' : remark, stack].filter(Boolean).join(' · ');
   return { title, note, label: `${title} ${note}${isQuiet || remark !== state ? `, ${state}` : ''}` };
 }
 
