@@ -68,13 +68,16 @@ export async function exchange(
   const theirs = (await call(LIST_METHOD, {})) as readonly StepId[];
   const known = new Set(theirs.map(String));
   for (const id of current(theirs))
-    if (store.get(id) === undefined) receive(holder, await call(GET_METHOD, { id }));
+    if (store.get(id) === undefined) receive(holder, await call(GET_METHOD, { id }).catch(skipTooLarge));
   for (const id of current(idsOf(store))) {
     const step = store.get(id);
     if (step === undefined || known.has(String(id))) continue;
-    await call(PUT_METHOD, { step: encodeStep(step) }).catch((error: unknown) => {
-      // A step that is too large for a message must not hold back the others.
-      if (!(error instanceof SwarmdError && error.code === 'RESOURCE_EXHAUSTED')) throw error;
-    });
+    await call(PUT_METHOD, { step: encodeStep(step) }).catch(skipTooLarge);
   }
+}
+
+/** A step that is too large for a message must not hold back the others. */
+function skipTooLarge(error: unknown): null {
+  if (error instanceof SwarmdError && error.code === 'RESOURCE_EXHAUSTED') return null;
+  throw error;
 }

@@ -44,7 +44,13 @@ const call: Call = (method, params) => leader.call(method, params);
 
 async function subjectOf(stack: string, sinceMs: number): Promise<Subject> {
   const task = await waitFor('a task', async () => (await leader.tasks(`${stack}_web`))[0], slow);
-  return { stack, sinceMs, taskId: task.id, nodeId: (await call('info', {})).nodeId };
+  return {
+    stack,
+    sinceMs,
+    taskId: task.id,
+    serviceId: task.serviceId,
+    nodeId: (await call('info', {})).nodeId,
+  };
 }
 
 before(async () => {
@@ -142,7 +148,7 @@ test('no read returns a mark that its caller may not see', async () => {
 test("a scoped caller is denied every request that names a neighbour's object", async () => {
   const naming = samples(neighbour).filter((sample) => {
     const text = JSON.stringify(sample);
-    return text.includes(NEIGHBOUR) || text.includes(neighbour.taskId);
+    return [NEIGHBOUR, neighbour.taskId, neighbour.serviceId].some((name) => text.includes(name));
   });
   assert.ok(naming.length > 20, String(naming.length));
   for (const name of ['scoped-viewer', 'deployer'] as const)

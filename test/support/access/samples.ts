@@ -22,6 +22,7 @@ export interface Sample {
 export interface Subject {
   readonly stack: string;
   readonly nodeId: string;
+  readonly serviceId: string;
   readonly taskId: string;
   /** A time within the history, before the objects were made. */
   readonly sinceMs: number;
@@ -30,7 +31,13 @@ export interface Subject {
 const ref = 'absent';
 const entering = { listen: null, advertise: null, dataPath: null, availability: null };
 
-function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Record<ApiMethod, object>> {
+function methodParams({
+  stack,
+  nodeId,
+  serviceId,
+  taskId,
+  sinceMs,
+}: Subject): Readonly<Record<ApiMethod, object>> {
   const service = `${stack}_web`;
   const other = `${stack}-absent`;
   const target = { stack, definition: markedStack(stack, 3), revision: null, prune: false };
@@ -110,7 +117,7 @@ function methodParams({ stack, nodeId, taskId, sinceMs }: Subject): Readonly<Rec
     'task.explain': { ref: taskId },
     'task.stats': { service: null },
     'samples.usage': { scope: { kind: 'stack', name: stack }, members: 5 },
-    'samples.traffic': { serviceId: service },
+    'samples.traffic': { serviceId },
 
     'stack.list': {},
     'stack.inspect': { stack },

@@ -76,9 +76,13 @@ describe('reads', () => {
     node.log.apply([{ kind: 'update', table: 'node', object, expect: stored.meta.version }]);
     const ids = await neighbourIds(admin);
     const [task] = await admin('task.list', { service: `${OWN}_web`, node: null, stack: null });
-    const reads = samples({ stack: OWN, nodeId: node.nodeId, taskId: task?.id ?? '', sinceMs: 0 }).filter(
-      isRead,
-    );
+    const reads = samples({
+      stack: OWN,
+      nodeId: node.nodeId,
+      taskId: task?.id ?? '',
+      serviceId: task?.serviceId ?? '',
+      sinceMs: 0,
+    }).filter(isRead);
     const all = new Map<CallerName, string>();
     for (const name of callerNames) {
       node.caller = aCaller(name);

@@ -117,7 +117,7 @@ export class Round {
       logIndex: this.#view.index,
       ...(occurrences[0] && { firstLogIndex: occurrences[0].logIndex }),
       tables: byTable((name) => this.#tables[name].build()),
-      weights: byTable((name) => (name === 'routes' && !this.#hasTraffic ? 0 : 1)),
+      weights: byTable((name) => (name !== 'routes' || this.#hasTraffic ? 1 : 0)),
       cut: [...this.#cut],
       series: this.#series,
       marks: occurrences.flatMap(({ marks }) => marks).slice(-MARKS_MAX),
