@@ -4,7 +4,7 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { SwarmdError } from '../../../../base/errors.ts';
 import {
   COARSE_SPAN_MS,
-  COARSE_STEP_MS,
+  MEDIUM_STEP_MS,
   FINE_SPAN_MS,
   FINE_STEP_MS,
   type SampleFrame,
@@ -92,7 +92,7 @@ export function ChartGroup<T extends SampleFrame>({
   const { at } = useAt();
   const steps = useVisibleSteps(
     section,
-    at !== undefined ? null : rangeMs > FINE_SPAN_MS ? COARSE_STEP_MS : FINE_STEP_MS,
+    at !== undefined ? null : rangeMs > FINE_SPAN_MS ? MEDIUM_STEP_MS : FINE_STEP_MS,
   );
   const { data, error } = useReadAt(
     steps === 0 ? null : subject,
