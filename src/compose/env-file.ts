@@ -91,7 +91,7 @@ function parseStatements(text: string, known: Lookup, earlier: Lookup): Parsed<E
     if (name === undefined) return refuse(`line ${line} is not NAME=value`);
     if (isAfterValue && separator === undefined)
       notes.push(`line ${line}: the text after the quote is ignored`);
-    let value = known(name);
+    let value = separator === undefined ? known(name) : undefined;
     if (separator !== undefined) {
       const template = takeTemplate(cursor);
       if (template === null) return refuse(`line ${line}: unterminated quote`);
