@@ -152,6 +152,8 @@ describe('applying', () => {
       changes.map(({ name, fields }) => [name, fields.map(isVariable)]),
       [['shop_web', [true]]],
     );
+    const external = { ...after, networks: [], external: { ...after.external, networks: ['shop_default'] } };
+    assert.deepEqual([changesBetween(after, external), changesBetween(external, after)], [[], []]);
     assert.deepEqual(
       changesBetween(null, after).map(({ action }) => action),
       ['create', 'create'],

@@ -7,12 +7,15 @@ import { serviceFields } from '../../../../stack/fields.ts';
 export function changesBetween(before: StackDefinition | null, after: StackDefinition): ObjectChange[] {
   const changes: ObjectChange[] = [];
   for (const kind of ['service', 'network', 'secret', 'config'] as const) {
-    const [old, next] = [before, after].map((one) => new Set(one?.[`${kind}s`].map(({ name }) => name))) as [
-      Set<string>,
-      Set<string>,
-    ];
-    for (const name of next.difference(old)) changes.push({ kind, name, action: 'create', fields: [] });
-    for (const name of old.difference(next)) changes.push({ kind, name, action: 'remove', fields: [] });
+    const own = (one: StackDefinition | null): Set<string> =>
+      new Set(one?.[`${kind}s`].map(({ name }) => name));
+    // An export declares the stack's secrets as external, which neither removes nor creates them.
+    const known = (one: StackDefinition | null): Set<string> =>
+      own(one).union(new Set(kind === 'service' ? [] : one?.external[`${kind}s`]));
+    for (const name of own(after).difference(known(before)))
+      changes.push({ kind, name, action: 'create', fields: [] });
+    for (const name of own(before).difference(known(after)))
+      changes.push({ kind, name, action: 'remove', fields: [] });
   }
   const services = new Map(before?.services.map((spec) => [spec.name, spec]));
   for (const spec of after.services) {

@@ -2,19 +2,18 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { StackView } from '../../../../model/stack/api.ts';
-import { STACK_NAME } from '../../../../model/stack/definition.ts';
-import { useQuery, useRead, useTopic } from '../../api/query.ts';
+import { useQuery, useTopic } from '../../api/query.ts';
 import { Dialog } from '../../ui/dialog.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Notice } from '../../ui/states.tsx';
 import { Age } from '../../ui/status.tsx';
 import { RevisionChanges } from './diff.tsx';
 import type { Base } from './editor/draft.ts';
-import { findStack } from './reads.ts';
 
 /** The stack as it is now: null if there is none, and undefined until that is known. */
 export function useStack(stack: string): StackView | null | undefined {
-  return useRead(STACK_NAME.test(stack) ? stack : null, () => findStack(stack), [useTopic('stack')]).data;
+  const { data } = useQuery('stack.list', {}, [useTopic('stack')]);
+  return data === undefined || stack === '' ? undefined : (data.find(({ id }) => id === stack) ?? null);
 }
 
 /** Whether applying would replace something that the editor has not seen. */

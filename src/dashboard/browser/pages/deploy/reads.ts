@@ -4,17 +4,10 @@ import type { StackExport } from '../../../../compose/export/export-stack.ts';
 import { clusterFacts } from '../../../../formats/cluster-facts.ts';
 import type { ClusterFacts } from '../../../../formats/stack-builder.ts';
 import type { ResolveMode } from '../../../../model/image-origin.ts';
-import type { StackView } from '../../../../model/stack/api.ts';
 import type { StackDefinition } from '../../../../model/stack/definition.ts';
 import { pinServices } from '../../../../registry/pin-images.ts';
 import { call } from '../../api/client.ts';
 import { runJob } from './loader/client.ts';
-
-/** Null if there is none. */
-export async function findStack(stack: string): Promise<StackView | null> {
-  // Unlike `stack.inspect`, the list does not fail for a name that is free.
-  return (await call('stack.list', {})).find(({ id }) => id === stack) ?? null;
-}
 
 export async function readFacts(stack: string): Promise<ClusterFacts> {
   const [all, cluster, configs, secrets] = await Promise.all([

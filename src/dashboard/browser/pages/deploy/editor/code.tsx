@@ -52,6 +52,18 @@ const HIGHLIGHTS = HighlightStyle.define([
   { tag: [tags.comment, tags.meta, tags.punctuation], color: 'var(--soft)' },
 ]);
 
+const HANDLERS = EditorView.domEventHandlers({
+  // The page opens dropped files; the editor would insert them as UTF-8.
+  drop: ({ dataTransfer }) => (dataTransfer?.files.length ?? 0) > 0,
+  // To type over highlighted text, Chromium adds a style attribute, which the content security policy forbids.
+  beforeinput({ inputType, data, cancelable }, editor) {
+    if (inputType !== 'insertText' || data === null || !cancelable || editor.state.selection.main.empty)
+      return false;
+    editor.dispatch(editor.state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true });
+    return true;
+  },
+});
+
 interface CodeProps {
   readonly file: string;
   readonly text: string;
@@ -76,8 +88,7 @@ export function Code({ file, text, onChange, problems, jump }: CodeProps): JSX.E
           document.querySelector<HTMLMetaElement>('meta[name="csp-nonce"]')?.content ?? '',
         ),
         EditorView.contentAttributes.of({ 'aria-label': `Text of ${file}`, tabindex: '0' }),
-        // The page opens dropped files; the editor would insert them as UTF-8.
-        EditorView.domEventHandlers({ drop: ({ dataTransfer }) => (dataTransfer?.files.length ?? 0) > 0 }),
+        HANDLERS,
         EditorView.clipboardInputFilter.of((pasted) => pasted.replace(/^\uFEFF/, '')),
         EditorView.updateListener.of(({ docChanged, state }) => {
           if (!docChanged) return;

@@ -1,10 +1,11 @@
 /** The files of a draft, checked while they are typed. */
 import { X } from 'lucide-preact';
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { deepEqual } from '../../../../../base/deep-equal.ts';
 import { type SwarmdError, toSwarmdError } from '../../../../../base/errors.ts';
-import { type Query, useRead } from '../../../api/query.ts';
+import { live, type Query, useRead } from '../../../api/query.ts';
+import { useStore } from '../../../api/store.ts';
 import { Choice, Field } from '../../../ui/form.tsx';
 import { Card } from '../../../ui/layout.tsx';
 import { Failure } from '../../../ui/states.tsx';
@@ -21,6 +22,7 @@ import { Files, Problems, Variables } from './panels.tsx';
 
 /** Twice the largest stack file, for UTF-16. The loaders state the exact limits. */
 const FILE_BYTES_MAX = 8 * 2 ** 20;
+const TYPING_PAUSE_MS = 200;
 const FORMATS = { compose: 'Compose', kubernetes: 'Kubernetes', marathon: 'Marathon' } as const;
 const NONE: readonly never[] = [];
 
@@ -33,13 +35,28 @@ export function useChecked(draft: Draft, change: Change): Query<Checked | null> 
   // Of the facts, only `isUpgrade` and the stack's own ports depend on the name. The review reads them again.
   const facts = useRead(isManifest ? 'facts' : null, () => readFacts(name)).data;
   const isBlank = sources.every(({ text }) => !/\S/.test(text));
-  const query = useRead(
-    'check',
-    async () => (isBlank ? null : await runJob('check', { project: draft, facts })),
-    [name, sources, attachments, variables, profiles, facts],
-  );
+  const [query, setQuery] = useState<Query<Checked | null>>({ data: undefined, error: null });
+  const running = useRef<Promise<void>>(Promise.resolve());
+  const { epoch } = useStore(live);
   useEffect(() => {
-    if (!query.data) return;
+    let isLatest = true;
+    // One check runs at a time, and only the latest text waits for it.
+    const check = async (): Promise<void> => {
+      if (!isLatest) return;
+      try {
+        setQuery({ data: isBlank ? null : await runJob('check', { project: draft, facts }), error: null });
+      } catch (error) {
+        setQuery(({ data }) => ({ data, error: toSwarmdError(error) }));
+      }
+    };
+    const timer = setTimeout(() => (running.current = running.current.then(check)), TYPING_PAUSE_MS);
+    return () => {
+      isLatest = false;
+      clearTimeout(timer);
+    };
+  }, [name, sources, attachments, variables, profiles, facts, epoch]);
+  useEffect(() => {
+    if (!query.data || isBlank) return;
     const { format, files, plain } = query.data;
     if (format !== 'compose') setManifest(true);
     change((before) =>

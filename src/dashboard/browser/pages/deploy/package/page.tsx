@@ -19,7 +19,6 @@ import type { Base } from '../editor/draft.ts';
 import { DropZone, OpenButton, readFiles } from '../files.tsx';
 import { runJob } from '../loader/client.ts';
 import type { Prepared } from '../loader/jobs.ts';
-import { findStack } from '../reads.ts';
 import { Review } from '../review/review.tsx';
 import { OptionFields } from './form.tsx';
 import {
@@ -65,13 +64,18 @@ async function prepare({
   values,
   installed,
 }: PackageDraft): Promise<Prepared> {
-  if (installed === null && (await findStack(stack)) !== null)
+  if (installed === null && (await call('stack.list', {})).some(({ id }) => id === stack))
     throw new SwarmdError('ALREADY_EXISTS', `a stack ${stack} already exists; choose another name`);
   const [services, secrets] = await Promise.all([
     call('service.list', { stack }),
     call('secret.list', { stack }),
   ]);
   return await runJob('planPackage', { file, text, values, stack, existing: { services, secrets } });
+}
+
+/** A package that was removed meanwhile is installed anew. */
+function withBase(draft: PackageDraft, base: Base | null): PackageDraft {
+  return { ...draft, base, installed: base === null ? null : draft.installed };
 }
 
 export function InstallPage({ id }: PageProps): JSX.Element {
@@ -104,7 +108,7 @@ export function InstallPage({ id }: PageProps): JSX.Element {
         isPackage
         stack={name}
         base={base}
-        onBase={(next) => kept.set({ ...draft, base: next })}
+        onBase={(next) => kept.set(withBase(draft, next))}
         prepare={() => prepare(draft)}
         command={packageCommand(draft)}
         files={installed === null ? [from] : []}
@@ -174,7 +178,7 @@ function Form({ draft, onChange, onReview }: FormProps): JSX.Element {
     event.preventDefault();
     onReview();
   };
-  const setBase = (next: Base | null): void => onChange({ ...draft, base: next });
+  const setBase = (next: Base | null): void => onChange(withBase(draft, next));
   return (
     <div class="stack deploy-form">
       {installed !== null && <Conflict stack={name} view={view} base={base} onAccept={setBase} />}

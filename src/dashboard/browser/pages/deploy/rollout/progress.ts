@@ -80,7 +80,7 @@ export function verdictOf(view: StackView, revision: number, rows: readonly Prog
   const count = (phase: Progress['phase']): number => rows.filter((row) => row.phase === phase).length;
   const isWatched = atomic?.state === 'watching';
   const watch = isWatched ? ' The managers roll the stack back if it does not come up.' : '';
-  const detail = `${count('done')} of ${rows.length} services are ready.${watch}`;
+  const detail = `Services ready: ${count('done')} of ${rows.length}.${watch}`;
   if (count('failing') > 0) {
     const title =
       count('failing') === 1 ? '1 service is failing' : `${count('failing')} services are failing`;
