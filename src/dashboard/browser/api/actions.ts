@@ -15,9 +15,9 @@ export function useOnce(subject: unknown = null): string {
   return useMemo(() => crypto.randomUUID(), [subject]);
 }
 
-/** Previews an action. Null previews nothing. */
-export function usePlan(action: ActionRequest | null): Previewed {
-  const plan = useRead(action === null ? null : JSON.stringify(action), (signal) =>
+/** Previews an action. Null previews nothing; a new `attempt` previews it again. */
+export function usePlan(action: ActionRequest | null, attempt = 0): Previewed {
+  const plan = useRead(action === null ? null : JSON.stringify([action, attempt]), (signal) =>
     planAction({ call }, action as ActionRequest, signal),
   );
   const once = useOnce(plan.data);

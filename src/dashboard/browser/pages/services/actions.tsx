@@ -15,7 +15,6 @@ import { commandOf, type Offer, offersOf, parseCount } from './offers.ts';
 
 export function ServiceActions({ service }: { readonly service: ServiceView }): JSX.Element | null {
   const [open, setOpen] = useParameter('action');
-  const [previews, setPreviews] = useState(0);
   // The dialog stays if its action is no longer offered, to say why.
   const chosen = useRef<Offer | undefined>(undefined);
   // All of these need the same role.
@@ -35,13 +34,7 @@ export function ServiceActions({ service }: { readonly service: ServiceView }): 
         </button>
       ))}
       {chosen.current !== undefined && (
-        <ServiceDialog
-          key={`${open} ${previews}`}
-          service={service}
-          offer={chosen.current}
-          onClose={() => setOpen('')}
-          onPreviewAgain={() => setPreviews(previews + 1)}
-        />
+        <ServiceDialog key={open} service={service} offer={chosen.current} onClose={() => setOpen('')} />
       )}
     </>
   );
@@ -51,18 +44,18 @@ interface ServiceDialogProps {
   readonly service: ServiceView;
   readonly offer: Offer;
   readonly onClose: () => void;
-  readonly onPreviewAgain: () => void;
 }
 
-function ServiceDialog({ service, offer, onClose, onPreviewAgain }: ServiceDialogProps): JSX.Element {
+function ServiceDialog({ service, offer, onClose }: ServiceDialogProps): JSX.Element {
   const { kind, label, done } = offer;
   const { id, spec, specVersion } = service;
   const [text, setText] = useState(spec.mode.kind === 'replicated' ? String(spec.mode.replicas) : '');
   const [isApplying, setApplying] = useState(false);
+  const [attempt, setAttempt] = useState(0);
   const isRemoved = useRef(false);
   const count = parseCount(text);
   const action = kind !== 'scale' ? { kind, id } : count === null ? null : { kind, id, count };
-  const plan = usePlan(action);
+  const plan = usePlan(action, attempt);
   const isOutdated = !isApplying && specVersion > (plan.data?.action.specVersion ?? specVersion);
   const apply = async (): Promise<void> => {
     setApplying(true);
@@ -100,8 +93,8 @@ function ServiceDialog({ service, offer, onClose, onPreviewAgain }: ServiceDialo
       )}
       {isOutdated && (
         <Notice severity="broken" title={`${spec.name} was changed after this preview`}>
-          <p>The action is not applied, because it could undo that change.</p>
-          <button type="button" class="button" onClick={onPreviewAgain}>
+          <p>Applying it now could undo that change.</p>
+          <button type="button" class="button service-again" onClick={() => setAttempt(attempt + 1)}>
             Preview again
           </button>
         </Notice>

@@ -79,12 +79,12 @@ function Service({
   const service = query.data;
   const services = useMemo(() => [summary], [summary]);
   const [hasTasks, hasRuns] = [mode !== 'selector', isJob(summary)];
-  const details = [
-    mode.replace('-', ' '),
-    hasRuns ? '' : `${running} of ${counted(desired, 'task')} ${hasTasks ? 'running' : 'ready'}`,
-    work,
-    ports,
-  ];
+  const verb = hasTasks ? 'running' : 'ready';
+  const count =
+    running > desired
+      ? `${counted(running, 'task')} ${verb}, ${desired} desired`
+      : `${running} of ${counted(desired, 'task')} ${verb}`;
+  const details = [mode.replace('-', ' '), hasRuns ? '' : count, work, ports];
   const parent = hasRuns ? (['Jobs', href(['jobs'])] as const) : (['Services', href(['services'])] as const);
   return (
     <Page
