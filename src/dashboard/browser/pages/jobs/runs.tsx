@@ -80,8 +80,8 @@ function columnsOf(existing: Rows['tasks'] | undefined, nowMs: number): Column<R
     return (
       <span class="row">
         {kept.map(({ id, name }) => (
-          <a key={id} href={href(['task', id], { tab: 'logs' })}>
-            {name}
+          <a key={id} class="mono" title={name} href={href(['task', id], { tab: 'logs' })}>
+            {id.slice(0, 12)}
           </a>
         ))}
         {kept.length === 0 && tasks.length > 0 && existing !== undefined && (
@@ -121,6 +121,6 @@ function columnsOf(existing: Rows['tasks'] | undefined, nowMs: number): Column<R
         ).join(', ') || '–',
       isMinor: true,
     },
-    { title: 'Logs', cell: logsOf },
+    { title: 'Logs by task', cell: logsOf },
   ];
 }

@@ -63,7 +63,10 @@ function Board({ rows, filter }: BoardProps): JSX.Element {
     return previous.current;
   }, [all, services, tasks, highlight]);
   // One node's tasks say nothing about the progress of a whole update.
-  const rollouts = useMemo(() => (filter.node === undefined ? rolloutsOf(rows) : []), [services, tasks]);
+  const rollouts = useMemo(
+    () => ((filter.node ?? filter.service) === undefined ? rolloutsOf(rows) : []),
+    [services, tasks],
+  );
   const isDense = cards.size > ROOMY.nodes + Number(cards.has('')) || tasks.size > ROOMY.tasks;
   return (
     <div class={isDense ? 'map map-dense' : 'map map-roomy'}>

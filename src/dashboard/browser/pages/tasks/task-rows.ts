@@ -3,8 +3,6 @@ import type { NodeSummary, ServiceSummary, TaskSummary } from '../../../../model
 import { isTerminalState } from '../../../../model/task-state.ts';
 import { compareSeverities } from '../../../../model/summary/severity.ts';
 
-type Names = ReadonlyMap<string, Pick<NodeSummary | ServiceSummary, 'name'>>;
-
 export type Phase = 'running' | 'waiting' | 'stopping' | 'failed' | 'ended';
 
 export interface TaskRow {
@@ -23,18 +21,31 @@ export function phaseOf({ state, desiredState }: Pick<TaskSummary, 'state' | 'de
   return state === 'running' ? 'running' : 'waiting';
 }
 
+/** What follows the service in a task's name. The slots of a replicated job begin at 0; a global service has none. */
+export function slotText(
+  { id, slot }: Pick<TaskSummary, 'id' | 'slot'>,
+  node: string,
+  mode: ServiceSummary['mode'] | undefined,
+): string {
+  return slot > 0 || mode === 'replicated-job' ? String(slot) : node || id;
+}
+
 export function hasEnded(phase: Phase): boolean {
   return phase === 'failed' || phase === 'ended';
 }
 
 /** Tasks that have not ended, worst first and then by service and slot; then the others, newest first. */
-export function taskRows(tasks: Iterable<TaskSummary>, nodes: Names, services: Names): TaskRow[] {
+export function taskRows(
+  tasks: Iterable<TaskSummary>,
+  nodes: ReadonlyMap<string, Pick<NodeSummary, 'name'>>,
+  services: ReadonlyMap<string, Pick<ServiceSummary, 'name' | 'mode'>>,
+): TaskRow[] {
   const rows = Array.from(tasks, (task): TaskRow => {
     const service = services.get(task.serviceId)?.name ?? task.serviceId;
     const node = nodes.get(task.nodeId)?.name ?? task.nodeId;
     return {
       task,
-      name: `${service}.${task.slot > 0 ? task.slot : node || task.id}`,
+      name: `${service}.${slotText(task, node, services.get(task.serviceId)?.mode)}`,
       service,
       node,
       phase: phaseOf(task),

@@ -20,6 +20,7 @@ import { LogView } from '../logs/log-view.tsx';
 import { errorText, sentence } from '../overview/summary.ts';
 import { Placement } from '../services/placement.tsx';
 import { TerminalButton } from '../terminal/button.tsx';
+import { slotText } from './task-rows.ts';
 
 const CONDITIONS: Readonly<Record<TaskCondition['type'], readonly [Severity, string]>> = {
   Waiting: ['notice', 'Waiting'],
@@ -59,9 +60,10 @@ export function TaskPage({ id }: PageProps): JSX.Element {
 }
 
 function Task({ task, isGone }: { readonly task: TaskView; readonly isGone: boolean }): JSX.Element {
-  const { id, serviceId, serviceAnnotations, nodeId, slot, status } = task;
-  const node = useCluster().data?.nodes.get(nodeId)?.name ?? nodeId;
-  const name = `${serviceAnnotations.name}.${slot > 0 ? slot : node || id}`;
+  const { id, serviceId, serviceAnnotations, nodeId, status } = task;
+  const cluster = useCluster().data;
+  const node = cluster?.nodes.get(nodeId)?.name ?? nodeId;
+  const name = `${serviceAnnotations.name}.${slotText(task, node, cluster?.services.get(serviceId)?.mode)}`;
   const badges = (
     <>
       <Badge severity={taskSeverity(task)}>{status.state}</Badge>
