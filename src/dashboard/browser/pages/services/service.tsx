@@ -10,7 +10,6 @@ import { useQuery } from '../../api/query.ts';
 import type { Rows } from '../../api/watch.ts';
 import { type Cluster, useCluster, useTasks } from '../../app/cluster.ts';
 import { href, useAt, useParameter } from '../../app/location.ts';
-import type { PageProps } from '../../app/pages.ts';
 import { Choice } from '../../ui/form.tsx';
 import { Card, Facts, Page, Tabs } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
@@ -37,7 +36,7 @@ import { RolloutBar } from './rollout-bar.tsx';
 const FAILURES_SHOWN = 5;
 const NO_NODES = [] as const;
 
-export function ServicePage({ id }: PageProps): JSX.Element {
+export function ServicePage({ id }: { readonly id: string }): JSX.Element {
   const cluster = useCluster();
   const isPast = useAt().at !== undefined;
   const summary = cluster.data && findRow(cluster.data.services, id);

@@ -9,7 +9,6 @@ import { taskSeverity } from '../../../../model/summary/task.ts';
 import { useQuery } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
-import type { PageProps } from '../../app/pages.ts';
 import { Card, type Fact, Facts, Page, Tabs } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded, Notice } from '../../ui/states.tsx';
@@ -32,7 +31,7 @@ const CONDITIONS: Readonly<Record<TaskCondition['type'], readonly [Severity, str
   Warning: ['troubled', 'Warning'],
 };
 
-export function TaskPage({ id }: PageProps): JSX.Element {
+export function TaskPage({ id }: { readonly id: string }): JSX.Element {
   const at = useAt();
   // Only the task tells which service's revision to follow.
   const [serviceId, setServiceId] = useState('');
