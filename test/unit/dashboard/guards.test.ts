@@ -53,17 +53,18 @@ test('a sign-in returns only to the callback of a configured origin, or to loopb
     assert.throws(() => checkedRedirect(OWN + rest, [OWN]), /--dashboard-url/, rest);
 });
 
-test('the command forwards the changes that pages make', () => {
+test('the command forwards the changes that pages make, and no others', () => {
   const code = readSources('src/dashboard/{browser,shared}/**/*.{ts,tsx}')
     .map(({ text }) => text)
     .join('\n');
-  const named = new Set(code.match(/(?<=['"])[a-z-]+\.[a-z-]+(?=['"])/g));
+  const kindsOf = { create: ['config', 'secret'], remove: ['config', 'network', 'secret'] };
+  const built = [...code.matchAll(/call\(`\$\{\w+\}\.(\w+)`/g)].flatMap(([, verb]) =>
+    verb === 'list' || verb === 'inspect' ? [] : kindsOf[verb].map((kind) => `${kind}.${verb}`),
+  );
+  const named = code.match(/(?<=(?<!useMay\w*\()['"])[a-z-]+\.[a-z-]+(?=['"])/g);
   // Its pages need no sign-in.
-  const changes = [...named].filter(
+  const changes = [...new Set([...named, ...built])].filter(
     (name) => isOperation(name) && permissions[name][1] !== 'read' && !name.startsWith('oidc.'),
   );
-  assert.deepEqual(
-    changes.filter((name) => !FORWARDED_CHANGES.includes(name)),
-    [],
-  );
+  assert.deepEqual(FORWARDED_CHANGES, changes.toSorted());
 });
