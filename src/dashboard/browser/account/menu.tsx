@@ -69,9 +69,7 @@ export function AccountMenu(): JSX.Element | null {
         popovertarget="account"
         aria-label={`Account: ${caller.name}`}
       >
-        <span class="account-initial" aria-hidden="true">
-          {[...caller.name][0]?.toUpperCase()}
-        </span>
+        <span class="account-initial" aria-hidden="true" data-initial={[...caller.name][0]?.toUpperCase()} />
         <span class="account-name">{caller.name}</span>
         <ChevronDown aria-hidden="true" />
       </button>

@@ -16,6 +16,11 @@ import { Failure, Notice } from '../ui/states.tsx';
 import { signInWithToken, signOut } from './lifecycle.ts';
 import { beginWithProvider, PROVIDER_TAB } from './provider.ts';
 
+/** The managers' advice is worded for the command line. */
+function forBrowser(message: string): string {
+  return message.replace('run "swarmd login" again', 'sign in again');
+}
+
 function CommandHelp({ reason }: { readonly reason: string }): JSX.Element {
   return (
     <>
@@ -67,7 +72,7 @@ function SignInForm({
     <>
       {error === null && reason !== '' && (
         <Notice severity="troubled" title="You are not signed in">
-          {reason}
+          {forBrowser(reason)}
         </Notice>
       )}
       {error?.code === 'UNAUTHENTICATED' ? (
@@ -167,6 +172,12 @@ export function SignInPage(): JSX.Element | null {
 export function EndedSession(): JSX.Element {
   const { caller, reason } = useStore(session);
   const [isOpen, setOpen] = useState(true);
+  // Another open dialog covers the notice's button, so submitting any form asks again.
+  useEffect(() => {
+    const ask = (): void => setOpen(true);
+    addEventListener('submit', ask);
+    return () => removeEventListener('submit', ask);
+  }, []);
   return (
     <>
       <Notice severity="broken" title="Your session has ended">

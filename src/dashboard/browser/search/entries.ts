@@ -3,7 +3,7 @@ import { useMemo } from 'preact/hooks';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../model/api.ts';
 import type { ServiceSummary, TaskSummary } from '../../../model/summary/api.ts';
 import { call } from '../api/client.ts';
-import { type Query, useRead } from '../api/query.ts';
+import { type Query, useQuery, useRead } from '../api/query.ts';
 import { useMay } from '../api/session.ts';
 import { type Cluster, useCluster } from '../app/cluster.ts';
 import { useAt } from '../app/location.ts';
@@ -50,6 +50,26 @@ function useList<M extends ApiMethod, T>(
 ): Query<readonly T[]> {
   const may = useMay(method);
   return useRead(method, async (signal) => (may ? convert(await call(method, params, { signal })) : []));
+}
+
+/** Tasks that have ended are too many to list, so an id that matches nothing else is looked up. */
+export function useEndedTask(text: string | null): readonly Entry[] {
+  const [ref, at] = [text?.trim() ?? '', useAt()];
+  const task = useQuery(
+    'task.inspect',
+    /^(?:[0-9a-z]{12}|[0-9a-z]{25})$/.test(ref) ? { ref, ...at } : null,
+  ).data;
+  if (task === undefined) return [];
+  const { id, slot, serviceAnnotations: service, status } = task;
+  return [
+    {
+      kind: 'task',
+      id,
+      name: slot === 0 ? service.name : `${service.name}.${slot}`,
+      detail: status.state,
+      path: ['task', id],
+    },
+  ];
 }
 
 export interface Entries {

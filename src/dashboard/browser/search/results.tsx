@@ -4,7 +4,7 @@ import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../app/location.ts';
 import { Empty } from '../ui/states.tsx';
 import { Status } from '../ui/status.tsx';
-import { useEntries } from './entries.ts';
+import { useEndedTask, useEntries } from './entries.ts';
 import { type Entry, search } from './ranking.ts';
 
 const SHOWN_MAX = 30;
@@ -19,7 +19,9 @@ const keyOf = ({ kind, id, name }: Entry): string => `${kind} ${id ?? name}`;
 
 export function Results({ text, input, onChosen }: ResultsProps): JSX.Element {
   const { entries, isLoading, isPartial } = useEntries();
-  const { best, total } = useMemo(() => search(entries, text, SHOWN_MAX), [entries, text]);
+  const found = useMemo(() => search(entries, text, SHOWN_MAX), [entries, text]);
+  const ended = useEndedTask(found.total === 0 && !isLoading ? text : null);
+  const [best, total] = [[...found.best, ...ended], found.total + ended.length];
   // The selection stays on its entry while lists arrive, and returns to the top with a new text.
   const [picked, setPicked] = useState({ text, key: '' });
   const index =

@@ -108,6 +108,7 @@ export function AuditRow({ record }: { readonly record: AuditRecord }): JSX.Elem
         </td>
         <td>
           <code>{operation}</code>
+          <div class="audit-brief soft small">{[caller.name, main?.name].filter(Boolean).join(' · ')}</div>
         </td>
         <td class="minor audit-subject">
           {main !== undefined && (

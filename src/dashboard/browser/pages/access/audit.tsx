@@ -70,24 +70,14 @@ function useRecords(filter: AuditFilter, before: string | null): Query<Shown> {
   return useRead(key, read, [before === null && changes]);
 }
 
+function set(name: string, value: string | number | null): void {
+  setParameters({ [name]: value, before: null });
+}
+
 /** A field applies on Enter or when it is left, because the API matches whole names. */
-function Filters({
-  query,
-  isAdmin,
-}: {
-  readonly query: URLSearchParams;
-  readonly isAdmin: boolean;
-}): JSX.Element {
-  const set = (name: string, value: string | number | null): void =>
-    setParameters({ [name]: value, before: null });
+function Filters({ query }: { readonly query: URLSearchParams }): JSX.Element {
   return (
     <div class="table-tools audit-filters">
-      <Choice
-        label="Kind"
-        options={KINDS.filter(([kind]) => isAdmin || kind !== 'denial')}
-        value={query.get('kind') ?? ''}
-        onChange={(kind) => set('kind', kind)}
-      />
       {FIELDS.map(([name, label, type]) => (
         <Field label={label}>
           {type === 'text' ? (
@@ -194,11 +184,20 @@ export function AuditPage(): JSX.Element {
   const subtitle = isAdmin
     ? 'Who changed what, who read something secret, and who was denied'
     : 'What was done to the objects that you manage';
+  const options = KINDS.filter(([kind]) => isAdmin || kind !== 'denial');
+  const kinds = (
+    <Choice
+      label="Kind"
+      options={options}
+      value={query.get('kind') ?? ''}
+      onChange={(kind) => set('kind', kind)}
+    />
+  );
   return (
-    <Page title="Audit log" subtitle={subtitle}>
+    <Page title="Audit log" subtitle={subtitle} actions={kinds}>
       <Card flush>
         <div class="table audit">
-          <Filters query={query} isAdmin={isAdmin} />
+          <Filters query={query} />
           <Loaded query={records}>{(shown) => <Records shown={shown} isFirst={before === null} />}</Loaded>
         </div>
       </Card>
