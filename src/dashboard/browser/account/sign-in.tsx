@@ -29,7 +29,7 @@ function CommandHelp({ reason }: { readonly reason: string }): JSX.Element {
         the command starts.
       </p>
       <Command args={['dashboard']} />
-      {reason !== '' && <p class="soft small">{reason}</p>}
+      {reason !== '' && !reason.includes('swarmd dashboard') && <p class="soft small">{reason}</p>}
     </>
   );
 }
