@@ -11,7 +11,7 @@ import {
 } from '../../model/history/event-api.ts';
 import { eventKinds, type HistoryEvent } from '../../model/history/event.ts';
 import type { NodeApiContext } from '../api/context.ts';
-import { type EventLog, type HistoryGap, isAfter, parseCursor } from '../history/event-log.ts';
+import type { EventLog, HistoryGap } from '../history/event-log.ts';
 import { isVisible, matchesFilter } from './core/filter.ts';
 
 export type EventContext = Pick<NodeApiContext, 'caller' | 'view' | 'events' | 'nowMs'>;
@@ -60,17 +60,17 @@ export async function listEvents(
 ): Promise<EventListResult> {
   check(params);
   const log = logOf(context);
-  const { sinceMs, untilMs = Infinity, limit = EVENT_PAGE_MAX, waitMs = 0, newest } = params;
-  const before = params.before === undefined ? null : parseCursor(params.before);
+  const { sinceMs, untilMs = Infinity, limit = EVENT_PAGE_MAX, waitMs = 0, before, newest } = params;
   const matches = (event: HistoryEvent): boolean =>
-    isVisible(context.caller, event) &&
-    matchesFilter(params, event) &&
-    (before === null || isAfter(before, parseCursor(event.id)));
+    isVisible(context.caller, event) && matchesFilter(params, event);
   const startedMs = context.nowMs();
   let after = params.after === LATEST ? log.head() : params.after;
   const gaps = new Map<number, HistoryGap>();
   for (let hasWaited = false; ; hasWaited = true) {
-    const page = await log.read({ after, sinceMs, untilMs: params.untilMs, matches, limit, newest }, signal);
+    const page = await log.read(
+      { after, before, sinceMs, untilMs: params.untilMs, matches, limit, newest },
+      signal,
+    );
     const { events, cursor, hasMore: more, beginsAtMs } = page;
     for (const gap of page.gaps) gaps.set(gap.fromMs, gap);
     const leftMs = Math.min(waitMs, Math.min(startedMs + waitMs, untilMs + 1) - context.nowMs());

@@ -13,6 +13,8 @@ import type { HistoryEvent } from '../../model/history/event.ts';
 export interface EventQuery {
   /** Only events after this cursor: an event's id, or the `cursor` of a page. */
   readonly after?: string | undefined;
+  /** Only events before the one with this id. */
+  readonly before?: string | undefined;
   /** Wall-clock milliseconds; both ends are included. */
   readonly sinceMs?: number | undefined;
   readonly untilMs?: number | undefined;
@@ -76,7 +78,7 @@ export function parseCursor(text: string): Cursor {
   return [Number(match[1]), Number(match[2])];
 }
 
-export function isAfter([index, position]: Cursor, [otherIndex, otherPosition]: Cursor): boolean {
+function isAfter([index, position]: Cursor, [otherIndex, otherPosition]: Cursor): boolean {
   return index > otherIndex || (index === otherIndex && position > otherPosition);
 }
 
@@ -93,12 +95,14 @@ export function subjectsOf({ kind, objectId, name, serviceId, nodeId }: HistoryE
 export function eventFilter(query: EventQuery): (event: HistoryEvent) => boolean {
   const { sinceMs = -Infinity, untilMs = Infinity, matches } = query;
   const after = query.after === undefined ? null : parseCursor(query.after);
+  const before = query.before === undefined ? null : parseCursor(query.before);
   const about = query.about === undefined ? null : new Set(query.about);
   return (event) =>
     event.atMs >= sinceMs &&
     event.atMs <= untilMs &&
     (about === null || subjectsOf(event).some((subject) => about.has(subject))) &&
     (after === null || isAfter(parseCursor(event.id), after)) &&
+    (before === null || isAfter(before, parseCursor(event.id))) &&
     (matches?.(event) ?? true);
 }
 

@@ -5,7 +5,6 @@ import type { NodeSummary } from '../../../../model/summary/api.ts';
 import { useQuery } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
-import type { PageProps } from '../../app/pages.ts';
 import { Card, type Fact, Facts, Page, Stat, Stats } from '../../ui/layout.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { Age, Badge } from '../../ui/status.tsx';
@@ -16,7 +15,7 @@ import { TaskTable } from '../tasks/task-table.tsx';
 import { DrainProgress, NodeActions } from './drain.tsx';
 import { CpuMeter, cpus, gibibytes, MemoryMeter, roleOf, sizeOf, stateOf } from './node-parts.tsx';
 
-export function NodePage({ id }: PageProps): JSX.Element {
+export function NodePage({ id }: { readonly id: string }): JSX.Element {
   const cluster = useCluster();
   const isPast = useAt().at !== undefined;
   const nodes = cluster.data?.nodes;
