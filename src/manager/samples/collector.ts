@@ -1,4 +1,4 @@
-/** Asks the nodes for their samples, with one call to each node in a round. It lives for one term of leadership. */
+/** Asks the nodes for their samples, with at most one call to each node in a round. It lives for one term of leadership. */
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
@@ -29,16 +29,26 @@ export interface CollectorDependencies {
 
 const TIMEOUT_MS = 7_000;
 /** Nodes are asked in bursts, so that their answers do not arrive all at once. */
-const BURST_NODES = 100;
+const BURST_NODES = 200;
 const BURST_PAUSE_MS = 100;
 /** The most rows of routes in a round. The routers that had traffic in the previous one share them. */
 export const ROUTE_ROWS_MAX = 50_000;
+/** A call costs the leader more than the rows of its answer. With more nodes than this, they take turns. */
+export const CALLS_PER_ROUND = 250;
+export const TURNS_MAX = 4;
 /** Tasks per request to a worker of 0.1.0, which reads them all at once. */
 const STATS_BATCH_SIZE = 16;
+
+interface Answered {
+  readonly request: SampleRequest;
+  readonly report: NodeReport;
+}
 
 export class Collector {
   readonly #dependencies: CollectorDependencies;
   #served: ServedRoutes = new Map();
+  #answers = new Map<NodeId, Answered>();
+  #rounds = 0;
   /** The readings of workers that only serve counters. An upgrade brings a new connection. */
   readonly #older = new WeakMap<object, TaskReadings>();
 
@@ -56,10 +66,15 @@ export class Collector {
     const routers = this.#served.size === 0 ? view.count('node') : busyRouters;
     const routesMax = Math.min(REPORT_ROWS_MAX, Math.ceil(ROUTE_ROWS_MAX / routers));
     const nodes = [...view.all('node')].filter(({ status }) => status.state !== 'down');
+    const turns = Math.min(TURNS_MAX, Math.ceil(nodes.length / CALLS_PER_ROUND));
+    const turn = this.#rounds++ % turns;
+    const answers = this.#answers;
+    this.#answers = new Map();
     const asked: Promise<void>[] = [];
     for (const [index, node] of nodes.entries()) {
       if (index > 0 && index % BURST_NODES === 0) await sleep(clock, BURST_PAUSE_MS, signal);
-      asked.push(this.#add(round, node, hasRoutes && isRouter(node) ? routesMax : 0, signal));
+      const last = index % turns === turn ? undefined : answers.get(node.id);
+      asked.push(this.#add(round, node, hasRoutes && isRouter(node) ? routesMax : 0, last, signal));
     }
     await Promise.all(asked);
     signal.throwIfAborted();
@@ -67,16 +82,29 @@ export class Collector {
     return round;
   }
 
-  async #add(round: Round, node: ClusterNode, routesMax: number, signal: AbortSignal): Promise<void> {
+  /** `last` is repeated unless the node's tasks have changed. */
+  async #add(
+    round: Round,
+    node: ClusterNode,
+    routesMax: number,
+    last: Answered | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { view, log } = this.#dependencies;
     const running = [...view.tasksOfNode(node.id)].filter(({ status }) => status.state === 'running');
     const tasks = running.slice(0, REPORT_ROWS_MAX);
-    let report: NodeReport | null = null;
+    const request = { taskIds: tasks.map(({ id }) => id), routesMax };
+    const isSame =
+      last?.request.taskIds.length === tasks.length &&
+      last.request.taskIds.every((id, index) => id === request.taskIds[index]) &&
+      this.#dependencies.connectionOf(node.id) !== null;
+    let report = isSame ? last.report : null;
     try {
-      report = await this.#ask(node.id, { taskIds: tasks.map(({ id }) => id), routesMax }, signal);
+      report ??= await this.#ask(node.id, request, signal);
     } catch (error) {
       log.debug('failed to get samples from node', { node: node.id, error: errorMessage(error) });
     }
+    if (report !== null) this.#answers.set(node.id, { request, report });
     round.addNode(node, tasks, report, routesMax > 0);
   }
 

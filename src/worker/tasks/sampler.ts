@@ -28,7 +28,7 @@ const DEADLINE_MS = 5_000;
 /** A new task is read again after this time, so that its first sample has rates. */
 const SECOND_READ_MS = 500;
 /** An average over a longer time, as after a lost quorum, would say nothing about this step. */
-const BASELINE_AGE_MAX_MS = 120_000;
+const BASELINE_AGE_MAX_MS = 300_000;
 
 export class NodeSampler {
   readonly #dependencies: SamplerDependencies;

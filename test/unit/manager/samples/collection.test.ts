@@ -8,6 +8,8 @@ import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger as log } from '../../../../src/base/log.ts';
+import { CALLS_PER_ROUND, Collector } from '../../../../src/manager/samples/collector.ts';
+import { Catalog } from '../../../../src/manager/samples/core/catalog.ts';
 import { sampleCalls } from '../../../../src/manager/samples/copying.ts';
 import { usageSamples } from '../../../../src/manager/samples/core/query.ts';
 import { Samples } from '../../../../src/manager/samples/samples.ts';
@@ -19,6 +21,7 @@ import {
   usageBetween,
 } from '../../../../src/model/samples/report.ts';
 import { NodeSampler } from '../../../../src/worker/tasks/sampler.ts';
+import { aNode, aTask } from '../../../support/fixtures/builders.ts';
 import { aState, change, restart, START_MS } from './sampled-cluster.ts';
 
 const { signal } = new AbortController();
@@ -95,6 +98,45 @@ it('a node with many tasks reads them in turns, and a failed read affects no oth
     report.usage,
     taskIds.flatMap((id) => (id === 't0' ? [null, null, null, null] : [0.5, 100, null, null])),
   );
+});
+
+it('the nodes of a large cluster take turns, except one whose tasks have changed', async () => {
+  const state = aState();
+  const clock = new ManualClock(START_MS);
+  for (let n = 2; n < 2 * CALLS_PER_ROUND; n++) {
+    state.apply([
+      { kind: 'create', table: 'node', object: aNode(`n${n}`) },
+      {
+        kind: 'create',
+        table: 'task',
+        object: aTask(`t${n}`, 'web', 'running', { nodeId: `n${n}`, slot: n + 1 }),
+      },
+    ]);
+  }
+  let asked: string[] = [];
+  const connectionOf = (id: string) => ({
+    async call(_method: string, { taskIds }) {
+      asked.push(id);
+      return { usage: taskIds.flatMap(() => [1, 1, 1, 1]), routes: null };
+    },
+  });
+  const collector = new Collector({ view: state.store, catalog: new Catalog(), connectionOf, clock, log });
+  const round = async (): Promise<string[]> => {
+    asked = [];
+    const [collected] = await Promise.all([collector.collect(START_MS, signal), pass(clock, 2_000)]);
+    const { values } = collected.finish([]).tables.tasks;
+    assert.deepEqual([...values], new Array(4 * (2 * CALLS_PER_ROUND + 1)).fill(1));
+    return asked;
+  };
+  assert.equal((await round()).length, 2 * CALLS_PER_ROUND);
+  const [first, second] = [await round(), await round()];
+  assert.deepEqual(
+    [first.length, new Set([...first, ...second]).size],
+    [CALLS_PER_ROUND, 2 * CALLS_PER_ROUND],
+  );
+  const waiting = second.find((id) => id.startsWith('n'));
+  restart(state, `t${waiting.slice(1)}`, 'next');
+  assert.deepEqual(new Set(await round()), new Set([...first, waiting]));
 });
 
 /** Two managers on one state. Node `a` is current, and `b` a worker of 0.1.0. */
