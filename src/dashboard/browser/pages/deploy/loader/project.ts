@@ -68,7 +68,12 @@ export function loadProject({ project, facts }: LoadRequest): LoadedProject {
     name: plan === null || (project.name === '' && plan.name === UNNAMED) ? '' : plan.name,
     problems: problems.map((one) => ({ ...one, file: relative(one.file), message: relative(one.message) })),
     variables: [...asked.variables].filter((name) => !/^COMPOSE_(?:PROFILES|PROJECT_NAME)$/.test(name)),
-    files: [...asked.files],
+    // The loader looks for a `.env` beside each included file, only to warn that it is not read.
+    files: [...asked.files].filter(
+      (path) =>
+        !/(?:^|\/)\.env$/.test(path) ||
+        problems.some(({ message }) => message.includes(`no such file: ${path};`)),
+    ),
     hasProfiles: project.profiles !== '' || (plan?.disabledServices.length ?? 0) > 0,
     plain: valid === null ? null : plainInputs(project, valid, asked.files),
   };
