@@ -36,7 +36,7 @@ services:
 secrets: {pw: {environment: PW}, key: {file: keys/key}}
 configs: {site: {content: "grüß {{ .Service.Name }}", template_driver: golang}}`;
 const INPUTS = {
-  variables: { TAG: '3', PW: 'hunter2' },
+  variables: { TAG: '7', PW: 'hunter2' },
   attachments: [
     file('parts/db.yml', 'services: {db: {image: db}}'),
     file('web.env', 'A=b'),
