@@ -7,7 +7,6 @@ import { type KeptDraft, keptDraft } from '../../../api/drafts.ts';
 import { useQuery, useTopic } from '../../../api/query.ts';
 import { useStore } from '../../../api/store.ts';
 import { href } from '../../../app/location.ts';
-import type { PageProps } from '../../../app/pages.ts';
 import { Card, Page } from '../../../ui/layout.tsx';
 import { Empty, Failure, Loaded, Notice } from '../../../ui/states.tsx';
 import { Confirm } from '../confirm.tsx';
@@ -21,7 +20,7 @@ import { attachmentFor, type Base, type Draft, EMPTY_DRAFT, ENV_FILE } from './d
 import { type Change, Editor, useChecked } from './editor.tsx';
 import { restoredDraft, storedDraft } from './stored.ts';
 
-export function DeployPage({ id }: PageProps): JSX.Element {
+export function DeployPage({ id }: { readonly id: string }): JSX.Element {
   const kept = keptDraft(`stack/${id}`, { store: storedDraft, restore: restoredDraft });
   const draft = useStore(kept.draft);
   if (draft === null && id !== '') return <Unopened stack={id} onOpen={(opened) => kept.draft.set(opened)} />;

@@ -9,7 +9,6 @@ import { call } from '../../../api/client.ts';
 import { keptDraft } from '../../../api/drafts.ts';
 import { useStore } from '../../../api/store.ts';
 import { href } from '../../../app/location.ts';
-import type { PageProps } from '../../../app/pages.ts';
 import { Field } from '../../../ui/form.tsx';
 import { Card, Page } from '../../../ui/layout.tsx';
 import { Empty, Failure, Notice } from '../../../ui/states.tsx';
@@ -78,7 +77,7 @@ function withBase(draft: PackageDraft, base: Base | null): PackageDraft {
   return { ...draft, base, installed: base === null ? null : draft.installed };
 }
 
-export function InstallPage({ id }: PageProps): JSX.Element {
+export function InstallPage({ id }: { readonly id: string }): JSX.Element {
   const kept = keptDraft(`package/${id}`, { store: storedPackageDraft, restore: restoredPackageDraft }).draft;
   const draft = useStore(kept);
   const [isReviewing, setReviewing] = useState(false);

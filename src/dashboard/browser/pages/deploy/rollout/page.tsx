@@ -6,7 +6,6 @@ import { useQuery, useRead, useTopic } from '../../../api/query.ts';
 import { useMay } from '../../../api/session.ts';
 import { useCluster, useTasks } from '../../../app/cluster.ts';
 import { href, useParameter } from '../../../app/location.ts';
-import type { PageProps } from '../../../app/pages.ts';
 import { Card, Page } from '../../../ui/layout.tsx';
 import { Link } from '../../../ui/links.tsx';
 import { Loaded, Loading, Notice } from '../../../ui/states.tsx';
@@ -54,7 +53,7 @@ const COLUMNS: readonly Column<Progress>[] = [
   },
 ];
 
-export function RolloutPage({ id: stack }: PageProps): JSX.Element {
+export function RolloutPage({ id: stack }: { readonly id: string }): JSX.Element {
   const [given] = useParameter('revision');
   const query = useQuery('stack.inspect', { stack }, [useTopic('stack'), given]);
   const revision = /^[1-9]\d{0,14}$/.test(given) ? Number(given) : (query.data?.revision ?? 0);
