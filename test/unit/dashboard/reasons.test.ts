@@ -62,3 +62,10 @@ test('services beyond the limit of explanations get no reason of another', async
   assert.ok(explained.length > 0);
   for (const finding of explained) assert.match(finding, /^s(\d+): symptom; on h: cause \1;/);
 });
+
+test('the last output loses its colours and the title that it sets', async () => {
+  const [finding = ''] = await findingsFor('failed', {
+    a: '\u001B]0;title\u0007\u001B[1;31mfatal\u001B[0m: <b>',
+  });
+  assert.match(finding, /it printed last: fatal: <b>;/);
+});

@@ -9,6 +9,7 @@ import { taskSeverity } from '../../../../model/summary/task.ts';
 import { useQuery } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
+import { shellWord } from '../../ui/command-line.ts';
 import { Card, type Fact, Facts, Page, Tabs } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded, Notice } from '../../ui/states.tsx';
@@ -119,7 +120,7 @@ function Details({ task, node }: { readonly task: TaskView; readonly node: strin
       </>,
     ],
     ['Desired state', task.desiredState],
-    ['Message', status.message],
+    ['Message', status.message !== status.state && status.message],
     ['Exit code', status.state === 'running' ? undefined : status.container?.exitCode],
     ['Health check', status.state === 'running' && status.healthy === true && 'passing'],
     ['Created', <Age ms={meta.createdAt} />],
@@ -227,7 +228,7 @@ const MEMBER_COLUMNS: readonly Column<Member>[] = [
   {
     title: 'Command',
     cell: ({ container: { command = [], args = [] } }) => (
-      <code class="lines">{[...command, ...args].join(' ') || '–'}</code>
+      <code class="lines">{[...command, ...args].map(shellWord).join(' ') || '–'}</code>
     ),
     isMinor: true,
   },
