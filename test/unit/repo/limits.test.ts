@@ -158,6 +158,13 @@ import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS } from '../../../src/worker/core/pr
 import { RESERVED_BYTES } from '../../../src/worker/images/store.ts';
 import { FETCH_SILENCE_MS } from '../../../src/worker/images/transfer.ts';
 import { PULL_SILENCE_MS } from '../../../src/worker/runtime/docker/image.ts';
+import {
+  LOG_PAGE_CHARACTERS_MAX,
+  LOG_PAGE_LINES_MAX,
+} from '../../../src/dashboard/browser/pages/logs/log-buffer.ts';
+import { LOG_PAGE_STREAMS_MAX } from '../../../src/dashboard/browser/pages/logs/log-reader.ts';
+import { GRAPH_EDGES_MAX } from '../../../src/dashboard/browser/pages/stacks/graph-layout.ts';
+import { LOG_REFS_MAX, LOG_SEARCH_LENGTH_MAX } from '../../../src/model/workload/log-filter.ts';
 import { LOG_LINE_BYTES_MAX } from '../../../src/worker/runtime/log-lines.ts';
 import { PROCESS_LOG_BYTES_MAX } from '../../../src/worker/runtime/process/logs.ts';
 import { PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from '../../../src/worker/runtime/process/ports.ts';
@@ -427,6 +434,11 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'records of denials from one daemon': `${KEYS_MAX + 1} every ${time(FLUSH_INTERVAL_MS)}`,
     'refusals on one listener': `${count(REFUSALS_PER_SECOND)} a second`,
     'a log line': size(LOG_LINE_BYTES_MAX),
+    'services and tasks in one log stream': count(LOG_REFS_MAX),
+    'characters of a search in logs': count(LOG_SEARCH_LENGTH_MAX),
+    'log lines in a page': `${count(LOG_PAGE_LINES_MAX)}, with ${count(LOG_PAGE_CHARACTERS_MAX)} characters`,
+    'services whose logs a page reads from an older daemon': count(LOG_PAGE_STREAMS_MAX),
+    'connections in the graph of a stack': count(GRAPH_EDGES_MAX),
     'local volumes that a node reports': count(REPORTED_VOLUMES_MAX),
     'volumes in the result of `volume.list`': count(LISTED_VOLUMES_MAX),
     'DNS queries waiting for upstream servers': count(WAITING_CLIENTS_MAX),

@@ -1,18 +1,39 @@
 /** The units, axes, legends and marks of charts. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { type ChartSpec, deploymentsOf, describeChart, type Level, restingValue, ticksOf, type Unit, valueText } from '../../../../src/dashboard/browser/pages/charts/series.ts';
+import {
+  type ChartSpec,
+  deploymentsOf,
+  describeChart,
+  type Level,
+  restingValue,
+  ticksOf,
+  type Unit,
+  valueText,
+} from '../../../../src/dashboard/browser/pages/charts/series.ts';
 import type { Column, DeploymentMark } from '../../../../src/model/samples/api.ts';
 
 const MIB = 2 ** 20;
 
 function chart(unit: Unit, values: Column, ...levels: Level[]): ChartSpec {
-  return { title: 'Memory', unit, levels, empty: '', series: [{ name: 'Used', values, color: '', shape: 'area' }] };
+  return {
+    title: 'Memory',
+    unit,
+    levels,
+    empty: '',
+    series: [{ name: 'Used', values, color: '', shape: 'area' }],
+  };
 }
 
 it('writes values with their units', () => {
   assert.deepEqual(
-    [valueText('cpu', 0.1234), valueText('bytes', 1.5 * MIB), valueText('bytes/s', 0), valueText('ms', 2_500), valueText('count', null)],
+    [
+      valueText('cpu', 0.1234),
+      valueText('bytes', 1.5 * MIB),
+      valueText('bytes/s', 0),
+      valueText('ms', 2_500),
+      valueText('count', null),
+    ],
     ['12.3%', '1.5 MiB', '0 B/s', '2.5 s', '–'],
   );
 });
@@ -43,7 +64,12 @@ it('describes a chart in words', () => {
 });
 
 it('names the changes of one deployment together', () => {
-  const mark = (name: string, atMs: number, kind: DeploymentMark['kind']): DeploymentMark => ({ name, atMs, kind, serviceId: name });
+  const mark = (name: string, atMs: number, kind: DeploymentMark['kind']): DeploymentMark => ({
+    name,
+    atMs,
+    kind,
+    serviceId: name,
+  });
   const marks = [...['a', 'b', 'c'].map((name) => mark(name, 5, 'create')), mark('a', 9_000, 'rollback')];
   assert.deepEqual(deploymentsOf(marks), [
     { atMs: 5, text: '3 services created' },

@@ -17,22 +17,50 @@ function summary(stack: string, more: Partial<ServiceSummary> = {}): ServiceSumm
 }
 
 function stored(id: string, revision: number): StackView {
-  return { id, revision, meta: NEW_META, drifted: [], objects: { services: [], networks: [], secrets: [], configs: [] } };
+  return {
+    id,
+    revision,
+    meta: NEW_META,
+    drifted: [],
+    objects: { services: [], networks: [], secrets: [], configs: [] },
+  };
 }
 
 function deployed(name: string, revision: number, by: string): HistoryEvent {
   const attributes = { revision: `${revision}` };
-  return { id: '', atMs: revision, kind: 'stack', action: 'deployed', objectId: name, name, message: '', attributes, by };
+  return {
+    id: '',
+    atMs: revision,
+    kind: 'stack',
+    action: 'deployed',
+    objectId: name,
+    name,
+    message: '',
+    attributes,
+    by,
+  };
 }
 
 it('lists stored stacks and those that are only labels, worst first', () => {
   const rows = stackRows(
-    [summary(''), summary('labels'), summary('shop', { severity: 'broken', running: 0 }), summary('shop', { mode: 'replicated-job' })],
+    [
+      summary(''),
+      summary('labels'),
+      summary('shop', { severity: 'broken', running: 0 }),
+      summary('shop', { mode: 'replicated-job' }),
+    ],
     [stored('shop', 2), stored('empty', 1)],
     [deployed('shop', 1, 'ann'), deployed('shop', 2, 'bob')],
   );
   assert.deepEqual(
-    rows.map(({ name, state, running, desired, deployedAt, by }) => [name, state, running, desired, deployedAt, by]),
+    rows.map(({ name, state, running, desired, deployedAt, by }) => [
+      name,
+      state,
+      running,
+      desired,
+      deployedAt,
+      by,
+    ]),
     [
       ['shop', '1 service failing', 0, 1, 2, 'bob'],
       ['empty', 'No services', 0, 0, 0, ''],
@@ -45,7 +73,10 @@ it('connects routes, selectors and dependencies, also to other stacks', () => {
   const spec = (name: string, ...needed: string[]): ServiceSpec =>
     ({ name, task: {}, dependsOn: needed.map((service) => ({ service, condition: 'healthy' })) }) as never;
   const { nodes, edges } = stackGraph(
-    [{ spec: spec('web', 'other_db') }, { spec: spec('front'), selection: { services: ['web'], selected: 1, ready: 1 } }],
+    [
+      { spec: spec('web', 'other_db') },
+      { spec: spec('front'), selection: { services: ['web'], selected: 1, ready: 1 } },
+    ],
     [{ key: 'a.test/', service: 'front', targetPort: 80 }],
   );
   assert.deepEqual(nodes, ['route a.test/', 'front', 'web', 'other_db']);
@@ -59,7 +90,10 @@ function assertApart({ boxes, width, height }: GraphLayout): void {
   const all = [...boxes.values()];
   for (const a of all) {
     assert.ok(a.x >= 0 && a.y >= 0 && a.x + a.width <= width && a.y + a.height <= height);
-    assert.equal(all.filter((b) => Math.abs(a.x - b.x) < a.width && Math.abs(a.y - b.y) < a.height).length, 1);
+    assert.equal(
+      all.filter((b) => Math.abs(a.x - b.x) < a.width && Math.abs(a.y - b.y) < a.height).length,
+      1,
+    );
   }
 }
 
@@ -73,7 +107,8 @@ for (const room of [340, 1_100])
     assert.equal(layout.boxes.size, 100);
     assertApart(layout);
     const along = (name: string): number => layout.boxes.get(name)?.[room < 500 ? 'y' : 'x'] ?? Number.NaN;
-    for (const { from, to, path } of layout.edges) assert.ok(along(from) < along(to) && !path.includes('NaN'));
+    for (const { from, to, path } of layout.edges)
+      assert.ok(along(from) < along(to) && !path.includes('NaN'));
   });
 
 it('fills rows with the services if there are too many edges to draw', () => {

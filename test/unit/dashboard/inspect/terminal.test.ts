@@ -5,7 +5,9 @@ import { inputFrames, isMissingProgram } from '../../../../src/dashboard/browser
 
 it('sends a long paste in pieces that give the same bytes', () => {
   const text = '日本語ü'.repeat(20_000);
-  const pieces = inputFrames(new TextEncoder().encode(text)).map((frame) => Buffer.from(frame.kind === 'data' ? frame.bytes : '', 'base64'));
+  const pieces = inputFrames(new TextEncoder().encode(text)).map((frame) =>
+    Buffer.from(frame.kind === 'data' ? frame.bytes : '', 'base64'),
+  );
   assert.equal(pieces.length, 14);
   assert.equal(Buffer.concat(pieces).toString(), text);
 });

@@ -84,6 +84,7 @@ export function LogView(props: LogViewProps): JSX.Element {
   const shown = held ?? state;
   const names = sources.map(({ ref, name }) => (isService(ref) ? name : ref));
   const link = pageHref(props);
+  const owner = stack ?? live.value.services.get(refs[0] ?? '')?.stack ?? '';
   return (
     <section class="card log-view" aria-label="Logs">
       <LogTools choices={choices} containers={useContainers(sources)}>
@@ -133,7 +134,7 @@ export function LogView(props: LogViewProps): JSX.Element {
         lines={shown.lines}
         search={choices.search}
         isWrapped={wrap !== 'off'}
-        prefix={stack === undefined ? '' : `${stack}_`}
+        prefix={owner === '' ? '' : `${owner}_`}
         isAtEnd={held === null}
         onAtEnd={(isAtEnd) => {
           if (isAtEnd !== (held === null)) setPaused(isAtEnd ? null : { query, state });

@@ -3,7 +3,7 @@ import { FitAddon } from '@xterm/addon-fit';
 import { Terminal } from '@xterm/xterm';
 
 /** The lines that a terminal keeps above its screen. */
-export const TERMINAL_SCROLLBACK_MAX = 5_000;
+const TERMINAL_SCROLLBACK_MAX = 5_000;
 
 /** Operating system commands that output must not use. */
 const OSC = { hyperlink: 8, clipboard: 52 };
