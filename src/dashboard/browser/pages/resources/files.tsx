@@ -10,7 +10,6 @@ import { call } from '../../api/client.ts';
 import { type Query, useQuery, useRead, useTopic } from '../../api/query.ts';
 import { session } from '../../api/session.ts';
 import { useStore } from '../../api/store.ts';
-import type { PageProps } from '../../app/pages.ts';
 import { ActionButton } from '../../ui/dialog.tsx';
 import { download } from '../../ui/download.ts';
 import { Card, type Fact } from '../../ui/layout.tsx';
@@ -109,7 +108,7 @@ export function ConfigsPage(): JSX.Element {
   );
 }
 
-export function ConfigPage({ id }: PageProps): JSX.Element {
+export function ConfigPage({ id }: { readonly id: string }): JSX.Element {
   return (
     <ResourcePage kind="config" id={id} query={useConfigs()} facts={factsOf}>
       {(config) => <ContentCard config={config} />}
@@ -128,7 +127,7 @@ export function SecretsPage(): JSX.Element {
   );
 }
 
-export function SecretPage({ id }: PageProps): JSX.Element {
+export function SecretPage({ id }: { readonly id: string }): JSX.Element {
   return (
     <ResourcePage
       kind="secret"

@@ -3,7 +3,6 @@ import type { JSX } from 'preact';
 import type { Network } from '../../../../model/objects.ts';
 import { type Query, useQuery, useTopic } from '../../api/query.ts';
 import { useAt } from '../../app/location.ts';
-import type { PageProps } from '../../app/pages.ts';
 import type { Fact } from '../../ui/layout.tsx';
 import { Badge } from '../../ui/status.tsx';
 import type { Column } from '../../ui/table.tsx';
@@ -67,6 +66,6 @@ export function NetworksPage(): JSX.Element {
   );
 }
 
-export function NetworkPage({ id }: PageProps): JSX.Element {
+export function NetworkPage({ id }: { readonly id: string }): JSX.Element {
   return <ResourcePage kind="network" id={id} query={useNetworks()} facts={factsOf} />;
 }

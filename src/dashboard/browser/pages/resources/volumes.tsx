@@ -7,7 +7,6 @@ import { type Query, useQuery, useTopic } from '../../api/query.ts';
 import { useServiceChanges } from './service-changes.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href } from '../../app/location.ts';
-import type { PageProps } from '../../app/pages.ts';
 import { shellWord } from '../../ui/command-line.ts';
 import { Copyable } from '../../ui/command.tsx';
 import { Card, Page } from '../../ui/layout.tsx';
@@ -144,7 +143,7 @@ function VolumeDetails({ volume }: { readonly volume: VolumeView }): JSX.Element
   );
 }
 
-export function VolumePage({ id }: PageProps): JSX.Element {
+export function VolumePage({ id }: { readonly id: string }): JSX.Element {
   const query = useVolumes(id);
   const volume = query.data?.volumes[0];
   return (

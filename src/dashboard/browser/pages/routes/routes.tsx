@@ -5,7 +5,6 @@ import { formatBytes, formatDuration } from '../../../../model/quantities.ts';
 import type { RouteView } from '../../../../model/routes/api.ts';
 import { routeDefaults } from '../../../../model/routes/route.ts';
 import { href, useAt, useNow } from '../../app/location.ts';
-import type { PageProps } from '../../app/pages.ts';
 import { Card, type Fact, Facts, Page, Stat, Stats } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded, Notice } from '../../ui/states.tsx';
@@ -129,7 +128,7 @@ function RouteDetails({ route }: { readonly route: RouteView }): JSX.Element {
   );
 }
 
-export function RoutePage({ id }: PageProps): JSX.Element {
+export function RoutePage({ id }: { readonly id: string }): JSX.Element {
   const [query, nowMs, { at }] = [useRoutes({}), useNow(), useAt()];
   const route = query.data?.find(({ key }) => key === id || key === `${id}/`);
   const [health, site] = route === undefined ? [] : [routeHealth(route, nowMs), siteOf(route)];
