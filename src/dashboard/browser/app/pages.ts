@@ -2,7 +2,7 @@
 import type { ComponentType } from 'preact';
 import type { Operation } from '../../../model/access/permissions.ts';
 
-export interface PageProps {
+interface PageProps {
   /** The second segment of the address: an id or a name. Empty for a list. */
   readonly id: string;
 }

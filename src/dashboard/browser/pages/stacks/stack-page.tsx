@@ -5,7 +5,6 @@ import { counted } from '../../../../model/history/event.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
-import type { PageProps } from '../../app/pages.ts';
 import { ActionButton, useMayChange } from '../../ui/dialog.tsx';
 import { Card, Page, Tabs } from '../../ui/layout.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';

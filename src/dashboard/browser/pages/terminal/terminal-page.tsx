@@ -9,7 +9,6 @@ import type { TaskView } from '../../../../model/status/conditions.ts';
 import { live, useQuery } from '../../api/query.ts';
 import { useStore } from '../../api/store.ts';
 import { href } from '../../app/location.ts';
-import type { PageProps } from '../../app/pages.ts';
 import { Command } from '../../ui/command.tsx';
 import { Page } from '../../ui/layout.tsx';
 import { Failure, Loaded, Notice } from '../../ui/states.tsx';
@@ -21,7 +20,7 @@ const RESET_MODES = '\u001b[?1047l\u001b[?1000l\u001b[!p\r\n';
 
 type State = Outcome | { readonly kind: 'new' | 'open' };
 
-export function TerminalPage({ id }: PageProps): JSX.Element {
+export function TerminalPage({ id }: { readonly id: string }): JSX.Element {
   const { services, nodes } = useStore(live);
   const [serviceId, setServiceId] = useState('');
   const query = useQuery('task.inspect', { ref: id }, [services.get(serviceId)?.revision]);
