@@ -34,7 +34,7 @@ const specVersions = (services: StackRow['services']): string =>
     .sort()
     .join();
 
-export function StackPage({ id: stack }: PageProps): JSX.Element {
+export function StackPage({ id: stack }: { readonly id: string }): JSX.Element {
   const cluster = useCluster();
   const at = useAt();
   const all = cluster.data?.services;
