@@ -116,6 +116,8 @@ export class DashboardListener {
       await server.close();
     }
     if (advertised === null) throw new SwarmdError('NOT_A_MANAGER', NOT_A_MANAGER);
+    // A checkout on a busy host may take longer to build them than an anonymous connection lasts.
+    await this.#files.prepare();
     const certificate = await this.#certificate(advertised);
     if (this.#serving === null) {
       const origins = originsOf(address, advertised);

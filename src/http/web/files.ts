@@ -46,10 +46,15 @@ export class WebFiles {
   readonly #servedBy: string;
   #site: Promise<Site> | null = null;
 
-  /** `load` is called at the first request. */
+  /** `load` is called once, when the files are first needed. */
   constructor(load: () => Promise<Bundle>, servedBy: 'manager' | 'command') {
     this.#load = load;
     this.#servedBy = servedBy;
+  }
+
+  /** Loads the files ahead of the first request, which reports a failure. */
+  async prepare(): Promise<void> {
+    await this.#loaded().catch(() => {});
   }
 
   /** Answers a GET or HEAD request. Never rejects. */
@@ -62,11 +67,15 @@ export class WebFiles {
     response.writeHead(status, { ...securityHeaders(), ...headers, ...length }).end(body);
   }
 
-  async #answer({ url = '', headers: asked }: IncomingMessage): Promise<Answer> {
-    const [path = ''] = url.split('?');
+  #loaded(): Promise<Site> {
     // A failure is kept too: in a checkout, each attempt runs the bundler.
     this.#site ??= this.#load().then(siteOf);
-    const { page, files } = await this.#site;
+    return this.#site;
+  }
+
+  async #answer({ url = '', headers: asked }: IncomingMessage): Promise<Answer> {
+    const [path = ''] = url.split('?');
+    const { page, files } = await this.#loaded();
     if (PAGE_PATHS.includes(path)) {
       const nonce = randomBytes(16).toString('hex');
       const body = page.replace('"NONCE"', `"${nonce}"`).replace('"SERVER"', `"${this.#servedBy}"`);
