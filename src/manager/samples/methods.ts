@@ -2,7 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { TrafficParams, TrafficSamples, UsageParams, UsageSamples } from '../../model/samples/api.ts';
 import type { NodeApiContext } from '../api/context.ts';
-import { type QueryContext, trafficSamples, usageSamples } from './core/query.ts';
+import { type QueryContext, sharedUsageSamples, trafficSamples } from './core/query.ts';
 
 async function queryContext({ samples, view, caller, nowMs }: NodeApiContext): Promise<QueryContext> {
   if (samples === undefined)
@@ -16,7 +16,7 @@ async function queryContext({ samples, view, caller, nowMs }: NodeApiContext): P
 
 export const sampleMethods = {
   'samples.usage': async (context: NodeApiContext, params: UsageParams): Promise<UsageSamples> =>
-    usageSamples(await queryContext(context), params),
+    sharedUsageSamples(await queryContext(context), params),
   'samples.traffic': async (context: NodeApiContext, params: TrafficParams): Promise<TrafficSamples> =>
     trafficSamples(await queryContext(context), params),
 };

@@ -41,6 +41,28 @@ const noticeTexts: Readonly<Record<SampleNotice['kind'], string>> = {
   'not-stored': 'This manager cannot write its samples to disk.',
 };
 
+const SHARED_ANSWERS_MAX = 32;
+const sharedAnswers = new WeakMap<
+  StepStore,
+  { readonly state: string; readonly answers: Map<string, UsageSamples> }
+>();
+
+/**
+ * Open pages ask the same in each step, so they share the answer. That of a caller with stack patterns is never kept,
+ * because what it may see can change at any time.
+ */
+export function sharedUsageSamples(context: QueryContext, params: UsageParams): UsageSamples {
+  const { store, caller, nowMs, isStored } = context;
+  if (caller.stacks !== null) return usageSamples(context, params);
+  const state = `${store.version} ${Math.floor(nowMs / (store.tiers[0]?.stepMs ?? 1))} ${isStored}`;
+  let shared = sharedAnswers.get(store);
+  if (shared?.state !== state || shared.answers.size >= SHARED_ANSWERS_MAX) {
+    shared = { state, answers: new Map() };
+    sharedAnswers.set(store, shared);
+  }
+  return shared.answers.getOrInsertComputed(JSON.stringify(params), () => usageSamples(context, params));
+}
+
 export function usageSamples(context: QueryContext, params: UsageParams): UsageSamples {
   const { store, view, caller, nowMs } = context;
   const { scope, members: count = 0, rankBy = 'cpu' } = params;

@@ -13,6 +13,8 @@ export type StepId = readonly [tier: number, startMs: number];
 export class StepStore {
   readonly tiers: readonly Tier[];
   readonly catalog = new Catalog();
+  /** Grows with each step that is added. */
+  version = 0;
   readonly #steps: readonly Map<number, Step>[];
 
   constructor(tiers: readonly Tier[] = TIERS) {
@@ -39,6 +41,7 @@ export class StepStore {
     const [steps, tier] = [this.#steps[step.tier], this.tiers[step.tier]];
     if (steps === undefined || tier === undefined || steps.has(step.startMs)) return [];
     steps.set(step.startMs, step);
+    this.version++;
     this.catalog.add(step.series, step.startMs);
     const changed = new Set([step.startMs, ...(step.tier === 0 ? dropRecounted(steps, step) : [])]);
     const distance = ({ startMs }: Step): number => Math.abs(nowMs - startMs);

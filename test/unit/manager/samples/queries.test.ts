@@ -1,6 +1,8 @@
 /** What rounds add up to, and who may read it. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { sharedUsageSamples } from '../../../../src/manager/samples/core/query.ts';
+import { OWN_CALLER } from '../../../../src/model/access/caller.ts';
 import { aTaskSpec } from '../../../support/fixtures/builders.ts';
 import { change, restart, SampledCluster, SHOP_VIEWER, START_MS } from './sampled-cluster.ts';
 
@@ -35,6 +37,21 @@ describe('usage', () => {
     cluster.run();
     assert.deepEqual(cluster.usage(WEB).total.cpu, [3, null, null, 3]);
     assert.deepEqual(cluster.usage(NODE).total.cpu, [5, 5, null, 5]);
+  });
+
+  it('shares an answer until the next step, but not with a caller that has stack patterns', () => {
+    const cluster = new SampledCluster();
+    const { store, log } = cluster;
+    const ask = (caller = OWN_CALLER) =>
+      sharedUsageSamples(
+        { store, view: log.store, caller, nowMs: log.nowMs, isStored: true },
+        { scope: CLUSTER },
+      );
+    const step = cluster.measure();
+    assert.equal(ask().total.cpu.at(-1), null);
+    store.add(step, log.nowMs);
+    assert.equal(ask(), ask());
+    assert.deepEqual([ask().total.cpu.at(-1), ask(SHOP_VIEWER).total.cpu.at(-1)], [7, 3]);
   });
 
   it('ranks members by CPU or memory', () => {
