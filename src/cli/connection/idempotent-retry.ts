@@ -21,6 +21,7 @@ export function retryChanges(
   return {
     serviceLogs: (params, options) => api.serviceLogs(params, options),
     openChannel: (params, options) => api.openChannel(params, options),
+    ...(api.watch && { watch: api.watch.bind(api) }),
     close: () => api.close(),
     async call<M extends ApiMethod>(
       method: M,

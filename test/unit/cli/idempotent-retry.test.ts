@@ -74,3 +74,11 @@ it('reads and the keys of callers are unchanged; every write gets its own key', 
     [undefined, 'mine', 'key1', 'key2'],
   );
 });
+
+it('keeps the watch of the connection, without which the dashboard would poll the lists', () => {
+  const messages = (async function* () {})();
+  const api = { watch: () => messages } as unknown as ApiConnection;
+  const retrying = retryChanges(api, { clock: new ManualClock(), newKey: () => '' });
+  const { signal } = new AbortController();
+  assert.equal(retrying.watch?.({ nodes: true, services: true, tasks: null }, { signal }), messages);
+});
