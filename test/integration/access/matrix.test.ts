@@ -123,7 +123,8 @@ test('a client without credentials gets nothing over TCP but to sign in', async 
   engine.received.length = 0;
   for (const sample of samples(own)) {
     const { status, text } = await sendSample(tcp, sample);
-    if (allowsAnonymous(sample.operation)) assert.match(text, /has no identity provider/);
+    if (sample.operation === 'oidc.status') assert.deepEqual(JSON.parse(text), { hasProvider: false });
+    else if (allowsAnonymous(sample.operation)) assert.match(text, /has no identity provider/);
     else assert.equal(status, 401, titleOf(sample));
   }
   assert.equal(engine.received.length, 0);
