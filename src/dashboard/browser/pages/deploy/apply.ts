@@ -24,11 +24,7 @@ export async function applyOnce(
     try {
       return await send(request);
     } catch (cause) {
-      const { code, message, details } = toSwarmdError(cause);
-      const { baseRevision, ...older } = request;
-      // An older daemon checks only the digest, which covers the revision that was reviewed.
-      if (details['unsupported'] === 'parameter' && baseRevision !== undefined)
-        return await applyOnce(send, older, pause);
+      const { code, message } = toSwarmdError(cause);
       // These say nothing about an earlier attempt.
       const isStillUnknown = attempt > 0 && (code === 'NO_LEADER' || code === 'UNAUTHENTICATED');
       if (!UNDECIDED.includes(code) && !isStillUnknown) throw cause;
