@@ -40,6 +40,7 @@ import { authorizationOf, type StreamMethod, streamMethodOf } from './streams/ha
 import { StreamServer, type Upgrade } from './streams/server.ts';
 import { streamsOf } from './streams/source.ts';
 import {
+  admitPipelined,
   answerAtFront,
   compressResults,
   explainPlainRequests,
@@ -332,6 +333,7 @@ export class HttpServer {
   /** It never asks for a client certificate. */
   #webServer(common: ServerOptions, { certificate, site }: WebOptions, api: RequestListener): Server {
     const handler: RequestListener = (request, response) => {
+      if (!admitPipelined(request, response)) return;
       if (answerAtFront(request, response, site)) this.#authenticator.anonymous(request);
       else api(request, response);
     };

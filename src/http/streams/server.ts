@@ -51,6 +51,7 @@ export class StreamServer {
   readonly #server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
+    autoPong: false,
     maxPayload: STREAM_MESSAGE_BYTES_MAX,
     // Never the other offer, which would echo the token.
     handleProtocols: (offers) => offers.has(STREAM_PROTOCOL) && STREAM_PROTOCOL,

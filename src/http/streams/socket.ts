@@ -23,6 +23,7 @@ export class StreamSocket implements Channel<unknown, unknown> {
   #unacknowledged = 0;
   #hasAnswered = true;
   #ping: Timer;
+  #isPongUnsent = false;
 
   constructor(socket: WebSocket, clock: Clock) {
     this.#socket = socket;
@@ -31,6 +32,7 @@ export class StreamSocket implements Channel<unknown, unknown> {
     // A close follows every error.
     socket.on('error', () => {});
     socket.on('pong', () => (this.#hasAnswered = true));
+    socket.on('ping', (data) => this.#answerPing(data));
     socket.on('message', (data) => this.#receive((data as Buffer).toString('utf8')));
     this.closed = new Promise((resolve) => {
       socket.once('close', () => {
@@ -98,6 +100,13 @@ export class StreamSocket implements Channel<unknown, unknown> {
     if (text === STREAM_ACK) this.#unacknowledged = Math.max(0, this.#unacknowledged - 1);
     else if (this.#received.push(text) >= QUEUED_MAX) this.#socket.pause();
     this.#notify();
+  }
+
+  /** One at a time: they would pile up for a client that pings and does not read. */
+  #answerPing(data: Buffer): void {
+    if (this.#isPongUnsent || !this.#isOpen) return;
+    this.#isPongUnsent = true;
+    this.#socket.pong(data, false, () => (this.#isPongUnsent = false));
   }
 
   #checkAlive(): void {

@@ -2,6 +2,7 @@
 import { hash, randomBytes } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { extname } from 'node:path/posix';
+import { pipeline } from 'node:stream/promises';
 import { toSwarmdError } from '../../base/errors.ts';
 import { DASHBOARD_CALLBACK } from '../../model/access/oidc.ts';
 import { statusOfCode } from '../wire.ts';
@@ -16,6 +17,9 @@ const PAGE_PATHS: readonly string[] = ['/', DASHBOARD_CALLBACK];
 /** Every script but the entry has a hash of its content in its name. */
 const isImmutable = (name: string): boolean => name.endsWith('.js') && name !== 'main.js';
 
+/** About as much of a file waits in memory for a client that does not read. */
+const PIECE_BYTES = 32 * 1024;
+
 const types: Readonly<Record<string, string>> = {
   '.js': 'text/javascript; charset=utf-8',
   '.css': 'text/css; charset=utf-8',
@@ -24,7 +28,7 @@ const types: Readonly<Record<string, string>> = {
 
 interface File {
   readonly type: string;
-  readonly text: string;
+  readonly bytes: Buffer;
   readonly etag: string;
   compressed?: Promise<Buffer>;
 }
@@ -64,7 +68,9 @@ export class WebFiles {
       return plain(statusOfCode[code], message);
     });
     const length = status === 304 ? {} : { 'Content-Length': Buffer.byteLength(body) };
-    response.writeHead(status, { ...securityHeaders(), ...headers, ...length }).end(body);
+    response.writeHead(status, { ...securityHeaders(), ...headers, ...length });
+    // It fails only if the client has left.
+    await pipeline(piecesOf(body), response).catch(() => {});
   }
 
   #loaded(): Promise<Site> {
@@ -94,10 +100,15 @@ export class WebFiles {
       Vary: GZIP_HEADERS.Vary,
     };
     if (asked['if-none-match']?.includes(file.etag) === true) return { status: 304, headers, body: '' };
-    if (!acceptsGzip(asked)) return { status: 200, headers, body: file.text };
-    file.compressed ??= compress(file.text, { level: 9 });
+    if (!acceptsGzip(asked)) return { status: 200, headers, body: file.bytes };
+    file.compressed ??= compress(file.bytes, { level: 9 });
     return { status: 200, headers: { ...headers, ...GZIP_HEADERS }, body: await file.compressed };
   }
+}
+
+function* piecesOf(body: string | Buffer): Generator<string | Buffer> {
+  if (typeof body === 'string') yield body;
+  else for (let at = 0; at < body.length; at += PIECE_BYTES) yield body.subarray(at, at + PIECE_BYTES);
 }
 
 function siteOf(bundle: Bundle): Site {
@@ -106,7 +117,11 @@ function siteOf(bundle: Bundle): Site {
     const type = types[extname(name)];
     // Weak, because both encodings share it.
     if (type !== undefined)
-      files.set(`/${name}`, { type, text, etag: `W/"${hash('sha256', text, 'base64url')}"` });
+      files.set(`/${name}`, {
+        type,
+        bytes: Buffer.from(text),
+        etag: `W/"${hash('sha256', text, 'base64url')}"`,
+      });
   }
   return { page: bundle['index.html'] ?? '', files };
 }

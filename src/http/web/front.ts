@@ -22,6 +22,10 @@ export interface WebSite {
 
 type Request = Pick<IncomingMessage, 'method' | 'headers'>;
 
+/** The most requests of one connection that wait for their responses. Browsers and proxies send one at a time. */
+export const PIPELINED_MAX = 8;
+const unanswered = new WeakMap<Socket, number>();
+
 const HEADERS = new Map(Object.entries(securityHeaders()));
 /** The first byte of a TLS handshake. */
 const TLS_HANDSHAKE = 0x16;
@@ -45,6 +49,15 @@ export function webRefusal(request: Request, { origins, isBehindProxy }: WebSite
     return new SwarmdError('PERMISSION_DENIED', message);
   }
   return foreignError(request, 'https', origins);
+}
+
+/** Counts a request. Past the limit it closes the connection, because Node.js would parse and keep thousands. */
+export function admitPipelined({ socket }: IncomingMessage, response: ServerResponse): boolean {
+  const count = (unanswered.get(socket) ?? 0) + 1;
+  unanswered.set(socket, count);
+  response.once('close', () => unanswered.set(socket, (unanswered.get(socket) ?? 1) - 1));
+  if (count > PIPELINED_MAX) socket.destroy();
+  return !socket.destroyed;
 }
 
 /** Answers the request, unless it is for the API. Returns whether it did. */

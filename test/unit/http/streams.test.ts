@@ -113,6 +113,17 @@ test('a client that sends no parameters, or answers no ping, is dropped', async 
   assert.equal((await deaf.ended).code, 1006);
 });
 
+test('pings are answered, but not those that arrive while a pong is unsent', async (t) => {
+  const stream = (await serve(t)).open('cluster.watch');
+  await once(stream.socket, 'open');
+  let pongs = 0;
+  stream.socket.on('pong', () => pongs++);
+  for (let n = 0; n < 1_000; n++) stream.socket.ping();
+  stream.send({});
+  await stream.next();
+  assert.ok(pongs > 0 && pongs < 1_000, String(pongs));
+});
+
 test('one caller has a limited number of streams', async (t) => {
   const { open } = await serve(t);
   for (let n = 0; n < CALLER_STREAMS_MAX; n++) await once(open('service.logs').socket, 'open');

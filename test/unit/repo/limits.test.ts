@@ -32,6 +32,7 @@ import {
 import { EXPIRED_KEPT_MS } from '../../../src/manager/access/identity-reaper.ts';
 import { IDENTITIES_MAX, PATTERNS_MAX as IDENTITY_PATTERNS_MAX } from '../../../src/model/access/identity.ts';
 import { CLIENT_SHARE, routerLimits as router, SERVICE_SHARE } from '../../../src/ingress/http/limits.ts';
+import { PIPELINED_MAX } from '../../../src/http/web/front.ts';
 import * as streams from '../../../src/http/streams/server.ts';
 import { PING_MS } from '../../../src/http/streams/socket.ts';
 import { QUEUE_MAX as WATCH_QUEUE_MAX } from '../../../src/manager/summary/broadcast.ts';
@@ -298,6 +299,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'stack patterns of an identity': count(IDENTITY_PATTERNS_MAX),
     'time that an expired identity stays listed': time(EXPIRED_KEPT_MS),
     'TCP connections that have not authenticated': count(ANONYMOUS_CONNECTIONS_MAX),
+    "pipelined requests of a connection to the dashboard's port": count(PIPELINED_MAX),
     'time for a TCP connection to authenticate': time(ANONYMOUS_MS),
     'data from all such connections': size(ANONYMOUS_BYTES_MAX),
     'a message between nodes': size(defaultLimits.messageBytesMax),
