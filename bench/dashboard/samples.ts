@@ -191,7 +191,7 @@ async function main(): Promise<void> {
   const view = aState();
   const rounds = await measureRounds(view);
   print(
-    `a rollup of 20 steps: ${await median(() => rollUp(1, 0, new Array<Step>(20).fill(rounds.at(-1) as Step)))}`,
+    `a rollup of 20 steps: ${await median(() => rollUp(1, 0, Array<Step>(20).fill(rounds.at(-1) as Step)))}`,
   );
   const nowMs = 2 * COARSE_SPAN_MS;
   const before = usedBytes();

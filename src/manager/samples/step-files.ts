@@ -46,7 +46,7 @@ export class StepFiles {
     const { directory, cipher } = this.#options;
     const stale: StepId[] = [];
     let damaged = 0;
-    for (const name of (await readdir(directory).catch(() => [])).sort()) {
+    for (const name of (await readdir(directory).catch((): string[] => [])).toSorted()) {
       const match = FILE_NAME.exec(name);
       if (signal.aborted) return;
       if (match === null) continue;

@@ -15,7 +15,7 @@ export class TestStream {
     this.socket = socket;
     this.#messages = on(socket, 'message', { close: ['close'] });
     let error: ErrorBody | undefined;
-    socket.on('message', (data) => (error = JSON.parse(String(data)).error));
+    socket.on('message', (data: Buffer) => (error = JSON.parse(data.toString()).error));
     if (params !== undefined) socket.on('open', () => this.send(params));
     this.ended = new Promise((resolve, reject) => {
       socket.on('error', reject).on('close', (code) => resolve({ code, error }));

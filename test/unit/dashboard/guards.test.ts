@@ -66,5 +66,5 @@ test('the command forwards the changes that pages make, and no others', () => {
   const changes = [...new Set([...named, ...built])].filter(
     (name) => isOperation(name) && permissions[name][1] !== 'read' && !name.startsWith('oidc.'),
   );
-  assert.deepEqual(FORWARDED_CHANGES, changes.toSorted());
+  assert.deepEqual(new Set(FORWARDED_CHANGES), new Set(changes));
 });

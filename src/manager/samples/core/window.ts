@@ -38,8 +38,8 @@ export function rowsOf({ points }: Window, name: TableName, keys: Float64Array):
   const omitsZeros = name === 'restarts' || name === 'routes';
   const sums = new Float64Array(width);
   return points.map((parts) => {
-    const totals = new Array<number>(width).fill(NaN);
-    const weights = new Array<number>(width).fill(0);
+    const totals = Array<number>(width).fill(NaN);
+    const weights = Array<number>(width).fill(0);
     for (const step of parts) {
       const [table, weight] = [step.tables[name], step.weights[name]];
       if (weight === 0) continue;

@@ -58,7 +58,7 @@ function logOf(length: number, examined: number[] = []) {
   };
 }
 const textOf = ({ records, hasOlder }: Shown): string =>
-  `${records.map(({ cursor }) => cursor)}${hasOlder ? '+' : ''}`;
+  `${records.map(({ cursor }) => cursor).join()}${hasOlder ? '+' : ''}`;
 
 test('a page of the audit log is filled across short and empty responses', async () => {
   assert.equal(textOf(await readPage(logOf(48), {}, 2)), '40,30+');

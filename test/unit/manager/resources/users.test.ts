@@ -91,7 +91,7 @@ test('volumes come from mounts, records and reports, and a scoped caller gets on
   );
   const rows = (caller: Authority, name: string | null = null): string[] =>
     listVolumes(view, caller, name).volumes.map(
-      (one) => `${one.name} ${one.isLocal} [${one.serviceIds}] [${one.nodeIds}]`,
+      (one) => `${one.name} ${one.isLocal} [${one.serviceIds.join()}] [${one.nodeIds.join()}]`,
     );
   assert.deepEqual(rows(SHOP), [
     'data-1 true [shop_db] [n1]',

@@ -65,11 +65,11 @@ describe('counters', () => {
   it('are accepted only for the requested tasks, and within bounds', () => {
     const request = { taskIds: ['t'], routesMax: 1 };
     const good = { usage: [1, 2, null, null], routes: [], hasMoreRoutes: false };
-    const route = ['web', 'a/', new Array(9).fill(1)];
+    const route = ['web', 'a/', Array(9).fill(1)];
     assert.deepEqual(parseReport(good, request), good);
     for (const over of [
       ...[NaN, Infinity, -1, 1e30, '1'].map((value) => ({ usage: [value, 2, 3, 4] })),
-      { usage: new Array(8).fill(1) },
+      { usage: Array(8).fill(1) },
       { routes: [route, route] },
       { routes: [['web', 'a/', [1]]] },
       { routes: undefined },
@@ -125,7 +125,7 @@ it('the nodes of a large cluster take turns, except one whose tasks have changed
     asked = [];
     const [collected] = await Promise.all([collector.collect(START_MS, signal), pass(clock, 2_000)]);
     const { values } = collected.finish([]).tables.tasks;
-    assert.deepEqual([...values], new Array(4 * (2 * CALLS_PER_ROUND + 1)).fill(1));
+    assert.deepEqual([...values], Array(4 * (2 * CALLS_PER_ROUND + 1)).fill(1));
     return asked;
   };
   assert.equal((await round()).length, 2 * CALLS_PER_ROUND);

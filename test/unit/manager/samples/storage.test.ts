@@ -22,7 +22,7 @@ describe('the store', () => {
     cluster.run(500);
     const counts = TIERS.map((_, tier) => cluster.store.all().filter((step) => step.tier === tier).length);
     assert.deepEqual(counts, [242, 25, 4]);
-    assert.deepEqual(cluster.usage(WEB).total.cpu, new Array(25).fill(3));
+    assert.deepEqual(cluster.usage(WEB).total.cpu, Array(25).fill(3));
   });
 
   it('stays within its bytes in a crash loop, drops the oldest tasks first, and says so', () => {
@@ -38,7 +38,7 @@ describe('the store', () => {
       }
     };
     crash(0, 15);
-    assert.deepEqual(cluster.usage(WEB).total.restarts, new Array(15).fill(1));
+    assert.deepEqual(cluster.usage(WEB).total.restarts, Array(15).fill(1));
     assert.deepEqual(cluster.usage(WEB).notices, []);
     const { total, notices } = cluster.usage({ kind: 'task', id: 'web2' });
     assert.deepEqual([total.cpu[0], total.cpu.at(-1), notices[0]?.kind], [null, 2, 'not-kept']);
@@ -58,7 +58,7 @@ describe('the store', () => {
     cluster.run(10);
     cluster.log.nowMs = nowMs;
     cluster.run(230);
-    assert.deepEqual(cluster.usage(WEB).total.cpu, new Array(240).fill(3));
+    assert.deepEqual(cluster.usage(WEB).total.cpu, Array(240).fill(3));
   });
 
   it('forgets the series that were described longest ago', () => {
