@@ -28,3 +28,9 @@ export function unsupportedPart(error: unknown): UnsupportedPart | null {
     null
   );
 }
+
+/** Whether only an upgrade helps. An unknown field may instead be a mistake in a spec. */
+export function isTooOld(error: unknown): boolean {
+  const part = unsupportedPart(error);
+  return part === 'method' || part === 'parameter';
+}

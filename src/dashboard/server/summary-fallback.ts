@@ -1,8 +1,9 @@
-/** Provides `cluster.summary` and `cluster.watch` for a daemon that is too old to have them, from its lists. */
+/** Provides what every page needs and an older daemon lacks: `whoami`, and `cluster.summary` and `cluster.watch` from its lists. */
 import { type Clock, sleep } from '../../base/clock.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { withAutoscaling } from '../../cli/output/autoscale.ts';
+import { LOCAL_ADMIN } from '../../model/access/caller.ts';
 import type { ApiClient, ApiMethod, ApiParams, ApiResult, WatchingClient } from '../../model/api.ts';
 import {
   type ClusterSummary,
@@ -29,11 +30,14 @@ export function withSummaries(api: ApiClient, clock: Clock, stop: AbortSignal): 
       try {
         return await api.call(method, params, options);
       } catch (error) {
-        if (method !== 'cluster.summary' || unsupportedPart(error) !== 'method') throw error;
-        return (await fallback.summary(
-          params as ApiParams<'cluster.summary'>,
-          options.signal,
-        )) as ApiResult<M>;
+        if (unsupportedPart(error) !== 'method') throw error;
+        // A daemon without roles has only admins.
+        if (method === 'whoami') return LOCAL_ADMIN as ApiResult<M>;
+        if (method !== 'cluster.summary') throw error;
+        const { at, ...selection } = params as ApiParams<'cluster.summary'>;
+        // It has no history either.
+        if (typeof at === 'number') throw error;
+        return (await fallback.summary(selection, options.signal)) as ApiResult<M>;
       }
     },
     serviceLogs: (params, options) => api.serviceLogs(params, options),
@@ -60,17 +64,8 @@ class Fallback {
     this.#cache = new ClusterCache(api, clock, stop);
   }
 
-  async summary(
-    { at, ...selection }: ApiParams<'cluster.summary'>,
-    signal: AbortSignal,
-  ): Promise<ClusterSummary> {
-    if (typeof at !== 'number') return (await this.#read(selection, null, signal)).rows ?? NO_ROWS;
-    const [nodes, services, tasks] = await Promise.all([
-      this.#api.call('node.list', { at }, { signal }),
-      this.#api.call('service.list', { stack: null, at }, { signal }),
-      this.#api.call('task.list', { service: null, node: null, stack: null, at }, { signal }),
-    ]);
-    return summaryOfLists({ nodes, services, tasks }, selection, at);
+  async summary(selection: SummarySelection, signal: AbortSignal): Promise<ClusterSummary> {
+    return (await this.#read(selection, null, signal)).rows ?? NO_ROWS;
   }
 
   async *watch(selection: SummarySelection, signal: AbortSignal): AsyncGenerator<WatchMessage, void> {

@@ -28,17 +28,19 @@ function olderDaemon(signal: AbortSignal) {
   return { daemon, clock, api: withSummaries(older, clock, signal) };
 }
 
-test('a summary is built from the lists of its moment', async ({ signal }) => {
-  const { daemon, api } = olderDaemon(signal);
-  const { nodes } = await api.call('cluster.summary', { ...NODES, at: 5 }, { signal });
+test('the caller is an admin, without which no page would open', async ({ signal }) => {
+  const { role, stacks } = await olderDaemon(signal).api.call('whoami', {}, { signal });
+  assert.deepEqual([role, stacks], ['admin', null]);
+});
+
+test('a summary is built from the lists, which never stand in for the past', async ({ signal }) => {
+  const { api } = olderDaemon(signal);
+  const { nodes } = await api.call('cluster.summary', NODES, { signal });
   assert.deepEqual(
     nodes.map(({ name }) => name),
     ['n1', 'n2'],
   );
-  assert.deepEqual(
-    daemon.lists.map((params) => (params as { at: number }).at),
-    [5, 5, 5],
-  );
+  await assert.rejects(api.call('cluster.summary', { ...NODES, at: 5 }, { signal }), /no API method/);
 });
 
 test('a watch reads the lists when the applied index moves, and sends the difference', async ({ signal }) => {

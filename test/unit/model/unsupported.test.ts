@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { connectWithNames } from '../../../src/http/client-attach.ts';
 import { translateLeaderError } from '../../../src/manager/membership/errors.ts';
-import { unknownMethodError, unsupportedPart } from '../../../src/model/unsupported.ts';
+import { isTooOld, unknownMethodError, unsupportedPart } from '../../../src/model/unsupported.ts';
 
 const reworded = (unsupported: string): SwarmdError =>
   new SwarmdError('INVALID_ARGUMENT', 'any wording', { details: { unsupported } });
@@ -42,4 +42,17 @@ test('a container is connected again without names only after an unknown paramet
   };
   await connectWithNames(failingOnce(reworded('parameter')), params);
   await assert.rejects(connectWithNames(failingOnce(reworded('method')), params), /any wording/);
+});
+
+test('an unknown method or parameter needs an upgrade, unlike a field or a missing object', () => {
+  const messages = [
+    'there is no API method a.b',
+    'a.b has no parameter at',
+    'x: unknown field; ',
+    'no service a',
+  ];
+  assert.deepEqual(
+    messages.map((message) => isTooOld(new SwarmdError('NOT_FOUND', message))),
+    [true, true, false, false],
+  );
 });

@@ -3,6 +3,7 @@ import { CircleAlert, CircleCheck, Info, TriangleAlert } from 'lucide-preact';
 import type { ComponentChildren, JSX } from 'preact';
 import type { ErrorCode, SwarmdError } from '../../../base/errors.ts';
 import type { Severity } from '../../../model/summary/api.ts';
+import { isTooOld } from '../../../model/unsupported.ts';
 import type { Query } from '../api/query.ts';
 
 const ICONS = { broken: CircleAlert, troubled: TriangleAlert, notice: Info, fine: CircleCheck } as const;
@@ -47,6 +48,12 @@ const FAILURE_TITLES: Readonly<Partial<Record<ErrorCode, string>>> = {
 export function Failure({ error }: { readonly error: SwarmdError }): JSX.Element {
   if (Object.hasOwn(error.details, 'beginsAtMs'))
     return <Empty title="This moment is not recorded">Choose another one, or go back to now.</Empty>;
+  if (isTooOld(error))
+    return (
+      <Notice severity="notice" title="The daemon is too old for this">
+        It works once all managers have been upgraded.
+      </Notice>
+    );
   return (
     <Notice severity="broken" title={FAILURE_TITLES[error.code] ?? 'The request failed'}>
       <span class="lines">{error.message}</span>
