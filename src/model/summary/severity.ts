@@ -8,6 +8,11 @@ export function compareSeverities(a: Severity, b: Severity): number {
   return severityRank[a] - severityRank[b];
 }
 
+/** Whether something is wrong, and not just worth a notice. */
+export function isFailing({ severity }: { readonly severity: Severity }): boolean {
+  return severity === 'broken' || severity === 'troubled';
+}
+
 export function worstOf(items: readonly { readonly severity: Severity }[]): Severity {
   return items.map(({ severity }) => severity).toSorted(compareSeverities)[0] ?? 'fine';
 }

@@ -7,6 +7,7 @@ import type { Caller } from '../../../model/access/caller.ts';
 import { useQuery } from '../api/query.ts';
 import { session } from '../api/session.ts';
 import { useStore } from '../api/store.ts';
+import { dateTimeText } from '../ui/format.ts';
 import { Facts } from '../ui/layout.tsx';
 import { Notice } from '../ui/states.tsx';
 import { isRevocable, signOut } from './lifecycle.ts';
@@ -26,7 +27,6 @@ function Account({ caller }: { readonly caller: Caller }): JSX.Element {
     void signOut(failure === null && isRevocable(caller)).catch((error: unknown) =>
       setFailure(errorMessage(error)),
     );
-  const format = { dateStyle: 'medium', timeStyle: 'short' } as const;
   return (
     <div class="stack">
       <div>
@@ -37,10 +37,7 @@ function Account({ caller }: { readonly caller: Caller }): JSX.Element {
         facts={[
           ['Role', role],
           ['Stacks', stacks?.join(', ') ?? 'all'],
-          [
-            'Expires',
-            expiresAt === undefined ? 'never' : new Date(expiresAt).toLocaleString(undefined, format),
-          ],
+          ['Expires', expiresAt === undefined ? 'never' : dateTimeText(expiresAt)],
           ['swarmd', info.data?.version ?? '…'],
         ]}
       />

@@ -3,6 +3,7 @@ import { History } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useRead } from '../api/query.ts';
 import { Store, useStore } from '../api/store.ts';
+import { momentText } from '../ui/format.ts';
 import { Failure, Notice } from '../ui/states.tsx';
 import { hrefWith, setParameters, useAt } from './location.ts';
 
@@ -45,7 +46,7 @@ export function TimeMachine(): JSX.Element | null {
   if (data !== undefined) return <data.Bar goTo={goTo} close={close} />;
   if (at === undefined) return error === null ? null : <Failure error={error} />;
   return (
-    <Notice severity="troubled" title={`Showing the past: ${new Date(at).toLocaleString()}`}>
+    <Notice severity="troubled" title={`Showing the past: ${momentText(at)}`}>
       <a href={hrefWith({ at: null })}>Back to now</a>
     </Notice>
   );

@@ -1,6 +1,7 @@
 /** The list of the search's combobox. The focus stays in the field, whose keys move the selection. */
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
+import { counted } from '../../../model/history/event.ts';
 import { href } from '../app/location.ts';
 import { Empty } from '../ui/states.tsx';
 import { Status } from '../ui/status.tsx';
@@ -52,10 +53,7 @@ export function Results({ text, input, onChosen }: ResultsProps): JSX.Element {
     input?.setAttribute('aria-activedescendant', option?.id ?? '');
     option?.scrollIntoView({ block: 'nearest' });
   }, [index, text, best.length]);
-  const count =
-    total > best.length
-      ? `${best.length} of ${total} results`
-      : `${total} ${total === 1 ? 'result' : 'results'}`;
+  const count = total > best.length ? `${best.length} of ${total} results` : counted(total, 'result');
   return (
     <>
       <div

@@ -3,6 +3,7 @@ import type { ComponentChildren, JSX } from 'preact';
 import { humanDuration } from '../../../cli/output/format.ts';
 import type { Severity } from '../../../model/summary/api.ts';
 import { useNow } from '../app/location.ts';
+import { dateTimeText } from './format.ts';
 
 interface StatusProps {
   readonly severity: Severity;
@@ -48,7 +49,7 @@ export function Age({ ms }: { readonly ms: number }): JSX.Element {
   const age = useNow() - ms;
   const text = humanDuration(Math.abs(age)).toLowerCase();
   return (
-    <time class="nowrap" title={new Date(ms).toLocaleString()}>
+    <time class="nowrap" title={dateTimeText(ms)}>
       {age > -2_000 ? `${text} ago` : `in ${text}`}
     </time>
   );

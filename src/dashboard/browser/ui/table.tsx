@@ -2,11 +2,11 @@
 import { ArrowDown, ArrowUp } from 'lucide-preact';
 import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { naturalCompare } from '../../../cli/output/format.ts';
 import { setParameters, useParameter } from '../app/location.ts';
 import { Empty } from './states.tsx';
 
 const PAGE_ROWS = 50;
-const collator = new Intl.Collator('en', { numeric: true });
 
 export interface Column<T> {
   readonly title: string;
@@ -51,7 +51,7 @@ function selected<T>(
   const sign = order.startsWith('-') ? -1 : 1;
   return found.toSorted((first, second) => {
     const [a, b] = [value(first), value(second)];
-    return sign * (typeof a === 'number' && typeof b === 'number' ? a - b : collator.compare(`${a}`, `${b}`));
+    return sign * (typeof a === 'number' && typeof b === 'number' ? a - b : naturalCompare(`${a}`, `${b}`));
   });
 }
 

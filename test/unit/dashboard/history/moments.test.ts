@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
-  inputText,
   marksOf,
   momentOf,
   positionOf,
@@ -13,6 +12,7 @@ import {
   windowEnd,
   windowOf,
 } from '../../../../src/dashboard/browser/pages/history/moments.ts';
+import { inputText } from '../../../../src/dashboard/browser/ui/format.ts';
 import type { HistoryEvent } from '../../../../src/model/history/event.ts';
 
 const NOW = 1_800_000_000_000;

@@ -62,9 +62,9 @@ it('lists stored stacks and those that are only labels, worst first', () => {
       by,
     ]),
     [
-      ['shop', '1 service failing', 0, 1, 2, 'bob'],
-      ['empty', 'No services', 0, 0, 0, ''],
-      ['labels', 'Healthy', 1, 1, 7, ''],
+      ['shop', '1 service failing', 1, 2, 2, 'bob'],
+      ['empty', 'no services', 0, 0, 0, ''],
+      ['labels', 'healthy', 1, 1, 7, ''],
     ],
   );
 });
@@ -116,4 +116,13 @@ it('fills rows with the services if there are too many edges to draw', () => {
   const layout = layOut({ nodes: HUNDRED, edges }, 1_100);
   assert.deepEqual([layout.edges.length, layout.boxes.size, layout.width <= 1_100], [0, 100, true]);
   assertApart(layout);
+});
+
+it('does not call a stack healthy while a service awaits promotion', () => {
+  const canary = summary('blog', { reason: 'AwaitingPromotion', state: 'awaiting promotion', running: 2 });
+  const [row] = stackRows([summary('blog', { running: 0 }), canary], [], []);
+  assert.deepEqual(
+    [row?.severity, row?.state, row?.running, row?.desired],
+    ['notice', 'awaiting promotion', 2, 3],
+  );
 });

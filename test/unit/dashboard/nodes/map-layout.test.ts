@@ -7,7 +7,6 @@ import {
   type MapCard,
   type MapInput,
   phaseOf,
-  rolloutsOf,
   TILES_MAX,
 } from '../../../../src/dashboard/browser/pages/nodes/map-layout.ts';
 import type { NodeSummary, ServiceSummary, TaskSummary } from '../../../../src/model/summary/api.ts';
@@ -112,19 +111,4 @@ test('a running task that is told to stop is stopping', () => {
 test('a task that waits to start again in a crash loop is failing', () => {
   assert.equal(phaseOf(task('a', { state: 'ready' })), 'starting');
   assert.equal(phaseOf(task('a', { state: 'ready' }), true), 'failing');
-});
-
-test('an update counts running tasks of the new version apart from canaries, and jobs have none', () => {
-  const tasks = [
-    task('a'),
-    task('b', { state: 'starting' }),
-    task('c', { isCurrent: false }),
-    task('d', { isCanary: true }),
-    task('e', { serviceId: 'report', isCurrent: false }),
-  ];
-  assert.deepEqual(
-    rolloutsOf(input(tasks)).map(({ service, ...counts }) => [service.name, counts]),
-    [['shop_web', { updated: 1, old: 1, canaries: 1 }]],
-  );
-  assert.deepEqual(rolloutsOf(input([task('a')])), []);
 });

@@ -6,7 +6,6 @@ import {
   headline,
   nextSteps,
   sentence,
-  stacksOf,
   totalsOf,
 } from '../../../../src/dashboard/browser/pages/overview/summary.ts';
 import { findRow } from '../../../../src/dashboard/browser/pages/services/find.ts';
@@ -75,19 +74,6 @@ test('canaries, idle jobs and selector services hide or invent no missing task',
 test('a node that is down adds no capacity', () => {
   const totals = totalsOf([node('a'), node('b', { state: 'down' })], []);
   assert.deepEqual([totals.readyNodes, totals.nanoCpus], [1, 4e9]);
-});
-
-test('a stack is as bad as its worst service', () => {
-  const stacks = stacksOf([
-    service('a', { stack: 'blog' }),
-    service('b', { stack: 'shop' }),
-    crashing('c', { stack: 'shop' }),
-    crashing('d'),
-  ]);
-  assert.deepEqual(
-    stacks.map(({ name, severity }) => `${name} ${severity}`),
-    ['shop broken', 'blog fine'],
-  );
 });
 
 test('equal problems merge, until their last output differs', () => {

@@ -5,6 +5,7 @@ import { useState } from 'preact/hooks';
 import type { AuditField, AuditObject, AuditRecord } from '../../../../model/audit/record.ts';
 import type { Severity } from '../../../../model/summary/api.ts';
 import { hrefWith } from '../../app/location.ts';
+import { dateTimeText, momentText } from '../../ui/format.ts';
 import { type Fact, Facts } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Status } from '../../ui/status.tsx';
@@ -17,14 +18,6 @@ const SEVERITIES: Readonly<Record<AuditRecord['outcome'], Severity>> = {
   denied: 'broken',
   unauthenticated: 'broken',
 };
-const timeFormat = new Intl.DateTimeFormat(undefined, {
-  month: 'short',
-  day: 'numeric',
-  hour: '2-digit',
-  minute: '2-digit',
-  second: '2-digit',
-  hourCycle: 'h23',
-});
 
 function ObjectName({ object: { kind, id, name, action } }: { readonly object: AuditObject }): JSX.Element {
   const linked = action === 'remove' ? undefined : LINKED.find((one) => one === kind);
@@ -42,7 +35,7 @@ function ObjectName({ object: { kind, id, name, action } }: { readonly object: A
 
 function fieldText({ path, masked, old, new: next }: AuditField, { action }: AuditObject): string {
   const text = (value: unknown): string => {
-    if (path[0] === 'expiresAt' && typeof value === 'number') return new Date(value).toLocaleString();
+    if (path[0] === 'expiresAt' && typeof value === 'number') return dateTimeText(value);
     return typeof value === 'string' ? value : (JSON.stringify(value) ?? 'not set');
   };
   if (masked === true) return '(hidden)';
@@ -55,8 +48,8 @@ function Details({ record }: { readonly record: AuditRecord }): JSX.Element {
     <div class="stack">
       <Facts
         facts={[
-          ['Time', new Date(at).toLocaleString()],
-          ['First call', firstAt !== undefined && new Date(firstAt).toLocaleString()],
+          ['Time', dateTimeText(at)],
+          ['First call', firstAt !== undefined && dateTimeText(firstAt)],
           ['User', [caller.name, caller.role].filter(Boolean).join(', ')],
           ['Authentication', caller.via],
           ['From', caller.from],
@@ -94,7 +87,7 @@ export function AuditRow({ record }: { readonly record: AuditRecord }): JSX.Elem
           <button type="button" class="audit-toggle" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
             <Chevron aria-hidden="true" />
             <span class="visually-hidden">Details of </span>
-            {timeFormat.format(at)}
+            {momentText(at)}
           </button>
         </td>
         <td class="minor">

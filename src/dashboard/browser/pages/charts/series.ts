@@ -1,5 +1,6 @@
 /** What a chart shows, and how its values are written. */
 import type { Column, DeploymentMark, SampleFrame } from '../../../../model/samples/api.ts';
+import { bytesText, numberText } from '../../ui/format.ts';
 
 export type Unit = 'cpu' | 'bytes' | 'bytes/s' | 'count' | 'requests/s' | 'ms';
 
@@ -26,26 +27,16 @@ export interface ChartSpec {
   readonly empty: string;
 }
 
-const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
-
-const rounded = (value: number): string =>
-  value.toLocaleString('en', value >= 100 ? { maximumFractionDigits: 0 } : { maximumSignificantDigits: 3 });
-
-function bytesText(bytes: number): string {
-  const power = Math.min(BYTE_UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${rounded(bytes / 1024 ** power)} ${BYTE_UNITS[power]}`;
-}
-
 /** CPU is in percent of one core, as `swarmd stats` and `top` have it. */
 export function valueText(unit: Unit, value: number | null | undefined): string {
   if (value === null || value === undefined) return '–';
   const texts: Record<Unit, () => string> = {
-    cpu: () => `${rounded(Math.round(value * 1e5) / 1e3)}%`,
+    cpu: () => `${numberText(Math.round(value * 1e5) / 1e3)}%`,
     bytes: () => bytesText(value),
     'bytes/s': () => `${bytesText(value)}/s`,
-    count: () => rounded(value),
-    'requests/s': () => `${rounded(value)}/s`,
-    ms: () => (value >= 1_000 ? `${rounded(value / 1_000)} s` : `${rounded(value)} ms`),
+    count: () => numberText(value),
+    'requests/s': () => `${numberText(value)}/s`,
+    ms: () => (value >= 1_000 ? `${numberText(value / 1_000)} s` : `${numberText(value)} ms`),
   };
   return texts[unit]();
 }

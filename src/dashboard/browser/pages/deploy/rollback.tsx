@@ -7,6 +7,7 @@ import { useQuery, useTopic } from '../../api/query.ts';
 import { href } from '../../app/location.ts';
 import { ActionButton, ActionDialog } from '../../ui/dialog.tsx';
 import { Field } from '../../ui/form.tsx';
+import { dateTimeText } from '../../ui/format.ts';
 import { Empty, Loaded, Notice } from '../../ui/states.tsx';
 import { applyOnce, newKey } from './apply.ts';
 import { ChangeList } from './diff.tsx';
@@ -74,7 +75,7 @@ function RollbackDialog(props: RollbackProps & { readonly onClose: () => void })
                   {revisions.toReversed().map(({ number, at, cause, note }) => (
                     <option key={number} value={number}>
                       {number}
-                      {number === current && ' (current)'} – {new Date(at).toLocaleString()} – {note || cause}
+                      {number === current && ' (current)'} – {dateTimeText(at)} – {note || cause}
                     </option>
                   ))}
                 </select>

@@ -9,6 +9,7 @@ import { readsBehind } from '../../api/query.ts';
 import { useStore } from '../../api/store.ts';
 import { place, useAt, useNow } from '../../app/location.ts';
 import { Choice } from '../../ui/form.tsx';
+import { inputText, momentText } from '../../ui/format.ts';
 import { toast } from '../../ui/toast.tsx';
 import { humanDuration } from '../../../../cli/output/format.ts';
 import { Causes, type Scope, scopeFilter } from './causes.tsx';
@@ -16,8 +17,6 @@ import { EVENTS_SHOWN_MAX } from './feeds.ts';
 import {
   DEPLOYMENT_ACTIONS,
   FAILURE_ACTIONS,
-  inputText,
-  momentText,
   type Span,
   SPAN_OPTIONS,
   steadyStart,

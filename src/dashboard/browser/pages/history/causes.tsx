@@ -8,11 +8,11 @@ import { call } from '../../api/client.ts';
 import { type Query, useReadAt } from '../../api/query.ts';
 import { useAt } from '../../app/location.ts';
 import { Choice } from '../../ui/form.tsx';
+import { clockText } from '../../ui/format.ts';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { Badge } from '../../ui/status.tsx';
 import { EVENTS_PAGE, foldedLines, type Line, lineOf, type Subject, subjectFilter } from './feeds.ts';
 import { Lines } from './lines.tsx';
-import { clockText } from './moments.ts';
 import { useChanges, useEvents, useTimeline } from './use-history.ts';
 
 /** Lines before and after the moment. */

@@ -6,11 +6,12 @@ import { eventKinds } from '../../../../model/history/event.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { hrefWith, useAt, useNow, useParameter } from '../../app/location.ts';
 import { Choice } from '../../ui/form.tsx';
+import { momentText } from '../../ui/format.ts';
 import { Card, Page } from '../../ui/layout.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { EVENTS_PAGE, EVENTS_SHOWN_MAX, lineOf } from './feeds.ts';
 import { Gaps, Lines } from './lines.tsx';
-import { momentText, SPAN_OPTIONS, spanOf, steadyStart } from './moments.ts';
+import { SPAN_OPTIONS, spanOf, steadyStart } from './moments.ts';
 import { useEvents } from './use-history.ts';
 
 const LEVELS = [

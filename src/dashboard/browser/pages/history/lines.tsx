@@ -3,10 +3,11 @@ import { Fragment, type JSX } from 'preact';
 import type { Coverage } from '../../../../model/history/event-api.ts';
 import { type HistoryEvent, roughDuration } from '../../../../model/history/event.ts';
 import { href, hrefWith } from '../../app/location.ts';
+import { clockText, dayText } from '../../ui/format.ts';
 import { Notice } from '../../ui/states.tsx';
 import { Badge } from '../../ui/status.tsx';
 import type { Line } from './feeds.ts';
-import { clockText, dayText, FAILURE_ACTIONS, gapText } from './moments.ts';
+import { FAILURE_ACTIONS, gapText } from './moments.ts';
 
 /** A line whose events span more than this says how long they took. */
 const NOTABLE_SPAN_MS = 10_000;

@@ -1,6 +1,7 @@
 /** The arithmetic of the time machine: its window, its marks, and times as text. */
 import type { Coverage } from '../../../../model/history/event-api.ts';
 import type { HistoryEvent } from '../../../../model/history/event.ts';
+import { momentText } from '../../ui/format.ts';
 
 export const SPANS = { hour: 3_600_000, day: 86_400_000, week: 604_800_000 } as const;
 export type Span = keyof typeof SPANS;
@@ -102,24 +103,4 @@ export function unrecordedText({ beginsAtMs, gaps }: Coverage, at: number, nowMs
 
 export function gapText({ fromMs, toMs }: Window): string {
   return `This manager has no record from ${momentText(fromMs)} to ${momentText(toMs)}.`;
-}
-
-const clockFormat = new Intl.DateTimeFormat([], { timeStyle: 'medium', hourCycle: 'h23' });
-const dayFormat = new Intl.DateTimeFormat([], { weekday: 'short', day: 'numeric', month: 'short' });
-
-export function clockText(ms: number): string {
-  return clockFormat.format(ms);
-}
-
-export function dayText(ms: number): string {
-  return dayFormat.format(ms);
-}
-
-export function momentText(ms: number): string {
-  return `${dayText(ms)}, ${clockText(ms)}`;
-}
-
-/** The value of a `datetime-local` input. */
-export function inputText(ms: number): string {
-  return new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().replace(/\.\d+Z$/, '');
 }

@@ -1,16 +1,8 @@
 /** The slider over the recorded history, with marks for deployments, failures and gaps. */
 import type { JSX } from 'preact';
+import { clockText, momentText } from '../../ui/format.ts';
 import type { Events } from './feeds.ts';
-import {
-  clockText,
-  gapText,
-  marksOf,
-  momentOf,
-  momentText,
-  positionOf,
-  STEPS,
-  type Window,
-} from './moments.ts';
+import { gapText, marksOf, momentOf, positionOf, STEPS, type Window } from './moments.ts';
 
 interface SliderProps {
   readonly window: Window;

@@ -1,12 +1,14 @@
 /** The runs of a job. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import { shortId } from '../../../../cli/output/format.ts';
 import { scheduleFacts } from '../../../../cli/output/schedule.ts';
 import type { ServiceView } from '../../../../model/api.ts';
 import { roughDuration } from '../../../../model/history/event.ts';
 import type { Severity } from '../../../../model/summary/api.ts';
 import type { Rows } from '../../api/watch.ts';
 import { href, useAt, useNow } from '../../app/location.ts';
+import { dateTimeText } from '../../ui/format.ts';
 import { Card, Facts } from '../../ui/layout.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { Status } from '../../ui/status.tsx';
@@ -81,7 +83,7 @@ function columnsOf(existing: Rows['tasks'] | undefined, nowMs: number): Column<R
       <span class="row">
         {kept.map(({ id, name }) => (
           <a key={id} class="mono" title={name} href={href(['task', id], { tab: 'logs' })}>
-            {id.slice(0, 12)}
+            {shortId(id)}
           </a>
         ))}
         {kept.length === 0 && tasks.length > 0 && existing !== undefined && (
@@ -94,7 +96,7 @@ function columnsOf(existing: Rows['tasks'] | undefined, nowMs: number): Column<R
     {
       title: 'Started',
       value: ({ startedAt }) => startedAt,
-      cell: ({ startedAt }) => new Date(startedAt).toLocaleString(),
+      cell: ({ startedAt }) => dateTimeText(startedAt),
     },
     {
       title: 'Result',

@@ -3,6 +3,7 @@
  * Every stream resumes at the positions reached, so no line is lost or repeated.
  */
 import { type ErrorCode, type SwarmdError, toSwarmdError } from '../../../../base/errors.ts';
+import { shortId } from '../../../../cli/output/format.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../../model/api.ts';
 import type { LogSelection } from '../../../../model/task-io.ts';
 import { LOG_REFS_MAX, type LogFilter, logMatcher } from '../../../../model/workload/log-filter.ts';
@@ -143,7 +144,7 @@ export class LogReader {
     this.#error = null;
     if (batch.kind === 'notice') {
       const { taskId, nodeId, hostname, message } = batch;
-      const text = taskId === '' ? message : `task ${taskId.slice(0, 12)} on ${hostname}: ${message}`;
+      const text = taskId === '' ? message : `task ${shortId(taskId)} on ${hostname}: ${message}`;
       this.#notices.set(taskId || nodeId || message, text);
     } else {
       const { taskId, nodeId, position, records } = batch;

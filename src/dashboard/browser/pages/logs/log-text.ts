@@ -2,11 +2,6 @@
 import { searchPattern } from '../../../../model/workload/log-filter.ts';
 import type { LogLine } from './log-buffer.ts';
 
-/** `2026-01-31T13:00:00.000`, in the browser's time zone. */
-export function localTime(ms: number): string {
-  return new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, -1);
-}
-
 /** More highlights in one line would only slow the page down. */
 const HIGHLIGHTS_MAX = 50;
 

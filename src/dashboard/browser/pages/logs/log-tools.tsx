@@ -2,8 +2,8 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { LOG_SEARCH_LENGTH_MAX } from '../../../../model/workload/log-filter.ts';
 import { setParameters } from '../../app/location.ts';
+import { inputText } from '../../ui/format.ts';
 import { LOG_RANGES, type LogChoices } from './log-choices.ts';
-import { localTime } from './log-text.ts';
 
 interface SelectProps {
   readonly label: string;
@@ -41,7 +41,7 @@ function TimeInput(props: {
         step={1}
         min="1971-01-01T00:00"
         max="2999-01-01T00:00"
-        value={ms === null ? '' : localTime(ms).slice(0, 19)}
+        value={ms === null ? '' : inputText(ms)}
         onChange={({ currentTarget: { value, validity } }) => {
           // A year is too early until its last digit is typed.
           if (validity.valid) setParameters({ [parameter]: value === '' ? null : new Date(value).getTime() });

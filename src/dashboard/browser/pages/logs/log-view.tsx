@@ -8,13 +8,14 @@ import { live, useRead } from '../../api/query.ts';
 import { useStore } from '../../api/store.ts';
 import { href, place, setParameters, useAt, useParameter } from '../../app/location.ts';
 import { Copyable } from '../../ui/command.tsx';
+import { momentText, numberText } from '../../ui/format.ts';
 import { Empty, Failure, Loading, Notice } from '../../ui/states.tsx';
 import { Status } from '../../ui/status.tsx';
 import type { LogLine } from './log-buffer.ts';
 import { logChoicesOf, logCommand, logQueryOf } from './log-choices.ts';
 import { LogLineList } from './log-lines.tsx';
 import type { LogQuery, LogState } from './log-reader.ts';
-import { fileLine, localTime } from './log-text.ts';
+import { fileLine } from './log-text.ts';
 import { LogTools } from './log-tools.tsx';
 import { useLogs } from './use-logs.ts';
 
@@ -32,7 +33,6 @@ interface LogViewProps {
   readonly stack?: string;
 }
 
-const count = (number: number): string => number.toLocaleString('en');
 const isService = (ref: string): boolean => live.value.services.has(ref);
 
 /** The names of the init containers and sidecars of a single source. */
@@ -144,14 +144,14 @@ export function LogView(props: LogViewProps): JSX.Element {
         {held !== null && (
           <button type="button" class="button primary log-resume" onClick={() => setPaused(null)}>
             <ArrowDown aria-hidden="true" />
-            {state.added > held.added ? `${count(state.added - held.added)} new` : 'Go to the end'}
+            {state.added > held.added ? `${numberText(state.added - held.added)} new` : 'Go to the end'}
           </button>
         )}
       </LogLineList>
       <div class="log-foot row small">
         <Progress query={query} state={state} isPaused={held !== null} />
         <span class="soft">
-          {count(shown.lines.length)} {query.contains === undefined ? '' : 'matching '}
+          {numberText(shown.lines.length)} {query.contains === undefined ? '' : 'matching '}
           {shown.lines.length === 1 ? 'line' : 'lines'}
         </span>
         <span class="spacer" />
@@ -215,8 +215,8 @@ function Omitted({ query, state: { lines, dropped, completeFromMs } }: StateProp
     setParameters({ 'logs.range': 'custom', 'logs.from': query.sinceMs, 'logs.to': Math.ceil(fromMs) });
   const why =
     completeFromMs === null
-      ? `${count(dropped)} older lines do not fit.`
-      : `Lines before ${localTime(fromMs).slice(0, 19).replace('T', ' ')} are left out; a search includes them.`;
+      ? `${numberText(dropped)} older lines do not fit.`
+      : `Lines before ${momentText(fromMs)} are left out; a search includes them.`;
   return (
     <span class="soft">
       {why}{' '}

@@ -1,6 +1,6 @@
 /** The logs of a service, a stack or a task, in the full height of the window. */
 import type { JSX } from 'preact';
-import { naturalCompare } from '../../../../cli/output/format.ts';
+import { naturalCompare, shortId } from '../../../../cli/output/format.ts';
 import type { ServiceSummary } from '../../../../model/summary/api.ts';
 import { useQuery } from '../../api/query.ts';
 import { type Cluster, useCluster } from '../../app/cluster.ts';
@@ -56,7 +56,7 @@ export function LogsPage(): JSX.Element {
   const taskName =
     task.data === undefined
       ? taskRef
-      : `${task.data.serviceAnnotations.name}.${task.data.slot || task.data.id.slice(0, 12)}`;
+      : `${task.data.serviceAnnotations.name}.${task.data.slot || shortId(task.data.id)}`;
   const owners = [
     [taskName, href(['task', task.data?.id ?? taskRef])],
     [stack, href(['stack', stack])],

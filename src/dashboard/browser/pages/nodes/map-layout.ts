@@ -1,10 +1,9 @@
 /** Arranges summaries as the cards and tiles of the map. A card that did not change keeps its identity. */
+import { naturalCompare, shortId } from '../../../../cli/output/format.ts';
 import type { NodeSummary, ServiceSummary, TaskSummary } from '../../../../model/summary/api.ts';
 
 /** A card counts its further tasks. It shows those that need attention. */
 export const TILES_MAX = 200;
-
-const collator = new Intl.Collator('en', { numeric: true });
 
 export type Phase = 'running' | 'starting' | 'stopping' | 'failing';
 export type Version = 'current' | 'old' | 'canary';
@@ -74,15 +73,15 @@ export function tileText({
 }
 
 export function byName<T extends { readonly id: string; readonly name: string }>(a: T, b: T): number {
-  return collator.compare(a.name, b.name) || collator.compare(a.id, b.id);
+  return naturalCompare(a.name, b.name) || naturalCompare(a.id, b.id);
 }
 
 /** A replacement stands after the task that it replaces. */
 export function inTileOrder(a: Tile, b: Tile): number {
   return (
-    collator.compare(a.name, b.name) ||
+    naturalCompare(a.name, b.name) ||
     Number(a.task.isCurrent) - Number(b.task.isCurrent) ||
-    collator.compare(a.task.id, b.task.id)
+    naturalCompare(a.task.id, b.task.id)
   );
 }
 
@@ -119,11 +118,12 @@ export function layOut(
     const id = node?.id ?? '';
     const all = (byNode.get(id) ?? []).map((task): Tile => {
       const {
-        name: service = task.serviceId.slice(0, 12),
+        name: service = shortId(task.serviceId),
         stack = '',
+        mode,
         reason,
       } = services.get(task.serviceId) ?? {};
-      const name = task.slot === 0 ? service : `${service}.${task.slot}`;
+      const name = task.slot === 0 && mode !== 'replicated-job' ? service : `${service}.${task.slot}`;
       const phase = phaseOf(task, reason === 'CrashLoop');
       const isMatch =
         (highlight.stack === '' || highlight.stack === stack) &&
@@ -144,31 +144,4 @@ export function layOut(
     else cards.set(id, { id, node, unsorted, tiles: shownTiles(unsorted) });
   }
   return cards;
-}
-
-/** The tasks of a service that has more than one version. */
-export interface Rollout {
-  readonly service: ServiceSummary;
-  /** Running tasks of the current version, without canaries. */
-  readonly updated: number;
-  readonly old: number;
-  readonly canaries: number;
-}
-
-export function rolloutsOf({ services, tasks }: Pick<MapInput, 'services' | 'tasks'>): Rollout[] {
-  const byService = Map.groupBy(tasks.values(), ({ serviceId }) => serviceId);
-  return Array.from(byService)
-    .flatMap(([id, own]): Rollout[] => {
-      const service = services.get(id);
-      if (service === undefined || service.mode.endsWith('job')) return [];
-      const count = (version: Version): number => own.filter((task) => versionOf(task) === version).length;
-      const [old, canaries] = [count('old'), count('canary')];
-      // The last task of an update starts when no old one is left.
-      if (old + canaries === 0 && !['Updating', 'RollingBack'].includes(service.reason)) return [];
-      const updated = own.filter(
-        (task) => versionOf(task) === 'current' && phaseOf(task) === 'running',
-      ).length;
-      return [{ service, updated, old, canaries }];
-    })
-    .toSorted((a, b) => byName(a.service, b.service));
 }

@@ -1,29 +1,19 @@
 /** The map: a card for each node, with a tile for each of its tasks. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { counted } from '../../../../model/history/event.ts';
 import type { TaskFilter } from '../../../../model/summary/api.ts';
 import { Store, useStore } from '../../api/store.ts';
 import type { Rows } from '../../api/watch.ts';
 import { useCluster, useTasks } from '../../app/cluster.ts';
 import { setParameters, useAt, useParameter } from '../../app/location.ts';
-import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
-import { Age, Badge } from '../../ui/status.tsx';
+import { Age } from '../../ui/status.tsx';
+import { Updates } from '../services/updates.tsx';
 import { NodeCard } from './map-card.tsx';
-import {
-  byName,
-  type Highlight,
-  layOut,
-  type MapCard,
-  type Rollout,
-  rolloutsOf,
-  versionOf,
-} from './map-layout.ts';
+import { byName, type Highlight, layOut, type MapCard, versionOf } from './map-layout.ts';
 
 /** With more nodes or tasks than this, tiles have no text. */
 const ROOMY = { nodes: 12, tasks: 200 };
-const ROLLOUTS_MAX = 5;
 const TIP_WIDTH = 280;
 const VERSIONS = { current: 'Current version', old: 'Old version', canary: 'Canary' } as const;
 
@@ -62,19 +52,17 @@ function Board({ rows, filter }: BoardProps): JSX.Element {
     previous.current = layOut({ nodes, services, tasks, highlight }, previous.current);
     return previous.current;
   }, [all, services, tasks, highlight]);
-  // One node's tasks say nothing about the progress of a whole update.
-  const rollouts = useMemo(
-    () => ((filter.node ?? filter.service) === undefined ? rolloutsOf(rows) : []),
-    [services, tasks],
-  );
+  // The page of a service shows its own update.
+  const hasUpdates = (filter.node ?? filter.service) === undefined;
+  const members = [...services.values()].filter(({ stack }) => stack === (filter.stack ?? stack));
   const isDense = cards.size > ROOMY.nodes + Number(cards.has('')) || tasks.size > ROOMY.tasks;
   return (
     <div class={isDense ? 'map map-dense' : 'map map-roomy'}>
+      {hasUpdates && <Updates services={members} />}
       <div class="row map-tools">
         {filter.service === undefined && <Tools rows={rows} filter={filter} highlight={highlight} />}
         <Legend />
       </div>
-      {rollouts.length > 0 && <Rollouts rollouts={rollouts} />}
       {cards.size === 0 && <Empty title={tasks.size === 0 ? 'No tasks' : 'Nothing matches the filter'} />}
       <Tips cards={cards}>
         {Array.from(cards.values(), (card) => (
@@ -161,34 +149,6 @@ function Legend(): JSX.Element {
           {title}
         </li>
       ))}
-    </ul>
-  );
-}
-
-function Rollouts({ rollouts }: { readonly rollouts: readonly Rollout[] }): JSX.Element {
-  return (
-    <ul class="card map-rollouts" aria-label="Updates in progress">
-      {rollouts.slice(0, ROLLOUTS_MAX).map(({ service, updated, old, canaries }) => {
-        const total = Math.max(service.desired, updated, 1);
-        const text = [
-          `${updated} of ${total} updated`,
-          ...(canaries > 0 ? [`${canaries} ${canaries === 1 ? 'canary' : 'canaries'}`] : []),
-          ...(old > 0 ? [`${old} old`] : []),
-        ].join(' · ');
-        return (
-          <li key={service.id}>
-            <span class="row">
-              <Link kind="service" id={service.id} name={service.name} />
-              <Badge severity={service.severity}>{service.state}</Badge>
-            </span>
-            <progress aria-label={`Update of ${service.name}`} max={total} value={updated} />
-            <span class="soft small">{text}</span>
-          </li>
-        );
-      })}
-      {rollouts.length > ROLLOUTS_MAX && (
-        <li class="soft small">and {counted(rollouts.length - ROLLOUTS_MAX, 'more update')}</li>
-      )}
     </ul>
   );
 }

@@ -5,21 +5,23 @@ import type { NodeSummary } from '../../../../model/summary/api.ts';
 import { useQuery } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
+import { bytesText, cpusText, numberText } from '../../ui/format.ts';
 import { Card, type Fact, Facts, Page, Stat, Stats } from '../../ui/layout.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { Age, Badge } from '../../ui/status.tsx';
 import { UsageCharts } from '../charts/usage.tsx';
 import { Timeline } from '../history/timeline.tsx';
 import { Findings } from '../overview/findings.tsx';
+import { findRow } from '../services/find.ts';
 import { TaskTable } from '../tasks/task-table.tsx';
 import { DrainProgress, NodeActions } from './drain.tsx';
-import { CpuMeter, cpus, gibibytes, MemoryMeter, roleOf, sizeOf, stateOf } from './node-parts.tsx';
+import { CpuMeter, MemoryMeter, roleOf, sizeOf, stateOf } from './node-parts.tsx';
 
 export function NodePage({ id }: { readonly id: string }): JSX.Element {
   const cluster = useCluster();
   const isPast = useAt().at !== undefined;
   const nodes = cluster.data?.nodes;
-  const node = nodes?.get(id) ?? [...(nodes?.values() ?? [])].find(({ name }) => name === id);
+  const node = nodes && findRow(nodes, id);
   const crumbs = [['Nodes', href(['nodes'])]] as const;
   if (node === undefined)
     return (
@@ -56,12 +58,12 @@ export function NodePage({ id }: { readonly id: string }): JSX.Element {
         <Stat
           label="CPU reserved"
           value={<CpuMeter node={node} />}
-          detail={`${Number((node.reservedNanoCpus / 1e9).toFixed(2))} of ${cpus(node.nanoCpus)}`}
+          detail={`${numberText(node.reservedNanoCpus / 1e9)} of ${cpusText(node.nanoCpus)}`}
         />
         <Stat
           label="Memory reserved"
           value={<MemoryMeter node={node} />}
-          detail={`${gibibytes(node.reservedMemoryBytes)} of ${gibibytes(node.memoryBytes)}`}
+          detail={`${bytesText(node.reservedMemoryBytes)} of ${bytesText(node.memoryBytes)}`}
         />
       </Stats>
       <UsageCharts scope={{ kind: 'node', id: node.id }} />
@@ -92,7 +94,7 @@ function Details({ node }: { readonly node: NodeSummary }): JSX.Element {
                 .map(
                   ([label, value]): Fact => [
                     label.replace(/:$/, ''),
-                    label === 'Memory:' ? gibibytes(node.memoryBytes) : value,
+                    label === 'Memory:' ? bytesText(node.memoryBytes) : value,
                   ],
                 ),
               ['Joined', <Age ms={view.meta.createdAt} />],

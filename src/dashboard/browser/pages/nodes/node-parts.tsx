@@ -1,7 +1,7 @@
 /** How a node's state, role and reservations are shown. */
 import type { JSX } from 'preact';
-import { counted } from '../../../../model/history/event.ts';
 import type { NodeSummary } from '../../../../model/summary/api.ts';
+import { bytesText, cpusText } from '../../ui/format.ts';
 import { Meter } from '../../ui/status.tsx';
 
 export function stateOf({ state, availability, tasks }: NodeSummary): string {
@@ -22,14 +22,6 @@ export function MemoryMeter({ node }: { readonly node: NodeSummary }): JSX.Eleme
   return <Meter label="Reserved memory" fraction={node.reservedMemoryBytes / node.memoryBytes} />;
 }
 
-export function gibibytes(bytes: number): string {
-  return `${Number((bytes / 2 ** 30).toFixed(1))} GiB`;
-}
-
-export function cpus(nanoCpus: number): string {
-  return counted(Number((nanoCpus / 1e9).toFixed(2)), 'CPU');
-}
-
 export function sizeOf({ nanoCpus, memoryBytes }: NodeSummary): string {
-  return `${cpus(nanoCpus)}, ${gibibytes(memoryBytes)}`;
+  return `${cpusText(nanoCpus)}, ${bytesText(memoryBytes)}`;
 }

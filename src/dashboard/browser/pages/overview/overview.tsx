@@ -3,32 +3,23 @@ import { Rocket } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { counted } from '../../../../model/history/event.ts';
-import { formatBytes } from '../../../../model/quantities.ts';
-import type { ServiceSummary } from '../../../../model/summary/api.ts';
 import { useRead } from '../../api/query.ts';
-import { type Cluster, useCluster, useTasks } from '../../app/cluster.ts';
+import { type Cluster, useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
 import { Command } from '../../ui/command.tsx';
 import { useMayChange } from '../../ui/dialog.tsx';
+import { bytesText, cpusText, momentText, numberText } from '../../ui/format.ts';
 import { Card, Page, Stat, Stats } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
-import { Badge, Status } from '../../ui/status.tsx';
+import { Status } from '../../ui/status.tsx';
 import { RecentEvents } from '../history/recent.tsx';
-import { RolloutBar } from '../services/rollout-bar.tsx';
+import { Updates } from '../services/updates.tsx';
+import { type StackRow, stackRows } from '../stacks/stack-rows.ts';
 import { Findings } from './findings.tsx';
-import {
-  headline,
-  isRollingOut,
-  type StackHealth,
-  stacksOf,
-  type Totals,
-  totalsOf,
-  worstFirst,
-} from './summary.ts';
+import { headline, type Totals, totalsOf } from './summary.ts';
 
-/** Each rollout that is shown opens a stream. */
-const SHOWN = { rollouts: 4, stacks: 8 };
+const STACKS_SHOWN = 8;
 
 export function OverviewPage(): JSX.Element {
   const cluster = useCluster();
@@ -43,7 +34,7 @@ export function OverviewPage(): JSX.Element {
 function Overview(cluster: Cluster): JSX.Element {
   const nodes = useMemo(() => [...cluster.nodes.values()], [cluster.nodes]);
   const services = useMemo(() => [...cluster.services.values()], [cluster.services]);
-  const stacks = useMemo(() => stacksOf(services), [services]);
+  const stacks = useMemo(() => stackRows(services, [], []), [services]);
   const { severity, text } = headline(nodes, services);
   const { at } = useAt();
   const mayDeploy = useMayChange('service.create');
@@ -57,12 +48,12 @@ function Overview(cluster: Cluster): JSX.Element {
     <Page
       title={text}
       severity={severity}
-      subtitle={at === undefined ? undefined : `As of ${new Date(at).toLocaleString()}`}
+      subtitle={at === undefined ? undefined : `As of ${momentText(at)}`}
       actions={mayDeploy ? deploy : undefined}
     >
       <Findings nodes={nodes} services={services} isCluster />
       {services.length === 0 && at === undefined && <FirstSteps mayDeploy={mayDeploy} />}
-      <Rollouts services={services.filter(isRollingOut).toSorted(worstFirst)} />
+      <Updates services={services} />
       <Figures
         totals={totalsOf(nodes, services)}
         nodes={nodes.length}
@@ -121,11 +112,10 @@ function Figures({ totals, nodes, services, stacks }: FiguresProps): JSX.Element
   } = totals;
   const outOf = (part: number, all: number): JSX.Element => (
     <>
-      {part.toLocaleString('en')} <span class="overview-of">of {all.toLocaleString('en')}</span>
+      {numberText(part)} <span class="overview-of">of {numberText(all)}</span>
     </>
   );
   const percent = (part: number, all: number): string => `${all === 0 ? 0 : Math.round((100 * part) / all)}%`;
-  const cpus = (amount: number): string => (amount / 1e9).toLocaleString('en', { maximumFractionDigits: 2 });
   return (
     <Stats>
       <Stat
@@ -136,7 +126,7 @@ function Figures({ totals, nodes, services, stacks }: FiguresProps): JSX.Element
       />
       <Stat
         label="Services"
-        value={services.toLocaleString('en')}
+        value={numberText(services)}
         detail={counted(stacks, 'stack')}
         href={href(['services'])}
       />
@@ -149,75 +139,30 @@ function Figures({ totals, nodes, services, stacks }: FiguresProps): JSX.Element
       <Stat
         label="CPU reserved"
         value={percent(reservedNanoCpus, nanoCpus)}
-        detail={`${cpus(reservedNanoCpus)} of ${cpus(nanoCpus)} CPUs`}
+        detail={`${numberText(reservedNanoCpus / 1e9)} of ${cpusText(nanoCpus)}`}
       />
       <Stat
         label="Memory reserved"
         value={percent(reservedMemoryBytes, memoryBytes)}
-        detail={`${formatBytes(reservedMemoryBytes)} of ${formatBytes(memoryBytes)}`}
+        detail={`${bytesText(reservedMemoryBytes)} of ${bytesText(memoryBytes)}`}
       />
     </Stats>
   );
 }
 
-function Rollouts({ services }: { readonly services: readonly ServiceSummary[] }): JSX.Element | null {
-  if (services.length === 0) return null;
-  const all = <a href={href(['services'], { health: 'updating' })}>All {services.length}</a>;
-  return (
-    <Card title="Updates in progress" actions={services.length > SHOWN.rollouts ? all : undefined} flush>
-      <ul class="overview-list">
-        {services.slice(0, SHOWN.rollouts).map((service) => (
-          <Rollout key={service.id} service={service} />
-        ))}
-      </ul>
-    </Card>
-  );
-}
-
-function Rollout({ service }: { readonly service: ServiceSummary }): JSX.Element {
-  const { id, name, state, work, reason } = service;
-  const tasks = useTasks({ service: id });
-  const isPromotable = useMayChange('service.promote') && reason === 'AwaitingPromotion';
-  return (
-    <li class="overview-rollout">
-      <div>
-        <div class="row">
-          <Link kind="service" id={id} name={name} />
-          <Badge severity="notice">{state}</Badge>
-        </div>
-        <code class="soft lines">{work}</code>
-      </div>
-      <RolloutBar tasks={tasks.data} desired={service.desired} />
-      <a class="button" href={href(['service', id], isPromotable ? { action: 'promote' } : {})}>
-        {isPromotable ? 'Promote' : 'Follow'}
-      </a>
-    </li>
-  );
-}
-
-function Stacks({ stacks }: { readonly stacks: readonly StackHealth[] }): JSX.Element {
+function Stacks({ stacks }: { readonly stacks: readonly StackRow[] }): JSX.Element {
   return (
     <Card title="Stacks" actions={<a href={href(['stacks'])}>All stacks</a>} flush>
-      <ul class="overview-list">
-        {stacks.slice(0, SHOWN.stacks).map(({ name, severity, services, running, desired }) => {
-          const failing = services.filter(
-            (one) => one.severity === 'broken' || one.severity === 'troubled',
-          ).length;
-          const all = counted(services.length, 'service');
-          return (
-            <li key={name} class="overview-stack">
-              <Status severity={severity}>
-                <Link kind="stack" name={name} />
-              </Status>
-              <span class={failing === 0 ? 'soft' : undefined}>
-                {failing === 0 ? all : `${failing} of ${all} failing`}
-              </span>
-              <span class="soft">
-                {running}/{desired} tasks
-              </span>
-            </li>
-          );
-        })}
+      <ul class="card-list">
+        {stacks.slice(0, STACKS_SHOWN).map(({ name, severity, state, running, desired }) => (
+          <li key={name} class="overview-stack">
+            <Link kind="stack" name={name} />
+            <Status severity={severity}>{state}</Status>
+            <span class="soft">
+              {running}/{desired} tasks
+            </span>
+          </li>
+        ))}
       </ul>
     </Card>
   );

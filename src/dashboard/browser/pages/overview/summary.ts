@@ -1,20 +1,10 @@
 /** What the overview derives from the summaries. */
-import { naturalCompare } from '../../../../cli/output/format.ts';
 import { counted } from '../../../../model/history/event.ts';
 import { exitIn } from '../../../../model/status/texts.ts';
 import type { NodeSummary, ServiceSummary, Severity } from '../../../../model/summary/api.ts';
 import { managerFindings } from '../../../shared/findings.ts';
-import { compareSeverities } from '../../../../model/summary/severity.ts';
 import type { Finding } from '../../../views.ts';
-
-interface Rated {
-  readonly severity: Severity;
-  readonly name: string;
-}
-
-export function worstFirst(a: Rated, b: Rated): number {
-  return compareSeverities(a.severity, b.severity) || naturalCompare(a.name, b.name);
-}
+import { isRollingOut, type Rated, taskCounts } from '../services/service-state.ts';
 
 /** Capitalizes the first word, unless it may be a name, such as `shop_db` or `node-2`. */
 export function sentence(text: string): string {
@@ -26,18 +16,6 @@ export function errorText(error: string): string {
   const exit = exitIn(error);
   if (exit === null) return error;
   return `exited with code ${exit.code}${exit.reason === '' ? '' : `: ${exit.reason}`}`;
-}
-
-const ROLLOUT_REASONS: ReadonlySet<string> = new Set([
-  'Updating',
-  'StartingCanaries',
-  'AwaitingPromotion',
-  'AnalyzingCanaries',
-  'RollingBack',
-]);
-
-export function isRollingOut({ reason }: ServiceSummary): boolean {
-  return ROLLOUT_REASONS.has(reason);
 }
 
 export interface Headline {
@@ -89,19 +67,6 @@ function sum<T>(rows: readonly T[], amount: (row: T) => number): number {
   return rows.reduce((total, row) => total + amount(row), 0);
 }
 
-export function isJob({ mode }: Pick<ServiceSummary, 'mode'>): boolean {
-  return mode === 'replicated-job' || mode === 'global-job';
-}
-
-/** A job between runs lacks no task, and a selector service counts the tasks of others. */
-function taskCounts(services: readonly ServiceSummary[]): Pick<Totals, 'running' | 'desired'> {
-  const own = services.filter(({ mode }) => mode !== 'selector');
-  // The canaries of one service must not make up for the missing tasks of another.
-  const desiredOf = (one: ServiceSummary): number =>
-    isJob(one) || one.reason === 'Complete' ? one.running : Math.max(one.running, one.desired);
-  return { running: sum(own, ({ running }) => running), desired: sum(own, desiredOf) };
-}
-
 export function totalsOf(nodes: readonly NodeSummary[], services: readonly ServiceSummary[]): Totals {
   const ready = nodes.filter(({ state }) => state === 'ready');
   return {
@@ -113,21 +78,6 @@ export function totalsOf(nodes: readonly NodeSummary[], services: readonly Servi
     reservedNanoCpus: sum(ready, (node) => node.reservedNanoCpus),
     reservedMemoryBytes: sum(ready, (node) => node.reservedMemoryBytes),
   };
-}
-
-export interface StackHealth extends Rated, Pick<Totals, 'running' | 'desired'> {
-  /** Worst first. */
-  readonly services: readonly ServiceSummary[];
-}
-
-/** The stacks that have services, worst first. */
-export function stacksOf(services: readonly ServiceSummary[]): StackHealth[] {
-  const stacks = Map.groupBy(services, ({ stack }) => stack);
-  stacks.delete('');
-  return Array.from(stacks, ([name, members]): StackHealth => {
-    const sorted = members.toSorted(worstFirst);
-    return { name, severity: sorted[0]?.severity ?? 'fine', services: sorted, ...taskCounts(members) };
-  }).toSorted(worstFirst);
 }
 
 export interface NextStep {

@@ -1,7 +1,7 @@
 /** The content of configs and secrets, between base64, bytes and text. */
 import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../../../model/defaults.ts';
 import { STACK_LABEL } from '../../../../model/meta.ts';
-import { formatBytes } from '../../../../model/quantities.ts';
+import { bytesText } from '../../ui/format.ts';
 
 export type FileKind = 'config' | 'secret';
 
@@ -27,7 +27,7 @@ export function sizeProblem(kind: FileKind, bytes: number): string | null {
   const limit = kind === 'secret' ? SECRET_BYTES_MAX : CONFIG_BYTES_MAX;
   return bytes < limit
     ? null
-    : `It has ${formatBytes(bytes)}, and a ${kind} must be smaller than ${formatBytes(limit)}.`;
+    : `It has ${bytesText(bytes)}, and a ${kind} must be smaller than ${bytesText(limit)}.`;
 }
 
 /** The command reads the content from a file, or else from standard input. */

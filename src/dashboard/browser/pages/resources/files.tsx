@@ -5,13 +5,13 @@ import { useState } from 'preact/hooks';
 import { includesRole, isInScope } from '../../../../model/access/caller.ts';
 import { STACK_LABEL } from '../../../../model/meta.ts';
 import type { Config, Secret } from '../../../../model/objects.ts';
-import { formatBytes } from '../../../../model/quantities.ts';
 import { call } from '../../api/client.ts';
 import { type Query, useQuery, useRead, useTopic } from '../../api/query.ts';
 import { session } from '../../api/session.ts';
 import { useStore } from '../../api/store.ts';
 import { ActionButton } from '../../ui/dialog.tsx';
 import { download } from '../../ui/download.ts';
+import { bytesText } from '../../ui/format.ts';
 import { Card, type Fact } from '../../ui/layout.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { bytesOf, type FileKind, textOf } from './content.ts';
@@ -76,7 +76,7 @@ function ContentCard({ config: { id, spec } }: { readonly config: Config }): JSX
   const bytes = content.data?.bytes;
   const actions = bytes && (
     <>
-      <span class="soft">{formatBytes(bytes.length)}</span>
+      <span class="soft">{bytesText(bytes.length)}</span>
       <button type="button" class="button" onClick={() => download(spec.name, bytes)}>
         <Download aria-hidden="true" />
         Download

@@ -1,10 +1,11 @@
 /** The list of routes, and the page of one. */
 import { ExternalLink } from 'lucide-preact';
 import type { JSX } from 'preact';
-import { formatBytes, formatDuration } from '../../../../model/quantities.ts';
+import { formatDuration } from '../../../../model/quantities.ts';
 import type { RouteView } from '../../../../model/routes/api.ts';
 import { routeDefaults } from '../../../../model/routes/route.ts';
 import { href, useAt, useNow } from '../../app/location.ts';
+import { bytesText } from '../../ui/format.ts';
 import { Card, type Fact, Facts, Page, Stat, Stats } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded, Notice } from '../../ui/states.tsx';
@@ -52,7 +53,7 @@ function guardsOf({ allow, basicAuth, rateLimit: rate, bodyBytesMax, maintenance
         ? 'none'
         : `${rate.requests} requests in ${formatDuration(rate.perMs)}, ${rate.burst ?? rate.requests} at once`,
     ],
-    ['Largest body', bodyBytesMax === undefined ? 'no limit' : formatBytes(bodyBytesMax)],
+    ['Largest body', bodyBytesMax === undefined ? 'no limit' : bytesText(bodyBytesMax)],
     [
       'Maintenance page',
       maintenance &&

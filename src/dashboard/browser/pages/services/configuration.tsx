@@ -12,6 +12,7 @@ import { splitVariable } from '../../../../stack/fields.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
 import { useAt, useNow } from '../../app/location.ts';
 import { shellWord } from '../../ui/command-line.ts';
+import { dateTimeText } from '../../ui/format.ts';
 import { Card, type Fact, Facts } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { type Group, groupSettings, settingsOf } from './settings.ts';
@@ -52,7 +53,7 @@ export function Configuration({ service }: { readonly service: ServiceView }): J
     <div class="service-settings">
       {groupSettings(settingsOf(lines)).map(([group, settings]) => {
         const plain = settings.map(
-          ([label, value]): Fact => [label, TIMES.has(label) ? new Date(value).toLocaleString() : value],
+          ([label, value]): Fact => [label, TIMES.has(label) ? dateTimeText(Date.parse(value)) : value],
         );
         const facts = [...(linked[group] ?? []), ...plain, ...(group === 'General' ? labels : [])];
         return (

@@ -4,12 +4,13 @@ import type { Rows } from '../../api/watch.ts';
 import { rolloutCounts } from '../tasks/task-rows.ts';
 
 interface RolloutBarProps {
+  readonly name: string;
   /** Undefined while they load. */
   readonly tasks: Rows['tasks'] | undefined;
   readonly desired: number;
 }
 
-export function RolloutBar({ tasks, desired }: RolloutBarProps): JSX.Element {
+export function RolloutBar({ name, tasks, desired }: RolloutBarProps): JSX.Element {
   const { updated, starting, old } = rolloutCounts(tasks?.values() ?? []);
   // Canaries and surge tasks run beside the old ones.
   const all = Math.max(1, desired, updated + starting + old);
@@ -20,22 +21,17 @@ export function RolloutBar({ tasks, desired }: RolloutBarProps): JSX.Element {
   ] as const;
   return (
     <div class="rollout">
-      <div
-        class="rollout-bar"
-        role="progressbar"
-        aria-label="Updated tasks"
-        aria-valuenow={updated}
-        aria-valuemax={all}
-      >
-        {parts.map(([name, count]) => (
-          <span key={name} class={`rollout-${name}`} style={{ width: `${(100 * count) / all}%` }} />
+      <div class="rollout-bar">
+        {parts.map(([part, count]) => (
+          <span key={part} class={`rollout-${part}`} style={{ width: `${(100 * count) / all}%` }} />
         ))}
+        <progress aria-label={`Update of ${name}`} max={all} value={updated} />
       </div>
       <div class="rollout-legend soft small">
         {tasks !== undefined &&
-          parts.map(([name, count, label]) => (
-            <span key={name}>
-              <span class={`mark rollout-${name}`} /> {count} {label}
+          parts.map(([part, count, label]) => (
+            <span key={part}>
+              <span class={`mark rollout-${part}`} /> {count} {label}
             </span>
           ))}
       </div>

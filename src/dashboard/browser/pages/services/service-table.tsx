@@ -5,7 +5,7 @@ import type { ServiceSummary } from '../../../../model/summary/api.ts';
 import { Link } from '../../ui/links.tsx';
 import { Age, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
-import { isJob, worstFirst } from '../overview/summary.ts';
+import { isJob, shownSeverity, worstFirst } from './service-state.ts';
 
 interface ServiceTableProps {
   readonly services: readonly ServiceSummary[];
@@ -35,7 +35,7 @@ const COLUMNS: readonly Column<ServiceSummary>[] = [
   {
     title: 'State',
     value: ({ state }) => state,
-    cell: ({ severity, state }) => <Status severity={severity}>{state}</Status>,
+    cell: (service) => <Status severity={shownSeverity(service)}>{service.state}</Status>,
   },
   {
     title: 'Tasks',

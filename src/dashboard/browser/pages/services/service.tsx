@@ -23,7 +23,7 @@ import { Runs } from '../jobs/runs.tsx';
 import { LogView } from '../logs/log-view.tsx';
 import { TaskMap } from '../nodes/map.tsx';
 import { Findings } from '../overview/findings.tsx';
-import { errorText, isJob, sentence } from '../overview/summary.ts';
+import { errorText, sentence } from '../overview/summary.ts';
 import { RouteTable } from '../routes/route-table.tsx';
 import { type TaskRow, taskRows } from '../tasks/task-rows.ts';
 import { WatchedTaskTable } from '../tasks/task-table.tsx';
@@ -32,6 +32,7 @@ import { Configuration } from './configuration.tsx';
 import { findRow } from './find.ts';
 import { Placement } from './placement.tsx';
 import { RolloutBar } from './rollout-bar.tsx';
+import { isJob, shownSeverity } from './service-state.ts';
 
 const FAILURES_SHOWN = 5;
 const NO_NODES = [] as const;
@@ -71,7 +72,7 @@ function Service({
   readonly summary: ServiceSummary;
   readonly cluster: Cluster;
 }): JSX.Element {
-  const { id, name, stack, mode, severity, state, work, ports, running, desired, revision } = summary;
+  const { id, name, stack, mode, state, work, ports, running, desired, revision } = summary;
   const at = useAt();
   const query = useQuery('service.inspect', { ref: id, ...at }, [revision]);
   const tasks = useTasks({ service: id, ended: true });
@@ -89,7 +90,7 @@ function Service({
     <Page
       title={name}
       crumbs={stack === '' ? [parent] : [parent, [stack, href(['stack', stack])]]}
-      status={<Badge severity={severity}>{state}</Badge>}
+      status={<Badge severity={shownSeverity(summary)}>{state}</Badge>}
       subtitle={sentence(details.filter(Boolean).join(' · '))}
       actions={service && <ServiceActions service={service} />}
     >
@@ -157,7 +158,7 @@ function Update({
   );
   return (
     <Card title={title} actions={started}>
-      <RolloutBar tasks={tasks} desired={taskCounts.desired} />
+      <RolloutBar name={service.spec.name} tasks={tasks} desired={taskCounts.desired} />
       <Facts facts={facts} />
     </Card>
   );

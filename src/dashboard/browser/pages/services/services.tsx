@@ -2,6 +2,7 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { ServiceSummary } from '../../../../model/summary/api.ts';
+import { isFailing } from '../../../../model/summary/severity.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useParameter } from '../../app/location.ts';
 import { Command } from '../../ui/command.tsx';
@@ -9,8 +10,8 @@ import { useMayChange } from '../../ui/dialog.tsx';
 import { Choice } from '../../ui/form.tsx';
 import { Card, Page } from '../../ui/layout.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
-import { isRollingOut } from '../overview/summary.ts';
 import { Select } from './select.tsx';
+import { isRollingOut, shownSeverity } from './service-state.ts';
 import { ServiceTable } from './service-table.tsx';
 
 const HEALTHS: readonly (readonly [
@@ -19,9 +20,9 @@ const HEALTHS: readonly (readonly [
   matches: (service: ServiceSummary) => boolean,
 ])[] = [
   ['', 'All', () => true],
-  ['failing', 'Failing', ({ severity }) => severity === 'broken' || severity === 'troubled'],
+  ['failing', 'Failing', isFailing],
   ['updating', 'Updating', isRollingOut],
-  ['healthy', 'Healthy', ({ severity }) => severity === 'fine'],
+  ['healthy', 'Healthy', (service) => shownSeverity(service) === 'fine'],
 ];
 
 export function ServicesPage(): JSX.Element {

@@ -12,9 +12,9 @@ import { Loaded } from '../../ui/states.tsx';
 import { Status } from '../../ui/status.tsx';
 import { routeHealth } from '../routes/health.ts';
 import { useRoutes } from '../routes/use-routes.ts';
+import { isJob } from '../services/service-state.ts';
 import type { GraphLayout } from './graph-layout.ts';
 import { type GraphEdge, routeNode, stackGraph } from './graph-model.ts';
-import { isJob } from './stack-rows.ts';
 
 const EDGE_TITLES = { route: 'routes to', selects: 'selects', needs: 'depends on' } as const;
 

@@ -11,6 +11,7 @@ import { useQuery, useTopic } from '../../api/query.ts';
 import { useMay } from '../../api/session.ts';
 import { href, useAt } from '../../app/location.ts';
 import { ActionButton, ActionDialog } from '../../ui/dialog.tsx';
+import { bytesText } from '../../ui/format.ts';
 import { Card, type Fact, Facts } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Notice } from '../../ui/states.tsx';
@@ -113,13 +114,15 @@ export function QuotaCards({
         .map(({ id, limits, used, servicesWithoutLimits }) => {
           const facts = quotaResources.map((resource): Fact => {
             const [title, limit] = [RESOURCE_TITLES[resource], limits[resource]];
+            const text = (amount: number): string =>
+              resource === 'memoryBytes' ? bytesText(amount) : amountText(resource, amount);
             return [
               title,
               limit !== undefined && (
                 <span class="row">
                   <Meter label={`${title} in use`} fraction={used[resource] / limit} />
                   <span class="soft">
-                    {amountText(resource, used[resource])} of {amountText(resource, limit)}
+                    {text(used[resource])} of {text(limit)}
                   </span>
                 </span>
               ),

@@ -1,6 +1,7 @@
 /** A live table of the tasks that match a filter. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { shortId } from '../../../../cli/output/format.ts';
 import type { TaskFilter } from '../../../../model/summary/api.ts';
 import { useCluster, useTasks } from '../../app/cluster.ts';
 import { Link } from '../../ui/links.tsx';
@@ -61,7 +62,7 @@ const COLUMNS: readonly Column<TaskRow>[] = [
     cell: ({ task }) => <Age ms={task.since} />,
     isMinor: true,
   },
-  { title: 'ID', cell: ({ task }) => <code class="soft">{task.id.slice(0, 12)}</code>, isMinor: true },
+  { title: 'ID', cell: ({ task }) => <code class="soft">{shortId(task.id)}</code>, isMinor: true },
 ];
 
 export function TaskTable(props: TaskTableProps): JSX.Element {

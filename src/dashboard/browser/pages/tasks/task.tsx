@@ -1,6 +1,7 @@
 /** The page of a task. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { shortId } from '../../../../cli/output/format.ts';
 import { amounts } from '../../../../cli/output/pretty.ts';
 import type { PodContainer, TaskSpec } from '../../../../model/spec.ts';
 import { conditionsOf, type TaskCondition, type TaskView } from '../../../../model/status/conditions.ts';
@@ -125,7 +126,7 @@ function Details({ task, node }: { readonly task: TaskView; readonly node: strin
     ['Health check', status.state === 'running' && status.healthy === true && 'passing'],
     ['Created', <Age ms={meta.createdAt} />],
     ['Restarts of its slot', task.restarts?.count],
-    ['Replaces', replaced !== undefined && <Link kind="task" id={replaced} name={replaced.slice(0, 12)} />],
+    ['Replaces', replaced !== undefined && <Link kind="task" id={replaced} name={shortId(replaced)} />],
     ['Service', <Link kind="service" id={serviceId} name={serviceAnnotations.name} />],
     ['ID', <code>{id}</code>],
   ];
@@ -163,10 +164,7 @@ function Details({ task, node }: { readonly task: TaskView; readonly node: strin
         .join(', '),
     ],
     ['Runtime', spec.engineRuntime ?? spec.runtime],
-    [
-      'Container ID',
-      status.container?.containerId && <code>{status.container.containerId.slice(0, 12)}</code>,
-    ],
+    ['Container ID', status.container?.containerId && <code>{shortId(status.container.containerId)}</code>],
     ['Process ID', status.state === 'running' && status.container?.pid !== 0 && status.container?.pid],
   ];
   return (

@@ -3,6 +3,7 @@ import type { Terminal } from '@xterm/xterm';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { toSwarmdError } from '../../../../base/errors.ts';
+import { shortId } from '../../../../cli/output/format.ts';
 import { splitShellWords } from '../../../../compose/service/shell-words.ts';
 import { podContainers } from '../../../../model/pod.ts';
 import type { TaskView } from '../../../../model/status/conditions.ts';
@@ -33,7 +34,7 @@ export function TerminalPage({ id }: { readonly id: string }): JSX.Element {
       </Page>
     );
   const node = nodes.get(task.nodeId)?.name;
-  const name = `${task.serviceAnnotations.name}.${task.slot || (node ?? task.id.slice(0, 12))}`;
+  const name = `${task.serviceAnnotations.name}.${task.slot || (node ?? shortId(task.id))}`;
   return (
     <Page
       title={`Terminal in ${name}`}

@@ -2,8 +2,9 @@
 import { X } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { formatBytes } from '../../../../../model/quantities.ts';
+import { counted } from '../../../../../model/history/event.ts';
 import { Field } from '../../../ui/form.tsx';
+import { bytesText } from '../../../ui/format.ts';
 import { Card } from '../../../ui/layout.tsx';
 import { Status } from '../../../ui/status.tsx';
 import { OpenButton } from '../files.tsx';
@@ -24,9 +25,10 @@ export function Problems({ problems, files, onJump }: ProblemsProps): JSX.Elemen
   const groups = (['error', 'warning', 'info'] as const).map((level) =>
     problems.filter((one) => one.level === level),
   );
-  const counts = groups.flatMap(({ length }, at) =>
-    length === 0 ? [] : `${length} ${['error', 'warning', 'note'][at]}${length === 1 ? '' : 's'}`,
-  );
+  const counts = ['error', 'warning', 'note'].flatMap((noun, at) => {
+    const count = groups[at]?.length ?? 0;
+    return count === 0 ? [] : counted(count, noun);
+  });
   const summary = (
     <span class="soft" role="status">
       {counts.join(', ') || <Status severity="fine">none</Status>}
@@ -130,7 +132,7 @@ export function Files(
                 </OpenButton>
               ) : (
                 <>
-                  <span class="soft small">{formatBytes(found.content.length)}</span>
+                  <span class="soft small">{bytesText(found.content.length)}</span>
                   <button
                     type="button"
                     class="icon-button"

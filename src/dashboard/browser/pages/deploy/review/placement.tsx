@@ -1,6 +1,7 @@
 /** Where the tasks of a deployment would run. */
 import type { JSX } from 'preact';
 import type { ForecastMove } from '../../../../../model/forecast.ts';
+import { counted } from '../../../../../model/history/event.ts';
 import type { ObjectChange, StackTarget } from '../../../../../model/stack/api.ts';
 import { call } from '../../../api/client.ts';
 import { useRead } from '../../../api/query.ts';
@@ -49,7 +50,7 @@ export function Placement({ target, digest, changes }: PlacementProps): JSX.Elem
   return (
     <div class="stack">
       {Array.from(reasons, ([reason, tasks]) => {
-        const count = tasks.length === 1 ? '1 task' : `${tasks.length} tasks`;
+        const count = counted(tasks.length, 'task');
         return tasks.some(isPending) ? (
           <Notice severity="troubled" title={`${count} cannot be placed`}>
             {reason}

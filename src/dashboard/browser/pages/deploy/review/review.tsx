@@ -8,6 +8,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { type SwarmdError, toSwarmdError } from '../../../../../base/errors.ts';
 import { hasChanges } from '../../../../../cli/output/stack-changes.ts';
 import type { StackSource } from '../../../../../compose/load-stack.ts';
+import { counted } from '../../../../../model/history/event.ts';
 import type { StackChanges, StackTarget } from '../../../../../model/stack/api.ts';
 import { call } from '../../../api/client.ts';
 import { useRead } from '../../../api/query.ts';
@@ -167,10 +168,7 @@ function Plan({ target, plan: { changes, digest }, warnings }: Reviewed): JSX.El
   return (
     <>
       {warnings.length > 0 && (
-        <Notice
-          severity="troubled"
-          title={warnings.length === 1 ? '1 warning' : `${warnings.length} warnings`}
-        >
+        <Notice severity="troubled" title={counted(warnings.length, 'warning')}>
           {warnings.slice(0, WARNINGS_SHOWN).map((warning) => (
             <p class="lines">{warning}</p>
           ))}

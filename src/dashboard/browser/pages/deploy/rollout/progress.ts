@@ -1,6 +1,8 @@
 /** How far the services of a stack have come towards their specs. */
 import type { StackView } from '../../../../../model/stack/api.ts';
 import type { ServiceSummary, Severity, TaskSummary } from '../../../../../model/summary/api.ts';
+import { isFailing } from '../../../../../model/summary/severity.ts';
+import { isJob } from '../../services/service-state.ts';
 
 export interface Progress {
   readonly service: ServiceSummary;
@@ -27,21 +29,20 @@ export function progressOf(
 ): Progress[] {
   const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
   const rows = services.map((service): Progress => {
-    const { id, mode, severity, reason, running, desired, completed, changedAt, problems } = service;
+    const { id, mode, reason, running, desired, completed, changedAt, problems } = service;
     const isUp = ({ state, isCurrent }: TaskSummary): boolean => state === 'running' && isCurrent;
-    const isJob = mode.endsWith('job');
-    const ready = isJob
+    const ready = isJob(service)
       ? completed
       : mode === 'selector'
         ? running
         : (byService.get(id) ?? []).filter(isUp).length;
-    const wanted = isJob ? completed + Math.max(running, desired) : desired;
+    const wanted = isJob(service) ? completed + Math.max(running, desired) : desired;
     const isAtLimit = service.state === 'at its limit' && problems.length > 0;
-    const isFailing = FAILED.test(reason)
+    const hasFailed = FAILED.test(reason)
       ? reason !== 'RolledBack' || changedAt >= sinceMs
-      : (severity === 'broken' || severity === 'troubled') && !isAtLimit;
+      : isFailing(service) && !isAtLimit;
     const isDone = (SETTLED.test(reason) || isAtLimit) && (reason !== 'Running' || ready >= wanted);
-    return { service, phase: isFailing ? 'failing' : isDone ? 'done' : 'working', ready, wanted };
+    return { service, phase: hasFailed ? 'failing' : isDone ? 'done' : 'working', ready, wanted };
   });
   return rows.sort(
     (a, b) =>
