@@ -1,7 +1,13 @@
 /** How the pages write numbers, sizes and times. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytesText, cpusText, dateTimeText, numberText } from '../../../src/dashboard/browser/ui/format.ts';
+import {
+  bytesText,
+  cpusText,
+  dateTimeText,
+  numberText,
+  spacedUnits,
+} from '../../../src/dashboard/browser/ui/format.ts';
 
 test('a size has the unit that suits it, after a space', () => {
   assert.deepEqual([0, 1_023, 32 * 2 ** 20, 18.02 * 2 ** 30].map(bytesText), [
@@ -10,6 +16,7 @@ test('a size has the unit that suits it, after a space', () => {
     '32 MiB',
     '18 GiB',
   ]);
+  assert.equal(spacedUnits('0.2 CPU, 1.5GiB'), '0.2 CPU, 1.5 GiB');
 });
 
 test('a count is exact, and a fraction has three digits', () => {

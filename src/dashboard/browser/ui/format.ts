@@ -1,4 +1,4 @@
-/** How numbers, sizes and times are written on every page. Times are local, on a 24-hour clock. */
+/** How numbers, sizes, sentences and times are written on every page. Times are local, on a 24-hour clock. */
 
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
 
@@ -16,10 +16,24 @@ export function bytesText(bytes: number): string {
   return `${numberText(bytes / 1024 ** power)} ${BYTE_UNITS[power]}`;
 }
 
+/** Writes the sizes in a text of the CLI, such as `0.2 CPU, 1GiB`, as {@link bytesText} does. */
+export function spacedUnits(text: string): string {
+  return text.replaceAll(/(?<=\d)(?=[KMGTP]iB\b)/g, ' ');
+}
+
 /** `1 CPU`, `0.25 CPUs`. */
 export function cpusText(nanoCpus: number): string {
   const count = numberText(nanoCpus / 1e9);
   return `${count} ${count === '1' ? 'CPU' : 'CPUs'}`;
+}
+
+export function capitalized(text: string): string {
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
+}
+
+/** Capitalizes the first word, unless it may be a name, such as `shop_db` or `node-2`. */
+export function sentence(text: string): string {
+  return /^[a-z]+ /.test(text) ? capitalized(text) : text;
 }
 
 function timeFormat(options: Intl.DateTimeFormatOptions): (ms: number) => string {

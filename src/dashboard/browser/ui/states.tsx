@@ -5,6 +5,7 @@ import type { ErrorCode, SwarmdError } from '../../../base/errors.ts';
 import type { Severity } from '../../../model/summary/api.ts';
 import { isTooOld } from '../../../model/unsupported.ts';
 import type { Query } from '../api/query.ts';
+import { useAt } from '../app/location.ts';
 
 const ICONS = { broken: CircleAlert, troubled: TriangleAlert, notice: Info, fine: CircleCheck } as const;
 
@@ -77,6 +78,29 @@ export function Empty({ title, children }: TitledProps): JSX.Element {
     <div class="empty">
       <strong>{title}</strong>
       {children !== undefined && <div class="soft">{children}</div>}
+    </div>
+  );
+}
+
+/** In place of the page of an object that does not exist. `children` replace the usual explanation. */
+export function NotFound({
+  kind,
+  children,
+}: {
+  readonly kind: string;
+  readonly children?: ComponentChildren;
+}): JSX.Element {
+  return (
+    <div class="card">
+      {useAt().at === undefined ? (
+        <Empty title={`There is no such ${kind}`}>
+          {children ?? 'It was removed, or is outside your stacks.'}
+        </Empty>
+      ) : (
+        <Empty title={`This ${kind} did not exist at that moment`}>
+          Choose another moment, or go back to now.
+        </Empty>
+      )}
     </div>
   );
 }

@@ -25,6 +25,10 @@ export function Badge({ severity, children }: Partial<StatusProps>): JSX.Element
   return <span class={severity === undefined ? 'badge' : `badge is-${severity}`}>{children}</span>;
 }
 
+export function CanaryBadge(): JSX.Element {
+  return <span class="badge is-canary">canary</span>;
+}
+
 /** A fraction from 0 to 1, as a bar and in percent. */
 export function Meter({
   label,

@@ -13,14 +13,14 @@ const route = (over: Partial<RouteView>): RouteView =>
 
 test("a route's state is its worst problem", () => {
   const stateOf = (over: Partial<RouteView>): string => routeHealth(route(over), 0).state;
-  assert.equal(stateOf({ tasks: { ready: 3, desired: 2 } }), 'Serving');
-  assert.equal(stateOf({ tasks: { ready: 1, desired: 2 } }), 'Degraded');
-  assert.equal(stateOf({ tasks: { ready: 0, desired: 2 } }), 'No ready task');
-  assert.equal(stateOf({ tasks: { ready: 0, desired: 0 } }), 'Scaled to zero');
-  assert.equal(stateOf({ tasks: { ready: 0, desired: 2 }, maintenance: {} }), 'Maintenance');
+  assert.equal(stateOf({ tasks: { ready: 3, desired: 2 } }), 'serving');
+  assert.equal(stateOf({ tasks: { ready: 1, desired: 2 } }), 'degraded');
+  assert.equal(stateOf({ tasks: { ready: 0, desired: 2 } }), 'no ready task');
+  assert.equal(stateOf({ tasks: { ready: 0, desired: 0 } }), 'scaled to 0');
+  assert.equal(stateOf({ tasks: { ready: 0, desired: 2 }, maintenance: {} }), 'maintenance');
   assert.equal(
     stateOf({ maintenance: {}, tls: { source: 'acme', error: 'no DNS' } }),
-    'Certificate not issued',
+    'certificate not issued',
   );
 });
 

@@ -5,10 +5,10 @@ import {
   errorText,
   headline,
   nextSteps,
-  sentence,
   totalsOf,
 } from '../../../../src/dashboard/browser/pages/overview/summary.ts';
 import { findRow } from '../../../../src/dashboard/browser/pages/services/find.ts';
+import { sentence } from '../../../../src/dashboard/browser/ui/format.ts';
 import { summaryFindings } from '../../../../src/dashboard/shared/findings.ts';
 import { LAST_OUTPUT, withReasons } from '../../../../src/dashboard/shared/reasons.ts';
 import type { NodeSummary, Problem, ServiceSummary } from '../../../../src/model/summary/api.ts';

@@ -143,11 +143,9 @@ export function TokensPage(): JSX.Element {
       actions={create}
     >
       <Card flush>
-        <div class="tokens">
-          <Loaded query={query}>
-            {() => <Table noun="tokens" rows={rows} columns={columns} keyOf={({ id }) => id} empty={empty} />}
-          </Loaded>
-        </div>
+        <Loaded query={query}>
+          {() => <Table noun="tokens" rows={rows} columns={columns} keyOf={({ id }) => id} empty={empty} />}
+        </Loaded>
       </Card>
     </Page>
   );

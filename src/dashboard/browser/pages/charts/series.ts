@@ -31,7 +31,7 @@ export interface ChartSpec {
 export function valueText(unit: Unit, value: number | null | undefined): string {
   if (value === null || value === undefined) return '–';
   const texts: Record<Unit, () => string> = {
-    cpu: () => `${numberText(Math.round(value * 1e5) / 1e3)}%`,
+    cpu: () => `${numberText(Math.round(value * 1e4) / 1e2)}%`,
     bytes: () => bytesText(value),
     'bytes/s': () => `${bytesText(value)}/s`,
     count: () => numberText(value),

@@ -124,7 +124,7 @@ function Changes({ scope }: { readonly scope: Scope }): JSX.Element {
     <Loaded query={query}>
       {(difference) => (
         <>
-          <div class="story-foot row">
+          <div class="timeline-foot row">
             <span class="soft small spacer">
               From {clockText(difference.sinceMs)} to {clockText(difference.untilMs)}
             </span>

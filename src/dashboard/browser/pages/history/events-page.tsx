@@ -8,6 +8,7 @@ import { hrefWith, useAt, useNow, useParameter } from '../../app/location.ts';
 import { Choice } from '../../ui/form.tsx';
 import { momentText } from '../../ui/format.ts';
 import { Card, Page } from '../../ui/layout.tsx';
+import { namedOptions, Select } from '../../ui/select.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { EVENTS_PAGE, EVENTS_SHOWN_MAX, lineOf } from './feeds.ts';
 import { Gaps, Lines } from './lines.tsx';
@@ -27,10 +28,11 @@ export function EventsPage(): JSX.Element {
   const [level, setLevel] = useParameter('show', 'notable');
   const [range, setRange] = useParameter('range', 'day');
   const nowMs = useNow(60_000);
-  const stacks = new Set([
-    stack,
-    ...Array.from(useCluster().data?.services.values() ?? [], (one) => one.stack),
-  ]);
+  const stacks = namedOptions(
+    useCluster()
+      .data?.services.values()
+      .map((one) => one.stack) ?? [],
+  );
   const filter = {
     ...(kind !== '' && { kinds: [kind] }),
     ...(stack !== '' && { stacks: [stack] }),
@@ -42,35 +44,18 @@ export function EventsPage(): JSX.Element {
     ...(at !== undefined && { untilMs: at }),
   };
   return (
-    <Page title="Events" subtitle="What happened, and why. A time leads to the cluster as it was then.">
+    <Page title="Events" subtitle="What happened, and why. Select a time to see the cluster as it was then.">
       <Card flush>
         <div class="table-tools row">
           <Choice label="Events to show" options={LEVELS} value={level} onChange={setLevel} />
-          <select
-            aria-label="Kind"
+          <Select
+            noun="kind"
+            label="Kind"
+            options={namedOptions(eventKinds)}
             value={kind}
-            onChange={({ currentTarget }) => setKind(currentTarget.value)}
-          >
-            <option value="">All kinds</option>
-            {eventKinds.map((name) => (
-              <option value={name}>{name}</option>
-            ))}
-          </select>
-          <select
-            aria-label="Stack"
-            value={stack}
-            onChange={({ currentTarget }) => setStack(currentTarget.value)}
-          >
-            <option value="">All stacks</option>
-            {[...stacks]
-              .filter(Boolean)
-              .toSorted()
-              .map((name) => (
-                <option key={name} value={name}>
-                  {name}
-                </option>
-              ))}
-          </select>
+            onChange={setKind}
+          />
+          <Select noun="stack" label="Stack" options={stacks} value={stack} onChange={setStack} />
           <span class="spacer" />
           <Choice
             label="Period"

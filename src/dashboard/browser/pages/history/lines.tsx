@@ -25,15 +25,15 @@ export function Lines({ lines, around }: LinesProps): JSX.Element {
   const newestFirst = lines.toReversed();
   const current = around?.at === undefined ? undefined : newestFirst.find(({ fromMs }) => fromMs <= at);
   return (
-    <ol class={around === undefined ? 'story' : 'story story-around'}>
+    <ol class={around === undefined ? 'timeline' : 'timeline timeline-around'}>
       {newestFirst.map((line, index) => {
         const day = dayText(line.fromMs);
         const above = newestFirst[index - 1];
         return (
           <Fragment key={line.eventId}>
-            {line === current && <li class="story-moment">Shown: {clockText(at)}</li>}
+            {line === current && <li class="timeline-moment">Shown: {clockText(at)}</li>}
             {day !== (above === undefined ? today : dayText(above.fromMs)) && (
-              <li class="story-day">{day}</li>
+              <li class="timeline-day">{day}</li>
             )}
             <Row line={line} isLater={line.fromMs > at} hasLink={around === undefined} />
           </Fragment>
@@ -71,13 +71,13 @@ function Row({
   const link = hasLink && event !== undefined ? objectHref(event) : null;
   const chain = message.split(' → ').map((part, index) => (
     <>
-      {index > 0 && <span class="story-arrow"> → </span>}
+      {index > 0 && <span class="timeline-arrow"> → </span>}
       {part}
     </>
   ));
   return (
-    <li class={isLater ? 'story-line story-later' : 'story-line'}>
-      <a class="story-time" href={hrefWith({ at: fromMs })} title="Show this moment">
+    <li class={isLater ? 'timeline-line timeline-later' : 'timeline-line'}>
+      <a class="timeline-time" href={hrefWith({ at: fromMs })} title="Show this moment">
         {clockText(fromMs)}
       </a>
       <span class={`status ${severity}`} aria-hidden="true">
@@ -87,12 +87,12 @@ function Row({
         {link === null ? (
           chain
         ) : (
-          <a class="story-object" href={link}>
+          <a class="timeline-object" href={link}>
             {chain}
           </a>
         )}{' '}
         {alert !== undefined && <Badge severity="broken">{alert.replace('-', ' ')}</Badge>}{' '}
-        {notes.length > 0 && <span class="soft small">{notes.join(', ')}</span>}
+        {notes.length > 0 && <span class="soft small timeline-note">{notes.join(', ')}</span>}
       </div>
     </li>
   );
@@ -101,7 +101,7 @@ function Row({
 export function Gaps({ gaps }: Pick<Coverage, 'gaps'>): JSX.Element | null {
   if (gaps.length === 0) return null;
   return (
-    <div class="story-foot">
+    <div class="timeline-foot">
       <Notice severity="troubled" title="Events may be missing">
         {gaps.slice(-3).map(gapText).join(' ')}
         {gaps.length > 3 && ' There are earlier gaps too.'}

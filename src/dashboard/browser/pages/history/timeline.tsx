@@ -35,14 +35,14 @@ export function Timeline({ kind, id }: Subject): JSX.Element {
               <Lines lines={lines.slice(-count)} />
             )}
             {lines.length > count && (
-              <div class="story-foot">
+              <div class="timeline-foot">
                 <button type="button" class="button" onClick={() => setCount(2 * count)}>
                   Show older lines
                 </button>
               </div>
             )}
             {lines.length <= count && truncated && (
-              <p class="story-foot soft">For older lines, go to the moment of the last one.</p>
+              <p class="timeline-foot soft">For older lines, go to the moment of the last one.</p>
             )}
           </>
         )}

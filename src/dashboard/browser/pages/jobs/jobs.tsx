@@ -95,10 +95,11 @@ function columnsOf(nowMs: number, mayRun: boolean): Column<JobRow>[] {
   const run: Column<JobRow> = {
     title: 'Action',
     cell: ({ id, name }) => (
-      <a class="nowrap" href={href(['service', id], { action: 'run' })} aria-label={`Run now: ${name}`}>
+      <a class="button" href={href(['service', id], { action: 'run' })} aria-label={`Run now: ${name}`}>
         Run now
       </a>
     ),
+    isNumeric: true,
     isMinor: true,
   };
   return [

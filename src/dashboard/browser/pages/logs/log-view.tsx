@@ -220,7 +220,7 @@ function Omitted({ query, state: { lines, dropped, completeFromMs } }: StateProp
   return (
     <span class="soft">
       {why}{' '}
-      <button type="button" class="log-link" onClick={showEarlier}>
+      <button type="button" class="link-button" onClick={showEarlier}>
         Show earlier
       </button>
     </span>

@@ -6,6 +6,7 @@ import { Store, useStore } from '../../api/store.ts';
 import type { Rows } from '../../api/watch.ts';
 import { useCluster, useTasks } from '../../app/cluster.ts';
 import { setParameters, useAt, useParameter } from '../../app/location.ts';
+import { namedOptions, Select } from '../../ui/select.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { Age } from '../../ui/status.tsx';
 import { Updates } from '../services/updates.tsx';
@@ -77,15 +78,7 @@ function Tools({ rows, filter, highlight }: BoardProps & { readonly highlight: H
   const { stack, service, text, hidesOthers } = highlight;
   const services = [...rows.services.values()];
   const within = filter.stack ?? stack;
-  const options = (names: readonly string[]): JSX.Element[] =>
-    [...new Set(names)]
-      .filter(Boolean)
-      .toSorted()
-      .map((name) => (
-        <option key={name} value={name}>
-          {name}
-        </option>
-      ));
+  const members = services.filter((one) => within === '' || one.stack === within);
   return (
     <>
       <input
@@ -96,28 +89,21 @@ function Tools({ rows, filter, highlight }: BoardProps & { readonly highlight: H
         onInput={({ currentTarget }) => setParameters({ 'map.filter': currentTarget.value })}
       />
       {filter.stack === undefined && (
-        <select
-          aria-label="Stack"
+        <Select
+          noun="stack"
+          label="Stack"
+          options={namedOptions(services.map((one) => one.stack))}
           value={stack}
-          onChange={({ currentTarget }) =>
-            setParameters({ 'map.stack': currentTarget.value, 'map.service': null })
-          }
-        >
-          <option value="">All stacks</option>
-          {options([stack, ...services.map((one) => one.stack)])}
-        </select>
+          onChange={(name) => setParameters({ 'map.stack': name, 'map.service': null })}
+        />
       )}
-      <select
-        aria-label="Service"
+      <Select
+        noun="service"
+        label="Service"
+        options={namedOptions(members.map(({ name }) => name))}
         value={service}
-        onChange={({ currentTarget }) => setParameters({ 'map.service': currentTarget.value })}
-      >
-        <option value="">All services</option>
-        {options([
-          service,
-          ...services.filter((one) => within === '' || one.stack === within).map(({ name }) => name),
-        ])}
-      </select>
+        onChange={(name) => setParameters({ 'map.service': name })}
+      />
       {`${stack}${service}${text}` !== '' && (
         <label class="row nowrap">
           <input

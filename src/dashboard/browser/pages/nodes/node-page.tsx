@@ -5,9 +5,9 @@ import type { NodeSummary } from '../../../../model/summary/api.ts';
 import { useQuery } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
-import { bytesText, cpusText, numberText } from '../../ui/format.ts';
+import { bytesText, cpusText, numberText, sentence } from '../../ui/format.ts';
 import { Card, type Fact, Facts, Page, Stat, Stats } from '../../ui/layout.tsx';
-import { Empty, Loaded } from '../../ui/states.tsx';
+import { Loaded, NotFound } from '../../ui/states.tsx';
 import { Age, Badge } from '../../ui/status.tsx';
 import { UsageCharts } from '../charts/usage.tsx';
 import { Timeline } from '../history/timeline.tsx';
@@ -19,7 +19,6 @@ import { CpuMeter, MemoryMeter, roleOf, sizeOf, stateOf } from './node-parts.tsx
 
 export function NodePage({ id }: { readonly id: string }): JSX.Element {
   const cluster = useCluster();
-  const isPast = useAt().at !== undefined;
   const nodes = cluster.data?.nodes;
   const node = nodes && findRow(nodes, id);
   const crumbs = [['Nodes', href(['nodes'])]] as const;
@@ -28,12 +27,10 @@ export function NodePage({ id }: { readonly id: string }): JSX.Element {
       <Page title="Node" crumbs={crumbs}>
         <Loaded query={cluster}>
           {() => (
-            <Empty
-              title={isPast ? 'This node was not in the cluster at this moment' : 'There is no such node'}
-            >
-              {!isPast && 'It may have been removed. '}
+            <NotFound kind="node">
+              It may have been removed.{' '}
               <a href={href(['events'], { kind: 'node', range: 'all' })}>See the events of nodes</a>
-            </Empty>
+            </NotFound>
           )}
         </Loaded>
       </Page>
@@ -43,7 +40,7 @@ export function NodePage({ id }: { readonly id: string }): JSX.Element {
       title={node.name}
       crumbs={crumbs}
       status={<Badge severity={node.severity}>{stateOf(node)}</Badge>}
-      subtitle={`${roleOf(node)} · ${sizeOf(node)}`}
+      subtitle={sentence(`${roleOf(node)} · ${sizeOf(node)}`)}
       actions={<NodeActions node={node} />}
     >
       <Findings nodes={[node]} services={[]} />

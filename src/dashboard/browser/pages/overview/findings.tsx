@@ -12,9 +12,10 @@ import { call, openStream } from '../../api/client.ts';
 import { useRead } from '../../api/query.ts';
 import { href, useAt } from '../../app/location.ts';
 import { useMayChange } from '../../ui/dialog.tsx';
+import { sentence } from '../../ui/format.ts';
 import { Link } from '../../ui/links.tsx';
 import { SeverityIcon } from '../../ui/states.tsx';
-import { errorText, type NextStep, nextSteps, sentence } from './summary.ts';
+import { errorText, type NextStep, nextSteps } from './summary.ts';
 
 const LABELS = { broken: 'Broken', troubled: 'Degraded', notice: 'Note' } as const;
 /** Findings, and subjects of one finding, that are shown before "more". */
@@ -122,7 +123,7 @@ function FindingItem({
           {named.length < subjects.length && (
             <>
               {' and '}
-              <button type="button" class="finding-more" onClick={() => setExpanded(true)}>
+              <button type="button" class="link-button" onClick={() => setExpanded(true)}>
                 {subjects.length - named.length} more
               </button>
             </>

@@ -1,5 +1,4 @@
 /** The first page: how the cluster is, what is wrong, and what is changing. It needs no task and no full object. */
-import { Rocket } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { counted } from '../../../../model/history/event.ts';
@@ -40,7 +39,6 @@ function Overview(cluster: Cluster): JSX.Element {
   const mayDeploy = useMayChange('service.create');
   const deploy = (
     <a class="button primary" href={href(['deploy'])}>
-      <Rocket aria-hidden="true" />
       Deploy a stack
     </a>
   );
@@ -54,7 +52,7 @@ function Overview(cluster: Cluster): JSX.Element {
       <Findings nodes={nodes} services={services} isCluster />
       {services.length === 0 && at === undefined && <FirstSteps mayDeploy={mayDeploy} />}
       <Updates services={services} />
-      <Figures
+      <KeyStats
         totals={totalsOf(nodes, services)}
         nodes={nodes.length}
         services={services.length}
@@ -92,14 +90,14 @@ function Charts(): JSX.Element {
   return <Loaded query={charts}>{({ UsageCharts }) => <UsageCharts scope={{ kind: 'cluster' }} />}</Loaded>;
 }
 
-interface FiguresProps {
+interface KeyStatsProps {
   readonly totals: Totals;
   readonly nodes: number;
   readonly services: number;
   readonly stacks: number;
 }
 
-function Figures({ totals, nodes, services, stacks }: FiguresProps): JSX.Element {
+function KeyStats({ totals, nodes, services, stacks }: KeyStatsProps): JSX.Element {
   const {
     readyNodes,
     managers,

@@ -4,12 +4,8 @@ import { exitIn } from '../../../../model/status/texts.ts';
 import type { NodeSummary, ServiceSummary, Severity } from '../../../../model/summary/api.ts';
 import { managerFindings } from '../../../shared/findings.ts';
 import type { Finding } from '../../../views.ts';
+import { sentence } from '../../ui/format.ts';
 import { isRollingOut, type Rated, taskCounts } from '../services/service-state.ts';
-
-/** Capitalizes the first word, unless it may be a name, such as `shop_db` or `node-2`. */
-export function sentence(text: string): string {
-  return /^[a-z]+ /.test(text) ? `${text.charAt(0).toUpperCase()}${text.slice(1)}` : text;
-}
 
 /** A task's error for people: `exited with code 137: out of memory`. */
 export function errorText(error: string): string {

@@ -16,7 +16,7 @@ import { ActionButton, ActionDialog } from '../../ui/dialog.tsx';
 import { Choice } from '../../ui/form.tsx';
 import { Card, type Fact, Facts, Page } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
-import { Empty, Failure, Loaded } from '../../ui/states.tsx';
+import { Empty, Failure, Loaded, NotFound } from '../../ui/states.tsx';
 import { Age, Badge } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { toast } from '../../ui/toast.tsx';
@@ -137,7 +137,7 @@ export function ResourceList<T extends Resource>({
     if (isUnused(object))
       return (
         <span class="row">
-          <Badge>Unused</Badge>
+          <Badge>unused</Badge>
           <span class="spacer" />
           <RemoveButton kind={kind} object={object} />
         </span>
@@ -252,19 +252,11 @@ export function ResourcePage<T extends Resource>({
     <Page
       title={object?.spec.name ?? id}
       crumbs={[[TITLES[kind], href([`${kind}s`])]]}
-      status={unused && <Badge>Unused</Badge>}
+      status={unused && <Badge>unused</Badge>}
       actions={unused && <RemoveButton kind={kind} object={object} />}
     >
       <Loaded query={query}>
-        {() =>
-          object === undefined ? (
-            <Card>
-              <Empty title={`There is no such ${kind}`}>It was removed, or is outside your stacks.</Empty>
-            </Card>
-          ) : (
-            details(object)
-          )
-        }
+        {() => (object === undefined ? <NotFound kind={kind} /> : details(object))}
       </Loaded>
     </Page>
   );

@@ -11,7 +11,7 @@ import { shellWord } from '../../ui/command-line.ts';
 import { Copyable } from '../../ui/command.tsx';
 import { Card, Page } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
-import { Empty, Loaded, Notice } from '../../ui/states.tsx';
+import { Empty, Loaded, NotFound, Notice } from '../../ui/states.tsx';
 import { Badge, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { useUnusedFilter } from './objects.tsx';
@@ -55,7 +55,7 @@ export function VolumesPage(): JSX.Element {
       title: 'Used by',
       value: ({ serviceIds }) => serviceIds.map((id) => cluster?.services.get(id)?.name).join(' '),
       cell: (volume) =>
-        isUnused(volume) ? <Badge>Unused</Badge> : <Names kind="service" ids={volume.serviceIds} />,
+        isUnused(volume) ? <Badge>unused</Badge> : <Names kind="service" ids={volume.serviceIds} />,
     },
   ];
   const empty = isOn ? (
@@ -154,21 +154,13 @@ export function VolumePage({ id }: { readonly id: string }): JSX.Element {
         volume && (
           <>
             <Badge>{storageOf(volume)}</Badge>
-            {isUnused(volume) && <Badge>Unused</Badge>}
+            {isUnused(volume) && <Badge>unused</Badge>}
           </>
         )
       }
     >
       <Loaded query={query}>
-        {() =>
-          volume === undefined ? (
-            <Card>
-              <Empty title="There is no such volume">It was removed, or is outside your stacks.</Empty>
-            </Card>
-          ) : (
-            <VolumeDetails volume={volume} />
-          )
-        }
+        {() => (volume === undefined ? <NotFound kind="volume" /> : <VolumeDetails volume={volume} />)}
       </Loaded>
     </Page>
   );

@@ -1,10 +1,10 @@
 /** What is wrong with routes and their certificates. */
 import type { RouteCertificateView, RouteView } from '../../../../model/routes/api.ts';
 import type { Severity } from '../../../../model/summary/api.ts';
+import { compareSeverities } from '../../../../model/summary/severity.ts';
 
 /** Webhooks alert this long before an expiry too. */
 const EXPIRING_MS = 14 * 86_400_000;
-const WORST_FIRST: readonly Severity[] = ['broken', 'troubled', 'notice', 'fine'];
 
 export const ISSUERS = { acme: 'ACME', cluster: "Cluster's CA", secret: 'Own certificate' } as const;
 
@@ -15,8 +15,8 @@ export interface Health {
   readonly why: string;
 }
 
-export function rankOf({ severity }: Health): number {
-  return WORST_FIRST.indexOf(severity);
+export function worstHealthFirst(a: Health, b: Health): number {
+  return compareSeverities(a.severity, b.severity);
 }
 
 /** The expiry of the wanted certificate. That of a stand-in would make a failed order look successful. */
@@ -28,17 +28,17 @@ export function certificateHealth(tls: RouteCertificateView, nowMs: number): Hea
   const [expiresAt, why = ''] = [expiryOf(tls), tls.error];
   if (expiresAt === undefined)
     return why === ''
-      ? { severity: 'notice', state: 'Pending', why }
-      : { severity: 'broken', state: 'Not issued', why };
-  if (expiresAt <= nowMs) return { severity: 'broken', state: 'Expired', why };
-  if (why !== '') return { severity: 'troubled', state: 'Not renewed', why };
+      ? { severity: 'notice', state: 'pending', why }
+      : { severity: 'broken', state: 'not issued', why };
+  if (expiresAt <= nowMs) return { severity: 'broken', state: 'expired', why };
+  if (why !== '') return { severity: 'troubled', state: 'not renewed', why };
   if (tls.source === 'secret' && expiresAt - nowMs < EXPIRING_MS)
     return {
       severity: 'troubled',
-      state: 'Expires soon',
+      state: 'expires soon',
       why: 'swarmd does not renew your own certificates',
     };
-  return { severity: 'fine', state: 'Valid', why };
+  return { severity: 'fine', state: 'valid', why };
 }
 
 /** Everything that keeps a route from serving well, worst first. */
@@ -48,21 +48,21 @@ export function routeProblems(route: RouteView, nowMs: number): Health[] {
   const add = (severity: Severity, state: string, why: string): void =>
     void found.push({ severity, state, why });
   const ready = `${tasks.ready} of ${tasks.desired} tasks are ready`;
-  if (problem !== undefined) add('broken', 'Not served', problem);
-  if (maintenance !== undefined) add('notice', 'Maintenance', 'requests get status 503');
-  else if (tasks.ready === 0 && tasks.desired > 0) add('broken', 'No ready task', ready);
-  else if (tasks.ready < tasks.desired) add('troubled', 'Degraded', ready);
-  else if (tasks.ready === 0) add('notice', 'Scaled to zero', '');
+  if (problem !== undefined) add('broken', 'not served', problem);
+  if (maintenance !== undefined) add('notice', 'maintenance', 'requests get status 503');
+  else if (tasks.ready === 0 && tasks.desired > 0) add('broken', 'no ready task', ready);
+  else if (tasks.ready < tasks.desired) add('troubled', 'degraded', ready);
+  else if (tasks.ready === 0) add('notice', 'scaled to 0', '');
   for (const [message, nodes] of Map.groupBy(nodeProblems, (node) => node.message))
-    add('troubled', 'Not on every node', `${nodes.map(({ hostname }) => hostname).join(', ')}: ${message}`);
+    add('troubled', 'not on every node', `${nodes.map(({ hostname }) => hostname).join(', ')}: ${message}`);
   const certificate = tls && certificateHealth(tls, nowMs);
   if (certificate !== undefined && certificate.severity !== 'fine')
-    add(certificate.severity, `Certificate ${certificate.state.toLowerCase()}`, certificate.why);
-  return found.sort((a, b) => rankOf(a) - rankOf(b));
+    add(certificate.severity, `certificate ${certificate.state}`, certificate.why);
+  return found.sort(worstHealthFirst);
 }
 
 export function routeHealth(route: RouteView, nowMs: number): Health {
-  return routeProblems(route, nowMs)[0] ?? { severity: 'fine', state: 'Serving', why: '' };
+  return routeProblems(route, nowMs)[0] ?? { severity: 'fine', state: 'serving', why: '' };
 }
 
 export interface HostCertificate extends Health {
@@ -82,7 +82,7 @@ export function certificatesOf(routes: readonly RouteView[], nowMs: number): Hos
       const tls = own[0]?.tls;
       return tls === undefined ? [] : [{ host, tls, routes: own, ...certificateHealth(tls, nowMs) }];
     })
-    .sort((a, b) => rankOf(a) - rankOf(b) || (expiryOf(a.tls) ?? 0) - (expiryOf(b.tls) ?? 0));
+    .sort((a, b) => worstHealthFirst(a, b) || (expiryOf(a.tls) ?? 0) - (expiryOf(b.tls) ?? 0));
 }
 
 /** The address at which a browser can open the route; null for a wildcard. */

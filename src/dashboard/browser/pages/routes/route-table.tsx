@@ -8,7 +8,7 @@ import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { Badge, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
-import { type Health, ISSUERS, rankOf, routeHealth } from './health.ts';
+import { type Health, ISSUERS, routeHealth, worstHealthFirst } from './health.ts';
 import { type RouteSelection, useRoutes } from './use-routes.ts';
 
 type Row = RouteView & Health;
@@ -22,7 +22,7 @@ export function HealthCell({ severity, state, why }: Health): JSX.Element {
   );
 }
 
-function guardsOf({ allow, basicAuth, rateLimit }: RouteView): string[] {
+function protectionsOf({ allow, basicAuth, rateLimit }: RouteView): string[] {
   return [allow && 'allow list', basicAuth && 'password', rateLimit && 'rate limit'].filter(
     (one) => one !== undefined,
   );
@@ -53,13 +53,13 @@ const columns: readonly Column<Row>[] = [
   { title: 'Ready', isMinor: true, isNumeric: true, value: ({ tasks }) => `${tasks.ready}/${tasks.desired}` },
   { title: 'Certificate', isMinor: true, value: ({ tls }) => (tls === undefined ? '' : ISSUERS[tls.source]) },
   {
-    title: 'Guards',
+    title: 'Protection',
     isMinor: true,
-    value: (route) => guardsOf(route).join(' '),
+    value: (route) => protectionsOf(route).join(' '),
     cell: (route) => (
       <span class="row">
-        {guardsOf(route).map((guard) => (
-          <Badge>{guard}</Badge>
+        {protectionsOf(route).map((protection) => (
+          <Badge>{protection}</Badge>
         ))}
       </span>
     ),
@@ -72,9 +72,7 @@ export function RouteTable(selection: RouteSelection): JSX.Element {
   const nowMs = useNow(60_000);
   const rows = useMemo(
     () =>
-      (query.data ?? [])
-        .map((route) => ({ ...route, ...routeHealth(route, nowMs) }))
-        .sort((a, b) => rankOf(a) - rankOf(b)),
+      (query.data ?? []).map((route) => ({ ...route, ...routeHealth(route, nowMs) })).sort(worstHealthFirst),
     [query.data, Math.floor(nowMs / 60_000)],
   );
   const empty = (

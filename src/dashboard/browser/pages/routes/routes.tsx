@@ -5,10 +5,10 @@ import { formatDuration } from '../../../../model/quantities.ts';
 import type { RouteView } from '../../../../model/routes/api.ts';
 import { routeDefaults } from '../../../../model/routes/route.ts';
 import { href, useAt, useNow } from '../../app/location.ts';
-import { bytesText } from '../../ui/format.ts';
+import { bytesText, capitalized } from '../../ui/format.ts';
 import { Card, type Fact, Facts, Page, Stat, Stats } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
-import { Empty, Loaded, Notice } from '../../ui/states.tsx';
+import { Loaded, NotFound, Notice } from '../../ui/states.tsx';
 import { Age, Badge } from '../../ui/status.tsx';
 import { TrafficCharts } from '../charts/traffic.tsx';
 import { RetryButton } from './certificates.tsx';
@@ -103,7 +103,7 @@ function RouteDetails({ route }: { readonly route: RouteView }): JSX.Element {
   return (
     <>
       {routeProblems(route, useNow()).map(({ severity, state, why }) => (
-        <Notice severity={severity} title={state}>
+        <Notice severity={severity} title={capitalized(state)}>
           {why}
         </Notice>
       ))}
@@ -148,15 +148,7 @@ export function RoutePage({ id }: { readonly id: string }): JSX.Element {
       }
     >
       <Loaded query={query}>
-        {() =>
-          route === undefined ? (
-            <Card>
-              <Empty title="There is no such route">It was removed, or is outside your stacks.</Empty>
-            </Card>
-          ) : (
-            <RouteDetails route={route} />
-          )
-        }
+        {() => (route === undefined ? <NotFound kind="route" /> : <RouteDetails route={route} />)}
       </Loaded>
     </Page>
   );

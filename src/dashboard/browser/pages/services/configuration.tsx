@@ -12,7 +12,7 @@ import { splitVariable } from '../../../../stack/fields.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
 import { useAt, useNow } from '../../app/location.ts';
 import { shellWord } from '../../ui/command-line.ts';
-import { dateTimeText } from '../../ui/format.ts';
+import { dateTimeText, spacedUnits } from '../../ui/format.ts';
 import { Card, type Fact, Facts } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { type Group, groupSettings, settingsOf } from './settings.ts';
@@ -149,7 +149,7 @@ function PodMember({ role, member }: { readonly role: string; readonly member: P
   const facts: Fact[] = [
     ...imageFacts(container),
     ['Lifetime', sidecar === true ? 'keeps running as a sidecar' : mayExit === true && 'may exit'],
-    ['Limits', amounts(limits)],
+    ['Limits', spacedUnits(amounts(limits))],
     ...fileFacts(container),
     ...settingsOf(containerLines(container)),
   ];

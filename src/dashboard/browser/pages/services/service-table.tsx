@@ -2,6 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { ServiceSummary } from '../../../../model/summary/api.ts';
+import { compareSeverities } from '../../../../model/summary/severity.ts';
 import { Link } from '../../ui/links.tsx';
 import { Age, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
@@ -11,6 +12,10 @@ interface ServiceTableProps {
   readonly services: readonly ServiceSummary[];
   readonly tools?: ComponentChildren;
   readonly empty?: ComponentChildren;
+}
+
+function modeText({ mode }: ServiceSummary): string {
+  return mode.replace('-', ' ');
 }
 
 function tasksText(service: ServiceSummary): string {
@@ -35,7 +40,11 @@ const COLUMNS: readonly Column<ServiceSummary>[] = [
   {
     title: 'State',
     value: ({ state }) => state,
-    cell: (service) => <Status severity={shownSeverity(service)}>{service.state}</Status>,
+    cell: (service) => (
+      <Status severity={shownSeverity(service)}>
+        <span class="nowrap">{service.state}</span>
+      </Status>
+    ),
   },
   {
     title: 'Tasks',
@@ -43,14 +52,24 @@ const COLUMNS: readonly Column<ServiceSummary>[] = [
     cell: (service) => <span class="nowrap">{tasksText(service)}</span>,
   },
   STACK,
-  { title: 'Mode', value: ({ mode }) => mode.replace('-', ' '), isMinor: true },
+  {
+    title: 'Mode',
+    value: modeText,
+    cell: (service) => <span class="nowrap">{modeText(service)}</span>,
+    isMinor: true,
+  },
   {
     title: 'Image',
     value: ({ work }) => work,
-    cell: ({ work }) => <code class="lines">{work}</code>,
+    cell: ({ work }) => <code class="lines service-image">{work}</code>,
     isMinor: true,
   },
-  { title: 'Ports', value: ({ ports }) => ports, cell: ({ ports }) => <code>{ports}</code>, isMinor: true },
+  {
+    title: 'Ports',
+    value: ({ ports }) => ports,
+    cell: ({ ports }) => ports.split(', ').map((port) => <code class="service-port">{port}</code>),
+    isMinor: true,
+  },
   {
     title: 'Changed',
     value: ({ changedAt }) => changedAt,
@@ -59,8 +78,12 @@ const COLUMNS: readonly Column<ServiceSummary>[] = [
   },
 ];
 
+function shownWorstFirst(a: ServiceSummary, b: ServiceSummary): number {
+  return compareSeverities(shownSeverity(a), shownSeverity(b)) || worstFirst(a, b);
+}
+
 export function ServiceTable({ services, tools, empty }: ServiceTableProps): JSX.Element {
-  const rows = useMemo(() => services.toSorted(worstFirst), [services]);
+  const rows = useMemo(() => services.toSorted(shownWorstFirst), [services]);
   const isOneStack = rows.every(({ stack }) => stack === rows[0]?.stack);
   const columns = isOneStack ? COLUMNS.filter((column) => column !== STACK) : COLUMNS;
   return (

@@ -11,9 +11,10 @@ import type { Rows } from '../../api/watch.ts';
 import { type Cluster, useCluster, useTasks } from '../../app/cluster.ts';
 import { href, useAt, useParameter } from '../../app/location.ts';
 import { Choice } from '../../ui/form.tsx';
+import { sentence } from '../../ui/format.ts';
 import { Card, Facts, Page, Tabs } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
-import { Empty, Loaded, Notice } from '../../ui/states.tsx';
+import { Empty, Loaded, NotFound, Notice } from '../../ui/states.tsx';
 import { Age, Badge } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { TrafficCharts } from '../charts/traffic.tsx';
@@ -23,7 +24,7 @@ import { Runs } from '../jobs/runs.tsx';
 import { LogView } from '../logs/log-view.tsx';
 import { TaskMap } from '../nodes/map.tsx';
 import { Findings } from '../overview/findings.tsx';
-import { errorText, sentence } from '../overview/summary.ts';
+import { errorText } from '../overview/summary.ts';
 import { RouteTable } from '../routes/route-table.tsx';
 import { type TaskRow, taskRows } from '../tasks/task-rows.ts';
 import { WatchedTaskTable } from '../tasks/task-table.tsx';
@@ -39,28 +40,12 @@ const NO_NODES = [] as const;
 
 export function ServicePage({ id }: { readonly id: string }): JSX.Element {
   const cluster = useCluster();
-  const isPast = useAt().at !== undefined;
   const summary = cluster.data && findRow(cluster.data.services, id);
   if (cluster.data !== undefined && summary !== undefined)
     return <Service key={summary.id} summary={summary} cluster={cluster.data} />;
   return (
-    <Page
-      title={cluster.data === undefined ? 'Service' : 'No such service'}
-      crumbs={[['Services', href(['services'])]]}
-    >
-      <Loaded query={cluster}>
-        {() => (
-          <Card flush>
-            <Empty
-              title={isPast ? `Service ${id} did not exist at that moment` : `There is no service ${id}`}
-            >
-              {isPast
-                ? 'Move the slider, or return to the present.'
-                : 'It may have been removed, or be outside the stacks that you may see.'}
-            </Empty>
-          </Card>
-        )}
-      </Loaded>
+    <Page title="Service" crumbs={[['Services', href(['services'])]]}>
+      <Loaded query={cluster}>{() => <NotFound kind="service" />}</Loaded>
     </Page>
   );
 }

@@ -9,8 +9,8 @@ import { Command } from '../../ui/command.tsx';
 import { useMayChange } from '../../ui/dialog.tsx';
 import { Choice } from '../../ui/form.tsx';
 import { Card, Page } from '../../ui/layout.tsx';
+import { Select } from '../../ui/select.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
-import { Select } from './select.tsx';
 import { isRollingOut, shownSeverity } from './service-state.ts';
 import { ServiceTable } from './service-table.tsx';
 

@@ -1,4 +1,5 @@
 /** Sorts the lines of `service inspect --pretty` into groups. A line that no group lists is still shown. */
+import { spacedUnits } from '../../ui/format.ts';
 
 export type Setting = readonly [label: string, value: string];
 
@@ -64,10 +65,17 @@ const OMITTED: ReadonlySet<string> = new Set([
   'Sidecars',
 ]);
 
+const SIZES: ReadonlySet<string> = new Set(['Reserved:', 'Limits:']);
+
 /** The lines that have a value and are not shown elsewhere, without their colons. */
 export function settingsOf(lines: readonly (readonly [string, string | number | undefined])[]): Setting[] {
   return lines
-    .map(([label, value = '']): Setting => [label.replace(/:$/, ''), String(value)])
+    .map(
+      ([label, value = '']): Setting => [
+        label.replace(/:$/, ''),
+        SIZES.has(label) ? spacedUnits(`${value}`) : `${value}`,
+      ],
+    )
     .filter(([label, value]) => value !== '' && !OMITTED.has(label));
 }
 

@@ -12,7 +12,7 @@ import { Loaded } from '../../ui/states.tsx';
 import { Status } from '../../ui/status.tsx';
 import { routeHealth } from '../routes/health.ts';
 import { useRoutes } from '../routes/use-routes.ts';
-import { isJob } from '../services/service-state.ts';
+import { isJob, shownSeverity } from '../services/service-state.ts';
 import type { GraphLayout } from './graph-layout.ts';
 import { type GraphEdge, routeNode, stackGraph } from './graph-model.ts';
 
@@ -31,7 +31,8 @@ interface Tile {
 }
 
 function serviceTile(service: ServiceSummary, stack: string): Tile {
-  const { id, name, severity, state, mode, running, desired, work } = service;
+  const { id, name, state, mode, running, desired, work } = service;
+  const severity = shownSeverity(service);
   const isPlain = !isJob(service) && mode !== 'selector';
   return {
     icon: isPlain ? BoxIcon : mode === 'selector' ? Split : CalendarClock,
@@ -89,7 +90,7 @@ export function Graph({ stack, version }: GraphProps): JSX.Element {
       icon: BoxIcon,
       title: name,
       severity: 'notice',
-      detail: 'Not found',
+      detail: 'not found',
       count: '',
       href: href(['service', name]),
     };

@@ -7,7 +7,7 @@ import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
 import { ActionButton, useMayChange } from '../../ui/dialog.tsx';
 import { Card, Page, Tabs } from '../../ui/layout.tsx';
-import { Empty, Loaded } from '../../ui/states.tsx';
+import { Loaded, NotFound } from '../../ui/states.tsx';
 import { Age, Badge } from '../../ui/status.tsx';
 import { UsageCharts } from '../charts/usage.tsx';
 import { StackRollbackButton } from '../deploy/rollback.tsx';
@@ -50,17 +50,10 @@ export function StackPage({ id: stack }: { readonly id: string }): JSX.Element {
   const view = isMissing ? undefined : stored.data;
   const crumbs = [['Stacks', href(['stacks'])]] as const;
   if (cluster.data === undefined || (services.length === 0 && view === undefined)) {
-    const missing = (
-      <Card>
-        <Empty title={at.at === undefined ? 'There is no such stack' : 'This stack did not exist then'}>
-          <a href={href(['stacks'])}>Show all stacks</a>
-        </Empty>
-      </Card>
-    );
     return (
       <Page title={stack || 'Stack'} crumbs={crumbs}>
         <Loaded query={cluster}>
-          {() => (isMissing ? missing : <Loaded query={stored}>{() => null}</Loaded>)}
+          {() => (isMissing ? <NotFound kind="stack" /> : <Loaded query={stored}>{() => null}</Loaded>)}
         </Loaded>
       </Page>
     );
@@ -68,15 +61,15 @@ export function StackPage({ id: stack }: { readonly id: string }): JSX.Element {
   const row = stackRow(stack, services, view, events);
   const actions = view !== undefined && (
     <>
-      <ActionButton label="Remove" needs="stack.remove">
-        {(close) => <RemoveStackDialog row={row} view={view} onClose={close} />}
-      </ActionButton>
-      {view.revision > 1 && <StackRollbackButton stack={stack} />}
       {mayDeploy && (
         <a class="button primary" href={href(['deploy', stack])}>
           Edit
         </a>
       )}
+      {view.revision > 1 && <StackRollbackButton stack={stack} />}
+      <ActionButton label="Remove" needs="stack.remove">
+        {(close) => <RemoveStackDialog row={row} view={view} onClose={close} />}
+      </ActionButton>
     </>
   );
   return (

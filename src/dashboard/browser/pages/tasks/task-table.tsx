@@ -6,7 +6,7 @@ import type { TaskFilter } from '../../../../model/summary/api.ts';
 import { useCluster, useTasks } from '../../app/cluster.ts';
 import { Link } from '../../ui/links.tsx';
 import { Loaded } from '../../ui/states.tsx';
-import { Age, Badge, Status } from '../../ui/status.tsx';
+import { Age, Badge, CanaryBadge, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { errorText } from '../overview/summary.ts';
 import { hasEnded, type Phase, type TaskRow, taskRows } from './task-rows.ts';
@@ -22,7 +22,7 @@ function NameCell({ task, name, phase }: TaskRow): JSX.Element {
   return (
     <span class="row">
       <Link kind="task" id={task.id} name={name} />
-      {task.isCanary === true && <Badge severity="notice">canary</Badge>}
+      {task.isCanary === true && <CanaryBadge />}
       {!task.isCurrent && !hasEnded(phase) && <Badge>old version</Badge>}
     </span>
   );

@@ -11,14 +11,15 @@ import { useQuery } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
 import { shellWord } from '../../ui/command-line.ts';
+import { sentence, spacedUnits } from '../../ui/format.ts';
 import { Card, type Fact, Facts, Page, Tabs } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
-import { Empty, Loaded, Notice } from '../../ui/states.tsx';
-import { Age, Badge } from '../../ui/status.tsx';
+import { Loaded, NotFound, Notice } from '../../ui/states.tsx';
+import { Age, Badge, CanaryBadge } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { UsageCharts } from '../charts/usage.tsx';
 import { LogView } from '../logs/log-view.tsx';
-import { errorText, sentence } from '../overview/summary.ts';
+import { errorText } from '../overview/summary.ts';
 import { Placement } from '../services/placement.tsx';
 import { TerminalButton } from '../terminal/button.tsx';
 import { slotText } from './task-rows.ts';
@@ -41,18 +42,15 @@ export function TaskPage({ id }: { readonly id: string }): JSX.Element {
   const query = useQuery('task.inspect', { ref: id, ...at }, [revision]);
   useEffect(() => setServiceId(query.data?.serviceId ?? ''), [query.data?.serviceId]);
   const isGone = query.error?.code === 'NOT_FOUND';
-  const isPast = at.at !== undefined;
   const task = query.data;
   if (task !== undefined) return <Task task={task} isGone={isGone} />;
   return (
-    <Page title={isGone ? 'No such task' : 'Task'} crumbs={[['Tasks', href(['tasks'])]]}>
+    <Page title="Task" crumbs={[['Tasks', href(['tasks'])]]}>
       {isGone ? (
-        <Card flush>
-          <Empty title={isPast ? `Task ${id} did not exist at that moment` : `There is no task ${id}`}>
-            The cluster keeps only the last few tasks of each slot. The timeline of its service tells of
-            earlier ones.
-          </Empty>
-        </Card>
+        <NotFound kind="task">
+          The cluster keeps only the last few tasks of each slot. The timeline of its service has earlier
+          ones.
+        </NotFound>
       ) : (
         <Loaded query={{ data: undefined, error: query.error }}>{() => null}</Loaded>
       )}
@@ -68,7 +66,7 @@ function Task({ task, isGone }: { readonly task: TaskView; readonly isGone: bool
   const badges = (
     <>
       <Badge severity={taskSeverity(task)}>{status.state}</Badge>
-      {task.canary === true && <Badge severity="notice">canary</Badge>}
+      {task.canary === true && <CanaryBadge />}
     </>
   );
   return (
@@ -156,7 +154,7 @@ function Details({ task, node }: { readonly task: TaskView; readonly node: strin
       'Ports on its node',
       status.ports?.map((port) => `${port.hostPort} → ${port.targetPort}/${port.protocol}`).join(', '),
     ],
-    ['Reserved', amounts(spec.resources.reservations)],
+    ['Reserved', spacedUnits(amounts(spec.resources.reservations))],
     [
       'Devices',
       Object.values(task.genericNames ?? {})
@@ -230,5 +228,5 @@ const MEMBER_COLUMNS: readonly Column<Member>[] = [
     ),
     isMinor: true,
   },
-  { title: 'Limits', cell: ({ limits }) => amounts(limits) || '–' },
+  { title: 'Limits', cell: ({ limits }) => spacedUnits(amounts(limits)) || '–' },
 ];

@@ -4,8 +4,8 @@ import { useCluster } from '../../app/cluster.ts';
 import { useParameter } from '../../app/location.ts';
 import { Choice } from '../../ui/form.tsx';
 import { Card, Page } from '../../ui/layout.tsx';
+import { Select } from '../../ui/select.tsx';
 import { findRow } from '../services/find.ts';
-import { Select } from '../services/select.tsx';
 import { TaskTable } from './task-table.tsx';
 
 const STATES = [

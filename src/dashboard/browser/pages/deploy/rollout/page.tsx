@@ -26,12 +26,12 @@ const COLUMNS: readonly Column<Progress>[] = [
   },
   {
     title: 'Up to date',
-    cell: ({ ready, wanted }) => (
+    cell: ({ ready, total }) => (
       <span class="deploy-progress">
         <span class="meter-bar" aria-hidden="true">
-          <span style={{ width: `${wanted === 0 ? 0 : Math.min(100, (100 * ready) / wanted)}%` }} />
+          <span style={{ width: `${total === 0 ? 0 : Math.min(100, (100 * ready) / total)}%` }} />
         </span>
-        {ready} of {wanted}
+        {ready} of {total}
       </span>
     ),
   },

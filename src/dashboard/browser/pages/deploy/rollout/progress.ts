@@ -9,7 +9,7 @@ export interface Progress {
   readonly phase: 'failing' | 'working' | 'done';
   /** Tasks of the current spec that run or have completed, and how many there should be. */
   readonly ready: number;
-  readonly wanted: number;
+  readonly total: number;
 }
 
 const PHASES = ['failing', 'working', 'done'] as const;
@@ -36,13 +36,13 @@ export function progressOf(
       : mode === 'selector'
         ? running
         : (byService.get(id) ?? []).filter(isUp).length;
-    const wanted = isJob(service) ? completed + Math.max(running, desired) : desired;
+    const total = isJob(service) ? completed + Math.max(running, desired) : desired;
     const isAtLimit = service.state === 'at its limit' && problems.length > 0;
     const hasFailed = FAILED.test(reason)
       ? reason !== 'RolledBack' || changedAt >= sinceMs
       : isFailing(service) && !isAtLimit;
-    const isDone = (SETTLED.test(reason) || isAtLimit) && (reason !== 'Running' || ready >= wanted);
-    return { service, phase: hasFailed ? 'failing' : isDone ? 'done' : 'working', ready, wanted };
+    const isDone = (SETTLED.test(reason) || isAtLimit) && (reason !== 'Running' || ready >= total);
+    return { service, phase: hasFailed ? 'failing' : isDone ? 'done' : 'working', ready, total };
   });
   return rows.sort(
     (a, b) =>

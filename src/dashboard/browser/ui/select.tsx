@@ -1,18 +1,30 @@
 /** A filter with many choices. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { naturalCompare } from '../../../../cli/output/format.ts';
+import { naturalCompare } from '../../../cli/output/format.ts';
 
 interface SelectProps {
   /** What is chosen, such as `stack`. */
   readonly noun: string;
+  readonly label?: string;
   readonly options: readonly { readonly id: string; readonly name: string }[];
   /** An id; empty for all. */
   readonly value: string;
   readonly onChange: (id: string) => void;
 }
 
-export function Select({ noun, options, value, onChange }: SelectProps): JSX.Element {
+/** Options that are their own ids, each once. */
+export function namedOptions(names: Iterable<string>): SelectProps['options'] {
+  return [...new Set(names)].filter(Boolean).map((name) => ({ id: name, name }));
+}
+
+export function Select({
+  noun,
+  label = `Filter by ${noun}`,
+  options,
+  value,
+  onChange,
+}: SelectProps): JSX.Element {
   // There may be a thousand, whose names change far less often than their rows.
   const items = useMemo(
     () =>
@@ -26,11 +38,7 @@ export function Select({ noun, options, value, onChange }: SelectProps): JSX.Ele
     [options.map(({ id, name }) => `${id} ${name}`).join('\n')],
   );
   return (
-    <select
-      aria-label={`Filter by ${noun}`}
-      value={value}
-      onChange={({ currentTarget }) => onChange(currentTarget.value)}
-    >
+    <select aria-label={label} value={value} onChange={({ currentTarget }) => onChange(currentTarget.value)}>
       <option value="">All {noun}s</option>
       {value !== '' && !options.some(({ id }) => id === value) && <option value={value}>{value}</option>}
       {items}
