@@ -40,13 +40,13 @@ test('each host has one certificate, the worst first, and a stand-in does not co
       ({ host, state }) => `${host}: ${state}`,
     ),
     [
-      'failed: Not issued',
-      'expired: Expired',
-      'own: Expires soon',
-      'stale: Not renewed',
-      'pending: Pending',
-      'sooner: Valid',
-      'later: Valid',
+      'failed: not issued',
+      'expired: expired',
+      'own: expires soon',
+      'stale: not renewed',
+      'pending: pending',
+      'sooner: valid',
+      'later: valid',
     ],
   );
 });
