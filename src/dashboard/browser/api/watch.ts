@@ -44,7 +44,7 @@ export const NOTHING_WATCHED: Watched = {
   epoch: 0,
 };
 
-export function applyMessage(before: Watched, message: WatchMessage): Watched {
+function applyMessage(before: Watched, message: WatchMessage): Watched {
   const merged = <T extends { readonly id: string }>(
     known: ReadonlyMap<string, T>,
     rows: readonly T[],

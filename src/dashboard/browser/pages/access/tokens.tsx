@@ -1,6 +1,7 @@
 /** Tokens, client certificates and sign-ins: the list, and revocation. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { IdentityView } from '../../../../model/access/identity.ts';
 import { useOnce } from '../../api/actions.ts';
 import { call } from '../../api/client.ts';
@@ -82,7 +83,7 @@ export function TokensPage(): JSX.Element {
   const query = useQuery('identity.list', {}, [useTopic('identity')]);
   const { caller } = useStore(session);
   const rows = useMemo(
-    () => (query.data ?? []).toSorted((a, b) => a.name.localeCompare(b.name)),
+    () => (query.data ?? []).toSorted((a, b) => naturalCompare(a.name, b.name)),
     [query.data],
   );
   const admins = rows.filter(({ role, status }) => role === 'admin' && status === 'active');

@@ -1,4 +1,5 @@
 /** Turns samples into charts. */
+import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { TrafficSamples, UsageAmounts, UsageSamples } from '../../../../model/samples/api.ts';
 import type { ChartSpec, Level, Series } from './series.ts';
 
@@ -11,10 +12,7 @@ const NO_SAMPLES = 'No samples in this time';
 export function usageSpecs(samples: UsageSamples, prefix: string): ChartSpec[] {
   const { total, memberCount, limit, reserved, capacity } = samples;
   // By name, so that a member keeps its colour when the ranking changes.
-  const members =
-    memberCount > 1
-      ? samples.members.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
-      : [];
+  const members = memberCount > 1 ? samples.members.toSorted((a, b) => naturalCompare(a.name, b.name)) : [];
   const seriesOf = (field: keyof UsageAmounts): Series[] => [
     { name: members.length > 0 ? 'Total' : 'Used', values: total[field], color: 'series-1', shape: 'area' },
     ...members.map(

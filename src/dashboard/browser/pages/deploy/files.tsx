@@ -64,11 +64,3 @@ export function DropZone({ onFiles, children }: FilesProps): JSX.Element {
     </div>
   );
 }
-
-export function download(file: string, text: string): void {
-  const link = document.createElement('a');
-  link.href = URL.createObjectURL(new Blob([text], { type: 'application/octet-stream' }));
-  link.download = file;
-  link.click();
-  URL.revokeObjectURL(link.href);
-}

@@ -8,10 +8,10 @@ import { live, useRead } from '../../api/query.ts';
 import { useStore } from '../../api/store.ts';
 import { href, place, setParameters, useAt, useParameter } from '../../app/location.ts';
 import { Copyable } from '../../ui/command.tsx';
+import { download } from '../../ui/download.ts';
 import { momentText, numberText } from '../../ui/format.ts';
 import { Empty, Failure, Loading, Notice } from '../../ui/states.tsx';
 import { Status } from '../../ui/status.tsx';
-import type { LogLine } from './log-buffer.ts';
 import { logChoicesOf, logCommand, logQueryOf } from './log-choices.ts';
 import { LogLineList } from './log-lines.tsx';
 import type { LogQuery, LogState } from './log-reader.ts';
@@ -45,14 +45,6 @@ function useContainers(sources: readonly LogSource[]): readonly string[] {
       : (await call('task.inspect', params, { signal })).spec;
   });
   return data === undefined ? [] : podContainers(data).map(({ name }) => name);
-}
-
-function download(name: string, lines: readonly LogLine[]): void {
-  const link = document.createElement('a');
-  link.href = URL.createObjectURL(new Blob(lines.map(fileLine), { type: 'text/plain' }));
-  link.download = `${name}.log`;
-  link.click();
-  URL.revokeObjectURL(link.href);
 }
 
 /** The address of the same lines on a page of their own; null if this is that page, or there is none. */
@@ -114,7 +106,9 @@ export function LogView(props: LogViewProps): JSX.Element {
           aria-label="Download these lines"
           title="Download these lines"
           disabled={shown.lines.length === 0}
-          onClick={() => download(stack ?? sources[0]?.name ?? 'logs', shown.lines)}
+          onClick={() =>
+            download(`${stack ?? sources[0]?.name ?? 'logs'}.log`, shown.lines.map(fileLine).join(''))
+          }
         >
           <Download aria-hidden="true" />
         </button>

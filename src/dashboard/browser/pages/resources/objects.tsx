@@ -1,6 +1,7 @@
 /** The list and the page that networks, configs and secrets have in common. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { naturalCompare } from '../../../../cli/output/format.ts';
 import { isInScope } from '../../../../model/access/caller.ts';
 import { STACK_LABEL } from '../../../../model/meta.ts';
 import type { Config, Network, Secret } from '../../../../model/objects.ts';
@@ -127,7 +128,7 @@ export function ResourceList<T extends Resource>({
   const isUnused = useIsUnused(references);
   const services = useCluster().data?.services;
   const all = useMemo(
-    () => (query.data ?? []).toSorted((a, b) => a.spec.name.localeCompare(b.spec.name)),
+    () => (query.data ?? []).toSorted((a, b) => naturalCompare(a.spec.name, b.spec.name)),
     [query.data],
   );
   const unused = all.filter(isUnused);

@@ -1,6 +1,7 @@
 /** The services that use a network, volume, config or secret. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { ReferenceKind, References } from '../../../../model/workload/resource-api.ts';
 import { type Query, useQuery } from '../../api/query.ts';
 import { useServiceChanges } from './service-changes.ts';
@@ -32,7 +33,7 @@ export function Names({ kind, ids, total = ids.length }: NamesProps): JSX.Elemen
   const known = useCluster().data?.[`${kind}s`];
   const shown = ids
     .map((id) => ({ id, name: known?.get(id)?.name ?? id }))
-    .sort((a, b) => a.name.localeCompare(b.name))
+    .sort((a, b) => naturalCompare(a.name, b.name))
     .slice(0, NAMES_SHOWN_MAX);
   return (
     <span class="resource-names">

@@ -1,5 +1,6 @@
 /** The list of named volumes, and the page of one. */
 import type { JSX } from 'preact';
+import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { ApiResult } from '../../../../model/api.ts';
 import type { NodeSummary } from '../../../../model/summary/api.ts';
 import type { VolumeView } from '../../../../model/workload/resource-api.ts';
@@ -39,7 +40,7 @@ function storageOf({ isLocal, driver }: VolumeView): string {
 
 export function VolumesPage(): JSX.Element {
   const [query, cluster] = [useVolumes(null), useCluster().data];
-  const all = (query.data?.volumes ?? []).toSorted((a, b) => a.name.localeCompare(b.name));
+  const all = (query.data?.volumes ?? []).toSorted((a, b) => naturalCompare(a.name, b.name));
   const unused = all.filter(isUnused);
   const { isOn, tools } = useUnusedFilter(unused.length);
   const columns: readonly Column<VolumeView>[] = [

@@ -1,4 +1,5 @@
 /** How far the services of a stack have come towards their specs. */
+import { naturalCompare } from '../../../../../cli/output/format.ts';
 import type { StackView } from '../../../../../model/stack/api.ts';
 import type { ServiceSummary, Severity, TaskSummary } from '../../../../../model/summary/api.ts';
 import { isFailing } from '../../../../../model/summary/severity.ts';
@@ -46,7 +47,7 @@ export function progressOf(
   });
   return rows.sort(
     (a, b) =>
-      PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase) || a.service.name.localeCompare(b.service.name),
+      PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase) || naturalCompare(a.service.name, b.service.name),
   );
 }
 
