@@ -5,10 +5,12 @@ import { startSession } from './account/lifecycle.ts';
 import { session } from './api/session.ts';
 import { useStore } from './api/store.ts';
 import { App } from './app/app.tsx';
+import { showControls } from './ui/visible-controls.ts';
 
 function Root(): JSX.Element {
   return useStore(session).caller === null ? <SignInPage /> : <App />;
 }
 
+showControls();
 void startSession();
 render(<Root />, document.body);

@@ -21,10 +21,11 @@ it('gives a shell every word unchanged, on one line without control characters',
     '#',
     'a\nb',
     "\u001b[0m\\'",
+    'a\u202eb',
     'é\u0085',
   ];
   const line = commandLine(words);
-  assert.doesNotMatch(line, /\p{Cc}/u);
+  assert.doesNotMatch(line, /[\p{Cc}\p{Bidi_Control}]/u);
   const printed = execFileSync('bash', ['-c', `swarmd() { printf '%s\\0' "$@"; }; ${line}`], {
     encoding: 'utf8',
   });
