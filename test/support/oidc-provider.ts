@@ -19,6 +19,8 @@ const client = {
 interface Options {
   /** Otherwise only the userinfo endpoint has the person's claims. */
   readonly hasClaimsInIdToken?: boolean;
+  /** Besides that of `swarmd login`. */
+  readonly redirectUris?: readonly string[];
   readonly tls?: { readonly cert: string; readonly key: string };
 }
 
@@ -39,7 +41,11 @@ export class TestProvider {
   #server;
   #lastTokens: object | null = null;
 
-  static async start({ hasClaimsInIdToken = false, tls }: Options = {}): Promise<TestProvider> {
+  static async start({
+    hasClaimsInIdToken = false,
+    redirectUris = [],
+    tls,
+  }: Options = {}): Promise<TestProvider> {
     const self = new TestProvider();
     const server = (tls === undefined ? createServer() : createTlsServer(tls)).listen(0, '127.0.0.1');
     await once(server, 'listening');
@@ -47,7 +53,12 @@ export class TestProvider {
     self.issuer = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${server.address().port}`;
     const provider = new Provider(self.issuer, {
       clients: [
-        { ...client, client_id: 'swarmd', client_secret: CLIENT_SECRET },
+        {
+          ...client,
+          client_id: 'swarmd',
+          client_secret: CLIENT_SECRET,
+          redirect_uris: [...client.redirect_uris, ...redirectUris],
+        },
         { ...client, client_id: 'public', token_endpoint_auth_method: 'none' },
       ],
       jwks: { keys: [{ ...key.export({ format: 'jwk' }), kid: 'one' }] },
