@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
+import { plainLogText } from '../../model/workload/log-filter.ts';
 import type { LogBatch } from '../../model/task-io.ts';
 import { grouped } from './findings.ts';
 import { placementHelp } from './placement-help.ts';
@@ -20,9 +21,6 @@ const LAST_LINES = 5;
 const LINE_LENGTH_MAX = 300;
 const QUERY_TIMEOUT_MS = 2_000;
 const CACHE_TTL_MS = 10_000;
-
-/** A terminal's control sequences (CSI) and operating system commands (OSC). */
-const ESCAPES = /\u001B(?:\[[0-?]*[ -/]*[@-~]|\][^\p{Cc}]*(?:\u0007|\u001B\\)?)/gu;
 
 type Api = Pick<ApiClient, 'call' | 'serviceLogs'>;
 
@@ -140,7 +138,7 @@ const lastOutputOf: Query = async (api, ref, signal) => {
   for await (const batch of api.serviceLogs(selection, { signal }))
     if (batch.kind === 'lines') records.push(...batch.records);
   const nonEmpty = records
-    .map(({ stream, line }) => ({ stream, text: line.replaceAll(ESCAPES, '').trim() }))
+    .map(({ stream, line }) => ({ stream, text: plainLogText(line).trim() }))
     .filter(({ text }) => text !== '');
   const last = nonEmpty.findLast(({ stream }) => stream === 'stderr') ?? nonEmpty.at(-1);
   return last?.text.slice(0, LINE_LENGTH_MAX) ?? '';
