@@ -110,7 +110,13 @@ function CurrentPage({ entry, id }: { readonly entry: PageEntry; readonly id: st
           The history does not record what it shows.
         </Notice>
       )}
-      <Loaded query={module}>{({ View }) => <View id={id} />}</Loaded>
+      {module.data === undefined && module.error !== null ? (
+        <Notice severity="broken" title="This page cannot be loaded">
+          It appears when the connection is back. If swarmd was upgraded meanwhile, reload the page.
+        </Notice>
+      ) : (
+        <Loaded query={module}>{({ View }) => <View id={id} />}</Loaded>
+      )}
     </>
   );
 }
