@@ -89,3 +89,38 @@ export async function reviewAndApply(visitor: Visitor): Promise<void> {
   await review(visitor);
   await apply(visitor);
 }
+
+/** Waits until an element has a text. */
+export async function shows(element: Locator, text: string | RegExp): Promise<void> {
+  await element.filter({ hasText: text }).first().waitFor();
+}
+
+/** The rows of tables that have all of these texts. */
+export function rows(within: Visitor | Locator, ...texts: readonly (string | RegExp)[]): Locator {
+  const all = ('getByRole' in within ? within : within.page).getByRole('row');
+  return texts.reduce((found: Locator, hasText) => found.filter({ hasText }), all);
+}
+
+/** Clicks a link of the page. */
+export async function follow({ page }: Visitor, name: string | RegExp): Promise<void> {
+  await page.getByRole('main').getByRole('link', { name, exact: true }).first().click();
+}
+
+/** Confirms the open dialog, and waits until its change is made. */
+export async function confirm({ page }: Visitor, label: string): Promise<void> {
+  await button(page.getByRole('dialog'), label).click();
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+}
+
+/** Makes the body of a test, whose failure says what the page showed. */
+export function onPage(visitor: () => Visitor, steps: () => Promise<void>): () => Promise<void> {
+  return async () => {
+    try {
+      await steps();
+    } catch (cause) {
+      const { page } = visitor();
+      const shown = await page.locator('body').ariaSnapshot().catch(String);
+      throw new Error(`${page.url()} showed:\n${shown}`, { cause });
+    }
+  };
+}
