@@ -1,12 +1,13 @@
 /** The logs of a service, a stack or a task, in the full height of the window. */
 import type { JSX } from 'preact';
-import { naturalCompare, shortId } from '../../../../cli/output/format.ts';
+import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { ServiceSummary } from '../../../../model/summary/api.ts';
 import { useQuery } from '../../api/query.ts';
 import { type Cluster, useCluster } from '../../app/cluster.ts';
 import { href, useParameter } from '../../app/location.ts';
 import { Card, Page } from '../../ui/layout.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
+import { taskName } from '../tasks/task-rows.ts';
 import { LogView } from './log-view.tsx';
 
 /** `services` are the stack's. */
@@ -53,19 +54,16 @@ export function LogsPage(): JSX.Element {
   const all = [...(cluster.data?.services.values() ?? [])];
   const service = all.find(({ id, name }) => id === serviceRef || name === serviceRef);
   const members = all.filter((one) => stack !== '' && one.stack === stack);
-  const taskName =
-    task.data === undefined
-      ? taskRef
-      : `${task.data.serviceAnnotations.name}.${task.data.slot || shortId(task.data.id)}`;
+  const taskTitle = task.data === undefined ? taskRef : taskName(task.data, cluster.data);
   const owners = [
-    [taskName, href(['task', task.data?.id ?? taskRef])],
+    [taskTitle, href(['task', task.data?.id ?? taskRef])],
     [stack, href(['stack', stack])],
     [service?.name ?? serviceRef, href(['service', service?.id ?? serviceRef])],
   ] as const;
   const owner = owners.find(([name]) => name !== '');
   const content = ({ services }: Cluster): JSX.Element => {
     if (taskRef !== '')
-      return <Loaded query={task}>{({ id }) => <LogView sources={[{ ref: id, name: taskName }]} />}</Loaded>;
+      return <Loaded query={task}>{({ id }) => <LogView sources={[{ ref: id, name: taskTitle }]} />}</Loaded>;
     if (members.length > 0) return <StackLogs stack={stack} services={members} />;
     if (service !== undefined) return <LogView sources={[{ ref: service.id, name: service.name }]} />;
     return (

@@ -1,4 +1,5 @@
 /** Names, orders and selects the rows of a task table. */
+import type { Task } from '../../../../model/objects.ts';
 import type { NodeSummary, ServiceSummary, TaskSummary } from '../../../../model/summary/api.ts';
 import { isTerminalState } from '../../../../model/task-state.ts';
 import { compareSeverities } from '../../../../model/summary/severity.ts';
@@ -12,6 +13,11 @@ export interface TaskRow {
   /** Empty until it is assigned. */
   readonly node: string;
   readonly phase: Phase;
+}
+
+interface Names {
+  readonly nodes: ReadonlyMap<string, Pick<NodeSummary, 'name'>>;
+  readonly services: ReadonlyMap<string, Pick<ServiceSummary, 'name' | 'mode'>>;
 }
 
 export function phaseOf({ state, desiredState }: Pick<TaskSummary, 'state' | 'desiredState'>): Phase {
@@ -30,6 +36,12 @@ export function slotText(
   return slot > 0 || mode === 'replicated-job' ? String(slot) : node || id;
 }
 
+/** The name that {@link taskRows} gives the same task. */
+export function taskName(task: Task, cluster: Names | undefined): string {
+  const node = cluster?.nodes.get(task.nodeId)?.name ?? task.nodeId;
+  return `${task.serviceAnnotations.name}.${slotText(task, node, cluster?.services.get(task.serviceId)?.mode)}`;
+}
+
 export function hasEnded(phase: Phase): boolean {
   return phase === 'failed' || phase === 'ended';
 }
@@ -37,8 +49,8 @@ export function hasEnded(phase: Phase): boolean {
 /** Tasks that have not ended, worst first and then by service and slot; then the others, newest first. */
 export function taskRows(
   tasks: Iterable<TaskSummary>,
-  nodes: ReadonlyMap<string, Pick<NodeSummary, 'name'>>,
-  services: ReadonlyMap<string, Pick<ServiceSummary, 'name' | 'mode'>>,
+  nodes: Names['nodes'],
+  services: Names['services'],
 ): TaskRow[] {
   const rows = Array.from(tasks, (task): TaskRow => {
     const service = services.get(task.serviceId)?.name ?? task.serviceId;

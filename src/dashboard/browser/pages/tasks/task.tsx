@@ -22,7 +22,7 @@ import { LogView } from '../logs/log-view.tsx';
 import { errorText } from '../overview/summary.ts';
 import { Placement } from '../services/placement.tsx';
 import { TerminalButton } from '../terminal/button.tsx';
-import { slotText } from './task-rows.ts';
+import { taskName } from './task-rows.ts';
 
 const CONDITIONS: Readonly<Record<TaskCondition['type'], readonly [Severity, string]>> = {
   Waiting: ['notice', 'Waiting'],
@@ -62,7 +62,7 @@ function Task({ task, isGone }: { readonly task: TaskView; readonly isGone: bool
   const { id, serviceId, serviceAnnotations, nodeId, status } = task;
   const cluster = useCluster().data;
   const node = cluster?.nodes.get(nodeId)?.name ?? nodeId;
-  const name = `${serviceAnnotations.name}.${slotText(task, node, cluster?.services.get(serviceId)?.mode)}`;
+  const name = taskName(task, cluster);
   const badges = (
     <>
       <Badge severity={taskSeverity(task)}>{status.state}</Badge>

@@ -3,7 +3,6 @@ import type { Terminal } from '@xterm/xterm';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { toSwarmdError } from '../../../../base/errors.ts';
-import { shortId } from '../../../../cli/output/format.ts';
 import { splitShellWords } from '../../../../compose/service/shell-words.ts';
 import { podContainers } from '../../../../model/pod.ts';
 import type { TaskView } from '../../../../model/status/conditions.ts';
@@ -14,6 +13,7 @@ import { Command } from '../../ui/command.tsx';
 import { Page } from '../../ui/layout.tsx';
 import { Failure, Loaded, Notice } from '../../ui/states.tsx';
 import { Badge } from '../../ui/status.tsx';
+import { taskName } from '../tasks/task-rows.ts';
 import { type Exec, type Outcome, runSession, TERM } from './session.ts';
 
 /** Leaves the modes that a program may have ended in, such as the alternate screen and mouse reports. */
@@ -34,7 +34,7 @@ export function TerminalPage({ id }: { readonly id: string }): JSX.Element {
       </Page>
     );
   const node = nodes.get(task.nodeId)?.name;
-  const name = `${task.serviceAnnotations.name}.${task.slot || (node ?? shortId(task.id))}`;
+  const name = taskName(task, { nodes, services });
   return (
     <Page
       title={`Terminal in ${name}`}
