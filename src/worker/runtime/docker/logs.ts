@@ -3,6 +3,8 @@
  *
  * A resume position is the engine's timestamp of a line, plus the number of lines already read with that timestamp.
  */
+import type { Readable } from 'node:stream';
+import { type Clock, sleep } from '../../../base/clock.ts';
 import type { LogBatch, LogRecord, LogStream } from '../../../model/task-io.ts';
 import { LOG_BATCH_BYTES, LOG_LINE_BYTES_MAX, logRecord } from '../log-lines.ts';
 
@@ -117,6 +119,26 @@ export class EngineLines {
       this.#secondMs = Date.parse(`${second}Z`);
     }
     return this.#secondMs + Number(stamp.slice(20, 29)) / 1e6;
+  }
+}
+
+/** After a chunk of fewer bytes, the next one gets this long to grow. */
+export const GATHER = { bytes: LOG_BATCH_BYTES / 2, ms: 5 } as const;
+
+/**
+ * Joins the chunks that arrive close together. Engines write each line alone, a stream yields them as they were written,
+ * and a batch of one line costs about as much on its way to the client as one of hundreds.
+ */
+export async function* gathered(
+  source: Readable,
+  clock: Clock,
+  signal: AbortSignal,
+): AsyncGenerator<Buffer> {
+  for await (const first of source as AsyncIterable<Buffer>) {
+    const rest = source.read(source.readableLength) as Buffer | null;
+    const chunk = rest === null ? first : Buffer.concat([first, rest]);
+    yield chunk;
+    if (chunk.length < GATHER.bytes) await sleep(clock, GATHER.ms, signal);
   }
 }
 

@@ -6,6 +6,7 @@
  * - Every engine call has a timeout.
  * - An unreachable engine is an outage (`details.waits`), and never fails a task.
  */
+import type { Readable } from 'node:stream';
 import type Dockerode from 'dockerode';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
@@ -27,7 +28,7 @@ import { DockerExits } from './exits.ts';
 import { GarbageCollector, type KeepTimes } from './garbage-collector.ts';
 import { DockerImages } from './image.ts';
 import { DockerLiveness, hasProcess, seesProcessesOf } from './liveness.ts';
-import { logBatches, parsePosition, sinceOf } from './logs.ts';
+import { gathered, logBatches, parsePosition, sinceOf } from './logs.ts';
 import { eventLogPath } from './exit-recorder.ts';
 import { isUp, listeningPort, taskState } from './state.ts';
 import { ContainerDownloads } from './storage/artifacts.ts';
@@ -401,7 +402,7 @@ export class DockerRuntime implements Runtime {
           ...(since === null ? {} : { since }),
         },
       });
-      yield* logBatches(stream as AsyncIterable<Buffer>, config.Tty, after);
+      yield* logBatches(gathered(stream as Readable, this.#clock, signal), config.Tty, after);
     } catch (error) {
       if (!signal.aborted) throw engineError(error, this.#options.engineHost, 'the logs broke off');
     } finally {

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { ManualClock, systemClock } from '../../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../../src/base/log.ts';
@@ -22,7 +23,7 @@ import {
   withTag,
 } from '../../../../../src/worker/runtime/docker/image.ts';
 import { engineClient } from '../../../../../src/worker/runtime/docker/dockerode.ts';
-import { logBatches, parsePosition, sinceOf } from '../../../../../src/worker/runtime/docker/logs.ts';
+import { GATHER, gathered, logBatches, parsePosition, sinceOf } from '../../../../../src/worker/runtime/docker/logs.ts';
 import { FakeEngine } from '../../../../support/fakes/engine.ts';
 import { waitFor } from '../../../../support/wait.ts';
 
@@ -266,6 +267,20 @@ test('log frames are reassembled from arbitrary chunks', async () => {
     lines.map(({ line }) => line),
     ['one', 'two'],
   );
+});
+
+test('the first line of a log comes at once, and those that follow it closely come together', async () => {
+  const [clock, engine] = [new ManualClock(), new PassThrough()];
+  const chunks = gathered(engine, clock, new AbortController().signal);
+  engine.write('a');
+  assert.equal(String((await chunks.next()).value), 'a');
+  const second = chunks.next();
+  for (const line of 'bcd') {
+    engine.write(line);
+    await setImmediate();
+  }
+  clock.advance(GATHER.ms);
+  assert.equal(String((await second).value), 'bcd');
 });
 
 test('reading resumes after a position, also among lines with one timestamp', async () => {
