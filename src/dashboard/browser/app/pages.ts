@@ -1,6 +1,7 @@
-/** The table of pages. Each is loaded when it is first opened. */
+/** The table of pages. Each is loaded when it is first opened, except the overview, which most visits begin with. */
 import type { ComponentType } from 'preact';
 import type { Operation } from '../../../model/access/permissions.ts';
+import { OverviewPage } from '../pages/overview/overview.tsx';
 
 interface PageProps {
   /** The second segment of the address: an id or a name. Empty for a list. */
@@ -20,7 +21,7 @@ export interface PageEntry {
 /** By the first segment of the address. */
 export const pages: Readonly<Record<string, PageEntry>> = {
   // The overview, services, tasks and jobs
-  '': { load: async () => (await import('../pages/overview/overview.tsx')).OverviewPage, hasPast: true },
+  '': { load: () => Promise.resolve(OverviewPage), hasPast: true },
   services: {
     load: async () => (await import('../pages/services/services.tsx')).ServicesPage,
     hasPast: true,

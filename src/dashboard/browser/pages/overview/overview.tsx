@@ -2,7 +2,6 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { counted } from '../../../../model/history/event.ts';
-import { useRead } from '../../api/query.ts';
 import { type Cluster, useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
 import { Command } from '../../ui/command.tsx';
@@ -12,6 +11,7 @@ import { Card, Page, Stat, Stats } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { Status } from '../../ui/status.tsx';
+import { UsageCharts } from '../charts/usage.tsx';
 import { RecentEvents } from '../history/recent.tsx';
 import { Updates } from '../services/updates.tsx';
 import { type StackRow, stackRows } from '../stacks/stack-rows.ts';
@@ -58,7 +58,7 @@ function Overview(cluster: Cluster): JSX.Element {
         services={services.length}
         stacks={stacks.length}
       />
-      {services.length > 0 && <Charts />}
+      {services.length > 0 && <UsageCharts scope={{ kind: 'cluster' }} />}
       <div class="grid">
         {stacks.length > 0 && <Stacks stacks={stacks} />}
         <RecentEvents />
@@ -83,11 +83,6 @@ function FirstSteps({ mayDeploy }: { readonly mayDeploy: boolean }): JSX.Element
       </Empty>
     </Card>
   );
-}
-
-function Charts(): JSX.Element {
-  const charts = useRead('charts', () => import('../charts/usage.tsx'));
-  return <Loaded query={charts}>{({ UsageCharts }) => <UsageCharts scope={{ kind: 'cluster' }} />}</Loaded>;
 }
 
 interface KeyStatsProps {
