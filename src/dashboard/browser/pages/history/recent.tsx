@@ -9,6 +9,8 @@ import { steadyStart } from './moments.ts';
 import { useEvents } from './use-history.ts';
 
 const LINES = 10;
+/** Many people keep the overview open, and each read costs the manager more than a message of the watch. */
+const PAUSE_MS = 5_000;
 
 /** A card. */
 export function RecentEvents({ stack }: { readonly stack?: string | undefined }): JSX.Element {
@@ -19,7 +21,7 @@ export function RecentEvents({ stack }: { readonly stack?: string | undefined })
     ...(at !== undefined && { untilMs: at }),
     ...(stack !== undefined && { stacks: [stack] }),
   };
-  const query = useEvents(params, EVENTS_PAGE);
+  const query = useEvents(params, EVENTS_PAGE, PAUSE_MS);
   return (
     <Card
       title="Recent events"

@@ -5,11 +5,11 @@ import { call } from '../../api/client.ts';
 import { live, type Query, useReadAt } from '../../api/query.ts';
 import { EventFeed, type Events, type Subject, TimelineFeed } from './feeds.ts';
 
-/** In a busy cluster, a feed reads at most this often. */
+/** In a busy cluster, a feed reads at most this often, unless it names a pause of its own. */
 const PAUSE_MS = 1_000;
 
 /** A number that grows when the watch reports a change, of one service or of anything. */
-export function useChanges(isWanted: boolean, serviceId?: string): number {
+export function useChanges(isWanted: boolean, serviceId?: string, pauseMs: number = PAUSE_MS): number {
   const [count, setCount] = useState(0);
   useEffect(() => {
     if (!isWanted) return undefined;
@@ -28,19 +28,19 @@ export function useChanges(isWanted: boolean, serviceId?: string): number {
       pause = setTimeout(() => {
         pause = undefined;
         check();
-      }, PAUSE_MS);
+      }, pauseMs);
     };
     const unsubscribe = live.subscribe(check);
     return () => {
       unsubscribe();
       clearTimeout(pause);
     };
-  }, [isWanted, serviceId]);
+  }, [isWanted, serviceId, pauseMs]);
   return count;
 }
 
 /** The last `count` events. Those of the previous range stay until the next range is read. */
-export function useEvents(params: EventListParams, count: number): Query<Events> {
+export function useEvents(params: EventListParams, count: number, pauseMs?: number): Query<Events> {
   const { sinceMs, untilMs, ...filter } = params;
   const key = JSON.stringify(filter);
   const feed = useMemo(() => new EventFeed(), [key]);
@@ -48,7 +48,7 @@ export function useEvents(params: EventListParams, count: number): Query<Events>
     key,
     untilMs,
     (signal) => feed.read((page) => call('event.list', page, { signal }), params, count),
-    [sinceMs, count, useChanges(untilMs === undefined)],
+    [sinceMs, count, useChanges(untilMs === undefined, undefined, pauseMs)],
   );
 }
 
