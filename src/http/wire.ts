@@ -66,8 +66,10 @@ export const WATCH_METHOD = 'cluster.watch';
 export const STREAM_PROTOCOL = 'swarmd.v1';
 /** A browser cannot set headers on a WebSocket, so it offers its token as a second subprotocol with this prefix. */
 export const TOKEN_PROTOCOL_PREFIX = 'bearer.';
-/** The client's reply to each message that it has processed. A browser's WebSocket has no other back-pressure. */
+/** The client's reply to the messages that it has processed. A browser's WebSocket has no other back-pressure. */
 export const STREAM_ACK = '"ack"';
+/** The messages that one reply stands for. Reading a reply costs the server about as much as sending a message. */
+export const STREAM_ACK_MESSAGES = 8;
 /** The most messages that the server sends ahead of these replies. */
 export const STREAM_WINDOW = 16;
 

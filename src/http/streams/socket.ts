@@ -3,7 +3,7 @@ import type { WebSocket } from 'ws';
 import type { Channel } from '../../base/channel.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import { type ErrorBody, STREAM_ACK, STREAM_WINDOW } from '../wire.ts';
+import { type ErrorBody, STREAM_ACK, STREAM_ACK_MESSAGES, STREAM_WINDOW } from '../wire.ts';
 import { jsonOnce } from '../json-once.ts';
 
 /** A client that sends nothing for this long gets a ping, and is dropped if it does not answer in as long again. */
@@ -97,7 +97,7 @@ export class StreamSocket implements Channel<unknown, unknown> {
   #receive(text: string): void {
     if (!this.#isOpen) return;
     this.#hasAnswered = true;
-    if (text === STREAM_ACK) this.#unacknowledged = Math.max(0, this.#unacknowledged - 1);
+    if (text === STREAM_ACK) this.#unacknowledged = Math.max(0, this.#unacknowledged - STREAM_ACK_MESSAGES);
     else if (this.#received.push(text) >= QUEUED_MAX) this.#socket.pause();
     this.#notify();
   }

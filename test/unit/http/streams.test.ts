@@ -13,7 +13,7 @@ import {
   StreamServer,
 } from '../../../src/http/streams/server.ts';
 import { PING_MS } from '../../../src/http/streams/socket.ts';
-import { STREAM_WINDOW } from '../../../src/http/wire.ts';
+import { STREAM_ACK_MESSAGES, STREAM_WINDOW } from '../../../src/http/wire.ts';
 import { TestStream } from '../../support/access/stream.ts';
 
 /** Echoes its input, one frame at a time, and then exits. */
@@ -63,7 +63,7 @@ test('it sends one window ahead of the acknowledgements, and the reason when acc
   for (let n = 0; n < STREAM_WINDOW; n++) assert.deepEqual(await stream.next(), { n });
   assert.equal(stream.socket.protocol, 'swarmd.v1');
   stream.send('ack');
-  assert.deepEqual(await stream.next(), { n: STREAM_WINDOW });
+  for (let n = 0; n < STREAM_ACK_MESSAGES; n++) assert.deepEqual(await stream.next(), { n: STREAM_WINDOW + n });
   lost.abort(new SwarmdError('UNAUTHENTICATED', 'revoked'));
   assert.deepEqual(await stream.next(), {
     error: { code: 'UNAUTHENTICATED', message: 'revoked', details: {} },
@@ -79,9 +79,9 @@ test('a channel carries more input than fits in any buffer, and its end', async 
     bytes: Buffer.alloc(30_000, n).toString('base64'),
   }));
   for (const frame of [...frames, { kind: 'end' }]) stream.send(frame);
-  for (const frame of [...frames, { kind: 'exit', code: 0 }]) {
+  for (const [index, frame] of [...frames, { kind: 'exit', code: 0 }].entries()) {
     assert.deepEqual(await stream.next(), frame);
-    stream.send('ack');
+    if ((index + 1) % STREAM_ACK_MESSAGES === 0) stream.send('ack');
   }
   assert.equal((await stream.ended).code, 1000);
 });

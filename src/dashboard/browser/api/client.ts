@@ -1,6 +1,6 @@
 /** The browser's client of `/swarmd/v1`: calls by POST, streams by WebSocket. All failures are SwarmdErrors. */
 import { isErrorCode, SwarmdError } from '../../../base/errors.ts';
-import { API_PREFIX, type ErrorBody, STREAM_ACK, streamProtocols } from '../../../http/wire.ts';
+import { API_PREFIX, type ErrorBody, STREAM_ACK, STREAM_ACK_MESSAGES, streamProtocols } from '../../../http/wire.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../model/api.ts';
 import { endSession, storedToken } from './session.ts';
 
@@ -69,6 +69,7 @@ export function openStream<T>(method: string, params: unknown, signal: AbortSign
   signal.addEventListener('abort', close);
 
   async function* messages(): AsyncGenerator<T> {
+    let processed = 0;
     try {
       while (!signal.aborted) {
         const text = received.shift();
@@ -76,7 +77,7 @@ export function openStream<T>(method: string, params: unknown, signal: AbortSign
           const message = JSON.parse(text) as T & { readonly error?: ErrorBody };
           if (message.error !== undefined) throw errorOf(message.error, token);
           yield message as Awaited<T>;
-          send(STREAM_ACK);
+          if (++processed % STREAM_ACK_MESSAGES === 0) send(STREAM_ACK);
         } else if (closed === null) await new Promise<void>((resolve) => (wake = resolve));
         else if (closed.code === 1000) return;
         else throw unreachable();
