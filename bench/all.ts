@@ -26,6 +26,7 @@ const benchmarks: readonly string[] = [
   'history/run',
   'dashboard/run',
   'dashboard/samples',
+  'dashboard/log-search',
   'idle',
   'ingress',
   'http/run',

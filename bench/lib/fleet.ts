@@ -14,7 +14,7 @@ import { parseJoinToken } from '../../src/pki/join-token.ts';
 import { generatePrivateKey } from '../../src/pki/key-pair.ts';
 import { createSigningRequest } from '../../src/pki/signing-request.ts';
 import { connect } from '../../src/rpc/client.ts';
-import type { ClientCredentials } from '../../src/rpc/types.ts';
+import type { ClientCredentials, RpcHandlers } from '../../src/rpc/types.ts';
 import { openKeepalive } from '../../src/rpc/keepalive-connection.ts';
 import { ManagerLink } from '../../src/worker/connection/manager-link.ts';
 import type { Daemon } from '../../test/e2e/lib/daemon.ts';
@@ -60,6 +60,10 @@ export interface WorkerOptions {
   readonly onAssignments?: (message: Assignments, nodeId: string) => void;
   /** The workers report a new task as running at once. */
   readonly pretends?: boolean;
+  /** The tasks that such workers report as failed instead. */
+  readonly fails?: (task: Task) => boolean;
+  /** The calls of the leader that the workers answer. */
+  readonly calls?: RpcHandlers['calls'];
 }
 
 /** Resolves once all workers have joined and have their sessions. */
@@ -121,11 +125,11 @@ function isUnwanted({ desiredState }: Task): boolean {
   return desiredState === 'shutdown' || desiredState === 'remove';
 }
 
-const statusOf = (state: TaskStatus['state']): TaskStatus => ({
+const statusOf = (state: TaskStatus['state'], error = ''): TaskStatus => ({
   state,
   at: clock.nowMs(),
   message: '',
-  error: '',
+  error,
 });
 
 /** Joins as a worker and keeps a session open. */
@@ -133,7 +137,7 @@ async function startWorker(
   token: string,
   host: string,
   port: number,
-  { onSession, onAssignments, pretends = false }: WorkerOptions,
+  { onSession, onAssignments, pretends = false, fails, calls = {} }: WorkerOptions,
 ): Promise<ManagerLink> {
   const parsed = parseJoinToken(token);
   if (!parsed.ok) throw new Error('the join token cannot be read');
@@ -145,12 +149,13 @@ async function startWorker(
     port: 1,
     hostname: hostname(),
   };
+  const handlers = { calls, streams: {}, notifications: {} };
   const open = (credentials: ClientCredentials, at = port): ReturnType<typeof connect> =>
     connect({
       host,
       port: at,
       credentials,
-      handlers: { calls: {}, streams: {}, notifications: {} },
+      handlers,
       clock,
       log: silentLogger,
       signal: forever.signal,
@@ -178,7 +183,7 @@ async function startWorker(
         connect: (address) =>
           open({ kind: 'node', rootPem, certificatePem, keyPem }, Number(address.split(':')[1])),
         openKeepalive: (address, secret, signal) => openKeepalive(address, secret, clock, signal),
-        handlers: { calls: {}, streams: {}, notifications: {} },
+        handlers,
         clock,
         random: systemRandom(),
         log: silentLogger,
@@ -200,7 +205,10 @@ async function startWorker(
               item.value.desiredState === 'running' &&
               item.value.status.state === 'assigned'
             )
-              reports.set(item.id, statusOf('running'));
+              reports.set(
+                item.id,
+                fails?.(item.value) === true ? statusOf('failed', 'exit code 1') : statusOf('running'),
+              );
           }
           onAssignments?.(message, answer.nodeId);
           if (reports.size > 0) link.reportSoon();

@@ -63,7 +63,8 @@ test('it sends one window ahead of the acknowledgements, and the reason when acc
   for (let n = 0; n < STREAM_WINDOW; n++) assert.deepEqual(await stream.next(), { n });
   assert.equal(stream.socket.protocol, 'swarmd.v1');
   stream.send('ack');
-  for (let n = 0; n < STREAM_ACK_MESSAGES; n++) assert.deepEqual(await stream.next(), { n: STREAM_WINDOW + n });
+  for (let n = 0; n < STREAM_ACK_MESSAGES; n++)
+    assert.deepEqual(await stream.next(), { n: STREAM_WINDOW + n });
   lost.abort(new SwarmdError('UNAUTHENTICATED', 'revoked'));
   assert.deepEqual(await stream.next(), {
     error: { code: 'UNAUTHENTICATED', message: 'revoked', details: {} },

@@ -1,6 +1,12 @@
 /** The browser's client of `/swarmd/v1`: calls by POST, streams by WebSocket. All failures are SwarmdErrors. */
 import { isErrorCode, SwarmdError } from '../../../base/errors.ts';
-import { API_PREFIX, type ErrorBody, STREAM_ACK, STREAM_ACK_MESSAGES, streamProtocols } from '../../../http/wire.ts';
+import {
+  API_PREFIX,
+  type ErrorBody,
+  STREAM_ACK,
+  STREAM_ACK_MESSAGES,
+  streamProtocols,
+} from '../../../http/wire.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../model/api.ts';
 import { endSession, storedToken } from './session.ts';
 

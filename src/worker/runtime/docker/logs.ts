@@ -129,11 +129,7 @@ export const GATHER = { bytes: LOG_BATCH_BYTES / 2, ms: 5 } as const;
  * Joins the chunks that arrive close together. Engines write each line alone, a stream yields them as they were written,
  * and a batch of one line costs about as much on its way to the client as one of hundreds.
  */
-export async function* gathered(
-  source: Readable,
-  clock: Clock,
-  signal: AbortSignal,
-): AsyncGenerator<Buffer> {
+export async function* gathered(source: Readable, clock: Clock, signal: AbortSignal): AsyncGenerator<Buffer> {
   for await (const first of source as AsyncIterable<Buffer>) {
     const rest = source.read(source.readableLength) as Buffer | null;
     const chunk = rest === null ? first : Buffer.concat([first, rest]);

@@ -23,7 +23,13 @@ import {
   withTag,
 } from '../../../../../src/worker/runtime/docker/image.ts';
 import { engineClient } from '../../../../../src/worker/runtime/docker/dockerode.ts';
-import { GATHER, gathered, logBatches, parsePosition, sinceOf } from '../../../../../src/worker/runtime/docker/logs.ts';
+import {
+  GATHER,
+  gathered,
+  logBatches,
+  parsePosition,
+  sinceOf,
+} from '../../../../../src/worker/runtime/docker/logs.ts';
 import { FakeEngine } from '../../../../support/fakes/engine.ts';
 import { waitFor } from '../../../../support/wait.ts';
 
