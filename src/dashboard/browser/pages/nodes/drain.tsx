@@ -18,6 +18,7 @@ import { Loaded, Notice } from '../../ui/states.tsx';
 import { Status } from '../../ui/status.tsx';
 import { toast } from '../../ui/toast.tsx';
 import { useChanges } from '../history/use-history.ts';
+import { moveSeverity, worstMovesFirst } from '../tasks/moves.ts';
 
 const MOVES_MAX = 200;
 const CHANGES = {
@@ -96,12 +97,13 @@ function AvailabilityDialog({ node, availability, isForced = false, close }: Dia
   );
 }
 
-function Outcome({ move: { kind, to, reason } }: { readonly move: ForecastMove }): JSX.Element {
+function Outcome({ move }: { readonly move: ForecastMove }): JSX.Element {
+  const { kind, to, reason } = move;
   const isStuck = kind === 'pending';
   const stuck = reason.startsWith('no suitable node') ? 'cannot be placed' : 'has to wait';
   return (
     <>
-      <Status severity={isStuck ? 'troubled' : kind === 'remove' ? 'notice' : 'fine'}>
+      <Status severity={moveSeverity(move)}>
         {isStuck ? stuck : kind === 'remove' ? 'stops' : `moves to ${to}`}
       </Status>
       {reason !== '' && <div class="soft small lines">{reason}</div>}
@@ -111,7 +113,7 @@ function Outcome({ move: { kind, to, reason } }: { readonly move: ForecastMove }
 
 function DrainForecast({ forecast }: { readonly forecast: Forecast }): JSX.Element {
   const stuck = forecast.moves.filter(({ kind }) => kind === 'pending');
-  const moves = [...stuck, ...forecast.moves.filter(({ kind }) => kind !== 'pending')];
+  const moves = worstMovesFirst(forecast.moves);
   const notes = forecastNotes(forecast);
   return (
     <>

@@ -8,6 +8,7 @@ import { useRead } from '../../../api/query.ts';
 import { Loading, Notice } from '../../../ui/states.tsx';
 import { Status } from '../../../ui/status.tsx';
 import { type Column, Table } from '../../../ui/table.tsx';
+import { moveSeverity, worstMovesFirst } from '../../tasks/moves.ts';
 
 interface PlacementProps {
   readonly target: StackTarget;
@@ -17,19 +18,19 @@ interface PlacementProps {
 }
 
 const OUTCOMES = {
-  create: ['fine', 'starts'],
-  replace: ['notice', 'is replaced'],
-  move: ['notice', 'moves'],
-  remove: ['troubled', 'stops'],
-  pending: ['broken', 'waits'],
+  create: 'starts',
+  replace: 'is replaced',
+  move: 'moves',
+  remove: 'stops',
+  pending: 'waits',
 } as const;
 
 const COLUMNS: readonly Column<ForecastMove>[] = [
   { title: 'Task', value: ({ name }) => name },
   {
     title: 'Forecast',
-    value: ({ kind }) => OUTCOMES[kind][1],
-    cell: ({ kind }) => <Status severity={OUTCOMES[kind][0]}>{OUTCOMES[kind][1]}</Status>,
+    value: ({ kind }) => OUTCOMES[kind],
+    cell: (move) => <Status severity={moveSeverity(move)}>{OUTCOMES[move.kind]}</Status>,
   },
   { title: 'Node', value: ({ kind, from, to }) => (kind === 'move' ? `${from} → ${to}` : to || from || '–') },
 ];
@@ -39,10 +40,7 @@ export function Placement({ target, digest, changes }: PlacementProps): JSX.Elem
   if (data === undefined)
     return error === null ? <Loading /> : <p class="soft">There is no forecast: {error.message}</p>;
   const services = new Set(changes.filter(({ kind }) => kind === 'service').map(({ name }) => name));
-  const isPending = ({ kind }: ForecastMove): number => Number(kind === 'pending');
-  const moves = data.moves
-    .filter(({ service }) => services.has(service))
-    .toSorted((a, b) => isPending(b) - isPending(a));
+  const moves = worstMovesFirst(data.moves.filter(({ service }) => services.has(service)));
   const reasons = Map.groupBy(
     moves.filter(({ reason, kind }) => reason !== '' || kind === 'pending'),
     ({ service, reason }) => `${service}: ${reason}`,
@@ -51,12 +49,12 @@ export function Placement({ target, digest, changes }: PlacementProps): JSX.Elem
     <div class="stack">
       {Array.from(reasons, ([reason, tasks]) => {
         const count = counted(tasks.length, 'task');
-        return tasks.some(isPending) ? (
+        return tasks.some(({ kind }) => kind === 'pending') ? (
           <Notice severity="troubled" title={`${count} cannot be placed`}>
             {reason}
           </Notice>
         ) : (
-          <Notice severity="notice" title={reason} />
+          <Notice severity="troubled" title={reason} />
         );
       })}
       {moves.length === 0 ? (
