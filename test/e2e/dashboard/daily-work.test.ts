@@ -67,6 +67,7 @@ const MARATHON = JSON.stringify({
   id: '/api',
   cpus: 0.1,
   mem: 32,
+  portDefinitions: [],
   container: { type: 'DOCKER', docker: { image: BUSYBOX_IMAGE } },
 });
 
