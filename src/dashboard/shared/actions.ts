@@ -222,16 +222,17 @@ function effectsOf(forecast: Forecast, isMeant: (move: ForecastMove) => boolean)
 }
 
 function moveText({ kind, name, from, to, reason }: ForecastMove): string {
+  const end = reason === '' ? '.' : `: ${reason}.`;
   switch (kind) {
     case 'create':
-      return `${name} starts on ${to}.`;
+      return `${name} starts on ${to}${end}`;
     case 'replace':
     case 'move':
-      return from === to ? `${name} is replaced on ${to}.` : `${name} moves from ${from} to ${to}.`;
+      return from === to ? `${name} is replaced on ${to}${end}` : `${name} moves from ${from} to ${to}${end}`;
     case 'remove':
-      return `${name} stops on ${from}.`;
+      return `${name} stops on ${from}${end}`;
     case 'pending':
-      return `${name} cannot be scheduled: ${reason}.`;
+      return `${name} cannot be scheduled${end}`;
     default:
       return assertNever(kind);
   }

@@ -31,12 +31,13 @@ const WAITING = view(CANARY, {
 /** Answers with `service`, and records all other calls. */
 function apiWith(
   service: ServiceView,
+  moves: object[] = [],
 ): Pick<ApiClient, 'call'> & { readonly calls: [string, Record<string, unknown>][] } {
   const calls: [string, Record<string, unknown>][] = [];
   const call = (method: string, params: Record<string, unknown>): Promise<unknown> => {
     if (method === 'service.inspect') return Promise.resolve(service);
     calls.push([method, params]);
-    return Promise.resolve({ moves: [], shortages: [], settled: true, quorum: null });
+    return Promise.resolve({ moves, shortages: [], settled: true, quorum: null });
   };
   return { calls, call: call as ApiClient['call'] };
 }
@@ -48,6 +49,9 @@ test('a service offers only the actions that apply to it', () => {
       .join(', ');
   assert.equal(labels(view()), 'Scale, Restart, Remove');
   assert.equal(labels(WAITING), 'Promote, Abort, Scale, Restart, Remove');
+  const starting = { ...WAITING, canaryStatus: { stableVersion: 0, state: 'starting' } } as const;
+  const failed = { ...WAITING, updateStatus: { state: 'paused', message: '', startedAt: 0 } } as ServiceView;
+  for (const service of [starting, failed]) assert.equal(labels(service), 'Abort, Scale, Restart, Remove');
   assert.equal(
     labels(view({ mode: { kind: 'global-job' } }, { previousSpec: aServiceSpec('web') })),
     'Run now, Roll back, Remove',
@@ -97,6 +101,19 @@ test('a promotion counts the tasks that are left, and needs canaries', async () 
   const { effects } = await planAction(apiWith(WAITING), { kind: 'promote', id: 'web' }, signal);
   assert.match(effects.join(' '), /2 more tasks, 1 at a time/);
   await assert.rejects(planAction(apiWith(view()), { kind: 'promote', id: 'web' }, signal), /no canaries/);
+});
+
+test('a forecast says that a task would start without its data', async () => {
+  const move = {
+    kind: 'move',
+    service: 'web',
+    name: 'web.1',
+    from: 'a',
+    to: 'b',
+    reason: 'volume db is empty',
+  };
+  const { effects } = await planAction(apiWith(view(), [move]), { kind: 'restart', id: 'web' }, signal);
+  assert.equal(effects.at(-1), 'web.1 moves from a to b: volume db is empty.');
 });
 
 test('a rollback is forecast without canaries', async () => {

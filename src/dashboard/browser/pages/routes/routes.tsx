@@ -119,7 +119,7 @@ function RouteDetails({ route }: { readonly route: RouteView }): JSX.Element {
           <Facts facts={settingsOf(route)} />
         </Card>
         <div class="stack">
-          <Card title="Guards">
+          <Card title="Protection">
             <Facts facts={guardsOf(route)} />
           </Card>
           <CertificateCard route={route} />

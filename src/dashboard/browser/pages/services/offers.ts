@@ -15,9 +15,10 @@ export function offersOf(service: ServiceView): Offer[] {
   const { spec, previousSpec, pendingDelete } = service;
   if (pendingDelete) return [];
   const [hasTasks, hasCanaries] = [spec.selector === undefined, awaitsPromotion(service)];
+  const isPromotable = service.canaryStatus?.state === 'ready' && service.updateStatus?.state !== 'paused';
   const hasRuns = isJob({ mode: spec.mode.kind });
   const offers: (Offer | false)[] = [
-    hasCanaries && { kind: 'promote', label: 'Promote', done: 'Promoting' },
+    isPromotable && { kind: 'promote', label: 'Promote', done: 'Promoting' },
     hasCanaries && { kind: 'rollback', label: 'Abort', done: 'Aborting the update of' },
     hasTasks && spec.mode.kind === 'replicated' && { kind: 'scale', label: 'Scale', done: 'Scaling' },
     hasRuns && { kind: 'run', label: 'Run now', done: 'Started' },
