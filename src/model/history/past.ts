@@ -4,6 +4,7 @@ import type { FieldChange } from '../stack/api.ts';
 /** The methods that take the parameter `at`. */
 export const pastMethods = [
   'cluster.inspect',
+  'cluster.summary',
   'node.list',
   'node.inspect',
   'service.list',
