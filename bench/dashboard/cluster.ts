@@ -29,6 +29,8 @@ export const PROBE = 'probe';
 export const DASHBOARD_PORT = 8_378;
 export const forever = { signal: new AbortController().signal };
 
+/** Longer than the leader holds back a broadcast to a thousand nodes. */
+const QUIET_MS = 600;
 const SERVICES_PER_STACK = 10;
 /** The number of services that have failed, and of those that fit no node. */
 const TROUBLED = 3;
@@ -69,7 +71,9 @@ export async function startBed(size: Size): Promise<Bed> {
   const { leader } = managers;
   // On one machine, heartbeats would come in bursts, and make equal periods cost different amounts.
   await setHeartbeat(leader, 600_000);
+  let receivedAtMs = 0;
   await startWorkers(leader, size.nodes, {
+    onAssignments: () => (receivedAtMs = performance.now()),
     pretends: true,
     fails: ({ serviceAnnotations }) => serviceAnnotations.name.startsWith('failing'),
     calls: { [SAMPLE_METHOD]: sample },
@@ -79,11 +83,13 @@ export async function startBed(size: Size): Promise<Bed> {
     const summary = await api.call('cluster.summary', { nodes: false, services: true, tasks: null }, forever);
     return summary.services.every(({ stack, running, desired }) => stack === '' || running === desired);
   };
-  // All at once, they can cost a leader on a busy machine its office.
+  // One process decodes for all workers. If it falls behind by seconds, they lose their sessions.
   for (const specs = specsOf(size); specs.length > 0; ) {
-    const services = specs.splice(0, 100).map((spec) => ({ spec, specVersion: null }));
+    const services = specs.splice(0, 15).map((spec) => ({ spec, specVersion: null }));
     await api.call('service.deploy', { services, remove: [] }, forever);
-    await waitFor('the tasks to run', haveStarted, { timeoutMs: 120_000, everyMs: 500 });
+    await waitFor('the tasks to run', haveStarted, { timeoutMs: 120_000, everyMs: 100 });
+    do await setTimeout(QUIET_MS);
+    while (performance.now() - receivedAtMs < QUIET_MS);
   }
   return { ...managers, size, api };
 }
