@@ -34,6 +34,8 @@ import { IDENTITIES_MAX, PATTERNS_MAX as IDENTITY_PATTERNS_MAX } from '../../../
 import { CLIENT_SHARE, routerLimits as router, SERVICE_SHARE } from '../../../src/ingress/http/limits.ts';
 import { PIPELINED_MAX } from '../../../src/http/web/front.ts';
 import * as streams from '../../../src/http/streams/server.ts';
+import { TILES_MAX } from '../../../src/dashboard/browser/pages/nodes/map-layout.ts';
+import { EVENTS_SHOWN_MAX } from '../../../src/dashboard/browser/pages/history/feeds.ts';
 import { PING_MS } from '../../../src/http/streams/socket.ts';
 import { QUEUE_MAX as WATCH_QUEUE_MAX } from '../../../src/manager/summary/broadcast.ts';
 import { WATCHES_MAX } from '../../../src/model/summary/api.ts';
@@ -441,6 +443,8 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'log lines in a page': `${count(LOG_PAGE_LINES_MAX)}, with ${count(LOG_PAGE_CHARACTERS_MAX)} characters`,
     'services whose logs a page reads from an older daemon': count(LOG_PAGE_STREAMS_MAX),
     'connections in the graph of a stack': count(GRAPH_EDGES_MAX),
+    'tasks of one node on the map': count(TILES_MAX),
+    'events in a page': count(EVENTS_SHOWN_MAX),
     'local volumes that a node reports': count(REPORTED_VOLUMES_MAX),
     'volumes in the result of `volume.list`': count(LISTED_VOLUMES_MAX),
     'DNS queries waiting for upstream servers': count(WAITING_CLIENTS_MAX),
