@@ -7,7 +7,7 @@
 export const BASE_FEATURE_LEVEL: number = 1;
 
 /** The highest level that this program can apply. Raise it by one in a release that adds to the replicated state. */
-export const SUPPORTED_FEATURE_LEVEL: number = 6;
+export const SUPPORTED_FEATURE_LEVEL: number = 7;
 
 /** A level read from a peer; undefined unless it is a valid one. */
 export function parseFeatureLevel(value: unknown): number | undefined {
