@@ -32,6 +32,8 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   'rollback.maxUnavailable': both('rollback-max-unavailable', 'deploy.rollback_config.x-max-unavailable'),
   identity: both('identity', 'deploy.x-identity'),
   disruptionBudget: both('disruption-budget', 'deploy.x-disruption-budget'),
+  priority: both('priority', 'deploy.x-priority'),
+  preemption: both('preemption', 'deploy.x-preemption'),
   'task.restart.backoff': both('restart-backoff', 'deploy.restart_policy.x-backoff'),
   canary: both('update-canary', 'deploy.update_config.x-canary'),
   'canary.replicas': both('update-canary', 'deploy.update_config.x-canary'),

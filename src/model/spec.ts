@@ -305,6 +305,10 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   /** Replicated services only. */
   readonly identity?: IdentityConfig;
   readonly disruptionBudget?: DisruptionBudget;
+  /** Higher ones are placed first, and preempt lower ones if nothing else fits. Absent: 0. Changing it restarts no task. */
+  readonly priority?: number;
+  /** `never`: its tasks wait for room instead of preempting others. They can still be preempted. */
+  readonly preemption?: 'never';
   /** Changing it restarts no task. `service.update` keeps it if it is absent, and removes it if it is empty. */
   readonly networkPolicy?: NetworkPolicy;
 }

@@ -239,6 +239,9 @@ const serviceRules: Rules<ServiceSpec, IsReserved> = {
   selector: 'safe',
   identity: 'safe',
   disruptionBudget: 'safe',
+  // Even without preemption it goes before the tasks of other stacks, and does not yield to them.
+  priority: (priority) => when(priority > 0, need('service-priority', String(priority))),
+  preemption: 'safe',
   networkPolicy: 'safe',
 };
 

@@ -10,6 +10,7 @@ import { ROUTES_LEVEL } from '../../model/routes/route.ts';
 import {
   isNewerTemplate,
   managerSettings,
+  SCHEDULING_LEVEL,
   workerSettings,
   WORKLOADS_LEVEL,
 } from '../../model/workload/level.ts';
@@ -46,6 +47,7 @@ export const features: readonly Feature[] = [
     ROUTES_LEVEL,
     ({ autoscale }) => usesTraffic(autoscale) || autoscale?.idleAfterMs !== undefined,
   ),
+  serviceFeature('a priority', SCHEDULING_LEVEL, (spec) => (spec.priority ?? spec.preemption) !== undefined),
   serviceFeature('a canary', ROUTES_LEVEL, ({ canary }) => canary !== undefined),
   serviceFeature('automatic image updates', 3, ({ autoUpdate }) => autoUpdate !== undefined),
   serviceFeature('sharing with another service', SHARING_LEVEL, ({ task }) => task.shares !== undefined),

@@ -63,6 +63,7 @@ export const grantKinds = {
   runtime: 'NAME',
   sysctl: 'NAME',
   priority: null,
+  'service-priority': 'MAX',
   toleration: 'KEY',
   'volume-driver': 'NAME',
   'volume-type': 'TYPE',
@@ -145,6 +146,7 @@ function withValue(kind: GrantKind, value: string): Grant | null {
   if (value === '*') return { kind, value };
   if (typeof shape !== 'string') return shape.includes(value) ? { kind, value } : null;
   if (kind === 'port' && !(/^[1-9]\d{0,4}$/.test(value) && Number(value) <= 65_535)) return null;
+  if (kind === 'service-priority' && !/^[1-9]\d{0,9}$/.test(value)) return null;
   if (kind === 'address' && parseIpAddress(value) === null) return null;
   if (kind === 'subnet' && parseIpPrefix(value) === null) return null;
   if (kind === 'host') return hostGrant(value);
@@ -171,6 +173,7 @@ export function covers(grant: Grant, need: Grant): boolean {
     const [outer, inner] = [parseIpPrefix(given), parseIpPrefix(needed)];
     return outer !== null && inner !== null && inner.length >= outer.length && prefixContains(outer, inner);
   }
+  if (grant.kind === 'service-priority' && given !== '*') return Number(needed) <= Number(given);
   // A `*` of the need can be matched only by one of the grant.
   return matchesPattern(given, needed);
 }

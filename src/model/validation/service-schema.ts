@@ -47,6 +47,7 @@ import { containerSchema as container } from './workload/container-schema.ts';
 import * as workload from './workload/schema.ts';
 import { shareSchema } from './sharing.ts';
 import { canarySchema } from './routes/canary.ts';
+import { PRIORITY_MAX, PRIORITY_MIN } from '../workload/priority.ts';
 
 /** The most replicas of one service, so that a typo cannot fill the cluster. */
 export const REPLICAS_MAX = 100_000;
@@ -261,5 +262,7 @@ export const serviceSpecSchema = object<ServiceSpec>({
   selector: workload.selectorSchema.optional(),
   identity: workload.identitySchema.optional(),
   disruptionBudget: workload.disruptionBudgetSchema.optional(),
+  priority: integer(PRIORITY_MIN, PRIORITY_MAX).optional(),
+  preemption: z.enum(['never']).optional(),
   networkPolicy: workload.networkPolicySchema.optional(),
 });

@@ -71,6 +71,8 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
     rebalance: stored?.rebalance,
     identity: stored?.identity,
     disruptionBudget: stored?.disruptionBudget,
+    priority: stored?.priority,
+    preemption: stored?.preemption,
     autoUpdate: stored?.autoUpdate,
     dependsOn: stored?.dependsOn,
     routes: stored?.routes,

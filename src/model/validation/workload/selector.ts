@@ -87,6 +87,8 @@ function checkRunsNothing(spec: ServiceSpec, problems: Problems): void {
           'disruptionBudget',
           'identity',
           'networkPolicy',
+          'preemption',
+          'priority',
           'rebalance',
         ] as const
       ).map((key) => [key, spec[key] !== undefined && !deepEqual(spec[key], [])]),
