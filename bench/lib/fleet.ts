@@ -1,27 +1,19 @@
 /**
- * A large cluster on one machine. The three managers are separate daemons. The workers are the product's own
- * `ManagerLink`s, all in this process: they hold sessions, send heartbeats and receive tasks, but run none.
+ * A large cluster on one machine. The three managers are separate daemons. The workers (simulated-worker.ts) are all in
+ * this process; process-fleet.ts spreads them over several.
  */
-import { hostname } from 'node:os';
 import { sleep, systemClock } from '../../src/base/clock.ts';
 import { SwarmdError } from '../../src/base/errors.ts';
-import { silentLogger } from '../../src/base/log.ts';
-import { systemRandom } from '../../src/base/random.ts';
-import type { TaskId } from '../../src/model/ids.ts';
-import type { NodeDescription, Task, TaskStatus } from '../../src/model/objects.ts';
-import type { JoinResponse, JoinRequest, SessionMessage } from '../../src/model/session/messages.ts';
-import { parseJoinToken } from '../../src/pki/join-token.ts';
-import { generatePrivateKey } from '../../src/pki/key-pair.ts';
-import { createSigningRequest } from '../../src/pki/signing-request.ts';
-import { connect } from '../../src/rpc/client.ts';
-import type { ClientCredentials, RpcHandlers } from '../../src/rpc/types.ts';
-import { openKeepalive } from '../../src/rpc/keepalive-connection.ts';
-import { ManagerLink } from '../../src/worker/connection/manager-link.ts';
+import type { ManagerLink } from '../../src/worker/connection/manager-link.ts';
 import type { Daemon } from '../../test/e2e/lib/daemon.ts';
 import { addressOf, LocalCluster } from '../../test/integration/lib/cluster.ts';
-
-/** A session message with assignments. */
-type Assignments = Extract<SessionMessage, { kind: 'assignments' }>;
+import {
+  type Assignments,
+  isUnwanted,
+  type JoinTarget,
+  startWorker,
+  type WorkerOptions,
+} from './simulated-worker.ts';
 
 /** Workers that join at once. */
 const JOINS_MAX = 20;
@@ -54,16 +46,10 @@ export async function startManagersIn(
   return { cluster, leader, followers };
 }
 
-/** Observers of the workers, and how the workers treat their tasks. */
-export interface WorkerOptions {
-  readonly onSession?: (nodeId: string) => void;
-  readonly onAssignments?: (message: Assignments, nodeId: string) => void;
-  /** The workers report a new task as running at once. */
-  readonly pretends?: boolean;
-  /** The tasks that such workers report as failed instead. */
-  readonly fails?: (task: Task) => boolean;
-  /** The calls of the leader that the workers answer. */
-  readonly calls?: RpcHandlers['calls'];
+export async function joinTargetOf(leader: Daemon): Promise<JoinTarget> {
+  const { worker: token } = await leader.call('cluster.tokens', { rotate: null });
+  const [host = '', port = ''] = (await addressOf(leader)).split(':');
+  return { token, host, port: Number(port) };
 }
 
 /** Resolves once all workers have joined and have their sessions. */
@@ -72,10 +58,9 @@ export async function startWorkers(
   count: number,
   options: WorkerOptions = {},
 ): Promise<ManagerLink[]> {
-  const { worker } = await leader.call('cluster.tokens', { rotate: null });
-  const [host = '', port = ''] = (await addressOf(leader)).split(':');
+  const target = await joinTargetOf(leader);
   const links: ManagerLink[] = [];
-  const start = (): Promise<ManagerLink> => startWorker(worker, host, Number(port), options);
+  const start = (): Promise<ManagerLink> => startWorker(target, options);
   while (links.length < count) {
     const length = Math.min(JOINS_MAX, count - links.length);
     links.push(...(await Promise.all(Array.from({ length }, start))));
@@ -118,113 +103,6 @@ export class Deliveries {
     await promise;
     timer.cancel();
   }
-}
-
-/** Whether the task should stop. Workers report at once that it has. */
-function isUnwanted({ desiredState }: Task): boolean {
-  return desiredState === 'shutdown' || desiredState === 'remove';
-}
-
-const statusOf = (state: TaskStatus['state'], error = ''): TaskStatus => ({
-  state,
-  at: clock.nowMs(),
-  message: '',
-  error,
-});
-
-/** Joins as a worker and keeps a session open. */
-async function startWorker(
-  token: string,
-  host: string,
-  port: number,
-  { onSession, onAssignments, pretends = false, fails, calls = {} }: WorkerOptions,
-): Promise<ManagerLink> {
-  const parsed = parseJoinToken(token);
-  if (!parsed.ok) throw new Error('the join token cannot be read');
-  const keyPem = await generatePrivateKey();
-  const request: JoinRequest = {
-    token,
-    csrPem: await createSigningRequest(keyPem),
-    address: '127.0.0.1',
-    port: 1,
-    hostname: hostname(),
-  };
-  const handlers = { calls, streams: {}, notifications: {} };
-  const open = (credentials: ClientCredentials, at = port): ReturnType<typeof connect> =>
-    connect({
-      host,
-      port: at,
-      credentials,
-      handlers,
-      clock,
-      log: silentLogger,
-      signal: forever.signal,
-      connectTimeoutMs: 60_000,
-    });
-  const joining = await open({ kind: 'pinned-root', digest: parsed.value.digest });
-  const answer = (await joining.call('node.join', request, { signal: forever.signal })) as JoinResponse;
-  joining.close('joined');
-  const { rootPem, certificatePem } = answer;
-  const description: NodeDescription = {
-    hostname: answer.nodeId,
-    platform: { os: 'linux', architecture: 'x86_64' },
-    resources: { nanoCpus: 64e9, memoryBytes: 256 * 1024 ** 3, generic: {} },
-    runtimes: ['docker'],
-    engineVersion: '28.0.0',
-    engineLabels: {},
-    plugins: [],
-    swarmdVersion: '0',
-    networkRung: 'host-ports',
-  };
-  const reports = new Map<TaskId, TaskStatus>();
-  return await new Promise((resolve) => {
-    const link = new ManagerLink(
-      {
-        connect: (address) =>
-          open({ kind: 'node', rootPem, certificatePem, keyPem }, Number(address.split(':')[1])),
-        openKeepalive: (address, secret, signal) => openKeepalive(address, secret, clock, signal),
-        handlers,
-        clock,
-        random: systemRandom(),
-        log: silentLogger,
-        nodeAddress: '127.0.0.1',
-        rpcAddress: '',
-        description: () => description,
-        onMessage: (message) => {
-          if (message.kind === 'welcome') {
-            resolve(link);
-            onSession?.(answer.nodeId);
-          }
-          if ('managers' in message) link.setAddresses(message.managers.map(({ address }) => address));
-          if (message.kind !== 'assignments') return Promise.resolve();
-          for (const item of message.put) {
-            if (item.kind !== 'task') continue;
-            if (isUnwanted(item.value)) reports.set(item.id, statusOf('shutdown'));
-            else if (
-              pretends &&
-              item.value.desiredState === 'running' &&
-              item.value.status.state === 'assigned'
-            )
-              reports.set(
-                item.id,
-                fails?.(item.value) === true ? statusOf('failed', 'exit code 1') : statusOf('running'),
-              );
-          }
-          onAssignments?.(message, answer.nodeId);
-          if (reports.size > 0) link.reportSoon();
-          return Promise.resolve();
-        },
-        nextReport: () => [...reports].map(([taskId, status]) => ({ taskId, status })),
-        onAcknowledged: (updates) => {
-          for (const { taskId, status } of updates)
-            if (reports.get(taskId) === status) reports.delete(taskId);
-        },
-        onPartitioned: () => {},
-      },
-      [`${host}:${port}`],
-    );
-    link.start();
-  });
 }
 
 /** Keeps tasks away from a manager. It has only just joined, so its node may change under the request. */
