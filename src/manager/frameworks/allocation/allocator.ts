@@ -17,6 +17,7 @@ import {
   type FrameworkEntry,
   type NodeEntry,
   type Offer,
+  offerable,
   type Outstanding,
   type Promised,
   sumOf,
@@ -232,7 +233,7 @@ export class OfferAllocator {
     if (!covers(offered, resources))
       return refuse('exceeds-offer', 'the tasks reserve more than was offered');
     // A service may have taken the resources since the last run.
-    if (!covers(minus(node.free, minus(node.promised, sumOf([...node.offers]))), resources)) {
+    if (!covers(offerable(node), resources)) {
       for (const outstanding of held) this.#end(outstanding);
       return { ok: false, reason: 'unknown-offer', message: 'the offered resources are no longer free' };
     }
@@ -357,7 +358,7 @@ export class OfferAllocator {
   /** The newest offers go first, as the oldest are the likeliest to have an accept under way. */
   #rescindExcess(node: NodeEntry): void {
     for (const outstanding of [...node.offers].reverse()) {
-      if (covers(node.free, node.promised)) return;
+      if (covers(offerable(node), sumOf([...node.offers]))) return;
       this.#rescind(outstanding, 'taken');
     }
   }

@@ -49,7 +49,7 @@ export function same(a: Amount, b: Amount): boolean {
 
 const fraction = (part: number, whole: number): number => (whole > 0 ? part / whole : 0);
 
-/** The largest fraction of any one resource of `total` that `held` is. @see Ghodsi et al., NSDI 2011, §4 */
+/** The largest fraction of any one resource of `total` that `held` is. @see Ghodsi et al., NSDI 2011 */
 export function dominantShare(held: Amount, total: Amount): number {
   let share = Math.max(
     fraction(held.nanoCpus, total.nanoCpus),

@@ -1,5 +1,5 @@
 /** What the allocator records about nodes, frameworks and offers. */
-import { type Amount, NOTHING, plus } from './amounts.ts';
+import { type Amount, minus, NOTHING, plus } from './amounts.ts';
 import type { Member, Refusal } from './fairness.ts';
 
 const OFFER_MIN_NANO_CPUS = 10_000_000;
@@ -60,6 +60,11 @@ export function worthOffering({ nanoCpus, memoryBytes, generic }: Amount): boole
 
 export function sumOf(offers: readonly Outstanding[]): Amount {
   return offers.reduce((sum, { offer }) => plus(sum, offer.resources), NOTHING);
+}
+
+/** What is free on the node and not being launched, whether it is offered or not. */
+export function offerable(node: NodeEntry): Amount {
+  return minus(node.free, minus(node.promised, sumOf([...node.offers])));
 }
 
 export function entryOf<Value>(map: Map<string, Value>, key: string, create: () => NoInfer<Value>): Value {
