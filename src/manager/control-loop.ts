@@ -12,7 +12,7 @@ import type { Random } from '../base/random.ts';
 import type { Proposer } from './state/actions.ts';
 import type { NamedPlanner } from './forecast/planner-chain.ts';
 import { type DirtySet, dirtySetOf } from './state/dirty-set.ts';
-import { byNode } from './state/action-order.ts';
+import { byNode, gangsLast } from './state/action-order.ts';
 import { proposeAll } from './api/propose-all.ts';
 import type { Step, Store } from './state/store.ts';
 
@@ -152,7 +152,8 @@ export class ControlLoop {
       this.#dirty ||= dirtySet.hasBacklog;
       return;
     }
-    const interruption = await proposeAll(proposer, byNode(actions), signal);
+    const { ordered, joined } = gangsLast(store, byNode(actions));
+    const interruption = await proposeAll(proposer, ordered, signal, joined);
     const failed = interruption?.result;
     // Later batches build on earlier ones: a task must not carry a port that its service did not get.
     if (interruption !== null) dirtySet.markActions(interruption.rest);
@@ -197,7 +198,12 @@ export class ControlLoop {
     const { store, planners, random, log } = this.#dependencies;
     const scope = dirtySet.begin(nowMs);
     const clock = { nowMs, steadySinceMs: this.#steadySinceMs };
-    const context = { ...clock, random, ...(scope === undefined ? {} : { scope }) };
+    const context = {
+      ...clock,
+      random,
+      committedIndex: store.index,
+      ...(scope === undefined ? {} : { scope }),
+    };
     let isComplete = true;
     for (const planner of planners) {
       try {

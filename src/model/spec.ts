@@ -224,7 +224,15 @@ export interface EndpointSpec {
 export type ServiceMode =
   | { readonly kind: 'replicated'; readonly replicas: number }
   | { readonly kind: 'global' }
-  | { readonly kind: 'replicated-job'; readonly maxConcurrent: number; readonly totalCompletions: number }
+  | {
+      readonly kind: 'replicated-job';
+      readonly maxConcurrent: number;
+      readonly totalCompletions: number;
+      /** Each task gets the index of its completion, from 0, in `JOB_COMPLETION_INDEX`. */
+      readonly indexed?: true;
+      /** All tasks are assigned at once or none is, and they are restarted together. */
+      readonly gang?: true;
+    }
   | { readonly kind: 'global-job' };
 
 /** Moves running tasks to nodes that joined or recovered. Replicated services only. */

@@ -1,10 +1,27 @@
-/** The flags of scheduled jobs. */
+/** The flags of jobs and their schedules. */
 import { defaultScheduleConfig } from '../../model/defaults.ts';
 import type { ScheduleConfig } from '../../model/spec.ts';
 import { type SwarmdCommand, UsageError } from '../command.ts';
 import type { FlagReader } from './values.ts';
+import { type ReplicatedJob, withCompletions } from '../../model/workload/jobs.ts';
 
-/** Adds the flags to `service create` or `update`. */
+/** The flags that only a replicated job takes. */
+export const JOB_FLAGS = ['max-concurrent', 'indexed', 'gang'] as const;
+
+/** Applies {@link JOB_FLAGS} and `--replicas` to `current`. */
+export function jobModeOf(flags: FlagReader, current: ReplicatedJob): ReplicatedJob {
+  const { indexed, gang, ...counts } = current;
+  const flagged: ReplicatedJob = {
+    ...counts,
+    ...((flags.bool('indexed') ?? indexed) === true && { indexed: true }),
+    ...((flags.bool('gang') ?? gang) === true && { gang: true }),
+  };
+  const completions = flags.count('replicas') ?? (flags.has('gang') ? counts.totalCompletions : undefined);
+  const mode = completions === undefined ? flagged : withCompletions(flagged, completions);
+  return { ...mode, maxConcurrent: flags.count('max-concurrent') ?? mode.maxConcurrent };
+}
+
+/** Adds the flags of a schedule to `service create` or `update`. */
 export function addScheduleFlags(command: SwarmdCommand, update: boolean): void {
   command
     .value(

@@ -35,7 +35,7 @@ import { probesOf } from './container/probe.ts';
 import { rebalanceOf } from './rebalance.ts';
 import { policyOf } from './network-policy.ts';
 import { routesOf } from './routes.ts';
-import { scheduleOf } from './schedule.ts';
+import { JOB_FLAGS, jobModeOf, scheduleOf } from './schedule.ts';
 import {
   containerScalars,
   envLines,
@@ -101,20 +101,13 @@ export function changeSpec(input: ChangeInput): ServiceSpec {
 }
 
 function changeMode(flags: FlagReader, mode: ServiceMode): ServiceMode {
+  if (mode.kind === 'replicated-job') return jobModeOf(flags, mode);
   const replicas = flags.count('replicas');
-  const concurrent = flags.count('max-concurrent');
-  if (replicas === undefined && concurrent === undefined) return mode;
-  if (mode.kind === 'replicated' && concurrent === undefined)
+  const jobFlag = JOB_FLAGS.find((flag) => flags.has(flag));
+  if (replicas === undefined && jobFlag === undefined) return mode;
+  if (mode.kind === 'replicated' && jobFlag === undefined)
     return { kind: 'replicated', replicas: replicas ?? mode.replicas };
-  if (mode.kind === 'replicated-job') {
-    return {
-      ...mode,
-      ...compact({ totalCompletions: replicas, maxConcurrent: concurrent }),
-    };
-  }
-  throw new UsageError(
-    `${replicas === undefined ? '--max-concurrent' : '--replicas'} cannot be used with a service of mode ${mode.kind}`,
-  );
+  throw new UsageError(`--${jobFlag ?? 'replicas'} cannot be used with a service of mode ${mode.kind}`);
 }
 
 function changeTask(input: ChangeInput): TaskSpec {

@@ -39,7 +39,6 @@ import { probesOf } from './container/probe.ts';
 import { rebalanceOf } from './rebalance.ts';
 import { policyOf } from './network-policy.ts';
 import { routesOf } from './routes.ts';
-import { scheduleOf } from './schedule.ts';
 import {
   commaPairs,
   keyValues,
@@ -56,6 +55,7 @@ import {
 import { canaryOf } from './canary.ts';
 import { hasSelector, withSelectorFlags } from './selector.ts';
 import { backoffOf, budgetOf, identityOf, limitOf } from './rollout.ts';
+import { JOB_FLAGS, jobModeOf, scheduleOf } from './schedule.ts';
 
 /** The input of {@link createSpec}. */
 export interface CreateInput {
@@ -129,15 +129,14 @@ function plainSpec(input: CreateInput): ServiceSpec {
 function createMode(flags: FlagReader): ServiceMode {
   const kind = flags.oneOf('mode', ['replicated', 'global', 'replicated-job', 'global-job']) ?? 'replicated';
   const replicas = flags.count('replicas');
-  const concurrent = flags.count('max-concurrent');
-  if (concurrent !== undefined && kind !== 'replicated-job') {
-    throw new UsageError('--max-concurrent requires --mode replicated-job');
-  }
+  const jobFlag = JOB_FLAGS.find((flag) => flags.has(flag));
+  if (jobFlag !== undefined && kind !== 'replicated-job')
+    throw new UsageError(`--${jobFlag} requires --mode replicated-job`);
   switch (kind) {
     case 'replicated':
       return { kind, replicas: replicas ?? (hasSelector(flags) ? 0 : 1) };
     case 'replicated-job':
-      return { kind, maxConcurrent: concurrent ?? replicas ?? 1, totalCompletions: replicas ?? 1 };
+      return jobModeOf(flags, { kind, maxConcurrent: replicas ?? 1, totalCompletions: replicas ?? 1 });
     default:
       if (replicas !== undefined)
         throw new UsageError(`--replicas cannot be used with --mode ${kind}: it runs one task on each node`);

@@ -39,7 +39,10 @@ export function addServiceFlags(command: SwarmdCommand, mode: Mode): void {
   addScalingFlags(command);
   addPlacementFlags(command);
   command.optionsGroup('Jobs:');
-  command.value('--max-concurrent <count>', 'maximum number of concurrent tasks of a job');
+  command
+    .value('--max-concurrent <count>', 'maximum number of concurrent tasks of a job')
+    .flag('--indexed', 'give each task of a replicated job its index, from 0, in JOB_COMPLETION_INDEX')
+    .flag('--gang', 'start all tasks of a replicated job together or none, and restart them together');
   addScheduleFlags(command, update);
   command.optionsGroup('Network:');
   command

@@ -75,7 +75,8 @@ export function amounts(amount: ResourceAmount | undefined): string {
 function modeText(mode: ServiceMode): string {
   if (mode.kind === 'replicated') return `replicated, ${mode.replicas} replicas`;
   if (mode.kind !== 'replicated-job') return mode.kind;
-  return `${mode.kind}, ${mode.totalCompletions} completions, ${mode.maxConcurrent} at a time`;
+  const pace = mode.gang === true ? 'all together as a gang' : `${mode.maxConcurrent} at a time`;
+  return `${mode.kind}, ${mode.totalCompletions} ${mode.indexed === true ? 'indexed ' : ''}completions, ${pace}`;
 }
 
 function networksText(task: TaskSpec, networks: readonly Network[]): string {

@@ -230,7 +230,9 @@ function jobView(service: ServiceView, tasks: readonly Task[]): ProgressView {
   const own = tasks.filter(
     (task) => task.jobIteration === service.jobIteration && task.desiredState !== 'remove',
   );
-  const done = own.filter((task) => task.status.state === 'complete').length;
+  const completed = own.filter((task) => task.status.state === 'complete');
+  const done =
+    mode.kind === 'replicated-job' ? new Set(completed.map(({ slot }) => slot)).size : completed.length;
   const active = own.filter((task) => !isTerminalState(task.status.state)).length;
   const desired = mode.kind === 'replicated-job' ? mode.totalCompletions : service.taskCounts.desired;
   const failed = own.filter((task) => task.status.error !== '');

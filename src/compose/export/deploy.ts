@@ -43,6 +43,7 @@ export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undef
     placement: placementKeys(task.placement),
     'x-max-concurrent':
       mode.kind === 'replicated-job' ? unless(mode.maxConcurrent, mode.totalCompletions) : undefined,
+    ...(mode.kind === 'replicated-job' && { 'x-indexed': mode.indexed, 'x-gang': mode.gang }),
     'x-session-affinity': endpoint.sessionAffinity,
     'x-when-cut-off': task.whenCutOff,
     'x-identity': identity && {

@@ -89,10 +89,26 @@ export function readMode(
   const replicas =
     optional(deploy, `${path}.deploy`, 'replicas', integer(0)) ??
     optional(service, path, 'scale', integer(0));
+  const jobOptions: { indexed?: true; gang?: true } = {};
+  for (const option of ['indexed', 'gang'] as const) {
+    const key = `x-${option}`;
+    if (optional(deploy, `${path}.deploy`, key, bool) !== true) continue;
+    if (kind !== 'replicated-job')
+      throw composeError(
+        deploy.entries.get(key)?.mark ?? deploy.mark,
+        `${path}.deploy.${key} requires mode replicated-job`,
+      );
+    jobOptions[option] = true;
+  }
   if (kind === 'replicated') return { kind, replicas: replicas ?? defaultReplicas };
   if (kind === 'replicated-job') {
     const maxConcurrent = optional(deploy, `${path}.deploy`, 'x-max-concurrent', integer(0));
-    return { kind, maxConcurrent: maxConcurrent ?? replicas ?? 1, totalCompletions: replicas ?? 1 };
+    return {
+      kind,
+      maxConcurrent: maxConcurrent ?? replicas ?? 1,
+      totalCompletions: replicas ?? 1,
+      ...jobOptions,
+    };
   }
   if (replicas === undefined) return { kind };
   const entry = deploy.entries.get('replicas') ?? service.entries.get('scale');

@@ -14,18 +14,27 @@ export interface Interruption {
   readonly rest: readonly Action[];
 }
 
-/** Proposes all actions. Resolves with null once all are applied. */
+/**
+ * Proposes all actions. Resolves with null once all are applied.
+ * @param joined actions that must be in the same batch as the one before them.
+ */
 export async function proposeAll(
   proposer: Proposer,
   actions: readonly Action[],
   signal: AbortSignal,
+  joined: ReadonlySet<Action> = new Set(),
 ): Promise<Interruption | null> {
   let size = BATCH_ACTIONS_MAX;
   for (let from = 0; from < actions.length; ) {
-    const batch = actions.slice(from, from + size);
+    const isJoined = (index: number): boolean => joined.has(actions[index] as Action);
+    let least = from + 1;
+    while (isJoined(least)) least++;
+    let end = Math.max(least, from + size);
+    while (isJoined(end)) end--;
+    const batch = actions.slice(from, end);
     const result = await proposer.propose(batch, signal);
     if (result.kind === 'applied') from += batch.length;
-    else if (result.kind === 'too-large' && batch.length > 1)
+    else if (result.kind === 'too-large' && batch.length > least - from)
       size = Math.max(1, Math.floor((batch.length * BATCH_BYTES_TARGET) / result.bytes));
     else return { result, rest: actions.slice(from) };
   }

@@ -356,16 +356,19 @@ export function taskCountsOf(
 ): ServiceView['taskCounts'] {
   let running = 0;
   let wanted = 0;
-  let completed = 0;
+  // A lost node may complete a slot that has run again elsewhere.
+  const completedSlots = new Set<number | string>();
   // The desired state of a started task. A job's tasks count until they are replaced.
   const goal = runningState(service);
+  const isSlotted = service.spec.mode.kind === 'replicated-job';
   for (const task of tasks) {
     if (task.jobIteration !== service.jobIteration) continue;
     const alive = taskStateRank[task.desiredState] <= taskStateRank[goal];
     if (alive && task.status.state === 'running') running += 1;
     if (task.desiredState === goal) wanted += 1;
-    if (task.status.state === 'complete') completed += 1;
+    if (task.status.state === 'complete') completedSlots.add(isSlotted ? task.slot : task.id);
   }
+  let completed = completedSlots.size;
   if (goal === 'running' && runsOnce(view, service)) {
     // The completed tasks of earlier changes are history.
     completed = slotsOf(view, service).filter(

@@ -394,6 +394,9 @@ function waiting(task: Task, statusText: string, nodes: readonly NodeExplanation
   const reason = findCondition(task, 'Waiting')?.reason;
   if (reason === 'AwaitingPredecessor' || reason === 'AwaitingVolume' || reason === 'AwaitingProvider')
     return { reason: statusText, help: [] };
+  if (reason === 'AwaitingGang') return { reason: statusText, help: [] };
+  if (filtersIn(statusText).includes('gang'))
+    return { reason: statusText, help: ['make room for all its tasks, add nodes, or lower --replicas'] };
   const considered = task.nodeId === '' ? nodes : nodes.filter((node) => node.nodeId === task.nodeId);
   // A group may be waiting for its own node although others have room.
   if (considered.some((node) => node.refusals.length === 0) && !filtersIn(statusText).includes('group'))

@@ -104,7 +104,7 @@ function placementsOf(view: StateView): Map<string, Placement> {
   const places = new Map<string, Placement>();
   for (const service of view.all('service')) {
     for (const slot of [...slotsOf(view, service), ...canarySlotsOf(view, service)]) {
-      const task = slot.active.at(-1);
+      const task = slot.active.at(-1) ?? slot.tasks.findLast((one) => one.desiredState === 'complete');
       if (task === undefined || isTerminalState(task.status.state)) continue;
       const hostname = hostnameOf(view, task.nodeId);
       const role = isCanary(service, task) ? ' (canary)' : '';

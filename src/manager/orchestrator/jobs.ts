@@ -28,6 +28,8 @@ import { isRunning, withRunEnded } from './schedules.ts';
 import { byCreation, slotKey } from './slots.ts';
 import { newTask } from './task-factory.ts';
 import { numbering } from './identity.ts';
+import { planGang, type Run } from './gangs.ts';
+import type { ReplicatedJob } from '../../model/workload/jobs.ts';
 
 export function planJobs(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
@@ -50,15 +52,6 @@ export function planJobs(view: StateView, context: PlanContext): Plan {
     updateService(builder, withRunEnded(service, outcome, context.nowMs));
   }
   return finishPlan(builder);
-}
-
-/** The tasks of one slot or node in this iteration. */
-interface Run {
-  readonly completed: boolean;
-  /** Completed, or failed with no attempts left; it does not run again. */
-  readonly over: boolean;
-  /** Tasks that are meant to complete but have not yet, oldest first. */
-  readonly active: readonly Task[];
 }
 
 function isIncomplete(task: Task): boolean {
@@ -92,8 +85,9 @@ function planReplicatedJob(
   view: StateView,
   service: Service,
   runs: ReadonlyMap<string, Run>,
-  mode: { readonly maxConcurrent: number; readonly totalCompletions: number },
+  mode: ReplicatedJob,
 ): boolean {
+  if (mode.gang === true) return planGang(builder, view, service, runs, mode.totalCompletions);
   const concurrent = mode.maxConcurrent === 0 ? mode.totalCompletions : mode.maxConcurrent;
   let activeSlots = 0;
   for (const run of runs.values()) {

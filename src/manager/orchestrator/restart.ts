@@ -206,6 +206,21 @@ export function evictMember(builder: PlanBuilder, view: StateView, task: Task, e
   return true;
 }
 
+/** Replaces a sound task of a gang, whose slot `missing` needs a new task. Like a move, this counts as no restart. */
+export function replaceWithGang(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  task: Task,
+  missing: number,
+): void {
+  createTask(builder, {
+    ...replacement(builder, view, service, task, 'node-drained'),
+    ...originOf(builder, view, service, task, { kind: 'gang', slot: missing }),
+  });
+  raiseDesired(builder, task, 'shutdown');
+}
+
 function nodeOf(view: StateView, task: Task): ClusterNode | undefined {
   return task.nodeId === '' ? undefined : view.get('node', task.nodeId);
 }

@@ -3,13 +3,20 @@
  *
  * - A task is assigned only to a node that passes every filter, counting the plan's earlier assignments.
  * - Preassigned tasks go first.
+ * - A plan assigns all tasks of a gang or none.
  * - An unschedulable task's status is rewritten only when the reason changes; a change of node counts alone is
  *   rate-limited by {@link REASON_REFRESH_MS}.
  */
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
-import { AWAITS_PLACE_MESSAGE, AWAITS_VOLUME_MESSAGE, withoutNodeCounts } from '../../model/status/texts.ts';
+import {
+  AWAITS_GANG_MESSAGE,
+  AWAITS_PLACE_MESSAGE,
+  AWAITS_VOLUME_MESSAGE,
+  gangText,
+  withoutNodeCounts,
+} from '../../model/status/texts.ts';
 import type { Action } from '../state/actions.ts';
 import {
   type Arrivals,
@@ -39,6 +46,7 @@ import { recordPlacement } from './volume-records.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { isCanary } from '../../model/canary/status.ts';
 import { spreadKeysOf } from '../../model/placement/requirements.ts';
+import { gangKey, gangWait, isGangKey, needsFreedCapacity } from './gangs.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
@@ -125,7 +133,9 @@ export function planScheduling(
     if (sharers.isEmpty) return planGroups(draft, pending.values());
     const { shared = [], alone = [] } = Object.groupBy(pending.values(), (task) =>
       // No service shares with a canary before it is promoted.
-      sharers.includesTask(task) && !isCanary(view.get('service', task.serviceId) ?? {}, task)
+      sharers.includesTask(task) &&
+      gangKey(view, task) === null &&
+      !isCanary(view.get('service', task.serviceId) ?? {}, task)
         ? 'shared'
         : 'alone',
     );
@@ -172,30 +182,37 @@ function planGroups(draft: Draft, pending: Iterable<Task>, placeShared?: () => v
     if (cached !== undefined && isSame && (cached.refreshAt ?? Infinity) > draft.nowMs) {
       draft.usage.unschedulable.set(key, cached);
       draft.wakeAt = earlier(draft.wakeAt, cached.refreshAt);
-    } else placeGroup(draft, key, tasks);
+    } else if (isGangKey(key)) placeGang(draft, key, tasks);
+    else placeGroup(draft, key, tasks);
   }
   for (const group of draft.unplaced) explainGroup(draft, group);
 }
 
 type Groups = ReadonlyMap<string, Task[]>;
 
-/** Groups tasks by service and spec version, since these pass the same filters. The oldest group comes first. */
+/**
+ * Groups tasks by service and spec version, since these pass the same filters. The oldest group comes first.
+ * @param joinsGangs a gang is one group, whatever the versions and volumes of its tasks.
+ */
 function groupTasks(
   view: StateView,
   tasks: Iterable<Task>,
+  joinsGangs = true,
 ): { readonly preassigned: Groups; readonly free: Groups } {
   const preassigned = new Map<string, Task[]>();
   const free = new Map<string, Task[]>();
   let last: Task | undefined;
   let version = '';
+  let gang: string | null = null;
   for (const task of tasks) {
     // A service's tasks are adjacent. Reusing the key string avoids hashing a new one for each task.
     if (task.serviceId !== last?.serviceId || task.specVersion !== last.specVersion)
       version = versionKey(task);
+    if (joinsGangs && task.serviceId !== last?.serviceId) gang = gangKey(view, task);
     last = task;
     const groups = task.nodeId === '' ? free : preassigned;
     // A slot with its own volume data is scheduled separately.
-    const key = hasKnownVolumes(view, task) ? `${version}/${task.slot}` : version;
+    const key = gang ?? (hasKnownVolumes(view, task) ? `${version}/${task.slot}` : version);
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [task]);
     else group.push(task);
@@ -256,6 +273,33 @@ function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
     if (changesOthers) ranking.othersChanged();
     else ranking.placed(pipeline.mayAccept(info));
   }
+}
+
+/** Places the gang on a copy of the draft first, and on the draft only if every task found a node. */
+function placeGang(draft: Draft, key: string, tasks: readonly Task[]): void {
+  const { view, usage } = draft;
+  const wait = gangWait(view, draft.context, tasks);
+  if (wait !== null) {
+    if (wait !== '') for (const task of tasks) setWaitingMessage(draft, task, wait);
+    return;
+  }
+  const parts = groupTasks(view, tasks, false).free;
+  const written = { volumes: new Map(draft.volumes), records: new Set(draft.records) };
+  const trial: Draft = { ...draft, ...written, actions: [], arrivals: new Map(), unplaced: [], assigned: 0 };
+  const refusal = usage.attempt(() => {
+    for (const [part, members] of parts) {
+      placeGroup(trial, part, members);
+      const [group] = trial.unplaced;
+      if (group !== undefined) return { reason: reasonOf(trial, group), untilMs: group.binding?.untilMs };
+    }
+    return null;
+  });
+  if (refusal !== null) {
+    const reason = gangText(refusal.reason, tasks.length, trial.assigned);
+    explainTasks(draft, tasks, reason, refusal.untilMs, tasks.every(needsFreedCapacity) ? key : null);
+  } else if (trial.assigned === tasks.length)
+    for (const [part, members] of parts) placeGroup(draft, part, members);
+  else for (const task of tasks) setWaitingMessage(draft, task, AWAITS_GANG_MESSAGE);
 }
 
 /**
@@ -386,16 +430,31 @@ function claimOf(task: Task, info: NodeInfo): Pick<Task, 'genericResources' | 'g
   return genericNames === undefined ? { genericResources } : { genericResources, genericNames };
 }
 
-function explainGroup(draft: Draft, { key, tasks, pipeline, node, binding }: Unplaced): void {
+function reasonOf(draft: Draft, { pipeline, node, binding }: Unplaced): string {
   const refusals = pipeline.explain(node === null ? draft.usage.nodes : [node]);
   // The volume comes first, so that it survives truncation.
-  const reason = binding === null ? refusals : refusals.replace('(', () => `(${describeWait(binding)}; `);
-  let refreshAt = binding?.untilMs ?? null;
+  return binding === null ? refusals : refusals.replace('(', () => `(${describeWait(binding)}; `);
+}
+
+function explainGroup(draft: Draft, group: Unplaced): void {
+  const { key, tasks, pipeline, node, binding } = group;
+  const cacheKey = node === null && !pipeline.isCoupled ? key : null;
+  explainTasks(draft, tasks, reasonOf(draft, group), binding?.untilMs, cacheKey);
+}
+
+function explainTasks(
+  draft: Draft,
+  tasks: readonly Task[],
+  reason: string,
+  untilMs: number | null | undefined,
+  cacheKey: string | null,
+): void {
+  let refreshAt = untilMs ?? null;
   for (const task of tasks) refreshAt = earlier(refreshAt, explainTask(task, reason, draft));
   draft.wakeAt = earlier(draft.wakeAt, refreshAt);
   // Cache only if this plan assigned nothing: if the plan is lost, the capacity it took is free again.
-  if (node === null && !pipeline.isCoupled && draft.assigned === 0)
-    draft.usage.unschedulable.set(key, { at: draft.usage.changes, refreshAt });
+  if (cacheKey !== null && draft.assigned === 0)
+    draft.usage.unschedulable.set(cacheKey, { at: draft.usage.changes, refreshAt });
 }
 
 /** Writes the reason to the task's status. If the write is rate-limited, returns when to retry. */

@@ -16,6 +16,7 @@ import {
 } from '../../model/workload/level.ts';
 import type { Action } from './actions.ts';
 import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
+import { isGang, isIndexed } from '../../model/workload/jobs.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
 export interface Feature {
@@ -48,6 +49,8 @@ export const features: readonly Feature[] = [
     ({ autoscale }) => usesTraffic(autoscale) || autoscale?.idleAfterMs !== undefined,
   ),
   serviceFeature('a priority', SCHEDULING_LEVEL, (spec) => (spec.priority ?? spec.preemption) !== undefined),
+  serviceFeature('an indexed job', SCHEDULING_LEVEL, isIndexed),
+  serviceFeature('a gang', SCHEDULING_LEVEL, isGang),
   serviceFeature('a canary', ROUTES_LEVEL, ({ canary }) => canary !== undefined),
   serviceFeature('automatic image updates', 3, ({ autoUpdate }) => autoUpdate !== undefined),
   serviceFeature('sharing with another service', SHARING_LEVEL, ({ task }) => task.shares !== undefined),

@@ -12,6 +12,8 @@ export interface PlanContext {
   /** When the wall clock last jumped under this leader; absent if it never has. */
   readonly steadySinceMs?: number;
   readonly random: Random;
+  /** Objects of a higher version were written by this iteration, and are not committed yet. Absent in a forecast. */
+  readonly committedIndex?: number;
   /** What to plan; absent means everything. */
   readonly scope?: Scope;
 }

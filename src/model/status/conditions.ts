@@ -37,6 +37,7 @@ export type TaskCondition =
       | 'AwaitingPredecessor'
       | 'AwaitingVolume'
       | 'AwaitingProvider'
+      | 'AwaitingGang'
       | 'AwaitingDependency'
       | 'AwaitingPort'
       | 'AwaitingTurn'

@@ -14,7 +14,9 @@ export type OriginReason =
   /** The task of `service`, whose namespaces or volumes it used, was replaced. */
   | { readonly kind: 'provider'; readonly service: string }
   /** The services that share with each other had to move to another node together. */
-  | { readonly kind: 'group' };
+  | { readonly kind: 'group' }
+  /** Its gang started again, because `slot` needed a new task. */
+  | { readonly kind: 'gang'; readonly slot: number };
 
 /** The failures of one version of a service, each within `FAILURE_WINDOW_MS` of the one before. */
 export interface FailureStreak {

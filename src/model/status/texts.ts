@@ -32,6 +32,7 @@ export const filterPhrases = {
   sharing: 'too old to share namespaces and volumes',
   'network-policy': 'network policy cannot be enforced',
   group: 'one node must take',
+  gang: 'gang needs all',
 } as const;
 
 export type FilterName = keyof typeof filterPhrases;
@@ -48,6 +49,12 @@ export function unschedulableText(explanations: readonly string[]): string {
   return explanations.length === 0 ? 'no suitable node' : `no suitable node (${explanations.join('; ')})`;
 }
 
+/** An {@link unschedulableText} for the first task of a gang that found no node, as the reason of all its tasks. */
+export function gangText(text: string, size: number, room: number): string {
+  const lead = `${filterPhrases.gang} ${size} tasks at once, room for ${room}`;
+  return text.includes('(') ? text.replace('(', `(${lead}; `) : unschedulableText([lead]);
+}
+
 /** The filters named in an {@link unschedulableText}. */
 export function filtersIn(text: string): readonly FilterReason[] {
   const found = filterNames.filter((name) => text.includes(filterPhrases[name]));
@@ -56,7 +63,7 @@ export function filtersIn(text: string): readonly FilterReason[] {
 
 /** An {@link unschedulableText} with its node counts masked, to compare reasons regardless of counts. */
 export function withoutNodeCounts(text: string): string {
-  return text.replace(/\b\d+ nodes?\b/g, '# nodes');
+  return text.replace(/\b\d+ nodes?\b/g, '# nodes').replace(/ at once, room for \d+/, ' at once');
 }
 
 /** The status of a pending task whose best node is still occupied by the task it replaces. */
@@ -68,13 +75,17 @@ export const AWAITS_VOLUME_MESSAGE = 'waiting for the previous user of its volum
 /** Prefix of the status of a pending task that shares with a service whose task has no node. */
 export const AWAITS_PROVIDER_MESSAGE = 'waiting for the service that it shares with';
 
+/** The status of a pending task of a gang whose other tasks cannot be placed yet. */
+export const AWAITS_GANG_MESSAGE = 'waiting until all tasks of its gang can start';
+
 /** Prefix of the status of a starting task that has not opened its routed ports. */
 export const AWAITS_PORT_MESSAGE = 'waiting for it to listen on port';
 
 /** What a pending task without an error is waiting for. */
 export function pendingReasonOf(
   message: string,
-): 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'Scheduling' {
+): 'AwaitingPredecessor' | 'AwaitingVolume' | 'AwaitingProvider' | 'AwaitingGang' | 'Scheduling' {
+  if (message === AWAITS_GANG_MESSAGE) return 'AwaitingGang';
   if (message === AWAITS_PLACE_MESSAGE) return 'AwaitingPredecessor';
   if (message.startsWith(AWAITS_PROVIDER_MESSAGE)) return 'AwaitingProvider';
   return message.startsWith(AWAITS_VOLUME_MESSAGE) ? 'AwaitingVolume' : 'Scheduling';

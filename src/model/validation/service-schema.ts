@@ -236,6 +236,8 @@ const mode = variants<ServiceMode>({
   'replicated-job': {
     maxConcurrent: integer(0, REPLICAS_MAX).default(1),
     totalCompletions: integer(0, REPLICAS_MAX).default(1),
+    indexed: z.literal(true).optional(),
+    gang: z.literal(true).optional(),
   },
   'global-job': {},
 });

@@ -17,6 +17,7 @@ import { withCheckedPolicy } from './workload/network-policy.ts';
 import { checkCanary } from './routes/canary.ts';
 import { checkExposedPorts, checkSelectorService } from './workload/selector.ts';
 import { checkRollout } from './workload/rollout.ts';
+import { GANG_SIZE_MAX } from '../workload/jobs.ts';
 
 /** Parses and validates untrusted input as a service spec. Network targets and file IDs may still be names. */
 export function parseServiceSpec(value: unknown): Parsed<ServiceSpec> {
@@ -36,6 +37,7 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   }
   checkExposedPorts(spec, problems);
   checkMode(spec, problems);
+  checkGang(spec, problems);
   checkCanary(spec, problems);
   checkRollout(spec, problems);
   checkDependencies(spec, problems);
@@ -86,6 +88,17 @@ function checkMode(spec: ServiceSpec, problems: Problems): void {
       `rebalance: it spreads tasks evenly, which conflicts with strategy ${strategy}; omit one of them`,
     );
   }
+}
+
+function checkGang({ mode, task }: ServiceSpec, problems: Problems): void {
+  if (mode.kind !== 'replicated-job' || mode.gang !== true) return;
+  const { maxConcurrent, totalCompletions: size } = mode;
+  if (size > GANG_SIZE_MAX)
+    problems.push(`mode.totalCompletions: a gang has at most ${GANG_SIZE_MAX} tasks; split the job`);
+  else if (maxConcurrent !== 0 && maxConcurrent < size)
+    problems.push(`mode.maxConcurrent: a gang runs all its ${size} tasks at once; raise it to ${size}`);
+  if (task.shares !== undefined)
+    problems.push('task.shares: the tasks of a gang cannot follow those of another service; use sidecars');
 }
 
 /** A static address can belong to only one task at a time. */

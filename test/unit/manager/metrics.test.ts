@@ -131,7 +131,8 @@ describe('state metrics', () => {
   it('a job lacks no tasks once it is done, nor does a service whose tasks need not run again', () => {
     const job = { mode: { kind: 'replicated-job', maxConcurrent: 2, totalCompletions: 3 } } as const;
     const once = { finished: true, desiredState: 'shutdown', status: { state: 'complete' } } as const;
-    const ended = (id: string, service: string) => makeTask(id, { service, status: { state: 'complete' } });
+    const ended = (id: string, service: string, slot: number) =>
+      makeTask(id, { service, slot, status: { state: 'complete' } });
     const store = makeStore({
       services: [
         makeService('begun', { spec: job }),
@@ -150,8 +151,8 @@ describe('state metrics', () => {
         makeService('migration', { spec: replicated(2) }),
       ],
       tasks: [
-        ...['a', 'b'].map((id) => ended(id, 'begun')),
-        ...['c', 'd', 'e'].map((id) => ended(id, 'done')),
+        ...['a', 'b'].map((id, slot) => ended(id, 'begun', slot)),
+        ...['c', 'd', 'e'].map((id, slot) => ended(id, 'done', slot)),
         makeTask('f', { service: 'everywhere', desiredState: 'complete', status: { state: 'complete' } }),
         makeTask('g', { service: 'everywhere', desiredState: 'complete', status: { state: 'running' } }),
         makeTask('h', { service: 'migration', ...once }),

@@ -203,6 +203,7 @@ import {
 import { ALIASES_MAX } from '../../../src/dns/resolve.ts';
 import { TAINTS_MAX } from '../../../src/model/workload/taints.ts';
 import { PLACEMENT_LIMITS_MAX } from '../../../src/model/workload/spread.ts';
+import { GANG_SIZE_MAX } from '../../../src/model/workload/jobs.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>
@@ -246,6 +247,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'name of a secret or config': `${FILE_OBJECT_NAME_LENGTH_MAX} characters`,
     'rules, peers and ports of a network policy': `${count(POLICY_ENTRIES_MAX)} together`,
     'replicas of a service': count(REPLICAS_MAX),
+    'tasks of a gang': count(GANG_SIZE_MAX),
     'smallest reservation or limit': `${NANO_CPUS_MIN / 1e9} CPU, ${size(MEMORY_BYTES_MIN)}`,
     'a secret': size(SECRET_BYTES_MAX),
     'a config': size(CONFIG_BYTES_MAX),

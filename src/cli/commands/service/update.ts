@@ -22,6 +22,7 @@ import { inspectService } from './list.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
 import { warnOfSelection } from '../../output/selector.ts';
+import { withCompletions } from '../../../model/workload/jobs.ts';
 
 export function registerServiceUpdate(parent: SwarmdCommand, run: Run): void {
   const command = parent
@@ -250,8 +251,7 @@ async function scaleOne(
       `scale can only be used with replicated or replicated-job mode; service ${ref} is of mode ${mode.kind}: it runs one task on each node and cannot be scaled`,
     );
   }
-  const changed =
-    mode.kind === 'replicated' ? { ...mode, replicas } : { ...mode, totalCompletions: replicas };
+  const changed = mode.kind === 'replicated' ? { ...mode, replicas } : withCompletions(mode, replicas);
   const spec = { ...service.spec, mode: changed };
   if (dryRun) {
     printLine(cli, `${ref} scaled to ${replicas} would mean:`);

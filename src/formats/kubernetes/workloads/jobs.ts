@@ -47,6 +47,7 @@ export function readJob(
       kind: 'replicated-job',
       maxConcurrent: Math.max(1, Math.min(parallelism, completions)),
       totalCompletions: isHeld ? 0 : completions,
+      ...(spec.get('completionMode')?.text() === 'Indexed' && { indexed: true }),
     },
     restart:
       maxAttempts === 0

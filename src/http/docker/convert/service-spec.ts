@@ -118,6 +118,7 @@ function modeFromDocker(
   }
   const maxConcurrent = ReplicatedJob.MaxConcurrent ?? 1;
   return {
+    ...(stored?.mode.kind === 'replicated-job' && stored.mode),
     kind: 'replicated-job',
     maxConcurrent,
     totalCompletions: ReplicatedJob.TotalCompletions ?? maxConcurrent,

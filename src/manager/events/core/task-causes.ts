@@ -68,6 +68,8 @@ function originCause(view: StateView, name: string, origin: TaskOrigin): EventCa
       return { kind: 'node-removed', message: `${where} removed` };
     case 'provider':
       return { kind: 'provider', message: `the task of ${origin.service} that it shares with was replaced` };
+    case 'gang':
+      return { kind: 'task-ended', message: `slot ${origin.slot} of its gang needed a new task` };
     case 'group':
       return { kind: 'provider', message: `the services that it shares with cannot run on ${where}` };
   }

@@ -56,7 +56,7 @@ test('jobs keep their counts, indexes and schedules', () => {
     spec: { schedule: 'CRON_TZ=Europe/Paris 0 */24 ? * *', jobTemplate: { spec: job } },
   });
   const { mode, schedule, task } = deploy([cron]).service('report');
-  assert.deepEqual(mode, { kind: 'replicated-job', maxConcurrent: 2, totalCompletions: 5 });
+  assert.deepEqual(mode, { kind: 'replicated-job', maxConcurrent: 2, totalCompletions: 5, indexed: true });
   assert.deepEqual([schedule?.cron, schedule?.timeZone], ['0 0 * * *', 'Europe/Paris']);
   assert.deepEqual(
     [task.restart.maxAttempts, task.container.env],
