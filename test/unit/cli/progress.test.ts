@@ -183,12 +183,12 @@ describe('the progress of other modes', () => {
       { jobIteration: 2 },
     );
     api.addTask(job, { jobIteration: 1, status: status('complete'), desiredState: 'complete' });
-    api.addTask(job, { jobIteration: 2, status: status('complete'), desiredState: 'complete' });
+    api.addTask(job, { slot: 0, jobIteration: 2, status: status('complete'), desiredState: 'complete' });
     assert.deepEqual(viewOf(job, api.tasks, api.nodes).lines, [
       'job progress: 1 out of 2 complete',
       'active tasks: 0',
     ]);
-    api.addTask(job, { jobIteration: 2, status: status('complete'), desiredState: 'complete' });
+    api.addTask(job, { slot: 1, jobIteration: 2, status: status('complete'), desiredState: 'complete' });
     assert.equal(viewOf(job, api.tasks, api.nodes).state, 'converged');
   });
 
