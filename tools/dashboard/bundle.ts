@@ -3,6 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type OutputChunk, rolldown } from 'rolldown';
+import { BUILT_IN_PACKAGES, builtInPath } from '../../src/compose/package/built-in.ts';
 
 const SOURCE = fileURLToPath(new URL('../../src/dashboard/browser', import.meta.url));
 
@@ -49,10 +50,12 @@ export async function bundleLoader(): Promise<OutputChunk> {
 }
 
 export async function bundleDashboard(): Promise<BrowserBundle> {
+  const catalogue = BUILT_IN_PACKAGES.map((name) => [name, read(`../../../${builtInPath(name)}`)]);
   await using build = await rolldown({
     input: { main: join(SOURCE, 'main.tsx') },
     platform: 'browser',
     tsconfig: join(SOURCE, 'tsconfig.json'),
+    transform: { define: { CATALOGUE: JSON.stringify(Object.fromEntries(catalogue)) } },
     // Modules that are shared with the daemon may import Node's own for functions that no page calls.
     external: /^node:/,
     treeshake: { moduleSideEffects: (_id, isExternal) => (isExternal ? false : undefined) },

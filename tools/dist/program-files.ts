@@ -3,7 +3,13 @@ import { globSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './project.ts';
 
-const PATTERNS = ['completions/*', 'examples/hello/compose.yml', 'examples/swarmd.service', 'packaging/**'];
+const PATTERNS = [
+  'catalogue/*',
+  'completions/*',
+  'examples/hello/compose.yml',
+  'examples/swarmd.service',
+  'packaging/**',
+];
 
 /** Their paths, relative to the project's root. */
 export function programFiles(): string[] {

@@ -25,6 +25,15 @@ import { type MappingNode, parseYaml, type YamlNode } from '../yaml/tree.ts';
 /** Maximum size of a package, which the cluster stores in a config for each revision. */
 export const PACKAGE_BYTES_MAX = 256 * 1024;
 
+/** Throws INVALID_ARGUMENT if a package of this size is too large. */
+export function checkPackageSize(file: string, bytes: number): void {
+  if (bytes > PACKAGE_BYTES_MAX)
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `${file} has more than ${PACKAGE_BYTES_MAX} bytes; keep large files in images`,
+    );
+}
+
 /** The keys that each option type allows besides `type` and `description`. */
 const OPTION_KEYS = {
   string: ['default', 'choices'],
@@ -46,7 +55,7 @@ export interface PackageOption {
 }
 
 export interface Package {
-  /** The source path or URL, for error messages. */
+  /** Where it is from: a path, a URL, a built-in package's name, or `URL#COMMIT:PATH`. */
   readonly file: string;
   readonly text: string;
   readonly name: string;

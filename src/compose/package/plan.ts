@@ -36,9 +36,12 @@ function variableOf({ options }: Package, values: OptionValues, name: string): s
   return option?.type === 'secret' ? placeholder(name) : value;
 }
 
-/** The package's notes with its options interpolated. */
-export function notesOf(from: Package, values: OptionValues): string {
-  const filled = substitute(from.notes, (name) => variableOf(from, values, name));
+/** The package's notes with its options and the stack's name interpolated. */
+export function notesOf(from: Package, stack: string, values: OptionValues): string {
+  const filled = substitute(
+    from.notes,
+    (name) => variableOf(from, values, name) ?? (name === 'COMPOSE_PROJECT_NAME' ? stack : undefined),
+  );
   return (filled.ok ? filled.value.text : from.notes).trimEnd();
 }
 

@@ -8,10 +8,33 @@
 import { readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
-import type { Remote } from '../../manager/follow/repositories.ts';
-import { type GitUrl, parseGitUrl } from '../../model/follow/git-names.ts';
-import { type Commit, refOf, refText } from '../../model/follow/source.ts';
+import { type GitCredentials, type GitUrl, parseGitUrl } from '../../model/follow/git-names.ts';
+import { type Commit, refOf, refText, type SourceSpec } from '../../model/follow/source.ts';
 import { NOT_INSTALLED, type ProcessResult, runLimited } from './limited-process.ts';
+
+export interface GitRemote {
+  readonly spec: Pick<SourceSpec, 'url' | 'branch' | 'tag'>;
+  readonly credentials: GitCredentials | null;
+}
+
+export interface GitFile {
+  /** From the repository's root. */
+  readonly path: string;
+  /** Of its content. */
+  readonly id: string;
+  readonly bytes: number;
+}
+
+/** The parts of errors that depend on who runs git. */
+export interface GitAdvice {
+  readonly notInstalled: string;
+  readonly noCredentials: string;
+}
+
+const LEADER_ADVICE: GitAdvice = {
+  notInstalled: 'git is not installed on the leader; install it on every manager',
+  noCredentials: 'name a secret with --git-credentials',
+};
 
 export interface GitLimits {
   /** For asking the server, and for commands on fetched objects. */
@@ -61,14 +84,21 @@ export function localGitEnvironment(directory: string): Record<string, string> {
 
 /** Its methods throw UNAVAILABLE if git fails, and RESOURCE_EXHAUSTED if a download is too large. */
 export class Git {
-  readonly #remote: Remote;
+  readonly #remote: GitRemote;
   readonly #url: GitUrl;
   readonly #directory: string;
   readonly #limits: GitLimits;
   readonly #signal: AbortSignal;
+  readonly #advice: GitAdvice;
 
   /** @param directory an empty directory that only this user can read. */
-  constructor(remote: Remote, directory: string, limits: GitLimits, signal: AbortSignal) {
+  constructor(
+    remote: GitRemote,
+    directory: string,
+    limits: GitLimits,
+    signal: AbortSignal,
+    advice: GitAdvice = LEADER_ADVICE,
+  ) {
     const url = parseGitUrl(remote.spec.url);
     if (!url.ok) throw new SwarmdError('INVALID_ARGUMENT', `the URL ${url.reason}`);
     this.#remote = remote;
@@ -76,6 +106,7 @@ export class Git {
     this.#directory = directory;
     this.#limits = limits;
     this.#signal = signal;
+    this.#advice = advice;
   }
 
   /** The commit that the followed reference points to on the server. */
@@ -124,6 +155,20 @@ export class Git {
     };
   }
 
+  /** The regular files directly in a directory of the fetched commit; no links or submodules. */
+  async files(directory: string): Promise<GitFile[]> {
+    const listed = await this.#output(['ls-tree', '-l', '-z', FETCHED, '--', `${directory}/`]);
+    return listed.split('\0').flatMap((entry) => {
+      const [, id, bytes, path = ''] = /^100\d{3} blob (\w+) +(\d+)\t(.*)$/s.exec(entry) ?? [];
+      return id === undefined ? [] : { path, id, bytes: Number(bytes) };
+    });
+  }
+
+  /** The content of one of {@link files} as UTF-8. It must be smaller than 1 MiB. */
+  text(id: string): Promise<string> {
+    return this.#output(['cat-file', 'blob', id]);
+  }
+
   async #writeKey(): Promise<void> {
     const { credentials } = this.#remote;
     if (credentials?.kind !== 'key') return;
@@ -135,8 +180,7 @@ export class Git {
     const result = await this.#run(args, timeoutMs);
     if (result.code === 0) return result.stdout;
     const { url } = this.#remote.spec;
-    if (result.code === NOT_INSTALLED)
-      throw new SwarmdError('UNAVAILABLE', 'git is not installed on the leader; install it on every manager');
+    if (result.code === NOT_INSTALLED) throw new SwarmdError('UNAVAILABLE', this.#advice.notInstalled);
     if (result.exceeded === 'time')
       throw new SwarmdError(
         'UNAVAILABLE',
@@ -161,7 +205,7 @@ export class Git {
   #reasonIn(stderr: string): string {
     const { credentials } = this.#remote;
     if (/could not read (?:Username|Password)/.test(stderr))
-      return 'the server asks for credentials; name a secret with --git-credentials';
+      return `the server asks for credentials; ${this.#advice.noCredentials}`;
     // The server's own text is omitted: it may repeat the request, with the password in any encoding.
     const lines = stderr
       .split(/[\r\n]+/)

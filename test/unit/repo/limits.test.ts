@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { it } from 'node:test';
+import { REPOSITORY_PACKAGES_MAX } from '../../../src/cli/commands/package/catalogue.ts';
 import { STACK_NAME_MAX } from '../../../src/compose/package/release.ts';
 import { PACKAGE_BYTES_MAX } from '../../../src/compose/package/package.ts';
 import { ENV_EXPANSION_MAX } from '../../../src/compose/env-file.ts';
@@ -291,6 +292,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'services, networks, secrets and configs of a stack': count(STACK_OBJECTS_MAX),
     'a stack as JSON, with its secrets and configs in base64': size(STACK_REQUEST_BYTES_MAX),
     'a package': size(PACKAGE_BYTES_MAX),
+    'packages in a git repository': count(REPOSITORY_PACKAGES_MAX),
     'revisions of a stack or an installed package': count(REVISIONS_MAX),
     'name of an installed package': `${STACK_NAME_MAX} characters`,
     'heartbeat period range': `${time(HEARTBEAT_MS_MIN)} to ${time(HEARTBEAT_MS_MAX)}`,

@@ -29,6 +29,7 @@ import {
   printLine,
   printList,
 } from '../../output/format.ts';
+import { checkRepositoryFlags, withCatalogue } from './catalogue.ts';
 import { asConfigRevision, copyToConfig } from './config-revisions.ts';
 import {
   type Installation,
@@ -38,7 +39,7 @@ import {
   storedRelease,
 } from '../../../compose/package/release.ts';
 import { listInstallations, readRevision } from './revisions.ts';
-import { fetchPackage } from './source.ts';
+import { fetchPackage, readEntry, type SourceFlags } from './source.ts';
 import { readGivenBytes } from '../stack/compose-files.ts';
 import { deployOptionsOf } from '../stack/deploy-options.ts';
 import { applyStack, reportWarnings } from '../stack/deployment.ts';
@@ -50,19 +51,66 @@ import { type Deployed, waitForStack } from '../stack/wait.ts';
 /** Resolves to the exit code. */
 type Action = (cli: CliEnv, command: SwarmdCommand, args: readonly (string | undefined)[]) => Promise<number>;
 
-interface PackageFlags {
+interface PackageFlags extends SourceFlags {
   readonly set: readonly string[];
   readonly unset: readonly string[];
   readonly options: readonly string[];
-  readonly sha256?: string;
 }
 
-export const describe: Action = async (cli, command, [source = '']) => {
-  const { name, version, description, options } = await fetchPackage(
+export const search: Action = async (cli, command, [text = '']) => {
+  const flags = command.opts<PackageFlags>();
+  checkRepositoryFlags(flags);
+  const all = await withCatalogue(cli, flags, async (catalogue) => {
+    const packages: Package[] = [];
+    for (const [name, entry] of catalogue) {
+      try {
+        packages.push(await readEntry(name, entry));
+      } catch (error) {
+        // One bad file must not hide the other packages.
+        const isBadFile =
+          error instanceof SwarmdError && ['COMPOSE', 'INVALID_ARGUMENT'].includes(error.code);
+        if (!isBadFile) throw error;
+        printError(cli, `warning: ${error.message}`);
+      }
+    }
+    return packages;
+  });
+  const rows = all
+    .filter(({ name, description }) => `${name} ${description}`.toLowerCase().includes(text.toLowerCase()))
+    .map(({ name, version, description, file }) => ({
+      Name: name,
+      Version: version,
+      Description: description,
+      Source: file,
+    }));
+  printList(
     cli,
-    source,
-    command.opts<PackageFlags>().sha256,
+    rows,
+    [
+      ['NAME', 'Name'],
+      ['VERSION', 'Version'],
+      ['DESCRIPTION', 'Description'],
+    ],
+    command.opts(),
   );
+  if (rows.length === 0 && text !== '')
+    printError(
+      cli,
+      `no package matches "${text}".${didYouMean(
+        text,
+        all.map(({ name }) => name),
+      )}`,
+    );
+  return 0;
+};
+
+export const describe: Action = async (cli, command, [source = '']) => {
+  const flags = command.opts<PackageFlags & { readonly raw?: boolean }>();
+  const { name, version, description, options, text } = await fetchPackage(cli, source, flags);
+  if (flags.raw === true) {
+    cli.terminal.stdout.write(text.replaceAll('\r\n', '\n'));
+    return 0;
+  }
   printLine(cli, `${name} ${version}\n${description}`.trimEnd());
   const rows = [...options].map(([key, option]) => {
     const fallback = option.default ?? (option.generate === true ? '(generated)' : '(required)');
@@ -74,7 +122,7 @@ export const describe: Action = async (cli, command, [source = '']) => {
 };
 
 export const install: Action = async (cli, command, [source = '', name]) => {
-  const from = await fetchPackage(cli, source, command.opts<PackageFlags>().sha256);
+  const from = await fetchPackage(cli, source, command.opts<PackageFlags>());
   const stack = name ?? from.name;
   const { values } = givenOptions(cli, command, stack, new Map());
   if (stack.length > STACK_NAME_MAX)
@@ -109,10 +157,12 @@ export const install: Action = async (cli, command, [source = '', name]) => {
 
 export const upgrade: Action = (cli, command, [stack = '', source]) =>
   withApi(command, cli, async (api) => {
-    const { sha256, unset } = command.opts<PackageFlags>();
+    const flags = command.opts<PackageFlags>();
+    checkRepositoryFlags(flags);
     const found = await installed(cli, api, stack);
     const { current } = found;
-    const from = source === undefined ? current.from : await fetchPackage(cli, source, sha256);
+    const isKept = source === undefined && flags.repository === undefined;
+    const from = isKept ? current.from : await fetchPackage(cli, source ?? current.from.name, flags);
     if (from.name !== current.from.name)
       throw new SwarmdError(
         'FAILED_PRECONDITION',
@@ -120,7 +170,7 @@ export const upgrade: Action = (cli, command, [stack = '', source]) =>
       );
     const { values: given, former } = givenOptions(cli, command, stack, current.values);
     checkSecrecy(current.from, from, given);
-    const values = new Map([...keptValues(cli, current, from, unset), ...given]);
+    const values = new Map([...keptValues(cli, current, from, flags.unset), ...given]);
     return await deploy(cli, command, api, found, { from, values }, former);
   });
 
@@ -173,7 +223,11 @@ export const history: Action = (cli, command, [stack = '']) =>
   withApi(command, cli, async (api) => {
     const rows = (await installed(cli, api, stack)).revisions.map(async (revision) => {
       const release = await readRevision(api, revision, cli.interrupt);
-      return { ...rowOf(cli, revision), Options: labelsText(storedRelease(release).values) };
+      return {
+        ...rowOf(cli, revision),
+        Options: labelsText(storedRelease(release).values),
+        Source: release.from.file,
+      };
     });
     printList(cli, await Promise.all(rows), [...COLUMNS, ['OPTIONS', 'Options']], command.opts());
     return 0;
@@ -270,7 +324,7 @@ async function deploy(
   if (code === 0 && !options.quiet && !options.dryRun)
     printLine(
       cli,
-      `${from.name} ${from.version} is deployed as stack ${stack}\n${notesOf(from, values)}`.trimEnd(),
+      `${from.name} ${from.version} is deployed as stack ${stack}\n${notesOf(from, stack, values)}`.trimEnd(),
     );
   return code;
 }

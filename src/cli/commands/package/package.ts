@@ -4,15 +4,26 @@ import { withConnectionFlags } from '../../connection/host.ts';
 import type * as actions from './actions.ts';
 import { withDeployFlags } from '../stack/deploy-options.ts';
 
-const SOURCE = 'file or https address of a package, "-" for standard input';
+const SOURCE = 'name, file or https address of a package, "-" for standard input';
 const STACK = 'name of the installed stack';
 const FORMAT = ['--format <format>', 'table, json or a template'] as const;
 const SHA256 = ['--sha256 <digest>', 'require the package to have this digest'] as const;
 
+function withRepository(command: SwarmdCommand): SwarmdCommand {
+  return command
+    .value('--repository <url>', 'take packages from this git repository, instead of the built-in ones')
+    .value('--branch <name>', "branch of the repository (default: the repository's default branch)")
+    .value('--tag <name>', 'tag of the repository, instead of a branch')
+    .value(
+      '--git-credentials <file>',
+      'file with a token, USER:PASSWORD, or an ssh key and lines of known_hosts',
+    );
+}
+
 export function registerPackage(program: SwarmdCommand, run: Run): void {
   const parent = program.sub(
     'package',
-    'manage stack templates with options: describe, install, upgrade, rollback, ls, history, uninstall',
+    'manage stack templates with options: search, describe, install, upgrade, rollback, ls, history, uninstall',
   );
   const bind = (action: keyof typeof actions, command: SwarmdCommand): void => {
     command.run(run, async (args, self) => (await import('./actions.ts'))[action](run.cli, self, args));
@@ -22,18 +33,22 @@ export function registerPackage(program: SwarmdCommand, run: Run): void {
       command.flag('--prune', 'remove services that are no longer in the package (default)', true),
     );
   const withOptions = (command: SwarmdCommand): SwarmdCommand =>
-    command
+    withRepository(command)
       .list('--set <NAME=VALUE>', 'set an option; NAME alone takes the value from the environment')
       .list('--options <file>', 'file of literal NAME=VALUE lines; --set takes precedence')
       .value(...SHA256);
 
-  bind(
-    'describe',
-    parent
-      .sub('describe', 'show the description and options of a package')
-      .argument('<source>', SOURCE)
-      .value(...SHA256),
-  );
+  const search = parent
+    .sub('search', 'list the packages that can be installed by name')
+    .argument('[text]', 'part of a name or description')
+    .value(...FORMAT);
+  bind('search', withRepository(search));
+  const describe = parent
+    .sub('describe', 'show the description and options of a package')
+    .argument('<source>', SOURCE)
+    .flag('--raw', "print the package's file")
+    .value(...SHA256);
+  bind('describe', withRepository(describe));
   const install = parent
     .sub('install', 'deploy a package as a new stack')
     .argument('<source>', SOURCE)

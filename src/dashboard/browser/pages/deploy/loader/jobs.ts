@@ -36,8 +36,8 @@ export const jobs = {
   }: Record<'services' | 'before', StackDefinition['services']>): string | null =>
     volumeAffinityWarning(services, before, '"x-volume-affinity: required" under deploy.placement'),
   readPackage: ({ file, text }: Omit<PackageSource, 'values'>): Package => readPackage(file, text),
-  notes: ({ file, text, values }: PackageSource): string =>
-    notesOf(readPackage(file, text), new Map(Object.entries(values))),
+  notes: ({ file, text, values, stack }: Omit<PackageRequest, 'existing'>): string =>
+    notesOf(readPackage(file, text), stack, new Map(Object.entries(values))),
   planPackage({ file, text, values: given, stack, existing }: PackageRequest): Prepared {
     const [from, values] = [readPackage(file, text), new Map(Object.entries(given))];
     const plan = planPackage(from, stack, values, existing, systemRandom());

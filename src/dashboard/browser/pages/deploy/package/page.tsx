@@ -28,11 +28,18 @@ import {
   storedPackageDraft,
 } from './options.ts';
 
+/** The files of the built-in packages by name, which the bundler fills in. */
+declare const CATALOGUE: Readonly<Record<string, string>>;
+
 async function fromFile(files: readonly File[]): Promise<PackageDraft> {
   const [one, other] = await readFiles(files, PACKAGE_BYTES_MAX);
   if (one === undefined || other !== undefined)
     throw new SwarmdError('INVALID_ARGUMENT', 'a package is one file');
-  const from = await runJob('readPackage', { file: one.file, text: decodeText(one.content) });
+  return await fromText(one.file, decodeText(one.content));
+}
+
+async function fromText(file: string, text: string): Promise<PackageDraft> {
+  const from = await runJob('readPackage', { file, text });
   return { from, name: from.name, values: {}, installed: null, base: null };
 }
 
@@ -140,6 +147,14 @@ function Unopened(props: {
               </p>
               <div class="deploy-choices">
                 <OpenButton onFiles={openFile}>Open a package</OpenButton>
+              </div>
+              <div class="row deploy-choices" role="group" aria-label="Built-in packages">
+                <span class="soft">Built in:</span>
+                {Object.entries(CATALOGUE).map(([name, text]) => (
+                  <button key={name} type="button" class="button" onClick={() => open(fromText(name, text))}>
+                    {name}
+                  </button>
+                ))}
               </div>
             </Empty>
           </Card>

@@ -80,7 +80,7 @@ function Rollout({ view, revision }: { readonly view: StackView; readonly revisi
   const mayRead = useMay('stack.revision');
   const notes = useRead(mayRead && view.package !== undefined ? `${revision}` : null, async (signal) => {
     const stored = (await call('stack.revision', { stack, revision }, { signal })).definition.package;
-    return stored === undefined ? '' : await runJob('notes', stored);
+    return stored === undefined ? '' : await runJob('notes', { ...stored, stack });
   }).data;
   if (cluster === undefined || tasks === undefined) return <Loading />;
   const made = history?.find(({ number }) => number === revision);
