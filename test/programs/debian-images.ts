@@ -17,6 +17,8 @@ export interface Recipe {
   readonly packages: readonly string[];
   /** The programs by their name in the image, each with its name in the packages' /usr/bin. */
   readonly programs: Readonly<Record<string, string>>;
+  /** Further files, such as those of accounts. */
+  readonly entries?: readonly TarEntry[];
   /** The images differ only in the variable IMAGE, which holds their name. */
   readonly images: readonly string[];
 }
@@ -38,6 +40,7 @@ export async function makeDebianImages(engines: readonly Engine[], recipe: Recip
       ...Object.entries(recipe.programs).flatMap(([name, packaged]) =>
         programEntries(join(cwd, 'usr/bin', packaged), `usr/bin/${name}`),
       ),
+      ...(recipe.entries ?? []),
     ];
     // Engines reject an archive that names a path twice.
     const distinct = [...new Map(entries.map((entry) => [entry.path, entry])).values()];

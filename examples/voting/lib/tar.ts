@@ -60,6 +60,8 @@ export async function* tarOf(entries: Iterable<TarEntry>): AsyncGenerator<Buffer
     }
     const { size } = statSync(entry.from);
     yield header(entry, size);
+    // A stream cannot end before its first byte.
+    if (size === 0) continue;
     yield* createReadStream(entry.from, { highWaterMark: 1 << 20, end: size - 1 }) as AsyncIterable<Buffer>;
     yield padding(size);
   }

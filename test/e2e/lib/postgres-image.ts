@@ -12,7 +12,7 @@ import { POSTGRES_HOME } from '../../support/needs.ts';
 import type { Engine } from './engine.ts';
 
 const SHARE = POSTGRES_HOME.replace('/lib/', '/share/');
-const PROGRAMS = ['postgres', 'initdb', 'psql', 'pg_isready'];
+const PROGRAMS = ['postgres', 'initdb', 'psql', 'pg_ctl', 'pg_isready'];
 const MODULES = ['plpgsql.so', 'dict_snowball.so'];
 
 /** Creates the database on an empty volume, with the password in a secret, and runs the server. */
@@ -35,8 +35,12 @@ function copyOf(from: string): TarEntry {
   return { kind: 'file', path: from.slice(1), from };
 }
 
-/** Makes `image` on the engine. Its containers run a server on the volume at /data. */
-export async function makePostgresImage(engine: Engine, image: string): Promise<void> {
+/** Makes `image` on the engine. Its containers run a server on the volume at /data. `more` replaces or adds files. */
+export async function makePostgresImage(
+  engine: Engine,
+  image: string,
+  more: readonly TarEntry[] = [],
+): Promise<void> {
   const entries: TarEntry[] = [
     ...rootEntries(),
     ...busyboxEntries(),
@@ -50,6 +54,7 @@ export async function makePostgresImage(engine: Engine, image: string): Promise<
     ...['plpgsql.control', 'plpgsql--1.0.sql'].map((name) => copyOf(`${SHARE}/extension/${name}`)),
     ...filesBelow(SHARE),
     copyOf('/usr/share/zoneinfo/UTC'),
+    ...more,
   ];
   // Engines reject an archive that names a path twice.
   await importImage(engine.socketPath, image, new Map(entries.map((entry) => [entry.path, entry])).values(), {
