@@ -5,6 +5,7 @@ import { StringDecoder } from 'node:string_decoder';
 import { errorMessage, isErrorCode, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { parseToken } from '../model/access/token.ts';
 import type { ApiMethod, ApiParams, ApiResult, TaskChannelParams, WatchingClient } from '../model/api.ts';
+import { type FrameworkEvent, SUBSCRIBE_METHOD, type SubscribeParams } from '../model/frameworks/api.ts';
 import { ClientChannel } from './channel-client.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL, errorFrom, SocketChannel } from './socket-channel.ts';
 import { parseTarget, type Target } from './target.ts';
@@ -24,6 +25,16 @@ export interface Dialer {
   dial(): Promise<Duplex>;
   /** Its connections are real sockets, which can be kept for later calls. */
   readonly isReusable?: true;
+}
+
+/** A client of one daemon. */
+export interface Connection extends WatchingClient {
+  /** One stream of a framework's events. `Framework` of src/client adds reconnection. */
+  subscribe(
+    params: SubscribeParams,
+    options: { readonly signal: AbortSignal },
+  ): AsyncIterable<FrameworkEvent>;
+  close(): void;
 }
 
 /** How to connect when a plain socket is not enough. */
@@ -63,11 +74,7 @@ const LINE_CHARACTERS_MAX = 32 * 1024 * 1024;
  * Calls in quick succession reuse connections. A busy daemon accepts only one new connection per event loop iteration,
  * so writes on new connections would miss group commit.
  */
-export function connectApi(
-  host: string,
-  given?: Transport,
-  token?: string,
-): WatchingClient & { close(): void } {
+export function connectApi(host: string, given?: Transport, token?: string): Connection {
   const transport = given ?? pinnedTransport(host, token);
   const target = routeTo(host, transport, token);
   const agent = new (clientOf(target).Agent)({
@@ -100,6 +107,8 @@ export function connectApi(
       stream(target, host, LOGS_METHOD, params, AbortSignal.any([signal, stop.signal])),
     watch: (params, { signal }) =>
       stream(target, host, WATCH_METHOD, params, AbortSignal.any([signal, stop.signal])),
+    subscribe: (params, { signal }) =>
+      stream(target, host, SUBSCRIBE_METHOD, params, AbortSignal.any([signal, stop.signal])),
     openChannel: (params, { signal }) =>
       new ClientChannel(openChannel(target, host, params, AbortSignal.any([signal, stop.signal]))),
     close: () => {
