@@ -200,6 +200,7 @@ export const importRules: readonly ImportRule[] = [
   { files: ['formats/**'], mayImport: [...LEAVES, 'stack/**', 'compose/**'], pure: true },
   { files: ['http/**'], mayImport: LEAVES, mayImportTypes: ['manager/api/**'] },
   { files: ['http/client-pinning.ts'], mayImport: [...LEAVES, 'pki/join-token.ts'] },
+  { files: ['client/**'], mayImport: [...LEAVES, 'http/client.ts'] },
   { files: ['install/**'], mayImport: [...LEAVES, 'system/**', 'data-plane/stop.ts'] },
   { files: ['remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'install/**'] },
   { files: ['doctor/**'], mayImport: [...LEAVES, 'system/**', 'rpc/**', 'pki/**', 'network/**'] },

@@ -3,7 +3,7 @@
  * @needs hosts registry
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { DASHBOARD_BUNDLE } from '../../../src/system/dashboard-bundle.ts';
@@ -36,6 +36,22 @@ function newProject(name: string): string {
   mkdirSync(directory);
   writeFileSync(join(directory, 'package.json'), '{}');
   return directory;
+}
+
+/** The client can be imported by name and by path, and the example type-checks against its declarations. */
+async function checkClient(project: string): Promise<void> {
+  const script = `
+    import { connectApi, Framework } from 'swarmd';
+    import * as deep from 'swarmd/lib/http/client.js';
+    console.log(typeof Framework, connectApi === deep.connectApi);`;
+  const printed = await execChecked([process.execPath, '--input-type=module', '--eval', script], {
+    cwd: project,
+  });
+  assert.equal(printed.trim(), 'function true');
+  copyFileSync(join(projectRoot, 'examples/work-queue/queue.ts'), join(project, 'queue.mts'));
+  const types = ['--types', 'node', '--typeRoots', join(projectRoot, 'node_modules/@types')];
+  const tsc = [join(projectRoot, 'node_modules/.bin/tsc'), '--noEmit', '--strict', '--module', 'nodenext'];
+  await execChecked([...tsc, ...types, 'queue.mts'], { cwd: project, timeoutMs: 120_000 });
 }
 
 const installedAt = (path: string): Installed => ({ host, command: [path], env: { PATH } });
@@ -78,6 +94,7 @@ test('npm i into a project, whose lock file npm ci then accepts', async () => {
     process.execPath,
     join(project, 'node_modules/swarmd/lib/manager/certificates/acme.js'),
   ]);
+  await checkClient(project);
   await checkWholeProduct(
     installedAt(join(project, 'node_modules/.bin/swarmd')),
     join(host.directory, 'local'),
