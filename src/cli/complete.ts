@@ -8,7 +8,16 @@ import { alertKinds } from '../model/history/webhook.ts';
 import type { SwarmdCommand } from './command.ts';
 
 /** Kinds of names that can be completed: cluster objects and the user's contexts. */
-export const nameKinds = ['service', 'node', 'network', 'secret', 'config', 'stack', 'context'] as const;
+export const nameKinds = [
+  'service',
+  'node',
+  'network',
+  'secret',
+  'config',
+  'stack',
+  'framework',
+  'context',
+] as const;
 export type NameKind = (typeof nameKinds)[number];
 
 export interface Candidate {

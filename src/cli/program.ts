@@ -18,6 +18,7 @@ import { registerCopy } from './commands/copy.ts';
 import { registerDashboard } from './commands/dashboard.ts';
 import { registerDoctor } from './commands/doctor.ts';
 import { registerServiceExplain, registerTask, registerWhatIf } from './commands/service/explain.ts';
+import { registerFramework } from './commands/framework.ts';
 import { registerGrant } from './commands/access/grant.ts';
 import { registerEvents } from './commands/history/events.ts';
 import { registerTimeline } from './commands/history/timeline.ts';
@@ -118,6 +119,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerRoute(program, run);
   registerStack(program, run);
   registerPackage(program, run);
+  registerFramework(program, run);
   registerImage(program, run);
   registerNetwork(program, run);
   registerFileObjects(program, run, 'secret');

@@ -130,6 +130,8 @@ async function listNames(api: ApiConnection, kind: ClusterKind, signal: AbortSig
       return named(await listConfigs(api, null, signal));
     case 'node':
       return (await api.call('node.list', {}, { signal })).map((node) => node.description.hostname);
+    case 'framework':
+      return (await api.call('framework.list', {}, { signal })).map(({ name }) => name);
     case 'stack':
       if (await storesStacks(api, signal))
         return (await api.call('stack.list', {}, { signal })).map(({ id }) => id);

@@ -1,0 +1,167 @@
+/** The `framework` commands. */
+import { amountText } from '../../model/access/quota.ts';
+import type { FrameworkView } from '../../model/frameworks/api.ts';
+import { helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
+import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { forEachRef } from '../connection/lookup.ts';
+import { printFailure } from '../output/errors.ts';
+import {
+  type Column,
+  humanDuration,
+  type ListOptions,
+  naturalCompare,
+  printInspect,
+  printLine,
+  printList,
+  type Row,
+  shortId,
+} from '../output/format.ts';
+
+const columns: readonly Column[] = [
+  ['ID', 'ID'],
+  ['NAME', 'Name'],
+  ['ROLES', 'Roles'],
+  ['STATUS', 'Status'],
+  ['TASKS', 'Tasks'],
+  ['CPUS', 'CPUs'],
+  ['MEMORY', 'Memory'],
+  ['SHARE', 'Share'],
+  ['OFFERS', 'Offers'],
+];
+
+const roleColumns: readonly Column[] = [
+  ['ROLE', 'Role'],
+  ['WEIGHT', 'Weight'],
+  ['FRAMEWORKS', 'Frameworks'],
+];
+
+export function registerFramework(program: SwarmdCommand, run: Run): void {
+  const framework = program.sub('framework', 'manage outside schedulers: ls, inspect, rm, roles, weight');
+  framework.helpGroup(helpGroups.work);
+  registerList(framework, run);
+  registerInspect(framework, run);
+  registerRemove(framework, run);
+  registerRoles(framework, run);
+  registerWeight(framework, run);
+}
+
+function registerList(parent: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const command = parent
+    .sub('ls', 'list frameworks with what their tasks reserve')
+    .alias('list')
+    .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
+    .flag('-q, --quiet', 'ids only');
+  withConnectionFlags(command).run(run, (_args, self) =>
+    withApi(self, cli, async (api) => {
+      const frameworks = await api.call('framework.list', {}, { signal: cli.interrupt });
+      const rows = frameworks
+        .toSorted((a, b) => naturalCompare(a.name, b.name))
+        .map((framework) => frameworkRow(framework, cli.clock.nowMs()));
+      printList(cli, rows, columns, self.opts<ListOptions>(), 'ID');
+      return 0;
+    }),
+  );
+}
+
+function registerInspect(parent: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const command = parent
+    .sub('inspect', 'show frameworks as JSON')
+    .argument('<framework...>', 'names or ids')
+    .value('-f, --format <format>', 'json, or a template such as "{{.dominantShare}}"');
+  withConnectionFlags(command).run(run, (refs, self) =>
+    withApi(self, cli, async (api) => {
+      const found: FrameworkView[] = [];
+      const exitCode = await forEachRef(
+        refs,
+        async (ref) =>
+          void found.push(await api.call('framework.inspect', { ref }, { signal: cli.interrupt })),
+        (error) => printFailure(cli, error),
+      );
+      printInspect(cli, found, self.opts<ListOptions>().format);
+      return exitCode;
+    }),
+  );
+}
+
+function registerRemove(parent: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const command = parent
+    .sub('rm', 'remove frameworks and stop their tasks')
+    .alias('remove')
+    .argument('<framework...>', 'names or ids');
+  withConnectionFlags(command).run(run, (refs, self) =>
+    withApi(self, cli, (api) =>
+      forEachRef(
+        refs,
+        async (ref) => {
+          await api.call('framework.remove', { ref }, { signal: cli.interrupt });
+          printLine(cli, ref);
+        },
+        (error) => printFailure(cli, error),
+      ),
+    ),
+  );
+}
+
+function registerRoles(parent: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const command = parent
+    .sub('roles', 'list the roles of frameworks with their weights')
+    .value('--format <format>', 'table, json, or a template such as "{{.Weight}}"')
+    .flag('-q, --quiet', 'roles only');
+  withConnectionFlags(command).run(run, (_args, self) =>
+    withApi(self, cli, async (api) => {
+      const roles = await api.call('framework.roles', {}, { signal: cli.interrupt });
+      const rows = roles
+        .toSorted((a, b) => naturalCompare(a.role, b.role))
+        .map(({ role, weight, frameworks }) => ({
+          Role: role,
+          Weight: String(weight),
+          Frameworks: frameworks.join(','),
+        }));
+      printList(cli, rows, roleColumns, self.opts<ListOptions>(), 'Role');
+      return 0;
+    }),
+  );
+}
+
+function registerWeight(parent: SwarmdCommand, run: Run): void {
+  const { cli } = run;
+  const command = parent
+    .sub('weight', "set a role's weight: twice the weight entitles it to twice the share")
+    .argument('<role>', 'a role that frameworks subscribe with')
+    .argument('<weight>', 'a positive number; 1 is the default');
+  withConnectionFlags(command).run(run, ([role = '', text = ''], self) => {
+    const weight = Number(text);
+    if (!/^\d*\.?\d+$/.test(text) || weight === 0)
+      throw new UsageError(`invalid weight "${text}": give a positive number, such as 2 or 0.5`);
+    return withApi(self, cli, async (api) => {
+      await api.call('framework.set-weight', { role, weight }, { signal: cli.interrupt });
+      printLine(cli, role);
+      return 0;
+    });
+  });
+}
+
+function frameworkRow(framework: FrameworkView, nowMs: number): Row {
+  return {
+    ID: shortId(framework.id),
+    Name: framework.name,
+    Roles: framework.roles.join(','),
+    Status: statusText(framework, nowMs),
+    Tasks: String(framework.tasks),
+    CPUs: amountText('nanoCpus', framework.used.nanoCpus),
+    Memory: amountText('memoryBytes', framework.used.memoryBytes),
+    Share: `${(framework.dominantShare * 100).toFixed(1)}%`,
+    Offers: String(framework.offers),
+  };
+}
+
+function statusText({ isConnected, isSuppressed, expiresAt }: FrameworkView, nowMs: number): string {
+  if (isConnected) return isSuppressed ? 'suppressed' : 'connected';
+  return expiresAt === undefined
+    ? 'disconnected'
+    : `disconnected, removed in ${humanDuration(expiresAt - nowMs)}`;
+}
