@@ -23,6 +23,7 @@ const benchmarks: readonly string[] = [
   'stacks/formats',
   'large-overlay',
   'endpoints',
+  'offers',
   'history/run',
   'dashboard/run',
   'dashboard/samples',
