@@ -45,6 +45,8 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
       'x-gang',
       'x-identity',
       'x-indexed',
+      'x-preemption',
+      'x-priority',
       'x-rebalance',
       'x-schedule',
       'x-session-affinity',

@@ -36,6 +36,7 @@ export class ManagerMetrics {
   readonly #failures = new Map<string, number>();
   #leaderId: number | null = null;
   #leaderChanges = 0;
+  #preemptions = 0;
 
   constructor(dependencies: ManagerMetricsDependencies) {
     this.#dependencies = dependencies;
@@ -67,6 +68,7 @@ export class ManagerMetrics {
   }
 
   #countTask(before: Task, after: Task): void {
+    if (before.preemptedBy === undefined && after.preemptedBy !== undefined) this.#preemptions++;
     const { state } = after.status;
     if (before.status.state === state) return;
     if (state === 'running') {
@@ -101,6 +103,7 @@ export class ManagerMetrics {
         ? {}
         : {
             swarmd_dispatcher_sessions: leading.dispatcher.sessionCount,
+            swarmd_preempted_tasks_total: this.#preemptions,
             swarmd_raft_follower_lag_entries: lagSamples(measured, status()),
             ...clusterMetrics(stateMachine.store, this.#failures, leading.autoscaler.views()),
           }),

@@ -15,6 +15,8 @@ export interface NodeExplanation {
   readonly hostname: string;
   /** The filters that the node fails, in the scheduler's order; empty if it can take the task. */
   readonly refusals: readonly NodeRefusal[];
+  /** Present if the task would fit once other tasks have stopped: those that it would preempt. */
+  readonly victims?: readonly string[];
   /** The node's rank, from 1; null if it cannot take the task. */
   readonly rank: number | null;
   /** The service's active tasks on the node; `allTasks` counts those of all services. */
@@ -70,6 +72,8 @@ export interface ForecastMove {
   readonly to: string;
   /** Why it would stay pending. */
   readonly reason: string;
+  /** The task on `from` would yield to one of higher priority, which `reason` names. */
+  readonly preempted?: true;
 }
 
 /** A service that would run fewer tasks than it should. */

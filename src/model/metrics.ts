@@ -155,6 +155,9 @@ const leaderMetrics = {
     'service',
     'state',
   ),
+  swarmd_preempted_tasks_total: counter(
+    'Tasks that were stopped for one of higher priority while this manager was the leader.',
+  ),
   swarmd_service_task_failures_total: counter(
     'Tasks of a service that failed or were rejected by their node while this manager was the leader.',
     'service',

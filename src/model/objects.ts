@@ -42,6 +42,7 @@ import type { TaskOrigin } from './status/task-origin.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
 import type { TaskEndpointSpec } from './routes/task-ports.ts';
 import type { CanaryStatus } from './canary/status.ts';
+import type { Preemptor } from './workload/priority.ts';
 
 export type * from './status/service-status.ts';
 export type { Meta, NodeState, NodeStatus };
@@ -262,6 +263,8 @@ export interface TaskStatus {
   readonly ports?: readonly PortMapping[];
   /** False while its health check is starting or failing. Absent if it has none, which counts as healthy. */
   readonly healthy?: boolean;
+  /** Only while pending: the node whose room is kept for the task until others have stopped there. */
+  readonly nominatedNodeId?: NodeId;
 }
 
 export interface Task {
@@ -310,6 +313,8 @@ export interface Task {
   readonly firstOrdinal?: number;
   /** The first task of its slot under ordered identity: its desired state stays `ready` until the lower slots are ready. */
   readonly awaitsTurn?: true;
+  /** Set on a task that was stopped to make room for one of higher priority. */
+  readonly preemptedBy?: Preemptor;
 }
 
 export interface Network {

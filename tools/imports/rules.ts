@@ -28,6 +28,7 @@ const PURE_MANAGER = [
   'manager/dependencies/**',
   'manager/scheduler/**',
   'manager/sharing/**',
+  'manager/preemption/**',
   'manager/allocator/**',
   'manager/forecast/**',
 ];
@@ -115,9 +116,9 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/scheduler/**'],
     pure: true,
   },
-  // Groups of services are placed by the scheduler's filters, and moved like the orchestrators' tasks.
+  // Groups of services and preemptors are placed by the scheduler's filters, and move tasks as the orchestrators do.
   {
-    files: ['manager/sharing/**'],
+    files: ['manager/sharing/**', 'manager/preemption/**'],
     mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/scheduler/**'],
     pure: true,
   },

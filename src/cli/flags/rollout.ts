@@ -1,4 +1,4 @@
-/** Parses `--identity`, `--disruption-budget`, `--restart-backoff` and the limits of updates. `off` removes each. */
+/** Parses `--identity`, `--disruption-budget`, `--restart-backoff`, priorities and the limits of updates. */
 import { parseDurationMs } from '../../model/quantities.ts';
 import { parseTaskCount } from '../../model/workload/rollout-limits.ts';
 import {
@@ -10,6 +10,8 @@ import {
 } from '../../model/workload/rollout.ts';
 import { UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { PRIORITY_MAX, PRIORITY_MIN } from '../../model/workload/priority.ts';
 
 function invalid(flag: string, given: string, expected: string): never {
   throw new UsageError(`--${flag}: invalid value "${given}": must be ${expected}`);
@@ -92,4 +94,19 @@ export function backoffOf(
       'on, off, or a list of factor=N, max-delay=DURATION and reset-after=DURATION',
     );
   });
+}
+
+/** The default is stored as absent. */
+export function priorityFlag(flags: FlagReader, current: number | undefined): number | undefined {
+  const priority = flags.integer('priority', PRIORITY_MIN, PRIORITY_MAX) ?? current;
+  return priority === 0 ? undefined : priority;
+}
+
+export function preemptionFlag(
+  flags: FlagReader,
+  current: ServiceSpec['preemption'],
+): ServiceSpec['preemption'] {
+  const given = flags.text('preemption') ?? current ?? 'lower';
+  if (given !== 'lower' && given !== 'never') invalid('preemption', given, 'lower or never');
+  return given === 'never' ? given : undefined;
 }

@@ -49,7 +49,7 @@ import {
 } from './service-spec.ts';
 import { canaryOf } from './canary.ts';
 import { withSelectorFlags } from './selector.ts';
-import { budgetOf, identityOf } from './rollout.ts';
+import { budgetOf, preemptionFlag, priorityFlag, identityOf } from './rollout.ts';
 
 export interface ChangeInput {
   readonly flags: FlagReader;
@@ -66,6 +66,8 @@ export function changeSpec(input: ChangeInput): ServiceSpec {
     canary,
     identity,
     disruptionBudget,
+    priority,
+    preemption,
     rebalance,
     routes,
     schedule,
@@ -80,6 +82,8 @@ export function changeSpec(input: ChangeInput): ServiceSpec {
       canary: canaryOf(flags, canary),
       identity: identityOf(flags, identity),
       disruptionBudget: budgetOf(flags, disruptionBudget),
+      priority: priorityFlag(flags, priority),
+      preemption: preemptionFlag(flags, preemption),
       rebalance: rebalanceOf(flags, rebalance),
       networkPolicy: policyOf(flags, spec.networkPolicy),
       routes: routesOf(flags, routes, input.ids),

@@ -54,8 +54,8 @@ import {
 } from './values.ts';
 import { canaryOf } from './canary.ts';
 import { hasSelector, withSelectorFlags } from './selector.ts';
-import { backoffOf, budgetOf, identityOf, limitOf } from './rollout.ts';
 import { JOB_FLAGS, jobModeOf, scheduleOf } from './schedule.ts';
+import { backoffOf, budgetOf, identityOf, limitOf, preemptionFlag, priorityFlag } from './rollout.ts';
 
 /** The input of {@link createSpec}. */
 export interface CreateInput {
@@ -87,6 +87,8 @@ function plainSpec(input: CreateInput): ServiceSpec {
       canary: canaryOf(flags, undefined),
       identity: identityOf(flags, undefined),
       disruptionBudget: budgetOf(flags, undefined),
+      priority: priorityFlag(flags, undefined),
+      preemption: preemptionFlag(flags, undefined),
       rebalance: rebalanceOf(flags, undefined),
       networkPolicy: policyOf(flags, undefined),
       routes: routesOf(flags, undefined, input.ids),

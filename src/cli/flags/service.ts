@@ -151,8 +151,10 @@ function addScalingFlags(command: SwarmdCommand): void {
     )
     .value(
       '--disruption-budget <options>',
-      'ready tasks that drains keep: off, min-available=COUNT or max-unavailable=COUNT, and group=NAME',
+      'ready tasks that drains and preemption keep: off, min-available=COUNT or max-unavailable=COUNT, and group=NAME',
     )
+    .value('--priority <number>', 'higher ones are placed first, and may preempt lower ones (default 0)')
+    .value('--preemption <policy>', 'whom it preempts when nothing else fits: lower (default) or never')
     .value(
       '--auto-update <options>',
       "update the service when its image's tag moves: on, off, or interval=15m",

@@ -72,7 +72,7 @@ export class FlagReader {
     const text = this.text(flag);
     if (text === undefined) return undefined;
     const value = Number(text);
-    if (!/^-?[0-9]{1,6}$/.test(text) || value < min || value > max)
+    if (!/^-?[0-9]{1,15}$/.test(text) || value < min || value > max)
       throw new UsageError(`--${flag} takes a whole number from ${min} to ${max}, not "${text}"`);
     return value;
   }

@@ -12,7 +12,13 @@ export function limitsText(spec: ServiceSpec, config: UpdateConfig): string | un
   return `at most ${maxSurge} extra and ${maxUnavailable} unavailable`;
 }
 
-export function rolloutFacts({ identity, disruptionBudget, task }: ServiceSpec): Line[] {
+export function rolloutFacts({
+  identity,
+  disruptionBudget,
+  priority,
+  preemption,
+  task,
+}: ServiceSpec): Line[] {
   const { backoff } = task.restart;
   const resetAfter = formatDuration(backoff?.resetAfterMs ?? BACKOFF_RESET_MS);
   return [
@@ -23,6 +29,7 @@ export function rolloutFacts({ identity, disruptionBudget, task }: ServiceSpec):
     ],
     ['Identity:', identity && identityText(identity)],
     ['Disruption budget:', disruptionBudget && budgetText(disruptionBudget)],
+    ['Priority:', preemption === 'never' ? `${priority ?? 0}, never preempts` : priority?.toString()],
   ];
 }
 

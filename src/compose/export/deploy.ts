@@ -55,6 +55,8 @@ export function deployKeys(spec: ServiceSpec, isProvider: boolean): Keys | undef
       max_unavailable: budget?.maxUnavailable,
       group: budget?.group,
     }),
+    'x-priority': spec.priority,
+    'x-preemption': spec.preemption,
     'x-rebalance': spec.rebalance && rebalanceKeys(spec.rebalance),
     'x-schedule': spec.schedule && scheduleKeys(spec.schedule),
     'x-autoscale': autoscale && autoscaleKeys(autoscale),

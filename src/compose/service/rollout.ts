@@ -1,4 +1,4 @@
-/** Reads `x-identity`, `x-disruption-budget`, `x-backoff` and counts of tasks. */
+/** Reads `x-identity`, `x-disruption-budget`, `x-priority`, `x-backoff` and counts of tasks. */
 import { parseTaskCount } from '../../model/workload/rollout-limits.ts';
 import {
   defaultRestartBackoff,
@@ -23,6 +23,8 @@ import {
   wrongKind,
 } from '../yaml/reader.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { PRIORITY_MIN } from '../../model/workload/priority.ts';
 
 export function taskCount(node: YamlNode, path: string): TaskCount {
   const count = parseTaskCount(text(node, path));
@@ -68,6 +70,16 @@ export function readDisruptionBudget(
     maxUnavailable: optional(config, at, 'max_unavailable', taskCount),
     group: optional(config, at, 'group', text),
   });
+}
+
+/** `deploy.x-priority` and `deploy.x-preemption`. The defaults are stored as absent. */
+export function readPriority(
+  deploy: MappingNode,
+  path: string,
+): Pick<ServiceSpec, 'priority' | 'preemption'> {
+  const priority = optional(deploy, `${path}.deploy`, 'x-priority', integer(PRIORITY_MIN)) ?? 0;
+  const preemption = optional(deploy, `${path}.deploy`, 'x-preemption', choice(['lower', 'never']));
+  return { ...(priority !== 0 && { priority }), ...(preemption === 'never' && { preemption }) };
 }
 
 /** `x-backoff` of a restart policy: a boolean, or a mapping. */

@@ -58,7 +58,7 @@ import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { withoutSharedModes } from './sharing.ts';
 import { readCanary } from './canary.ts';
 import { readExposed, readSelector } from './selector.ts';
-import { readDisruptionBudget, readIdentity } from './rollout.ts';
+import { readDisruptionBudget, readIdentity, readPriority } from './rollout.ts';
 
 export function readService(
   name: string,
@@ -129,6 +129,7 @@ export function readService(
       canary: readCanary(deploy, path, context),
       identity: readIdentity(deploy, path, context),
       disruptionBudget: readDisruptionBudget(deploy, path, context),
+      ...readPriority(deploy, path),
       rebalance: readRebalance(deploy, path, context),
       selector,
       networkPolicy: readNetworkPolicy(service, path, context),

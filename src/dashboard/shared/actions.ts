@@ -201,7 +201,7 @@ export async function setAvailability(
 
 /** The part of a forecast that an action causes. `isMeant` tells its moves from those that would happen anyway. */
 export function ownForecast(forecast: Forecast, isMeant: (move: ForecastMove) => boolean): Forecast {
-  const moves = forecast.moves.filter(isMeant);
+  const moves = forecast.moves.filter((move) => move.preempted === true || isMeant(move));
   const services = new Set(moves.map((move) => move.service));
   const shortages = forecast.shortages.filter(({ service }) => services.has(service));
   return { ...forecast, moves, shortages };

@@ -19,6 +19,7 @@ import { readAutoscaler } from './workloads/autoscaler.ts';
 import { readBudget } from './workloads/budget.ts';
 import { hookEvents, isDeployed, orderHooks } from './workloads/helm-hooks.ts';
 import { type PodWorkload, readWorkload } from './workloads/workload.ts';
+import { readPriorities } from './workloads/priority.ts';
 
 const READ_KINDS = new Set([...workloadKinds, ...supportingKinds, ...accessKinds, ...networkKinds]);
 
@@ -84,6 +85,7 @@ function relateWorkloads(
     if (one.kind === 'HorizontalPodAutoscaler') one.field.report.attempt(() => readAutoscaler(one, byId));
     if (one.kind === 'PodDisruptionBudget') one.field.report.attempt(() => readBudget(one, index));
   }
+  readPriorities(manifests, workloads);
   readPodAffinities(workloads, index, manifests, stack);
   keepWithClaims(workloads, stack);
   orderHooks(workloads, stack);

@@ -21,6 +21,7 @@ export const supportingKinds: ReadonlySet<string> = new Set([
   'PersistentVolume',
   'HorizontalPodAutoscaler',
   'PodDisruptionBudget',
+  'PriorityClass',
   'Namespace',
 ]);
 
@@ -56,7 +57,6 @@ const NOT_APPLICABLE = reasons({
   'ServiceCIDR IPAddress': "the stack's network has its own subnet",
   'ClusterTrustBundle ThirdPartyResource': NO_API,
   'Workload PodGroup': 'tasks are placed one by one',
-  PriorityClass: 'tasks have no priorities',
   RuntimeClass: "a pod's runtimeClassName names a runtime of the engine",
   PodTemplate: 'it runs nothing',
   ResourceQuota: 'limit a stack with `swarmd quota`',

@@ -22,7 +22,7 @@ type SharedTable = 'network' | 'secret' | 'config';
 
 const namedTables = ['service', 'network', 'secret', 'config'] as const;
 /** Stands for the name or id of a neighbour's object in a message. */
-const HIDDEN_NAME = '[hidden]';
+export const HIDDEN_NAME = '[hidden]';
 /** Names without `_`, `-` or a digit may be ordinary words. They count as names only after these. */
 const BEFORE_NAME = /(?:^|'|"|, |: |(?:service|network|secret|config|stack|by|mean|of) )$/;
 

@@ -3,14 +3,14 @@ import { withheld } from '../../model/workload/payloads.ts';
 import { MASK, maskNetworkSpec, maskService, maskTaskSpec } from '../../model/access/masks.ts';
 import type { HistoryEvent } from '../../model/history/event.ts';
 import type { NodeView, ServiceView } from '../../model/api.ts';
-import type { Forecast } from '../../model/forecast.ts';
+import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { ImageView } from '../../model/images/objects.ts';
 import type { Config, Network, Secret } from '../../model/objects.ts';
 import { localVolumes } from '../../model/placement/local-volumes.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { StackChanges, StackView } from '../../model/stack/api.ts';
 import type { TaskView } from '../../model/status/conditions.ts';
-import type { CallerScope } from './caller-scope.ts';
+import { type CallerScope, HIDDEN_NAME } from './caller-scope.ts';
 import type { RouteView } from '../../model/routes/api.ts';
 
 export function shownService(scope: CallerScope, service: ServiceView): ServiceView {
@@ -31,11 +31,24 @@ export function shownRoute(scope: CallerScope, route: RouteView): RouteView {
 }
 
 export function shownTask(scope: CallerScope, task: TaskView): TaskView {
-  const { status, conditions, origin } = task;
+  const { status, conditions, origin, preemptedBy } = task;
   // Most tasks have a status of one word.
-  const hasProse = status.error !== '' || status.message.includes(' ') || origin?.kind === 'ended';
+  const hasProse =
+    status.error !== '' ||
+    status.message.includes(' ') ||
+    origin?.kind === 'ended' ||
+    origin?.kind === 'preempted' ||
+    preemptedBy !== undefined;
   const shown = hasProse
-    ? { ...task, ...scope.redact({ status, ...(conditions && { conditions }), ...(origin && { origin }) }) }
+    ? {
+        ...task,
+        ...scope.redact({
+          status,
+          ...(conditions && { conditions }),
+          ...(origin && { origin }),
+          ...(preemptedBy && { preemptedBy }),
+        }),
+      }
     : task;
   return scope.seesValues ? shown : { ...shown, spec: maskTaskSpec(task.spec) };
 }
@@ -121,7 +134,14 @@ export function shownForecast(scope: CallerScope, forecast: Forecast): Forecast 
   );
   const isOwn = ({ service }: { readonly service: string }): boolean => !neighbours.has(service);
   const { moves, shortages } = forecast;
-  return { ...forecast, moves: scope.redact(moves.filter(isOwn)), shortages: shortages.filter(isOwn) };
+  // The caller learns how many tasks of others would yield, but not whose.
+  const shown = moves.flatMap((move, index): ForecastMove[] => {
+    if (isOwn(move)) return [move];
+    if (move.preempted !== true) return [];
+    const hidden = { service: HIDDEN_NAME, name: `${HIDDEN_NAME}.${index + 1}`, to: '', reason: 'preempted' };
+    return [{ ...move, ...hidden, kind: 'remove' }];
+  });
+  return { ...forecast, moves: scope.redact(shown), shortages: shortages.filter(isOwn) };
 }
 
 /** Null if neither a service nor a revision in scope needs the image, and something else does. */

@@ -136,7 +136,7 @@ const containerStatus = openObject<ContainerStatus>({
   exitCode: ifValid(z.int()),
 });
 
-const status = openObject<TaskStatus>({
+const status = openObject<Omit<TaskStatus, 'nominatedNodeId'>>({
   state: z.enum(workerStates),
   at: z.number(),
   message: truncated(STATUS_TEXT_MAX),

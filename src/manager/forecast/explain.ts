@@ -38,6 +38,9 @@ import { sharerIndex } from '../state/sharer-index.ts';
 import { taskEndpointSpec } from '../../model/routes/task-ports.ts';
 import { drainHold } from '../orchestrator/budget.ts';
 import { spreadKeysOf } from '../../model/placement/requirements.ts';
+import { pendingCause } from '../../model/status/task-origin.ts';
+import { preemptedText } from '../../model/workload/priority.ts';
+import { victimsFor } from '../preemption/preempt.ts';
 
 /** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for one more task. */
 export function explainService(view: StateView, service: Service, nowMs: number): ServiceExplanation {
@@ -129,6 +132,7 @@ function evaluateNodes(
   const branches = branchCounts(nodes, keys, task);
   const version = versionKey(task);
 
+  const victimsOn = victimsFor(view, task, pipeline);
   const ranks = new Map<NodeInfo, number>();
   const ranking = rankAll(nodes, {
     serviceId: task.serviceId,
@@ -148,6 +152,7 @@ function evaluateNodes(
   return nodes
     .map((info): NodeExplanation => {
       const failures = recentFailures(info, version, nowMs);
+      const victims = victimsOn(info)?.map((one) => victimName(view, one));
       const own = pipeline.failedFilters(info).map((filter) => ({
         filter: filter.name,
         ...detailOf(filter, task, info, pipeline.describe(filter, info)),
@@ -156,6 +161,7 @@ function evaluateNodes(
         nodeId: info.node.id,
         hostname: info.node.description.hostname,
         refusals: own.length > 0 ? own : groupRefusal(ofGroup.get(info)),
+        ...(victims && { victims }),
         rank: ranks.get(info) ?? null,
         serviceTasks: tasksOf(info, task.serviceId),
         allTasks: info.activeTasks,
@@ -311,6 +317,10 @@ function nameOf(view: StateView, task: Task, hostname: string): string {
   return `${task.serviceAnnotations.name}.${place}`;
 }
 
+function victimName(view: StateView, task: Task): string {
+  return nameOf(view, task, view.get('node', task.nodeId)?.description.hostname ?? '');
+}
+
 function explainState(view: StateView, task: Task, nodes: readonly NodeExplanation[]): TaskExplanation {
   const hostname = nodes.find((node) => node.nodeId === task.nodeId)?.hostname ?? task.nodeId;
   return {
@@ -331,7 +341,10 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
   const service = view.get('service', task.serviceId);
   const again = service !== undefined && isJob(service.spec) ? 'run' : 'update --force';
   if (!isDesired(task) && state !== 'failed' && state !== 'rejected' && state !== 'complete') {
-    return { reason: `asked to stop (${task.desiredState})`, help: [] };
+    const reason = task.preemptedBy
+      ? preemptedText(task.preemptedBy)
+      : `asked to stop (${task.desiredState})`;
+    return { reason, help: [] };
   }
   switch (state) {
     case 'new':
@@ -394,7 +407,7 @@ function waiting(task: Task, statusText: string, nodes: readonly NodeExplanation
   const reason = findCondition(task, 'Waiting')?.reason;
   if (reason === 'AwaitingPredecessor' || reason === 'AwaitingVolume' || reason === 'AwaitingProvider')
     return { reason: statusText, help: [] };
-  if (reason === 'AwaitingGang') return { reason: statusText, help: [] };
+  if (reason === 'AwaitingGang' || reason === 'AwaitingRoom') return { reason: statusText, help: [] };
   if (filtersIn(statusText).includes('gang'))
     return { reason: statusText, help: ['make room for all its tasks, add nodes, or lower --replicas'] };
   const considered = task.nodeId === '' ? nodes : nodes.filter((node) => node.nodeId === task.nodeId);
@@ -412,7 +425,7 @@ function waiting(task: Task, statusText: string, nodes: readonly NodeExplanation
       ? node.refusals.map((refusal) => `${node.hostname} ${refusal.reason}: ${refusal.help}`)
       : [],
   );
-  return { reason: statusText, help: help.slice(0, 3) };
+  return { reason: task.status.error === '' ? statusText : pendingCause(task), help: help.slice(0, 3) };
 }
 
 function placed(task: Task, nodes: readonly NodeExplanation[]): Reason {

@@ -16,6 +16,7 @@ import type { StateView } from '../state/view.ts';
 import { settle } from './settle.ts';
 import { isCanary } from '../../model/canary/status.ts';
 import { drainHold } from '../orchestrator/budget.ts';
+import { preemptedText } from '../../model/workload/priority.ts';
 
 /** A store that can apply actions tentatively and roll them back. */
 export interface DraftStore extends StateView {
@@ -137,7 +138,7 @@ function compare(
   for (const [key, place] of after) {
     const old = before.get(key);
     const move = moveOf(view, old, place);
-    if (move !== null) moves.push(move);
+    if (move !== null) moves.push(withPreemption(move, old, place));
   }
   for (const [key, old] of before) {
     if (after.has(key)) continue;
@@ -147,6 +148,12 @@ function compare(
   return moves.toSorted(
     (a, b) => compareText(a.service, b.service) || slotOf(a) - slotOf(b) || compareText(a.name, b.name),
   );
+}
+
+function withPreemption(move: ForecastMove, old: Placement | undefined, { task }: Placement): ForecastMove {
+  if (task.origin?.kind !== 'preempted' || old === undefined || old.task.id === task.id) return move;
+  const reason = [preemptedText(task.origin.by), move.reason].filter((text) => text !== '').join('; ');
+  return { ...move, reason, preempted: true };
 }
 
 function slotOf(move: ForecastMove): number {

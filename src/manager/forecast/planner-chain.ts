@@ -19,6 +19,7 @@ import { planUpdates } from '../update/updates.ts';
 import { planFollowing } from '../sharing/follow.ts';
 import { placeGroups } from '../sharing/place-groups.ts';
 import { planCanaries, planCanaryEnds } from '../update/canaries.ts';
+import { preemptor } from '../preemption/preempt.ts';
 
 export interface NamedPlanner {
   readonly name: string;
@@ -35,7 +36,7 @@ const allocate: Planner = (view, context) => {
 
 /** Schedules tasks, then attaches their nodes to their networks: a task cannot be dispatched before that. */
 const place: Planner = (view, context) => {
-  const { arrivals, ...plan } = planScheduling(view, context, placeGroups);
+  const { arrivals, ...plan } = planScheduling(view, context, placeGroups, preemptor);
   if (arrivals.size === 0 && context.scope?.attachments === false) return plan;
   const { actions, notes } = planAttachments(view, arrivals);
   return { ...plan, actions: plan.actions.concat(actions), notes: [...plan.notes, ...notes] };

@@ -1,5 +1,5 @@
 /**
- * Disruption budgets: whether a drain or a move may stop a ready task. Nothing is stored; the ready tasks are counted.
+ * Disruption budgets: whether a drain, a move or a preemption may stop a ready task. Nothing is stored; the ready tasks are counted.
  * Invariant: a task that is not ready, or whose slot has another ready task elsewhere, is never held.
  */
 import type { Service, Task } from '../../model/objects.ts';
@@ -23,6 +23,14 @@ function tally(view: StateView, service: Service): { readonly total: number; rea
     ready += Math.min(slots.size, mode.replicas);
   }
   return { total, ready };
+}
+
+/** How many ready tasks the service's budget lets stop. */
+export function spareTasks(view: StateView, service: Service): number {
+  const budget = service.spec.disruptionBudget;
+  if (budget === undefined) return Infinity;
+  const { total, ready } = tally(view, service);
+  return ready - requiredTasks(budget, total);
 }
 
 /** Whether the budget lets one more ready task stop. If so, the rest of this plan counts that task as stopped. */

@@ -14,7 +14,7 @@ import { STOP_WAIT_MS, WINDOW_RESTARTS_MAX } from '../../model/defaults.ts';
 import { sharesLocalVolume } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, RestartHistory, Service, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { isDue, surelyDueAt } from './deadline.ts';
@@ -31,7 +31,7 @@ import {
 import { fenceMs, isFenced, lostSince } from './fencing.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { originOf, replacementReason } from './origins.ts';
-import { isStopped, slotKey } from './slots.ts';
+import { byCreation, isStopped, slotKey } from './slots.ts';
 import { newTask } from './task-factory.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import { runsOnce } from '../state/dependency-index.ts';
@@ -39,6 +39,8 @@ import { drainingOf, taskDraining } from '../../model/routes/task-ports.ts';
 import { BACKOFF_RESET_MS, hasLimits, restartDelayMs } from '../../model/workload/rollout-limits.ts';
 import { asPartitioned, numbering, slotInTurn } from './identity.ts';
 import { withSelectorDraining } from '../state/selected-ports.ts';
+import { isCanary } from '../../model/canary/status.ts';
+import type { Preemptor } from '../../model/workload/priority.ts';
 
 /** Why an active task needs a replacement. */
 export type RestartCause = 'ended' | 'node-drained' | 'node-lost';
@@ -219,6 +221,32 @@ export function replaceWithGang(
     ...originOf(builder, view, service, task, { kind: 'gang', slot: missing }),
   });
   raiseDesired(builder, task, 'shutdown');
+}
+
+/** Stops tasks of one service for a higher priority, and replaces them. That is no restart, so the policy has no say. */
+export function preemptTasks(
+  builder: PlanBuilder,
+  view: StateView,
+  victims: readonly Task[],
+  by: Preemptor,
+): void {
+  for (const task of victims) patchTask(builder, task, { desiredState: 'shutdown', preemptedBy: by });
+  const service = view.get('service', victims[0]?.serviceId ?? '');
+  if (service === undefined || service.pendingDelete) return;
+  const desired = [...view.tasksOfService(service.id)].filter(
+    (task) => taskStateRank[task.desiredState] < taskStateRank.shutdown,
+  );
+  const slots = Map.groupBy(desired.sort(byCreation), (task) => slotKey(service, task));
+  for (const task of victims) {
+    const slot = slots.get(slotKey(service, task)) ?? [];
+    const isMoving = slot.some((one) => one.id === task.movedFrom && !victims.includes(one));
+    // The slot has its successor already or keeps its original, and the planner of canaries replaces its own.
+    if (slot.at(-1)?.id !== task.id || isMoving || isCanary(service, task)) continue;
+    createTask(builder, {
+      ...replacement(builder, view, asPartitioned(view, service, task), task, 'node-drained'),
+      ...originOf(builder, view, service, task, { kind: 'preempted', by }),
+    });
+  }
 }
 
 function nodeOf(view: StateView, task: Task): ClusterNode | undefined {

@@ -44,7 +44,7 @@ export interface PreparedTerm {
   readonly placed: (info: NodeInfo) => boolean;
 }
 
-function selects(term: AffinityTerm, name: string, labels: Readonly<Record<string, string>>): boolean {
+export function selects(term: AffinityTerm, name: string, labels: Readonly<Record<string, string>>): boolean {
   if (term.service !== undefined) return term.service === name;
   const [key = '', ...value] = (term.label ?? '').split('=');
   if (!Object.hasOwn(labels, key)) return false;

@@ -21,6 +21,8 @@ export interface Pipeline {
   accepts(info: NodeInfo): boolean;
   /** Like `accepts`, without the spread limits, which a node may meet again after a placement elsewhere. */
   mayAccept(info: NodeInfo): boolean;
+  /** Like `accepts`, without resources and host ports, which other tasks can give up. */
+  suits(info: NodeInfo): boolean;
   /** Whether constraints, platforms or taints are likely to reject whole classes. */
   readonly isSelective: boolean;
   /** Whether the result for a node depends on the tasks of other nodes. */
@@ -66,8 +68,15 @@ export function preparePipeline(
     if (check !== null) active.push({ filter, check });
   }
   const accepts = allOf(active);
+  let suits: NodeCheck | undefined;
   return {
     accepts,
+    suits: (info) => {
+      suits ??= allOf(
+        active.filter(({ filter }) => filter.name !== 'resources' && filter.name !== 'host-port'),
+      );
+      return suits(info);
+    },
     mayAccept:
       spreadLimits.length === 0
         ? accepts

@@ -2,7 +2,7 @@
  * The scheduler: a deterministic planner that assigns pending tasks to nodes.
  *
  * - A task is assigned only to a node that passes every filter, counting the plan's earlier assignments.
- * - Preassigned tasks go first.
+ * - Higher priorities go first, and within one the preassigned tasks. A task that fits nowhere may preempt.
  * - A plan assigns all tasks of a gang or none.
  * - An unschedulable task's status is rewritten only when the reason changes; a change of node counts alone is
  *   rate-limited by {@link REASON_REFRESH_MS}.
@@ -34,19 +34,24 @@ import { chooseNames, versionKey, type NodeInfo } from './node-info.ts';
 import { rankAll, type Ranking } from './ranking.ts';
 import { replacedTasks } from './replaced.ts';
 import { rankFor } from './shortlist.ts';
-import { clusterUsage, type ClusterUsage, holdsPlace } from './usage.ts';
-import {
-  describeWait,
-  hasKnownVolumes,
-  stoppingUser,
-  type VolumeBinding,
-  volumeBinding,
-} from './volume-affinity.ts';
+import { clusterUsage, type ClusterUsage, holdsPlace, type UnschedulableResult } from './usage.ts';
+import { describeWait, stoppingUser, type VolumeBinding, volumeBinding } from './volume-affinity.ts';
 import { recordPlacement } from './volume-records.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { isCanary } from '../../model/canary/status.ts';
 import { spreadKeysOf } from '../../model/placement/requirements.ts';
 import { gangKey, gangWait, isGangKey, needsFreedCapacity } from './gangs.ts';
+import {
+  holdRoom,
+  nomination,
+  type Preempt,
+  type PreemptionPlanner,
+  type Room,
+  type RoomRequest,
+  withObstacle,
+  withoutNomination,
+} from './nominations.ts';
+import { byPriority, groupTasks } from './queue.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
@@ -72,7 +77,12 @@ interface Draft {
   readonly replaced: Map<ServiceId, ReadonlyMap<string, number>>;
   /** Tasks that found no node. They are explained after all others are placed, so that the reason is final. */
   readonly unplaced: Unplaced[];
+  /** The groups that earlier plans found unschedulable. */
+  readonly cached: ReadonlyMap<string, UnschedulableResult>;
+  readonly preempt: Preempt | undefined;
   assigned: number;
+  /** How often this plan has kept room for a nominated task. */
+  held: number;
   wakeAt: number | null;
 }
 
@@ -83,6 +93,7 @@ interface Unplaced {
   /** The only node that was considered; null if all were. */
   readonly node: NodeInfo | null;
   readonly binding: VolumeBinding | null;
+  readonly room?: Room | null;
 }
 
 /** The scheduler's steps, for the placement of services that run together. */
@@ -109,6 +120,7 @@ export function planScheduling(
   view: StateView,
   context: PlanContext,
   placeSharing?: SharingPlanner,
+  preemptor?: PreemptionPlanner,
 ): Plan & { readonly arrivals: Arrivals } {
   const { pending } = view.derived(waitingTasks);
   if (pending.size === 0) return { ...emptyPlan, arrivals: new Map() };
@@ -125,21 +137,16 @@ export function planScheduling(
     records: new Set(),
     replaced: new Map(),
     unplaced: [],
+    cached: new Map(usage.unschedulable),
+    preempt: preemptor?.(view, context),
     assigned: 0,
+    held: 0,
     wakeAt: null,
   };
-  const sharers = view.derived(sharerIndex);
+  usage.unschedulable.clear();
   usage.attempt(() => {
-    if (sharers.isEmpty) return planGroups(draft, pending.values());
-    const { shared = [], alone = [] } = Object.groupBy(pending.values(), (task) =>
-      // No service shares with a canary before it is promoted.
-      sharers.includesTask(task) &&
-      gangKey(view, task) === null &&
-      !isCanary(view.get('service', task.serviceId) ?? {}, task)
-        ? 'shared'
-        : 'alone',
-    );
-    planGroups(draft, alone, () => placeSharing?.(view, context, shared, placerOf(draft)));
+    for (const tier of byPriority(view, pending.values())) planTier(draft, tier, placeSharing);
+    for (const group of draft.unplaced) explainGroup(draft, group);
   });
   return { actions: draft.actions, wakeAt: draft.wakeAt, notes: notesOf(draft), arrivals: draft.arrivals };
 }
@@ -168,71 +175,61 @@ function notesOf(draft: Draft): readonly PlanNote[] {
   return [{ message: 'tasks scheduled', fields: { assigned: draft.assigned, unplaced } }];
 }
 
-function planGroups(draft: Draft, pending: Iterable<Task>, placeShared?: () => void): void {
-  const { preassigned, free } = groupTasks(draft.view, pending);
-  for (const [key, tasks] of preassigned) placePreassigned(draft, key, tasks);
+/** Places the tasks of one priority. */
+function planTier(draft: Draft, pending: Iterable<Task>, placeSharing?: SharingPlanner): void {
+  const { view, usage } = draft;
+  const sharers = view.derived(sharerIndex);
+  const isShared = (task: Task): boolean =>
+    sharers.includesTask(task) &&
+    gangKey(view, task) === null &&
+    // No service shares with a canary before it is promoted.
+    !isCanary(view.get('service', task.serviceId) ?? {}, task);
+  const { shared = [], alone = [] } = sharers.isEmpty
+    ? { alone: pending }
+    : Object.groupBy(pending, (task) => (isShared(task) ? 'shared' : 'alone'));
+  const { preassigned, free } = groupTasks(view, alone);
+  for (const groups of [preassigned, free])
+    for (const tasks of groups.values()) draft.held += holdRoom(usage, tasks, 'place');
+  for (const [key, tasks] of preassigned) placeOrPreempt(draft, key, tasks, placePreassigned);
   // These need the most room on one node, so they go before the rest.
-  placeShared?.();
-  const previous = new Map(draft.usage.unschedulable);
-  draft.usage.unschedulable.clear();
+  if (shared.length > 0) placeSharing?.(view, draft.context, shared, placerOf(draft));
   for (const [key, tasks] of free) {
-    const cached = previous.get(key);
+    const cached = draft.cached.get(key);
     // If nothing happened that could free capacity, the cached result still holds.
-    const isSame = cached?.at === draft.usage.changes && tasks.every((task) => task.status.error !== '');
+    const isSame = cached?.at === usage.changes && tasks.every((task) => task.status.error !== '');
     if (cached !== undefined && isSame && (cached.refreshAt ?? Infinity) > draft.nowMs) {
-      draft.usage.unschedulable.set(key, cached);
+      usage.unschedulable.set(key, cached);
       draft.wakeAt = earlier(draft.wakeAt, cached.refreshAt);
-    } else if (isGangKey(key)) placeGang(draft, key, tasks);
-    else placeGroup(draft, key, tasks);
+    } else placeOrPreempt(draft, key, tasks, isGangKey(key) ? placeGang : placeGroup);
   }
-  for (const group of draft.unplaced) explainGroup(draft, group);
 }
 
-type Groups = ReadonlyMap<string, Task[]>;
-
-/**
- * Groups tasks by service and spec version, since these pass the same filters. The oldest group comes first.
- * @param joinsGangs a gang is one group, whatever the versions and volumes of its tasks.
- */
-function groupTasks(
-  view: StateView,
-  tasks: Iterable<Task>,
-  joinsGangs = true,
-): { readonly preassigned: Groups; readonly free: Groups } {
-  const preassigned = new Map<string, Task[]>();
-  const free = new Map<string, Task[]>();
-  let last: Task | undefined;
-  let version = '';
-  let gang: string | null = null;
-  for (const task of tasks) {
-    // A service's tasks are adjacent. Reusing the key string avoids hashing a new one for each task.
-    if (task.serviceId !== last?.serviceId || task.specVersion !== last.specVersion)
-      version = versionKey(task);
-    if (joinsGangs && task.serviceId !== last?.serviceId) gang = gangKey(view, task);
-    last = task;
-    const groups = task.nodeId === '' ? free : preassigned;
-    // A slot with its own volume data is scheduled separately.
-    const key = gang ?? (hasKnownVolumes(view, task) ? `${version}/${task.slot}` : version);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [task]);
-    else group.push(task);
+function placeOrPreempt(draft: Draft, key: string, tasks: readonly Task[], place: typeof placeGroup): void {
+  holdRoom(draft.usage, tasks, 'displace');
+  const known = draft.unplaced.length;
+  place(draft, key, tasks);
+  const refused = draft.unplaced.splice(known);
+  if (refused.length === 0) return;
+  const request = { tasks: refused.flatMap((group) => group.tasks), holders: refused[0]?.binding?.nodes };
+  const room = makeRoom(draft, key, [request], false);
+  for (const group of refused) {
+    const left = room === null ? group.tasks : group.tasks.filter((task) => !room.nodes.has(task));
+    if (left.length > 0) draft.unplaced.push({ ...group, tasks: left, room });
   }
-  return { preassigned: inOrder(preassigned), free: inOrder(free) };
 }
 
-/** Sorts groups and tasks, so that placement does not depend on the table's insertion order. */
-function inOrder(groups: Map<string, Task[]>): Groups {
-  for (const tasks of groups.values()) {
-    if (tasks.length > 1) tasks.sort((a, b) => a.slot - b.slot || (a.id < b.id ? -1 : 1));
+/** Preempts for the tasks, and keeps the room for those that will get it. */
+function makeRoom(draft: Draft, key: string, requests: readonly RoomRequest[], isGang: boolean): Room | null {
+  const room = draft.preempt?.(requests, isGang) ?? null;
+  if (room === null) return null;
+  if (room.isHeldByBudget) draft.usage.heldByBudget.add(key);
+  for (const action of room.actions) draft.actions.push(action);
+  for (const [task, info] of room.nodes) {
+    draft.usage.place(info, task);
+    draft.actions.push(...nomination(task, info, draft.nowMs));
+    draft.held++;
   }
-  if (groups.size < 2) return groups;
-  const ages = [...groups].map(([key, tasks]) => {
-    let createdAt = Infinity;
-    for (const task of tasks) createdAt = Math.min(createdAt, task.meta.createdAt);
-    return { key, tasks, createdAt };
-  });
-  ages.sort((a, b) => a.createdAt - b.createdAt || (a.key < b.key ? -1 : 1));
-  return new Map(ages.map(({ key, tasks }) => [key, tasks]));
+  return room;
 }
 
 /** Tasks with a preset node (global services) are only checked for fit. */
@@ -295,7 +292,13 @@ function placeGang(draft: Draft, key: string, tasks: readonly Task[]): void {
     return null;
   });
   if (refusal !== null) {
-    const reason = gangText(refusal.reason, tasks.length, trial.assigned);
+    const requests = [...parts.values()].map((members) => ({
+      tasks: members,
+      holders: volumeBinding(view, members[0] as Task, draft.context)?.nodes,
+    }));
+    const room = makeRoom(draft, key, requests, true);
+    if (room !== null && room.nodes.size > 0) return;
+    const reason = gangText(withObstacle(refusal.reason, room), tasks.length, trial.assigned);
     explainTasks(draft, tasks, reason, refusal.untilMs, tasks.every(needsFreedCapacity) ? key : null);
   } else if (trial.assigned === tasks.length)
     for (const [part, members] of parts) placeGroup(draft, part, members);
@@ -375,7 +378,7 @@ function awaitingPlaces(
 
 function setWaitingMessage(draft: Draft, { id, meta, status }: Task, message: string): void {
   if (status.message === message) return;
-  const patch = { status: { ...status, at: draft.nowMs, message, error: '' } };
+  const patch = { status: { ...withoutNomination(status), at: draft.nowMs, message, error: '' } };
   draft.actions.push({ kind: 'patch-task', id, expect: meta.version, patch });
 }
 
@@ -439,7 +442,7 @@ function reasonOf(draft: Draft, { pipeline, node, binding }: Unplaced): string {
 function explainGroup(draft: Draft, group: Unplaced): void {
   const { key, tasks, pipeline, node, binding } = group;
   const cacheKey = node === null && !pipeline.isCoupled ? key : null;
-  explainTasks(draft, tasks, reasonOf(draft, group), binding?.untilMs, cacheKey);
+  explainTasks(draft, tasks, withObstacle(reasonOf(draft, group), group.room), binding?.untilMs, cacheKey);
 }
 
 function explainTasks(
@@ -452,8 +455,8 @@ function explainTasks(
   let refreshAt = untilMs ?? null;
   for (const task of tasks) refreshAt = earlier(refreshAt, explainTask(task, reason, draft));
   draft.wakeAt = earlier(draft.wakeAt, refreshAt);
-  // Cache only if this plan assigned nothing: if the plan is lost, the capacity it took is free again.
-  if (cacheKey !== null && draft.assigned === 0)
+  // Cache only if this plan took no capacity: that is free again if the plan is lost, or a nominated task removed.
+  if (cacheKey !== null && draft.assigned + draft.held === 0)
     draft.usage.unschedulable.set(cacheKey, { at: draft.usage.changes, refreshAt });
 }
 
@@ -468,7 +471,7 @@ function explainTask(task: Task, reason: string, draft: Draft): number | null {
     kind: 'patch-task',
     id: task.id,
     expect: task.meta.version,
-    patch: { status: { ...status, at: draft.nowMs, message: reason, error: reason } },
+    patch: { status: { ...withoutNomination(status), at: draft.nowMs, message: reason, error: reason } },
   });
   return null;
 }

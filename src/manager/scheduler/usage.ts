@@ -61,6 +61,14 @@ function hasRequiredAntiAffinity(service: Service | null): boolean {
   );
 }
 
+/** Whether the change may let a task preempt that could not before. */
+function changesPreemption(before: Service | null, after: Service | null, isHeldByBudget: boolean): boolean {
+  if (before === null || before.spec === after?.spec) return false;
+  const { priority, preemption, disruptionBudget } = before.spec;
+  if (isHeldByBudget && disruptionBudget !== undefined) return true;
+  return priority !== after?.spec.priority || preemption !== after?.spec.preemption;
+}
+
 /** The cached result for a group of unschedulable tasks. */
 export interface UnschedulableResult {
   /** The value of `ClusterUsage.changes` for which the result holds. */
@@ -81,6 +89,8 @@ export class ClusterUsage implements Follower {
   readonly repellers = new Map<ServiceId, Service>();
   /** Cached results for unschedulable groups, by {@link versionKey}. */
   readonly unschedulable = new Map<string, UnschedulableResult>();
+  /** The keys among them that could preempt once a disruption budget has more ready tasks. */
+  readonly heldByBudget = new Set<string>();
   readonly #view: StateView;
   readonly #byId = new Map<string, NodeInfo>();
   /** By id and by host name, in lower case. */
@@ -230,8 +240,15 @@ export class ClusterUsage implements Follower {
       const info = holds ? this.#byId.get(after.nodeId) : undefined;
       if (info !== undefined) this.#count(info, after as Task, 1);
     }
+    if (this.heldByBudget.size > 0 && holds && before?.status !== after.status) this.#readinessChanged(after);
     if (isFailure(before)) this.#dropFailure(before);
     if (isFailure(after)) this.#addFailure(after);
+  }
+
+  #readinessChanged({ serviceId }: Task): void {
+    if (this.service(serviceId)?.spec.disruptionBudget === undefined) return;
+    for (const key of this.heldByBudget) this.unschedulable.delete(key);
+    this.heldByBudget.clear();
   }
 
   #leave(task: Task): void {
@@ -314,6 +331,7 @@ export class ClusterUsage implements Follower {
     }
     if (isRequired(before?.spec.networkPolicy) && !isRequired(after?.spec.networkPolicy))
       this.unschedulable.clear();
+    if (changesPreemption(before, after, this.heldByBudget.size > 0)) this.unschedulable.clear();
     if (before?.spec.selector !== undefined) this.unschedulable.clear();
     if (after !== null && hasRequiredAntiAffinity(after)) this.repellers.set(after.id, after);
   }

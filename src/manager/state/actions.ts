@@ -22,6 +22,7 @@ export type TaskPatch = Partial<
     | 'specVersion'
     | 'finished'
     | 'update'
+    | 'preemptedBy'
   >
 >;
 

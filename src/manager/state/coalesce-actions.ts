@@ -24,6 +24,7 @@ const patchable = [
   'specVersion',
   'finished',
   'update',
+  'preemptedBy',
 ] as const satisfies (keyof TaskPatch)[];
 
 export type PatchAction = Extract<Action, { kind: 'patch-task' }>;

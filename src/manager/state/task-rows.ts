@@ -36,6 +36,7 @@ const taskMembers = [
   'origin',
   'firstOrdinal',
   'awaitsTurn',
+  'preemptedBy',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

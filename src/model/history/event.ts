@@ -22,6 +22,7 @@ export type CauseKind =
   | 'global'
   | 'run'
   | 'rebalance'
+  | 'preemption'
   | 'provider'
   | 'service-removed'
   | 'autoscaler'

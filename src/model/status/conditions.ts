@@ -21,6 +21,7 @@ import {
 import { isTerminalState } from '../task-state.ts';
 import { formatDuration } from '../quantities.ts';
 import { restartDelayMs } from '../workload/rollout-limits.ts';
+import { preemptedText } from '../workload/priority.ts';
 
 interface Condition<Type extends string, Reason extends string> {
   readonly type: Type;
@@ -41,6 +42,7 @@ export type TaskCondition =
       | 'AwaitingDependency'
       | 'AwaitingPort'
       | 'AwaitingTurn'
+      | 'AwaitingRoom'
       | 'BackingOff'
       | 'Preparing'
     >
@@ -52,8 +54,8 @@ export type TaskCondition =
   | (Condition<'Blocked', 'Unschedulable'> & { readonly filters: readonly FilterReason[] })
   | Condition<'Unhealthy', 'HealthCheckNotPassing'>
   | Condition<'Failed', 'NonZeroExit' | 'Error' | 'Rejected'>
-  /** The task was ended because of its node, through no fault of its own. */
-  | Condition<'Evicted', 'NodeChanged' | 'NodeLost'>
+  /** The task was ended through no fault of its own. */
+  | Condition<'Evicted', 'NodeChanged' | 'NodeLost' | 'Preempted'>
   /** The task keeps running on a drained node. */
   | Condition<'DrainHeld', 'DisruptionBudget'>
   | Condition<'Warning', 'TaskWarning'>;
@@ -145,7 +147,7 @@ const NONE: readonly TaskCondition[] = [];
 /** Computes the conditions of a task. Allocates nothing for a healthy one. */
 export function taskConditions(task: Task): readonly TaskCondition[] {
   const { status } = task;
-  const main = stateCondition(status) ?? delayCondition(task);
+  const main = preemptionCondition(task) ?? stateCondition(status) ?? delayCondition(task);
   const progress = status.state === 'preparing' ? progressIn(status.state, status.message) : null;
   const isUnhealthy = status.healthy === false && !isTerminalState(status.state);
   const warnings = warningsOf(status);
@@ -160,6 +162,14 @@ export function taskConditions(task: Task): readonly TaskCondition[] {
     });
   for (const message of warnings) conditions.push({ type: 'Warning', reason: 'TaskWarning', message });
   return conditions;
+}
+
+function preemptionCondition({ preemptedBy, status }: Task): TaskCondition | null {
+  if (preemptedBy !== undefined && status.state !== 'complete')
+    return { type: 'Evicted', reason: 'Preempted', message: preemptedText(preemptedBy) };
+  return status.nominatedNodeId === undefined
+    ? null
+    : { type: 'Waiting', reason: 'AwaitingRoom', message: status.message };
 }
 
 /** Why the managers do not start a task yet. */

@@ -20,6 +20,7 @@ import { holdsNewTasks } from './dependency-status.ts';
 import { canaryHealth } from '../canary/conditions.ts';
 import { stableService } from '../canary/status.ts';
 import { isBelowPartition } from '../workload/identity.ts';
+import { pendingCause } from './task-origin.ts';
 
 /** Older failures do not affect a service's health. */
 export const FAILURE_WINDOW_MS = 10 * 60_000;
@@ -314,7 +315,7 @@ function failureOf(task: Task | undefined): Cause {
 function causeOf({ unschedulable, recentFailures, abandoned, slow, unhealthy, service }: Evidence): Cause {
   const [waiting] = slow;
   const causes: Cause[] = [
-    { cause: unschedulable[0]?.status.error ?? '' },
+    { cause: unschedulable[0] === undefined ? '' : pendingCause(unschedulable[0]) },
     failureOf(recentFailures[0]),
     failureOf(abandoned[0]),
     { cause: waiting === undefined ? '' : waitingFor(waiting) || waiting.status.message },

@@ -2,6 +2,7 @@
 import type { NodeId, TaskId } from '../ids.ts';
 import type { TaskState } from '../task-state.ts';
 import type { DownReason } from './node-status.ts';
+import { type Preemptor, preemptedText } from '../workload/priority.ts';
 
 /** The feature level of `Task.origin`, which older managers would drop from their snapshots. */
 export const TASK_ORIGIN_LEVEL = 4;
@@ -11,6 +12,7 @@ export type OriginReason =
   | { readonly kind: 'ended'; readonly state: TaskState; readonly error: string }
   | ({ readonly kind: 'node-down' } & DownReason)
   | { readonly kind: 'node-drained' | 'node-removed' }
+  | { readonly kind: 'preempted'; readonly by: Preemptor }
   /** The task of `service`, whose namespaces or volumes it used, was replaced. */
   | { readonly kind: 'provider'; readonly service: string }
   /** The services that share with each other had to move to another node together. */
@@ -34,3 +36,14 @@ export type TaskOrigin = OriginReason & {
   /** Set on the one task whose creation made the streak a crash loop. */
   readonly beginsCrashLoop?: true;
 };
+
+/** Why a task has no node: the scheduler's reason, after the preemption that took its predecessor's. */
+export function pendingCause({
+  origin,
+  status,
+}: {
+  readonly origin?: TaskOrigin;
+  readonly status: { readonly error: string };
+}): string {
+  return origin?.kind === 'preempted' ? `${preemptedText(origin.by)}; ${status.error}` : status.error;
+}

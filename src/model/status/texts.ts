@@ -78,6 +78,12 @@ export const AWAITS_PROVIDER_MESSAGE = 'waiting for the service that it shares w
 /** The status of a pending task of a gang whose other tasks cannot be placed yet. */
 export const AWAITS_GANG_MESSAGE = 'waiting until all tasks of its gang can start';
 
+/** Prefix of the status of a pending task that is nominated for a node. */
+export const AWAITS_ROOM_MESSAGE = 'waiting for other tasks to stop and make room';
+
+/** Ends the reasons of a task that could preempt others but for their budgets. */
+export const HELD_BY_BUDGET = 'disruption budgets prevent preemption';
+
 /** Prefix of the status of a starting task that has not opened its routed ports. */
 export const AWAITS_PORT_MESSAGE = 'waiting for it to listen on port';
 

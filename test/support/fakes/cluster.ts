@@ -31,6 +31,7 @@ import { startRollback, startUpdate } from '../../../src/manager/update/start.ts
 import { planUpdates } from '../../../src/manager/update/updates.ts';
 import { makeCluster, makeNode, makeService, NOW_MS, type NodeOptions } from '../fixtures/planner.ts';
 import { planCanaries, planCanaryEnds } from '../../../src/manager/update/canaries.ts';
+import { preemptor } from '../../../src/manager/preemption/preempt.ts';
 
 /** What a worker makes of a task: where it ends up when nothing stops it. */
 export type TaskFate = 'run' | 'hang' | 'unhealthy' | Extract<TaskState, 'rejected' | 'failed' | 'complete'>;
@@ -68,7 +69,8 @@ export const orchestratorPlanners: readonly Planner[] = [
   planDelayedStarts,
 ];
 
-const planners: readonly Planner[] = [...orchestratorPlanners, planNaiveAllocation, planScheduling];
+const schedule: Planner = (view, context) => planScheduling(view, context, undefined, preemptor);
+const planners: readonly Planner[] = [...orchestratorPlanners, planNaiveAllocation, schedule];
 const TURNS_MAX = 2_000;
 
 export class FakeCluster {

@@ -111,6 +111,7 @@ export async function applyTarget(
     const plan = await planTarget(cli, api, target, options);
     warnOfPlan(cli, plan);
     if (options.showDiff === true) printDiff(cli, plan);
+    print(await preemptionLines(cli, api, target, services));
     print(options.showDiff === true ? ['nothing was changed'] : dryRunLines(plan.changes));
     return null;
   }
@@ -125,6 +126,27 @@ export async function applyTarget(
     revision: revision === plan.revision ? null : revision,
     hasRoutes: services.some(({ routes }) => routes !== undefined),
   };
+}
+
+/** The tasks that would yield. A forecast is costly, so there is none unless priorities differ. */
+async function preemptionLines(
+  cli: CliEnv,
+  api: ApiConnection,
+  target: StackTarget,
+  services: readonly ServiceSpec[],
+): Promise<string[]> {
+  const options = { signal: cli.interrupt };
+  const hasPriority = ({ priority = 0 }: ServiceSpec): boolean => priority !== 0;
+  if (!services.some(hasPriority)) {
+    const others = await api.call('service.list', { stack: null }, options);
+    if (!others.some(({ spec }) => hasPriority(spec))) return [];
+  }
+  const { moves } = await api.call('stack.forecast', target, options);
+  return moves.flatMap(({ preempted, name, from, to, reason }) =>
+    preempted === true
+      ? `task ${name} would ${to === '' ? `stop on ${from}` : `move from ${from} to ${to}`}: ${reason}`
+      : [],
+  );
 }
 
 export function warnOfPlan(cli: CliEnv, { warnings }: StackChanges): void {

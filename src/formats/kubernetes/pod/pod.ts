@@ -129,9 +129,6 @@ function reportInapplicable({ spec, payloads, manifest }: PodContext): void {
   for (const key of ['serviceAccountName', 'serviceAccount'])
     unless(key, 'default')?.notApplicable('there is no Kubernetes API server');
   unless('automountServiceAccountToken', 'false')?.notApplicable('there is no Kubernetes API server');
-  unless('priority', '0')?.notApplicable('tasks have no priorities');
-  unless('priorityClassName', '')?.notApplicable('tasks have no priorities');
-  unless('preemptionPolicy', 'PreemptLowerPriority')?.notApplicable('tasks have no priorities');
   unless('schedulerName', 'default-scheduler')?.notApplicable("swarmd's scheduler places all tasks");
   unless('shareProcessNamespace', 'false')?.ignore("the containers do not see each other's processes");
   unless('hostUsers', 'true')?.ignore("user namespaces are a setting of the node's engine");

@@ -13,6 +13,7 @@ import { downText, hostnameOf } from './nodes.ts';
 import { isCanary } from '../../../model/canary/status.ts';
 import { requiredConstraints } from '../../../model/placement/requirements.ts';
 import { evictingTaint, taintText } from '../../../model/workload/taints.ts';
+import { preemptedText } from '../../../model/workload/priority.ts';
 
 /** The host name of a node, or the start of its id if it was removed. */
 export function nodeNameOf(view: StateView, id: string): string {
@@ -66,6 +67,8 @@ function originCause(view: StateView, name: string, origin: TaskOrigin): EventCa
       return { kind: 'node-drained', message: `${where} drained` };
     case 'node-removed':
       return { kind: 'node-removed', message: `${where} removed` };
+    case 'preempted':
+      return { kind: 'preemption', message: preemptedText(origin.by) };
     case 'provider':
       return { kind: 'provider', message: `the task of ${origin.service} that it shares with was replaced` };
     case 'gang':
@@ -118,6 +121,7 @@ function runCause({ jobIteration = 0 }: Pick<Task, 'jobIteration'>): EventCause 
 
 /** Why the managers stop a task that has not ended; undefined if only its replacement records that. */
 export function stopCause(view: StateView, task: Task): EventCause | undefined {
+  if (task.preemptedBy !== undefined) return { kind: 'preemption', message: preemptedText(task.preemptedBy) };
   const service = view.get('service', task.serviceId);
   if (service === undefined || service.pendingDelete)
     return { kind: 'service-removed', message: `${task.serviceAnnotations.name} removed` };

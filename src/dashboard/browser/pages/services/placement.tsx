@@ -5,9 +5,10 @@ import type { NodeExplanation } from '../../../../model/forecast.ts';
 import { Link } from '../../ui/links.tsx';
 import { Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
+import { victimsText } from '../../../../model/workload/priority.ts';
 
 function Verdict(node: NodeExplanation): JSX.Element {
-  const { refusals, avoided, unmetWishes } = node;
+  const { refusals, victims, avoided, unmetWishes } = node;
   if (refusals.length === 0)
     return <Status severity={avoided || unmetWishes > 0 ? 'notice' : 'fine'}>{verdictText(node)}</Status>;
   return (
@@ -18,6 +19,7 @@ function Verdict(node: NodeExplanation): JSX.Element {
           <div class="soft small lines">{help}</div>
         </div>
       ))}
+      {victims && <Status severity="notice">{victimsText(victims)}</Status>}
     </>
   );
 }

@@ -40,7 +40,9 @@ export function Placement({ target, digest, changes }: PlacementProps): JSX.Elem
   if (data === undefined)
     return error === null ? <Loading /> : <p class="soft">There is no forecast: {error.message}</p>;
   const services = new Set(changes.filter(({ kind }) => kind === 'service').map(({ name }) => name));
-  const moves = worstMovesFirst(data.moves.filter(({ service }) => services.has(service)));
+  const moves = worstMovesFirst(
+    data.moves.filter(({ service, preempted }) => preempted === true || services.has(service)),
+  );
   const reasons = Map.groupBy(
     moves.filter(({ reason, kind }) => reason !== '' || kind === 'pending'),
     ({ service, reason }) => `${service}: ${reason}`,
