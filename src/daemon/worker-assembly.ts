@@ -273,6 +273,7 @@ export class WorkerAssembly {
           this.#hadEngine ||= description.runtimes.includes('docker');
           return {
             ...description,
+            ...(options.dns === null ? {} : { servesHostDns: true }),
             ...(goneContainers.length === 0 ? {} : { goneContainers }),
             ...(certificateAuthority === null ? {} : { certificateAuthority }),
           };

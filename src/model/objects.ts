@@ -136,6 +136,8 @@ export interface NodeDescription {
   readonly mountsSubpaths?: true;
   /** Whether it dials all managers at once. Absent: it dials one at a time, and a new leader waits longer for it. */
   readonly dialsConcurrently?: true;
+  /** Whether it has a DNS listener for its host, which needs the names of the whole cluster. */
+  readonly servesHostDns?: true;
   /**
    * The daemon has just started, and its engine has neither responded nor failed yet. The leader keeps the previous
    * engine details.

@@ -397,6 +397,8 @@ export interface ClusterSpec extends DockerEcho {
   /** How long each manager keeps its history, and how much disk space that may take. Defaults: 7 days and 1 GiB. */
   readonly historyMaxAgeMs?: number;
   readonly historyMaxBytes?: number;
+  /** Selects the nodes that serve ports published in ingress mode. Absent: all of them. */
+  readonly ingressConstraints?: readonly string[];
   readonly router?: RouterConfig;
   /** Absent: no certificates are ordered. */
   readonly acme?: AcmeConfig;

@@ -13,9 +13,14 @@ const packr = new Packr({ useRecords: false, variableMapSize: true });
 
 /** Cached encodings of lists that many messages contain; null until first encoded. */
 const shared = new WeakMap<object, Uint8Array | null>();
+/** Cached encodings of the items of such lists. */
+const sharedItems = new WeakMap<object, Uint8Array>();
 
-/** Caches the encoding of a list that is a property of many messages. The list must not change afterwards. */
-export function encodeOnce(list: readonly unknown[]): void {
+/**
+ * Caches the encoding of a list that is a property of messages, and that of each of its items, which other lists may
+ * have too. Neither must change afterwards.
+ */
+export function encodeOnce(list: readonly object[]): void {
   if (!shared.has(list)) shared.set(list, null);
 }
 
@@ -39,11 +44,29 @@ function encodeMembers(members: readonly (readonly [string, unknown])[]): Uint8A
   for (const [key, member] of members) {
     parts.push(packr.pack(key));
     const known = isShared(member) ? shared.get(member) : undefined;
-    const bytes = known ?? packr.pack(member);
+    const bytes = known ?? (known === null ? encodeItems(member as readonly object[]) : packr.pack(member));
     if (known === null) shared.set(member as object, bytes);
     parts.push(bytes);
   }
   return Buffer.concat(parts);
+}
+
+/** Encodes an array 32 from the cached encodings of its items. */
+function encodeItems(list: readonly object[]): Uint8Array {
+  const items = list.map((item) => sharedItems.getOrInsertComputed(item, encodeItem));
+  const bytes = Buffer.allocUnsafe(items.reduce((sum, { length }) => sum + length, 5));
+  bytes[0] = 0xdd;
+  let at = bytes.writeUInt32BE(list.length, 1);
+  for (const item of items) {
+    bytes.set(item, at);
+    at += item.length;
+  }
+  return bytes;
+}
+
+/** A copy, because the encoder's result would keep its whole buffer alive. */
+function encodeItem(item: object): Uint8Array {
+  return Buffer.from(packr.pack(item));
 }
 
 /** Decodes bytes from a peer, which must be exactly one well-formed value. */

@@ -1,11 +1,11 @@
 /** The liveness check: lists where a healed cluster still differs from its desired state. */
-import { endpointOf } from '../../src/manager/dispatcher/core/assignments.ts';
 import { isActive, isUp, slotsOf } from '../../src/manager/orchestrator/slots.ts';
 import { runsOnce } from '../../src/manager/state/dependency-index.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { Service, Task } from '../../src/model/objects.ts';
 import { awaitsDependency } from '../../src/model/status/texts.ts';
 import { isTerminalState } from '../../src/model/task-state.ts';
+import { neededRecords } from '../support/fixtures/needed-records.ts';
 import type { ManagerHost } from './world/manager-host.ts';
 import type { WorkerHost } from './world/worker-host.ts';
 
@@ -136,12 +136,15 @@ function workerProblems(store: Store, worker: WorkerHost): string[] {
   return [...problems, ...endpointProblems(store, worker)];
 }
 
-/** The worker must route to exactly the reachable tasks. */
-function endpointProblems(store: Store, { name, endpoints }: WorkerHost): string[] {
+/** The worker must route to exactly the reachable tasks that concern it. */
+function endpointProblems(store: Store, { name, nodeId, endpoints }: WorkerHost): string[] {
+  const node = store.get('node', nodeId);
+  const records = node === undefined ? [] : neededRecords(store, node);
+  const needed = new Set(records.flatMap(({ kind, id }) => (kind === 'endpoint' ? id : [])));
   const problems: string[] = [];
   const received = new Set(endpoints);
   for (const task of store.all('task')) {
-    const reachable = endpointOf(store, task) !== null;
+    const reachable = needed.has(task.id);
     if (reachable !== received.has(task.id))
       problems.push(`${name}: endpoint of ${describe(task)} is ${reachable ? 'missing' : 'stale'}`);
     received.delete(task.id);

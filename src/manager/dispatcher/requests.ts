@@ -104,6 +104,7 @@ const description = openObject<NodeDescription>({
   runsEarlySidecars: capability,
   mountsSubpaths: capability,
   dialsConcurrently: capability,
+  servesHostDns: capability,
   isEnginePending: capability,
   serviceRung: ifValid(
     z.object({

@@ -30,7 +30,7 @@ import { StallTimer } from './stall-timer.ts';
 import { managerPeers } from './core/assignments.ts';
 import { type ListenProbe, probeManagers } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
-import { BroadcastPace } from './core/broadcasts.ts';
+import { BroadcastPace } from './core/pace.ts';
 import { StatusBatcher } from './status-batcher.ts';
 import { KeepaliveResponder } from './keepalives.ts';
 import { type OpenSession, SessionWriter } from './session-writer.ts';

@@ -76,7 +76,7 @@ export class SessionWriter {
     if (signal.reason instanceof SwarmdError) throw signal.reason;
   }
 
-  /** Lists shared between nodes are encoded once, and so are parts shared between tasks. */
+  /** Items shared between nodes are encoded once, and so are parts shared between tasks. */
   sendSet(session: OpenSession, message: AssignmentMessage): void {
     const sent = sharingParts(message);
     if (sent === message && message.put.length > 0) encodeOnce(message.put);

@@ -86,7 +86,10 @@ export interface AssignedNetwork {
 /** A network on the wire. Unless its peers are inline, the node builds them from {@link PeerRecord}s. */
 export type NetworkRecord = Omit<AssignedNetwork, 'peers'> & Partial<Pick<AssignedNetwork, 'peers'>>;
 
-/** A node with network attachments, as sent to the other nodes. */
+/**
+ * A node with network attachments, as sent to the other nodes. A leader sends one for each attachment, with the id
+ * `NODE/NETWORK`; an older leader sends one for the whole node.
+ */
 export interface PeerRecord
   extends Omit<AssignedNetwork['peers'][number], 'gateway' | 'gateway6' | 'containers'> {
   readonly attachments: readonly NetworkAttachment[];
@@ -150,7 +153,7 @@ export interface AssignedFile {
 export type AssignmentItem =
   | { readonly kind: 'task'; readonly id: TaskId; readonly value: Task }
   | { readonly kind: 'network'; readonly id: NetworkId; readonly value: NetworkRecord }
-  | { readonly kind: 'peer'; readonly id: NodeId; readonly value: PeerRecord }
+  | { readonly kind: 'peer'; readonly id: string; readonly value: PeerRecord }
   | { readonly kind: 'service'; readonly id: ServiceId; readonly value: ServiceRecord }
   | { readonly kind: 'member'; readonly id: TaskId; readonly value: MemberRecord }
   | { readonly kind: 'endpoint'; readonly id: TaskId; readonly value: EndpointRecord }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { seededRandom } from '../../../src/base/random.ts';
 import { recordTypes, resolveName } from '../../../src/dns/resolve.ts';
 import { NameTable } from '../../../src/dns/table.ts';
-import { completeSet } from '../../../src/manager/dispatcher/core/assignments.ts';
+import { completeSet } from '../fixtures/needed-records.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { Task } from '../../../src/model/objects.ts';

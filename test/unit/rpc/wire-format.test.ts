@@ -204,7 +204,7 @@ describe('addresses', () => {
 });
 
 it('a list that many messages carry is encoded once, and reads the same', () => {
-  const list = [{ a: 1 }, 'two', Uint8Array.of(3)];
+  const list = [{ a: 1 }, ['two'], Uint8Array.of(3)];
   encodeOnce(list);
   for (const sequence of [1, 2]) {
     const value = { kind: 'set', sequence, put: list, remove: [], note: undefined };

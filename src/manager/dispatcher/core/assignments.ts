@@ -30,7 +30,7 @@ import type {
 import { PartsWriter } from '../../../model/shared-parts.ts';
 import { hasSameTarget } from '../../../model/variables/node-ports.ts';
 import type { StateView } from '../../state/view.ts';
-import { memberOf } from './members.ts';
+import { attachedNodes } from './attached-nodes.ts';
 import { drainingOf } from '../../../model/routes/task-ports.ts';
 import { markedEndpoint } from '../../../model/canary/endpoints.ts';
 import { isNamesOnly } from '../../../model/network/names-only.ts';
@@ -179,8 +179,8 @@ export function peerOf(node: ClusterNode | null): PeerRecord | null {
   };
 }
 
-function peersOf(view: StateView): PeerRecord[] {
-  return [...view.all('node')].flatMap((node) => peerOf(node) ?? []);
+function peersOf(view: StateView, id: NetworkId): PeerRecord[] {
+  return [...attachedNodes(view, id)].flatMap((nodeId) => peerOf(view.get('node', nodeId) ?? null) ?? []);
 }
 
 /** Converts a message for an older worker, which has no `peer` items and expects peers inside each network. */
@@ -195,7 +195,9 @@ export function withPeersInside(
   const put = message.put
     .filter(({ kind }) => kind !== 'peer')
     .map((item) =>
-      item.kind === 'network' ? { ...item, value: withPeers(item.value, peersOf(view), nodeId) } : item,
+      item.kind === 'network'
+        ? { ...item, value: withPeers(item.value, peersOf(view, item.id), nodeId) }
+        : item,
     );
   return { ...message, put, remove: message.remove.filter(({ kind }) => kind !== 'peer') };
 }
@@ -284,16 +286,6 @@ export function sentFiles(view: StateView, nodeId: NodeId): SentFiles {
   return files;
 }
 
-/** The services of the tasks in `items`, and the tasks' records for network policies. */
-export function servicesOf(view: StateView, items: readonly AssignmentItem[]): AssignmentItem[] {
-  const ids = new Set(items.flatMap((item) => (item.kind === 'task' ? [item.value.serviceId] : [])));
-  const services = [...ids].flatMap((id) => view.get('service', id) ?? []).map(serviceItem);
-  const members = items.flatMap(
-    ({ kind, id }) => (kind === 'task' && memberOf(view, view.get('task', id) ?? null)) || [],
-  );
-  return [...services, ...members];
-}
-
 /** The changes that take a node from the files `sent` to the files `next`; see {@link sentFiles}. */
 export function fileChanges(
   view: StateView,
@@ -318,25 +310,6 @@ export function fileChanges(
     }),
     remove: [...sent.keys()].filter((key) => !next.has(key)).map(named),
   };
-}
-
-/** All assignments of a node: the content of a COMPLETE set. */
-export function completeSet(view: StateView, node: ClusterNode): AssignmentItem[] {
-  return [...commonSet(view), ...ownSet(view, node)];
-}
-
-/** The assignments common to all nodes: peers, services and endpoints. */
-export function commonSet(view: StateView): AssignmentItem[] {
-  const items: AssignmentItem[] = [];
-  for (const value of peersOf(view)) items.push({ kind: 'peer', id: value.nodeId, value });
-  for (const service of view.all('service')) items.push(serviceItem(service));
-  for (const task of view.all('task')) {
-    const endpoint = endpointOf(view, task);
-    if (endpoint !== null) items.push({ kind: 'endpoint', id: task.id, value: endpoint });
-    const member = memberOf(view, task);
-    if (member !== null) items.push(member);
-  }
-  return items;
 }
 
 /** The assignments specific to this node: files first, then networks, then tasks. */

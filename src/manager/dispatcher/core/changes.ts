@@ -2,20 +2,15 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
-import { compareTaskStates, isLive, isTerminalState } from '../../../model/task-state.ts';
+import { compareTaskStates, isTerminalState } from '../../../model/task-state.ts';
 import { type AssignmentItem, awaitsUnrouting } from '../../../model/session/messages.ts';
 import type { Change } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
+import { attachedNodes } from './attached-nodes.ts';
 import type { OwnKind } from './session.ts';
-import {
-  assignedNetworkOf,
-  endpointOf,
-  isDispatchable,
-  peerOf,
-  sameAssignment,
-  serviceItem,
-  assignedTask,
-} from './assignments.ts';
+import { assignedNetworkOf, isDispatchable, peerOf, sameAssignment, assignedTask } from './assignments.ts';
+import { frontScopes } from './scopes.ts';
+import type { SharedRecords } from './shared-records.ts';
 import { changedMembers } from './members.ts';
 import { canaryWeightOf, isCanary } from '../../../model/canary/status.ts';
 import { selectedTasks, selectorsOfTask } from '../../state/selector-index.ts';
@@ -24,11 +19,11 @@ import { selectedTasks, selectorsOfTask } from '../../state/selector-index.ts';
 export interface ChangeSink {
   /** An item for one node. */
   mark(nodeId: NodeId, kind: OwnKind, id: string, item: AssignmentItem | null): void;
-  /** An item for all nodes. */
-  broadcast(key: string, item: AssignmentItem | null, isUrgent: boolean): void;
+  /** A node whose scopes may have changed. */
+  rescope(nodeId: NodeId): void;
+  readonly records: SharedRecords;
   /** A task whose routes may have to be withdrawn. */
-  withdraw(task: Task): void;
-  memberChanged(id: NodeId, before: ClusterNode | null, after: ClusterNode | null): void;
+  withdraw(view: StateView, task: Task): void;
 }
 
 /** Passes one applied batch to `sink`; `view` is the state after it. Returns the networks whose peers changed. */
@@ -41,7 +36,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
         taskChanged(sink, view, change.before, change.after);
         break;
       case 'service':
-        serviceChanged(sink, change.id, change.before, change.after);
+        serviceChanged(sink, view, change.id as ServiceId, change.before, change.after);
         for (const task of reselected(view, change.before, change.after)) selections.add(task);
         if (change.before !== null && change.after !== null)
           canariesChanged(sink, view, change.before, change.after);
@@ -81,7 +76,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
     }
   }
   for (const task of selections) selectionChanged(sink, view, task);
-  for (const [id, item] of changedMembers(view, changes)) sink.broadcast(`member/${id}`, item, true);
+  for (const { id } of changedMembers(view, changes)) sink.records.refreshTask(view, id);
   return networks;
 }
 
@@ -106,17 +101,24 @@ function reselected(view: StateView, before: Service | null, after: Service | nu
 
 function selectionChanged(sink: ChangeSink, view: StateView, task: Task): void {
   if (task.nodeId === '') return;
-  // Also for a task that has ended: it may have done so in this batch, with a record from the former selector.
-  endpointChanged(sink, view, task.id, task);
+  sink.records.refreshTask(view, task.id);
   if (awaitsUnrouting(task) && isDispatchable(view, task))
     sink.mark(task.nodeId, 'task', task.id, { kind: 'task', id: task.id, value: assignedTask(view, task) });
 }
 
-function serviceChanged(sink: ChangeSink, id: string, before: Service | null, after: Service | null): void {
-  const item = after && serviceItem(after);
-  // Most changes, such as replica counts and update progress, are not in the record that nodes get.
-  if (deepEqual(before && serviceItem(before), item)) return;
-  sink.broadcast(`service/${id}`, item, before !== null);
+function serviceChanged(
+  sink: ChangeSink,
+  view: StateView,
+  id: ServiceId,
+  before: Service | null,
+  after: Service | null,
+): void {
+  sink.records.refreshService(view, id);
+  if (!deepEqual(before?.spec.networkPolicy, after?.spec.networkPolicy))
+    for (const { nodeId } of view.tasksOfService(id)) if (nodeId !== '') sink.rescope(nodeId);
+  if (deepEqual(frontScopes(before), frontScopes(after))) return;
+  const selected = after?.spec.selector === undefined ? [] : selectedTasks(view, after.spec);
+  for (const task of [...view.tasksOfService(id), ...selected]) sink.records.refreshTask(view, task.id);
 }
 
 /** The endpoint of a canary also depends on its service. */
@@ -129,7 +131,7 @@ function canariesChanged(sink: ChangeSink, view: StateView, before: Service, aft
   for (const task of view.tasksOfService(after.id)) {
     const mayHaveRecord = task.status.state === 'running' || selectorsOfTask(view, task).length > 0;
     if (mayHaveRecord && roleOf(before, task) !== roleOf(after, task))
-      endpointChanged(sink, view, task.id, task);
+      sink.records.refreshTask(view, task.id);
   }
 }
 
@@ -139,6 +141,8 @@ function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, aft
   const oldNode = before?.nodeId ?? '';
   const newNode = after?.nodeId ?? '';
   if (oldNode !== '' && oldNode !== newNode) sink.mark(oldNode, 'task', id, null);
+  const [from, to] = [before, after].map((task) => (task && isDispatchable(view, task) ? task.nodeId : ''));
+  if (from !== to) for (const nodeId of [from, to]) if (nodeId) sink.rescope(nodeId);
   if (newNode !== '' && after !== null && isDispatchable(view, after)) {
     const known = before !== null && oldNode === newNode && sameAssignment(before, after);
     // A task below ASSIGNED was never sent, so reaching ASSIGNED is an update even if nothing else changed.
@@ -146,26 +150,8 @@ function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, aft
     if (!wasSent)
       sink.mark(newNode, 'task', id, { kind: 'task', id: after.id, value: assignedTask(view, after) });
   }
-  if (after !== null && !(before !== null && isLeaving(before))) sink.withdraw(after);
-  const was = before === null ? null : endpointOf(view, before);
-  const is = after === null ? null : endpointOf(view, after);
-  // A deleted task is always withdrawn: its node may be gone from the view too.
-  if (after !== null && deepEqual(was, is)) return;
-  if (after === null && before !== null && !mayHaveEndpoint(before)) return;
-  endpointChanged(sink, view, id, after);
-}
-
-/** Whether the task could have a record, under any selector services and whatever became of its node. */
-function mayHaveEndpoint(task: Task): boolean {
-  return (
-    task.status.state === 'running' || (isLive(task) && task.nodeId !== '' && task.spec.networks.length > 0)
-  );
-}
-
-function endpointChanged(sink: ChangeSink, view: StateView, id: string, task: Task | null): void {
-  const endpoint = task === null ? null : endpointOf(view, task);
-  const item = endpoint && { kind: 'endpoint' as const, id: endpoint.taskId, value: endpoint };
-  sink.broadcast(`endpoint/${id}`, item, true);
+  if (after !== null && !(before !== null && isLeaving(before))) sink.withdraw(view, after);
+  if (oldNode !== '' || newNode !== '') sink.records.refreshTask(view, id);
 }
 
 function nodeChanged(
@@ -177,23 +163,20 @@ function nodeChanged(
 ): void {
   const id = (after ?? before)?.id;
   if (id === undefined) return;
-  sink.memberChanged(id, before, after);
+  sink.rescope(id);
+  sink.records.refreshNode(view, id);
   const attachmentsChanged = !deepEqual(before?.attachments, after?.attachments);
   const own = [...(before?.attachments ?? []), ...(after?.attachments ?? [])];
   if (attachmentsChanged || !deepEqual(before?.containers, after?.containers))
     for (const { networkId } of own) markNetwork(sink, view, id, networkId);
-  const peer = peerOf(after);
-  if (!deepEqual(peerOf(before), peer)) {
-    sink.broadcast(`peer/${id}`, peer && { kind: 'peer', id, value: peer }, true);
-    for (const { networkId } of own) networks.add(networkId);
-  }
+  if (!deepEqual(peerOf(before), peerOf(after))) for (const { networkId } of own) networks.add(networkId);
   const endpointsChanged =
     before?.status.address !== after?.status.address ||
     before?.description.networkRung !== after?.description.networkRung ||
     (before?.status.state === 'down') !== (after?.status.state === 'down');
   if (!attachmentsChanged && !endpointsChanged) return;
   for (const task of view.tasksOfNode(id)) {
-    if (endpointsChanged) endpointChanged(sink, view, task.id, task);
+    if (endpointsChanged) sink.records.refreshTask(view, task.id);
     // A task is held back until its node is attached to its networks, which may be the case now.
     if (attachmentsChanged && isDispatchable(view, task)) {
       sink.mark(id, 'task', task.id, { kind: 'task', id: task.id, value: assignedTask(view, task) });
@@ -202,8 +185,7 @@ function nodeChanged(
 }
 
 function networkChanged(sink: ChangeSink, view: StateView, id: NetworkId): void {
-  for (const node of view.all('node'))
-    if (node.attachments.some(({ networkId }) => networkId === id)) markNetwork(sink, view, node.id, id);
+  for (const nodeId of attachedNodes(view, id)) markNetwork(sink, view, nodeId, id);
 }
 
 export function markNetwork(sink: ChangeSink, view: StateView, nodeId: NodeId, id: NetworkId): void {

@@ -5,7 +5,6 @@
  */
 import type { NodeId } from '../../../model/ids.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { deepEqual } from '../../../base/deep-equal.ts';
 import type { AssignmentItem, SessionMessage } from '../../../model/session/messages.ts';
 import { compareTaskStates } from '../../../model/task-state.ts';
 import { peerServices } from '../../../model/workload/network-policy.ts';
@@ -71,30 +70,17 @@ export function memberOf(view: StateView, task: Task | null): AssignmentItem | n
   return { kind: 'member', id, value: { taskId: id, serviceId, service, nodeId, networks } };
 }
 
-/** The records that a batch changes, by task id; null for a removal. `view` is the state after it. */
-export function changedMembers(
-  view: StateView,
-  changes: readonly Change[],
-): Map<string, AssignmentItem | null> {
+/** The tasks whose records a batch's changes of policies add or remove. `view` is the state after it. */
+export function changedMembers(view: StateView, changes: readonly Change[]): Task[] {
   const names = new Set<string>();
   for (const { table, before, after } of changes) {
     if (table !== 'service' || before?.spec.networkPolicy === after?.spec.networkPolicy) continue;
     for (const name of concernedBy(before).symmetricDifference(concernedBy(after))) names.add(name);
   }
-  const items = new Map<string, AssignmentItem | null>();
-  for (const name of names) {
+  return [...names].flatMap((name) => {
     const service = view.byName('service', name);
-    for (const task of service === undefined ? [] : view.tasksOfService(service.id))
-      if (mayRun(task)) items.set(task.id, memberOf(view, task));
-  }
-  for (const { table, id, before, after } of changes) {
-    if (table !== 'task') continue;
-    const item = memberOf(view, after);
-    // The task may have ended in the batch that also ended its service's part in a policy.
-    const wasSent = mayRun(before) && names.has(before.serviceAnnotations.name);
-    if (wasSent || !deepEqual(memberOf(view, before), item)) items.set(id, item);
-  }
-  return items;
+    return service === undefined ? [] : [...view.tasksOfService(service.id)].filter(mayRun);
+  });
 }
 
 /** Converts a message for an older worker, which refuses a set with a kind that it does not know. */

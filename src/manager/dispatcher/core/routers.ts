@@ -8,27 +8,22 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
-import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
 import { ROUTER_ID } from '../../../model/routes/records.ts';
-import { ROUTES_LEVEL } from '../../../model/routes/route.ts';
 import type { AssignmentItem } from '../../../model/session/messages.ts';
 import { certificateRecordOf } from '../../certificates/core/sources.ts';
 import type { Change } from '../../state/actions.ts';
-import { reportedLevel } from '../../state/feature-levels.ts';
+import { servesRoutes } from '../../state/ingress-nodes.ts';
 import type { StateView } from '../../state/view.ts';
 import type { ChangeSink } from './changes.ts';
-import { routerConfigOf } from '../../state/router-config.ts';
 import { rivalsOf, routedServiceOf, routerRecordOf } from './router-records.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
 
 type RouterKind = 'router' | 'routedService' | 'certificate';
 type RouterItem = Extract<AssignmentItem, { readonly kind: RouterKind }>;
 
-/** Compiles the predicate for the nodes that serve routes. */
+/** The predicate for the nodes that serve routes. */
 export function routerCheck(view: StateView): (node: ClusterNode) => boolean {
-  const constraints = parseConstraints(routerConfigOf(view).constraints ?? []);
-  return (node) =>
-    reportedLevel(node) >= ROUTES_LEVEL && constraints.ok && constraintsHold(constraints.value, node);
+  return (node) => servesRoutes(view, node);
 }
 
 /** Which services use which objects, in both directions. */

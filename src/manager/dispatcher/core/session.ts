@@ -3,7 +3,7 @@ import type { Liveness } from '../../../model/session/liveness.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
 import type { AssignmentItem, SessionMessage } from '../../../model/session/messages.ts';
 import type { StateView } from '../../state/view.ts';
-import type { Part } from './broadcasts.ts';
+import type { Part } from './parts.ts';
 import type { Silence } from './grace-period.ts';
 import { fileChanges, sentFiles, type SentFiles, withPeersInside } from './assignments.ts';
 import { withoutMembers } from './members.ts';
@@ -34,8 +34,8 @@ export interface Session {
   /** The heartbeat period last sent to the node. */
   heartbeatMs: number;
   sequence: number;
-  /** The last broadcast version sent to the node. */
-  broadcastVersion: number;
+  /** Something that its scopes depend on has changed since its last set. */
+  mayHaveNewScopes: boolean;
   /** Unsent node-specific changes by id. Null is a removal. */
   readonly pending: Readonly<Record<OwnKind, Map<string, AssignmentItem | null>>>;
   /** The secrets, configs and credentials that the node was sent. */
@@ -81,8 +81,8 @@ function withoutNewerRoutes(message: AssignmentMessage): AssignmentMessage {
 }
 
 /** Whether node-specific changes are pending. */
-export function hasOwnUpdates({ pending, unrouted }: Session): boolean {
-  return unrouted.length > 0 || ownKinds.some((kind) => pending[kind].size > 0);
+export function hasOwnUpdates({ pending, unrouted, mayHaveNewScopes }: Session): boolean {
+  return mayHaveNewScopes || unrouted.length > 0 || ownKinds.some((kind) => pending[kind].size > 0);
 }
 
 /** Removes and returns the pending changes, with the files that the node's tasks now need. */

@@ -3,7 +3,7 @@
  * Invariants:
  * 1. A node has at most one session; a newer one replaces the older.
  * 2. The first message of a session is a COMPLETE set; each later one has the next sequence number.
- * 3. Applying a session's messages in order gives exactly `completeSet` of the state they were computed from.
+ * 3. Applying a session's messages in order gives exactly what a new session would get in that state.
  * 4. A node that is silent for `heartbeatMs * HEARTBEATS_MISSED_MAX` expires, once, with the exceptions below.
  * 5. A stopping task is reported as unrouted to its node once no reachable node sends new connections to it.
  *
@@ -17,14 +17,14 @@
  */
 import { withoutKeepalive } from '../../../model/session/liveness.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import type { ClusterNode, Task } from '../../../model/objects.ts';
+import type { ClusterNode } from '../../../model/objects.ts';
 import {
   KEEPALIVE_LAG_MS,
   NOTICE_INTERVAL_MS,
   reconnectBoundMs,
   WELCOME_TIMEOUT_MS,
 } from '../../../model/session/reconnect.ts';
-import type { AssignmentItem, SessionMessage } from '../../../model/session/messages.ts';
+import type { SessionMessage } from '../../../model/session/messages.ts';
 import type { Change } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import {
@@ -37,16 +37,8 @@ import {
   keepalivesHelp,
   KeepaliveOffers,
 } from './heartbeat-period.ts';
-import { Broadcasts, messages, partsOf } from './broadcasts.ts';
-import { type ChangeSink, isLeaving, markNetwork, routeChanges } from './changes.ts';
-import {
-  convertedFor,
-  hasOwnUpdates,
-  nothingPending,
-  type OwnKind,
-  type Session,
-  takePending,
-} from './session.ts';
+import { Deliveries, type Delivery } from './deliveries.ts';
+import { nothingPending, type Session } from './session.ts';
 import {
   afterPause,
   expiryOf,
@@ -55,11 +47,9 @@ import {
   RESTART_PERIODS_MAX,
   unreachableManagerMs,
 } from './grace-period.ts';
-import { type LeavingTask, Withdrawals } from './withdrawals.ts';
-import { commonSet, ownSet, sentFiles, servicesOf } from './assignments.ts';
+import { sentFiles } from './assignments.ts';
 import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
-import { Routers } from './routers.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -75,8 +65,6 @@ export interface DispatcherCoreOptions {
 /** The dispatcher's state. One for each term of leadership. */
 export class DispatcherCore {
   readonly #sessions = new Map<NodeId, Session>();
-  /** Nodes that the next flush visits even if it does not broadcast. */
-  readonly #due = new Set<NodeId>();
   /** Nodes expected to open a session, with the end of their grace period. */
   readonly #awaited = new Map<NodeId, number>();
   readonly #startedMs: number;
@@ -88,23 +76,8 @@ export class DispatcherCore {
   #managers: number;
   readonly #heartbeatsPerSecond: number | undefined;
   readonly #ownNode: NodeId | undefined;
-  readonly #withdrawals = new Withdrawals();
-  readonly #broadcasts = new Broadcasts();
-  /** Version of the latest urgent broadcast. */
-  #urgent = 0;
-  readonly #routers: Routers;
+  readonly #deliveries: Deliveries;
   readonly #offers = new KeepaliveOffers();
-  readonly #sink: ChangeSink = {
-    mark: (nodeId, kind, id, item) => this.#mark(nodeId, kind, id, item),
-    broadcast: (key, item, isUrgent) => this.#broadcast(key, item, isUrgent),
-    withdraw: (task) => this.#withdraw(task),
-    memberChanged: (id, before, after) => this.#memberChanged(id, before, after),
-  };
-
-  /** Whether a broadcast is pending. */
-  isBehind = false;
-  /** Whether the pending broadcast holds more than new services, which have no endpoints yet. */
-  isUrgent = false;
 
   /** `nowMs` is monotonic time here and in every method. */
   constructor(view: StateView, options: DispatcherCoreOptions) {
@@ -112,7 +85,6 @@ export class DispatcherCore {
     this.#heartbeatsPerSecond = options.heartbeatsPerSecond;
     this.#ownNode = options.ownNode;
     this.#startedMs = options.nowMs;
-    this.#routers = new Routers(view, this.#sink);
     const nodes = [...view.all('node')].filter(({ status }) => status.state !== 'down');
     this.#managers = [...view.all('node')].filter(({ manager }) => manager !== undefined).length;
     for (const node of nodes) {
@@ -124,11 +96,18 @@ export class DispatcherCore {
         graceMs = Math.max(graceMs, options.heartbeatMs * RESTART_PERIODS_MAX);
       else if (isManager) graceMs = unreachableManagerMs(options.heartbeatMs);
       this.#awaited.set(node.id, options.nowMs + graceMs);
-      this.#withdrawals.join(node.id);
     }
-    // Some nodes may have missed the previous leader's withdrawals.
-    for (const task of view.all('task')) this.#withdraw(task);
-    this.#withdrawals.seal();
+    this.#deliveries = new Deliveries(view, this.#sessions, nodes);
+  }
+
+  /** @see Deliveries.isBehind */
+  get isBehind(): boolean {
+    return this.#deliveries.isBehind;
+  }
+
+  /** @see Deliveries.isUrgent */
+  get isUrgent(): boolean {
+    return this.#deliveries.isUrgent;
   }
 
   /** Opens a session, replacing any older one of the node, and returns the messages of its COMPLETE set. */
@@ -139,19 +118,15 @@ export class DispatcherCore {
     nowMs: number,
     takesPeers = true,
   ): AssignmentMessage[] {
-    const items = [...ownSet(view, node), ...this.#routers.open(node)];
-    const files = sentFiles(view, node.id);
     // Merely renewing a session does not extend the grace period, or one node could postpone expiry forever.
     if (this.#sessions.get(node.id)?.stalledMs !== 0)
       this.#graceUntilMs = graceUntil(this.#graceUntilMs, nowMs, this.#heartbeatMs);
     this.#awaited.delete(node.id);
-    this.#release(this.#withdrawals.seal());
-    this.#withdrawals.join(node.id);
-    const { version } = this.#withdrawals;
-    const form = { nodeId: node.id, takesPeers, takesWorkloads: reportedLevel(node) >= WORKLOADS_LEVEL };
-    this.#sessions.set(node.id, {
+    const session: Session = {
       id: sessionId,
-      ...form,
+      nodeId: node.id,
+      takesPeers,
+      takesWorkloads: reportedLevel(node) >= WORKLOADS_LEVEL,
       liveness: { lastSeenMs: nowMs, keepaliveGraceMs: 0 },
       hasKeepalive: false,
       keepalive: null,
@@ -161,18 +136,14 @@ export class DispatcherCore {
       dialsConcurrently: node.description.dialsConcurrently === true,
       heartbeatMs: this.#heartbeatMs,
       sequence: 1,
-      broadcastVersion: this.#broadcasts.version,
+      mayHaveNewScopes: false,
       pending: nothingPending(),
-      files,
-      withdrawal: version,
+      files: sentFiles(view, node.id),
+      withdrawal: 0,
       unrouted: [],
-    });
-    const unrouted = [...view.tasksOfNode(node.id)].flatMap((task) =>
-      isLeaving(task) && !this.#withdrawals.isWaiting(task.id) ? [task.id] : [],
-    );
-    const parts = [...this.#broadcasts.fullSet(() => commonSet(view)), ...partsOf(items, [])];
-    const list = messages('complete', 1, parts, { withdrawal: version, unrouted });
-    return convertedFor(view, form, list);
+    };
+    this.#sessions.set(node.id, session);
+    return this.#deliveries.open(view, node, session);
   }
 
   get heartbeatMs(): number {
@@ -289,7 +260,7 @@ export class DispatcherCore {
 
   /** Records that the node has applied a withdrawal. True if that released a task, so that a flush is needed. */
   confirm(nodeId: NodeId, withdrawal: number): boolean {
-    return this.#release(this.#withdrawals.confirm(nodeId, withdrawal));
+    return this.#deliveries.confirm(nodeId, withdrawal);
   }
 
   /** Whether this is the node's current session. */
@@ -300,6 +271,7 @@ export class DispatcherCore {
   /** Ends a restarting daemon's session and awaits its return. Its routes stay, so withdrawals wait too. */
   restarts(nodeId: NodeId, nowMs: number): void {
     this.#sessions.delete(nodeId);
+    this.#deliveries.pause(nodeId);
     this.#lastSeen.set(nodeId, nowMs);
     this.#awaited.set(nodeId, nowMs + this.#heartbeatMs * RESTART_PERIODS_MAX);
   }
@@ -357,96 +329,19 @@ export class DispatcherCore {
 
   /** Processes one applied batch. `view` is the state after it. */
   changed(view: StateView, changes: readonly Change[]): void {
-    const networks = routeChanges(view, changes, this.#sink);
-    this.#routers.changed(view, changes);
-    if (networks.size === 0) return;
-    for (const { nodeId, takesPeers } of this.#sessions.values())
-      if (!takesPeers) for (const id of networks) markNetwork(this.#sink, view, nodeId, id);
+    for (const { table, id, before, after } of changes)
+      if (table === 'node') this.#memberChanged(id as NodeId, before, after);
+    this.#deliveries.changed(view, changes);
   }
 
-  /**
-   * Returns the messages that bring each changed node up to date, and clears what was pending for it.
-   *
-   * Nodes for which `accepts` is false are skipped (backpressure); their changes are coalesced per object until
-   * {@link acceptsAgain}. Without `broadcast`, only nodes with changes of their own are visited, and they get only
-   * those changes and the services of their tasks.
-   */
-  flush(
-    view: StateView,
-    accepts: (nodeId: NodeId) => boolean = () => true,
-    broadcast = true,
-  ): { nodeId: NodeId; sessionId: string; messages: AssignmentMessage[] }[] {
-    const out: { nodeId: NodeId; sessionId: string; messages: AssignmentMessage[] }[] = [];
-    this.#release(this.#withdrawals.seal());
-    let oldestSent = this.#broadcasts.version;
-    for (const nodeId of broadcast ? this.#sessions.keys() : this.#due) {
-      const session = this.#sessions.get(nodeId);
-      if (session === undefined || !(hasOwnUpdates(session) || (broadcast && !this.#isUpToDate(session))))
-        continue;
-      if (!accepts(nodeId)) {
-        oldestSent = Math.min(oldestSent, session.broadcastVersion);
-        continue;
-      }
-      const list = convertedFor(view, session, this.#difference(view, session, broadcast));
-      out.push({ nodeId, sessionId: session.id, messages: list });
-    }
-    this.#due.clear();
-    if (broadcast) {
-      this.#broadcasts.forget(oldestSent);
-      // A skipped node's backlog is no reason to broadcast to the others sooner.
-      this.isBehind = this.isUrgent = false;
-    }
-    return out;
+  /** @see Deliveries.flush */
+  flush(view: StateView, accepts: (nodeId: NodeId) => boolean = () => true, broadcast = true): Delivery[] {
+    return this.#deliveries.flush(view, accepts, broadcast);
   }
 
-  /** Records that a node can take messages again. True if it is behind, so that a flush is needed. */
+  /** @see Deliveries.acceptsAgain */
   acceptsAgain(nodeId: NodeId): boolean {
-    const session = this.#sessions.get(nodeId);
-    if (session === undefined) return false;
-    if (hasOwnUpdates(session)) this.#due.add(nodeId);
-    if (this.#isUpToDate(session)) return hasOwnUpdates(session);
-    this.isBehind = true;
-    this.isUrgent ||=
-      session.withdrawal !== this.#withdrawals.version || session.broadcastVersion < this.#urgent;
-    return true;
-  }
-
-  #isUpToDate({ withdrawal, broadcastVersion }: Session): boolean {
-    return withdrawal === this.#withdrawals.version && broadcastVersion === this.#broadcasts.version;
-  }
-
-  /** Builds the node's incremental set and clears its own pending changes. */
-  #difference(view: StateView, session: Session, broadcast: boolean): AssignmentMessage[] {
-    const { put, remove } = takePending(view, session);
-    session.sequence += 1;
-    const { unrouted } = session;
-    session.unrouted = [];
-    const own = unrouted.length === 0 ? {} : { unrouted };
-    // A task's discovery variables are set once, so every service must reach its node no later than the task.
-    const discovers = put.some(
-      (item) =>
-        item.kind === 'task' &&
-        item.value.spec.discoveryVariables === true &&
-        item.value.status.state === 'assigned',
-    );
-    if (!broadcast && !discovers) {
-      const parts = partsOf([...servicesOf(view, put), ...put], remove);
-      return messages('incremental', session.sequence, parts, own);
-    }
-    const parts = [...this.#broadcasts.since(session.broadcastVersion), ...partsOf(put, remove)];
-    session.broadcastVersion = this.#broadcasts.version;
-    const { version } = this.#withdrawals;
-    const notes = session.withdrawal === version ? own : { withdrawal: version, ...own };
-    session.withdrawal = version;
-    return messages('incremental', session.sequence, parts, notes);
-  }
-
-  #broadcast(key: string, item: AssignmentItem | null, isUrgent: boolean): void {
-    this.#broadcasts.put(key, item);
-    this.isBehind = true;
-    if (!isUrgent) return;
-    this.#urgent = this.#broadcasts.version;
-    this.isUrgent = true;
+    return this.#deliveries.acceptsAgain(nodeId);
   }
 
   #memberChanged(id: NodeId, before: ClusterNode | null, after: ClusterNode | null): void {
@@ -461,27 +356,6 @@ export class DispatcherCore {
     this.#lastSeen.delete(nodeId);
     this.#sessions.delete(nodeId);
     this.#awaited.delete(nodeId);
-    this.#release(this.#withdrawals.leave(nodeId));
-  }
-
-  /** Withdraws the routes to a stopping task. */
-  #withdraw(task: Task): void {
-    if (task.nodeId === '' || !isLeaving(task)) return;
-    this.#withdrawals.withdraw({ id: task.id, nodeId: task.nodeId });
-    this.isBehind = this.isUrgent = true;
-  }
-
-  /** Queues `unrouted` notices for the tasks' nodes. True if there were any. */
-  #release(tasks: readonly LeavingTask[]): boolean {
-    for (const { id, nodeId } of tasks) {
-      this.#sessions.get(nodeId)?.unrouted.push(id);
-      this.#due.add(nodeId);
-    }
-    return tasks.length > 0;
-  }
-
-  #mark(nodeId: NodeId, kind: OwnKind, id: string, item: AssignmentItem | null): void {
-    this.#sessions.get(nodeId)?.pending[kind].set(id, item);
-    this.#due.add(nodeId);
+    this.#deliveries.forget(nodeId);
   }
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
-import { completeSet } from '../../../../src/manager/dispatcher/core/assignments.ts';
+import { completeSet } from '../../../support/fixtures/needed-records.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NetworkId, NodeId, SecretId, TaskId } from '../../../../src/model/ids.ts';
@@ -125,7 +125,7 @@ describe('dispatcher: routes to stopping tasks', () => {
     assert.equal(core.confirm('n1' as NodeId, 1), false);
     assert.equal(core.confirm('n2' as NodeId, 1), true);
     const [message] = core.open(store, store.get('node', 'n1') as ClusterNode, 'again', 1);
-    assert.deepEqual([message?.withdrawal, message?.unrouted], [1, ['t1']]);
+    assert.deepEqual([message?.withdrawal, message?.unrouted], [0, ['t1']]);
   });
 });
 

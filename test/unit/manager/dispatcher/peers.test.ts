@@ -61,11 +61,11 @@ test('a changed node label is sent to no node', () => {
 test('a lost node is one item, the same for all others', () => {
   const status = { ...aNode('n1').status, state: 'down' } as const;
   const sets = cluster('n1', 'n2', 'n3').change('n1', { status });
-  const lists = new Set(sets.flatMap(({ messages }) => messages.map(({ put }) => put)));
+  const items = new Set(sets.flatMap(({ messages }) => messages.flatMap(({ put }) => put)));
   assert.equal(sets.length, 3);
   assert.deepEqual(
-    [...lists].flat().map(({ kind, id }) => [kind, id]),
-    [['peer', 'n1']],
+    [...items].map(({ kind, id }) => [kind, id]),
+    [['peer', 'n1/a']],
   );
 });
 

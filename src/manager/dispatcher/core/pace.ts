@@ -1,0 +1,30 @@
+/** When changes of shared records are sent. */
+
+/** Largest number of recipients for which urgent broadcasts are not delayed. */
+const UNDELAYED_NODES_MAX = 50;
+/** Delay between broadcasts, per recipient, above that size. */
+const DELAY_PER_NODE_MS = 0.5;
+/** Minimum delay for non-urgent changes (new services, which have no endpoints yet). They wait four times as long. */
+const NON_URGENT_DELAY_MIN_MS = 100;
+
+/**
+ * Rate limit for broadcasts, which send shared records to all the nodes that they concern. After one with few recipients
+ * the next goes out at once. After one with many, changes are batched for a while;
+ * otherwise a thousand new services would cost a million messages.
+ */
+export class BroadcastPace {
+  #urgentAtMs = 0;
+  #nonUrgentAtMs = NON_URGENT_DELAY_MIN_MS;
+
+  /** Records a broadcast to `nodes` recipients. A non-urgent broadcast does not delay urgent ones. */
+  recordBroadcast(nowMs: number, nodes: number, wasUrgent: boolean): void {
+    const delayMs = nodes > UNDELAYED_NODES_MAX ? nodes * DELAY_PER_NODE_MS : 0;
+    if (wasUrgent) this.#urgentAtMs = nowMs + delayMs;
+    this.#nonUrgentAtMs = nowMs + Math.max(NON_URGENT_DELAY_MIN_MS, 4 * delayMs);
+  }
+
+  /** The earliest time for the next broadcast. */
+  nextMs(isUrgent: boolean): number {
+    return isUrgent ? this.#urgentAtMs : this.#nonUrgentAtMs;
+  }
+}
