@@ -231,6 +231,8 @@ class Daemon implements RunningNode {
           this.#requireMember().requireManager().tasks.serviceLogs(params, signal, caller),
         watch: (params, signal, caller) =>
           this.#requireMember().requireManager().watches.watch(params, signal, caller),
+        subscribe: (params, signal, caller) =>
+          this.#requireMember().requireManager().frameworks.subscribe(params, signal, caller),
         openChannel: async (params, signal, caller) =>
           await this.#requireMember()
             .requireManager()
@@ -445,6 +447,8 @@ class Daemon implements RunningNode {
     const steps: [string, () => Promise<unknown> | undefined][] = [
       // The log may fail while listeners are still being created, and they would keep the process alive.
       ['start', () => this.#starting?.catch(() => {})],
+      // Before the listeners, whose closing would look as if the frameworks had left.
+      ['frameworks', async () => this.#member?.endFrameworkStreams()],
       ['api', () => this.#api?.stop()],
       ['dashboard', () => this.#dashboard?.stop()],
       ['http', () => this.#http?.close()],

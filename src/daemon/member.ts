@@ -408,6 +408,10 @@ export class Member {
     throw notAManager(this.#managers);
   }
 
+  endFrameworkStreams(): void {
+    this.#manager?.frameworks.stop();
+  }
+
   info(): Omit<InfoView, 'version' | 'dataDir'> {
     return memberInfo(this.#parts());
   }

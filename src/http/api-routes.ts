@@ -10,6 +10,7 @@ import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Caller } from '../model/access/caller.ts';
 import type { InfoView, ServiceLogBatch, ServiceLogsParams, SnapshotInPieces } from '../model/api.ts';
+import { type FrameworkEvent, SUBSCRIBE_METHOD } from '../model/frameworks/api.ts';
 import { METRICS_TYPE } from '../model/metrics-text.ts';
 import type { WatchMessage } from '../model/summary/api.ts';
 import { readServiceLogsParams } from '../model/validation/task-io-schema.ts';
@@ -34,6 +35,8 @@ export interface ApiEndpoint {
   serviceLogs(params: ServiceLogsParams, signal: AbortSignal, caller: Caller): AsyncIterable<ServiceLogBatch>;
   /** `params` have not been validated. */
   watch(params: unknown, signal: AbortSignal, caller: Caller): AsyncIterable<WatchMessage>;
+  /** `params` have not been validated. */
+  subscribe(params: unknown, signal: AbortSignal, caller: Caller): AsyncIterable<FrameworkEvent>;
   /** The metrics in the Prometheus text format. */
   metrics(caller: Caller): Promise<Buffer>;
   readonly openChannel: OpenChannel;
@@ -64,18 +67,14 @@ export function addApiRoutes(
   app.post(`${API_PREFIX}/${LOGS_METHOD}`, (request, reply) =>
     sendLogs(endpoint, request, reply, signalOf(reply), callerOf(request.raw)),
   );
-  app.post(`${API_PREFIX}/${WATCH_METHOD}`, async (request, reply) => {
-    const signal = signalOf(reply);
-    const messages = endpoint
-      .watch(request.body ?? {}, signal, callerOf(request.raw))
-      [Symbol.asyncIterator]();
-    // A watch that cannot start fails with an error status.
-    const first = await messages.next();
-    const stream = Readable.from(jsonLines(Promise.resolve(first), messages, signal));
-    // A generator that has not started skips its `finally`, as when the client has already left.
-    stream.once('close', () => void messages.return?.());
-    return reply.type('application/x-ndjson').send(stream);
-  });
+  for (const [method, open] of [
+    [WATCH_METHOD, 'watch'],
+    [SUBSCRIBE_METHOD, 'subscribe'],
+  ] as const)
+    app.post(`${API_PREFIX}/${method}`, (request, reply) => {
+      const signal = signalOf(reply);
+      return sendStream(endpoint[open](request.body ?? {}, signal, callerOf(request.raw)), reply, signal);
+    });
   app.post(`${API_PREFIX}/${SNAPSHOT_METHOD}`, async (request, reply) => {
     const taken = await call(SNAPSHOT_METHOD, request, reply);
     return reply.type('application/json').send(Readable.from(snapshotText(taken as SnapshotInPieces)));
@@ -113,6 +112,20 @@ async function* snapshotText({ state, ...others }: SnapshotInPieces): AsyncGener
     await setImmediate();
   }
   yield `${Buffer.from(rest).toString('base64')}"}`;
+}
+
+async function sendStream(
+  source: AsyncIterable<unknown>,
+  reply: FastifyReply,
+  signal: AbortSignal,
+): Promise<FastifyReply> {
+  const messages = source[Symbol.asyncIterator]();
+  // A stream that cannot start fails with an error status.
+  const first = await messages.next();
+  const stream = Readable.from(jsonLines(Promise.resolve(first), messages, signal));
+  // A generator that has not started skips its `finally`, as when the client has already left.
+  stream.once('close', () => void messages.return?.());
+  return reply.type('application/x-ndjson').send(stream);
 }
 
 async function sendLogs(

@@ -7,6 +7,8 @@ import { type JsonSchema, jsonSchemaOf } from '../model/validation/schema.ts';
 import { watchParamsSchema } from '../model/validation/methods/summary.ts';
 import { taskIoSchemas } from '../model/validation/task-io-schema.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL } from './socket-channel.ts';
+import { SUBSCRIBE_METHOD } from '../model/frameworks/api.ts';
+import { subscribeParamsSchema } from '../model/validation/methods/frameworks.ts';
 import { API_PREFIX, LOGS_METHOD, statusOfCode, WATCH_METHOD } from './wire.ts';
 
 const objectWith = (spec: string): JsonSchema => ({
@@ -47,6 +49,7 @@ export function openApi(version: string): JsonSchema {
       ...Object.fromEntries(paths),
       [`${API_PREFIX}/${LOGS_METHOD}`]: { post: logs },
       [`${API_PREFIX}/${WATCH_METHOD}`]: { post: watch },
+      [`${API_PREFIX}/${SUBSCRIBE_METHOD}`]: { post: subscribe },
       [`${API_PREFIX}/${CHANNEL_METHOD}`]: { post: channel },
     },
     // The empty requirement: the unix socket needs no credentials.
@@ -130,6 +133,15 @@ const watch: JsonSchema = {
   summary:
     'Streams the rows of `cluster.summary` and then their changes: one JSON object per line, and a final `{"error": ...}`.',
   requestBody: body(jsonSchemaOf(watchParamsSchema)),
+};
+
+const subscribe: JsonSchema = {
+  ...logs,
+  operationId: SUBSCRIBE_METHOD,
+  ...roleOf(SUBSCRIBE_METHOD),
+  summary:
+    'Streams the offers and statuses of a framework: one JSON object per line, and a final `{"error": ...}`.',
+  requestBody: body(jsonSchemaOf(subscribeParamsSchema)),
 };
 
 /** OpenAPI cannot describe an upgraded connection, so this is prose. */

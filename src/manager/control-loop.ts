@@ -25,6 +25,8 @@ export interface ControlLoopDependencies {
   readonly log: Logger;
   /** The previous leader's wall clock minus the local monotonic clock; null if unknown. */
   readonly lastClockOffsetMs: number | null;
+  /** Called once the whole plan for the state at `index` has been applied. */
+  readonly onPlanned?: (index: number) => void;
 }
 
 /** Delay before planning again after a proposal failed. */
@@ -137,6 +139,7 @@ export class ControlLoop {
     const { store, clock, log, proposer } = this.#dependencies;
     const nowMs = clock.nowMs();
     const dirtySet = store.derived(dirtySetOf);
+    const { index } = store;
     if (this.#hasJumped(nowMs)) {
       // Deadlines computed before the jump may be days away.
       dirtySet.markAll();
@@ -150,6 +153,7 @@ export class ControlLoop {
     if (wakeAt !== null) this.#wakeAt(wakeAt);
     if (actions.length === 0) {
       this.#dirty ||= dirtySet.hasBacklog;
+      this.#dependencies.onPlanned?.(index);
       return;
     }
     const { ordered, joined } = gangsLast(store, byNode(actions));
@@ -162,6 +166,7 @@ export class ControlLoop {
       const times = { planningMs: plannedMs - nowMs, applyingMs: clock.nowMs() - plannedMs };
       log.debug('plan applied', { actions: actions.length, ...times });
       this.#rejections = 0;
+      this.#dependencies.onPlanned?.(index);
       return;
     }
     // A rejection means that the state changed, so plan again at once. Other failures mean that the log is unavailable.

@@ -26,6 +26,7 @@ import { DispatcherServer } from './dispatcher/server.ts';
 import { Following } from './follow/following.ts';
 import type { Repositories } from './follow/repositories.ts';
 import { planners } from './forecast/planner-chain.ts';
+import { FrameworkLeader } from './frameworks/leader.ts';
 import { ImageKeeper } from './images/keeper.ts';
 import { finishRotation } from './api/root-rotation.ts';
 import { LevelRaiser } from './membership/feature-level-raiser.ts';
@@ -78,6 +79,7 @@ const MEMBERSHIP_ATTEMPT_MS = 10_000;
 export class Leadership {
   readonly dispatcher: DispatcherServer;
   readonly autoscaler: Autoscaler;
+  readonly frameworks: FrameworkLeader;
   /** What the leader needs to plan and apply stacks by itself. */
   readonly stacks: StackContext;
   /** The Raft term. */
@@ -112,7 +114,8 @@ export class Leadership {
     this.dispatcher = new DispatcherServer({ ...dependencies, store });
     const { proposer, random, clock, withLocks } = dependencies;
     const recording = recordingRollbacks({ view: store, proposer, random, nowMs: () => clock.nowMs() });
-    this.#loop = new ControlLoop({ ...dependencies, proposer: recording, store, planners });
+    const onPlanned = (index: number): void => this.frameworks.planned(index);
+    this.#loop = new ControlLoop({ ...dependencies, proposer: recording, store, planners, onPlanned });
     this.#audit = new AuditPruner({ view: store, proposer, clock });
     const connectionOf = (id: NodeId): RpcConnection | null => this.dispatcher.connectionOf(id);
     this.autoscaler = new Autoscaler({ ...dependencies, view: store, connectionOf });
@@ -128,6 +131,7 @@ export class Leadership {
       withLocks,
       withoutPlanning,
     };
+    this.frameworks = new FrameworkLeader(this.stacks, dependencies);
     this.#supervisor = new StackSupervisor(this.stacks, dependencies);
     const { repositories } = dependencies;
     this.#following = new Following({ ...this.stacks, connectionOf, repositories }, dependencies);
@@ -149,6 +153,7 @@ export class Leadership {
         this.#supervisor.changed(changes);
         this.#following.changed(changes);
         this.#webhooks.changed(changes);
+        this.frameworks.changed(changes);
       }
       this.#loop.wake();
       if (changes?.some((change) => change.table === 'node') === true) {
@@ -185,6 +190,7 @@ export class Leadership {
     this.#abort.abort(new Error('no longer the leader'));
     this.#retry?.cancel();
     this.#unsubscribe();
+    await this.frameworks.stop();
     await this.#checks.stop();
     await this.#raiser.stop();
     await this.autoscaler.stop();

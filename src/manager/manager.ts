@@ -29,6 +29,7 @@ import { PendingRemovals } from './membership/pending-removals.ts';
 import { isLarge, isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
 import type { NodeApiContext } from './api/context.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
+import { FrameworkStreams } from './frameworks/streams.ts';
 import { openHistory } from './history/assembly.ts';
 import type { History } from './history/history.ts';
 import { BlockedNodes, translateLeaderError, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
@@ -67,6 +68,7 @@ export class Manager {
   samples: Samples | undefined;
   readonly identities: IdentityVerifier;
   readonly watches: Watches;
+  readonly frameworks: FrameworkStreams;
   readonly #options: ManagerOptions;
   readonly #dependencies: ManagerDependencies;
   #raft!: RaftNode;
@@ -126,6 +128,12 @@ export class Manager {
       status: () => this.#raft.status(),
       catchUp: (signal) => this.#raft.readIndex(signal),
       measure: (signal) => this.call('service.autoscaling', {}, signal),
+    });
+    this.frameworks = new FrameworkStreams({
+      calls: this.#calls,
+      ownNode: options.self.nodeId,
+      leader: () => this.#leader(),
+      contextOf: (caller, signal) => this.#currentContext(caller, signal),
     });
     this.metrics = new ManagerMetrics({
       clock: dependencies.clock,
@@ -285,6 +293,7 @@ export class Manager {
       calls: this.#calls,
       relay: this.#relay,
       tasks: this.tasks,
+      frameworks: this.frameworks,
       history: this.history,
       samples: this.samples,
       raft: this.#raft,
@@ -338,6 +347,7 @@ export class Manager {
 
   async #shutDown(): Promise<void> {
     this.#stop.abort(new SwarmdError('CANCELLED', 'the manager is stopping'));
+    this.frameworks.stop();
     this.identities.stop();
     this.watches.stop();
     this.#calls.stop();
@@ -426,6 +436,7 @@ export class Manager {
       transferLeadership: (signal) => this.#raft.transferLeadership(null, signal),
       leaving: this.#leaving,
       events: this.history,
+      frameworks: this.#leadership?.frameworks,
       samples: this.samples,
       history: this.history,
       withLocks: (claims, run) => this.#writes.run(claims, run),
@@ -439,10 +450,14 @@ export class Manager {
 
   async #callLocal(caller: Caller, method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     if (!isLeaderMethod(method)) throw unknownMethodError(method);
+    return await runMethod(await this.#currentContext(caller, signal), method, params, signal);
+  }
+
+  async #currentContext(caller: Caller, signal: AbortSignal): Promise<NodeApiContext> {
     // ReadIndex makes the call linearizable: it sees everything acknowledged before it.
     await this.#raft.readIndex(signal);
     this.identities.requireValid(caller);
-    return await runMethod(this.#apiContext(caller), method, params, signal);
+    return this.#apiContext(caller);
   }
 
   /** Accepts a worker's keepalive connection. False if this manager did not offer the token. */

@@ -23,6 +23,7 @@ export interface ManagerMetricsDependencies {
   /** The leader's components; null on a follower. */
   leadership(): {
     readonly dispatcher: { readonly sessionCount: number };
+    readonly frameworks?: { metrics(): MetricValues };
     readonly autoscaler: { views(): ReadonlyMap<ServiceId, AutoscaleView> };
   } | null;
 }
@@ -104,6 +105,7 @@ export class ManagerMetrics {
         : {
             swarmd_dispatcher_sessions: leading.dispatcher.sessionCount,
             swarmd_preempted_tasks_total: this.#preemptions,
+            ...leading.frameworks?.metrics(),
             swarmd_raft_follower_lag_entries: lagSamples(measured, status()),
             ...clusterMetrics(stateMachine.store, this.#failures, leading.autoscaler.views()),
           }),

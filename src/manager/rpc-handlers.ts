@@ -31,6 +31,7 @@ import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './membership
 import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachments.ts';
 import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
 import { sampleCalls, type StepHolder } from './samples/copying.ts';
+import { FORWARDED_SUBSCRIBE, type FrameworkStreams } from './frameworks/streams.ts';
 import type { TaskAccess } from './task-access.ts';
 import { auditCalls } from './audit/delivery.ts';
 import { type Caller, clusterCaller } from '../model/access/caller.ts';
@@ -44,6 +45,7 @@ export interface RpcDependencies {
   readonly calls: LeaderForwarder;
   readonly relay: SessionRelay;
   readonly tasks: TaskAccess;
+  readonly frameworks: FrameworkStreams;
   readonly history?: History | undefined;
   readonly samples?: StepHolder | undefined;
   readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void } & ImageCallDependencies['raft'];
@@ -186,6 +188,10 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
         return serveLarge(stream, (inner) =>
           manager.callLocal(params as ForwardedCall, inner, context.signal),
         );
+      },
+      [FORWARDED_SUBSCRIBE]: (params, stream, context) => {
+        requireManager(context);
+        return manager.frameworks.serve(params, stream, context);
       },
       'api.logs': (params, stream, context) => {
         requireManager(context);

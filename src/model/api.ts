@@ -11,6 +11,7 @@ import type { IdentityMethods, IdentityTerms, IdentityView } from './access/iden
 import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './objects.ts';
 import type { ScalingCondition, ServiceConditions, TaskView } from './status/conditions.ts';
 import type { ClusterExamination, NodeExamination } from './doctor.ts';
+import type { FrameworkMethods } from './frameworks/api.ts';
 import type { GrantMethods } from './access/grant.ts';
 import type { AtTime } from './history/at-time.ts';
 import type { PastMethods } from './history/past.ts';
@@ -265,6 +266,7 @@ export interface ApiMethods
     EventMethods,
     ImageMethods,
     GrantMethods,
+    FrameworkMethods,
     StackMethods,
     QuotaMethods,
     ResourceMethods,

@@ -141,6 +141,19 @@ const managerMetrics = {
 const leaderMetrics = {
   swarmd_raft_follower_lag_entries: gauge('Log entries by which a follower is behind.', 'node_id'),
   swarmd_dispatcher_sessions: gauge('Nodes that have a session with this leader.'),
+  swarmd_framework_connected: gauge('1 if a framework has an open stream.', 'framework'),
+  swarmd_framework_tasks: gauge('Tasks of a framework that have not ended.', 'framework'),
+  swarmd_framework_dominant_share: gauge(
+    "A framework's largest share of any resource, from 0 to 1.",
+    'framework',
+  ),
+  swarmd_framework_outstanding_offers: gauge('Offers that a framework has not answered.', 'framework'),
+  swarmd_framework_unacknowledged_tasks: gauge(
+    'Tasks with a status that their framework has not acknowledged.',
+    'framework',
+  ),
+  swarmd_framework_offers_total: counter('Offers made by this leader.'),
+  swarmd_framework_rescinded_offers_total: counter('Offers taken back by this leader.'),
   swarmd_nodes: gauge('Nodes, by availability and state.', 'availability', 'state'),
   swarmd_pending_tasks: gauge(
     'Desired tasks without a node, by reason; a task counts for each reason that rules out nodes.',

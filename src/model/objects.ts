@@ -12,6 +12,7 @@ import type { NamedJoinToken } from './access/join-token.ts';
 import type { StoredAuditRecord } from './audit/record.ts';
 import type { Webhook } from './history/webhook.ts';
 import type { FollowedSource } from './follow/source.ts';
+import type { Framework, RoleWeight, ServiceLaunch } from './frameworks/objects.ts';
 import type { ClusterId, ConfigId, NetworkId, NodeId, SecretId, ServiceId, TaskId, VolumeId } from './ids.ts';
 import type { ClusterImage } from './images/objects.ts';
 import type { Meta } from './meta.ts';
@@ -215,6 +216,8 @@ export interface Service {
   readonly autoscaleStatus?: AutoscaleStatus;
   readonly dependencyStatus?: DependencyStatus;
   readonly autoUpdateStatus?: AutoUpdateStatus;
+  /** Set on the service of a framework's task. */
+  readonly launch?: ServiceLaunch;
   /** Set by removal: the reaper deletes the service once its tasks are gone. */
   readonly pendingDelete: boolean;
 }
@@ -415,6 +418,8 @@ export interface Tables {
   readonly webhook: Webhook;
   readonly certificate: HostCertificate;
   readonly acmeAccount: AcmeAccount;
+  readonly framework: Framework;
+  readonly roleWeight: RoleWeight;
 }
 
 export type TableName = keyof Tables;
@@ -444,6 +449,8 @@ export const tableNames = [
   'webhook',
   'certificate',
   'acmeAccount',
+  'framework',
+  'roleWeight',
 ] as const satisfies TableName[];
 
 export { STACK_LABEL } from './meta.ts';

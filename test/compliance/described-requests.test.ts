@@ -102,7 +102,9 @@ async function sendAll(
 describe('random well-formed requests', () => {
   it("to swarmd's own API", async () => {
     const never = new Set(
-      ['node.leave', 'cluster.watch', 'service.logs', 'task.channel'].map((name) => `/swarmd/v1/${name}`),
+      ['node.leave', 'cluster.watch', 'framework.subscribe', 'service.logs', 'task.channel'].map(
+        (name) => `/swarmd/v1/${name}`,
+      ),
     );
     await sendAll(
       openApi('1') as unknown as Description,

@@ -136,6 +136,7 @@ export async function startApiNode(
         yield* logBatches;
       },
       watch: async function* () {},
+      subscribe: async function* () {},
       metrics: () => Promise.resolve(Buffer.from('')),
       openChannel: () => Promise.reject(new SwarmdError('NOT_FOUND', 'no task runs here')),
     },

@@ -31,6 +31,7 @@ const PURE_MANAGER = [
   'manager/preemption/**',
   'manager/allocator/**',
   'manager/forecast/**',
+  'manager/frameworks/core/**',
 ];
 /** The components of a node depend only on each other's types; src/daemon wires them together. */
 const NODE_PARTS = ['worker/**', 'network/**', 'dns/**', 'ingress/**'];
@@ -70,6 +71,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/follow/**',
       'manager/audit/**',
       'manager/events/**',
+      'manager/frameworks/**',
       'registry/**',
       'stack/**',
       'rpc/**',
@@ -157,6 +159,11 @@ export const importRules: readonly ImportRule[] = [
   {
     files: ['manager/audit/{tables,difference,records,retention}.ts'],
     mayImport: [...LEAVES, 'manager/state/**', 'stack/**'],
+    pure: true,
+  },
+  {
+    files: ['manager/frameworks/core/**'],
+    mayImport: [...LEAVES, ...PURE_MANAGER, 'manager/frameworks/allocation/**'],
     pure: true,
   },
   { files: ['manager/webhooks/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },

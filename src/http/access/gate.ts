@@ -123,6 +123,13 @@ export class Gate {
           throw reported(error, { caller, operation: 'service.logs', params });
         }
       },
+      async *subscribe(params, signal, caller) {
+        try {
+          yield* endpoint.subscribe(params, signal, caller);
+        } catch (error) {
+          throw reported(error, { caller, operation: 'framework.subscribe', params });
+        }
+      },
       openChannel: async (params, signal, caller) => {
         try {
           return await endpoint.openChannel(params, signal, caller);

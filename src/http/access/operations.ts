@@ -5,6 +5,7 @@
  */
 import { normalize } from 'node:path/posix';
 import type { Operation } from '../../model/access/permissions.ts';
+import { SUBSCRIBE_METHOD } from '../../model/frameworks/api.ts';
 import { pathOf } from '../docker/url.ts';
 import { API_PREFIX, LOGS_METHOD, SNAPSHOT_METHOD, STACK_METHODS, WATCH_METHOD } from '../wire.ts';
 
@@ -19,7 +20,7 @@ export const ENGINE_ROUTE = '/*';
 export const routeOperations: Readonly<Record<string, Operation>> = {
   [`GET ${API_PREFIX}/openapi.json`]: 'openapi',
   ...Object.fromEntries(
-    [LOGS_METHOD, WATCH_METHOD, SNAPSHOT_METHOD, ...STACK_METHODS].map((name) => [
+    [LOGS_METHOD, WATCH_METHOD, SUBSCRIBE_METHOD, SNAPSHOT_METHOD, ...STACK_METHODS].map((name) => [
       `POST ${API_PREFIX}/${name}`,
       name as Operation,
     ]),

@@ -9,6 +9,7 @@ import { withReservation } from '../quotas/reservation.ts';
 import type { Action, Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { checkConfinement } from './confinement.ts';
+import { refuseChangedLaunches } from './launches.ts';
 import { refuseMaskedValues } from './masked-values.ts';
 import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
 import { refuseWaitingSharers } from './waiting-sharers.ts';
@@ -18,6 +19,7 @@ import { checkRoutes } from './route-claims.ts';
 /** In order; the first refusal ends the call. */
 const checks: readonly AdmissionCheck[] = [
   checkConfinement,
+  refuseChangedLaunches,
   refuseWaitingSharers,
   refuseMaskedValues,
   checkRoutes,

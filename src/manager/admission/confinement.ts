@@ -7,6 +7,7 @@ import type { SwarmdError } from '../../base/errors.ts';
 import { type Caller, isInScope } from '../../model/access/caller.ts';
 import { parseGitUrl } from '../../model/follow/git-names.ts';
 import type { FollowedSource, SourceSpec } from '../../model/follow/source.ts';
+import { DEFAULT_ROLE } from '../../model/frameworks/api.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import { type Service, STACK_LABEL, type Task } from '../../model/objects.ts';
 import type { Annotations, NetworkSpec } from '../../model/spec.ts';
@@ -79,6 +80,11 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
     const service = state.get('service', change.id)?.spec ?? { name: change.id, labels: {} };
     return outOfScope(caller, `service ${service.name}`, stackOf(service));
   }
+  if (change.table === 'framework') return frameworkFindings(judge, change);
+  // The task of a launch is created with its service, which is checked.
+  if (change.table === 'task' && change.before === null) {
+    if (state.get('service', change.after?.serviceId ?? '')?.launch?.taskId === change.id) return [];
+  }
   // Parts and chunks take effect only through what refers to them. A caller's own identity goes when it signs out.
   const isInert =
     change.table === 'part' ||
@@ -88,6 +94,18 @@ function findingsOf(judge: Judge, change: Change): Finding[] {
     (change.table === 'identity' && change.id === caller.identityId && change.after === null);
   const isAllowed = isInert || (caller.stacks === null && change.table !== 'grant');
   return isAllowed ? [] : problem(`the table ${change.table}`, 'is out of its reach');
+}
+
+function frameworkFindings(
+  { caller, state }: Judge,
+  { before, after }: Extract<Change, { table: 'framework' }>,
+): Finding[] {
+  const stack = (after ?? before)?.name ?? '';
+  const needs = (after?.roles ?? [])
+    .filter((role) => role !== DEFAULT_ROLE)
+    .map((role) => ({ ...need('framework-role', role), setting: 'roles' }));
+  const object = `framework ${stack}`;
+  return [...outOfScope(caller, object, stack), ...lacking(object, stack, state.ungranted(stack, needs))];
 }
 
 function isStackObject(change: Change): change is StackObjectChange {

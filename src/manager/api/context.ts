@@ -7,6 +7,7 @@ import type { RaftStatus } from '../../raft/types.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 import type { Repositories } from '../follow/repositories.ts';
 import type { DraftStore } from '../forecast/forecast.ts';
+import type { FrameworkLeader } from '../frameworks/leader.ts';
 import type { EventLog } from '../history/event-log.ts';
 import type { History } from '../history/history.ts';
 import type { Claims } from '../keyed-lock.ts';
@@ -55,6 +56,8 @@ export interface NodeApiContext extends FollowContext {
   readonly history?: Pick<History, 'viewAt'> | undefined;
   /** This manager's time series. Absent in the simulator. */
   readonly samples?: SampleSource | undefined;
+  /** Absent on a follower. */
+  readonly frameworks?: FrameworkLeader | undefined;
   /** Set if `view` and `nowMs` are those of a past time, for which `raftStatus` does not hold. */
   readonly isPast?: true;
   /** Removes a manager from the Raft cluster; resolves once that is committed. */

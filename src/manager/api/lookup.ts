@@ -7,7 +7,7 @@ interface Candidate {
   readonly id: string;
 }
 
-function pick<T extends Candidate>(
+export function pick<T extends Candidate>(
   kind: string,
   ref: string,
   all: Iterable<T>,

@@ -55,6 +55,7 @@ import { listEvents } from '../events/list.ts';
 import { timelineOf } from '../events/timeline.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../follow/sources.ts';
 import { untagImage } from '../images/untag.ts';
+import { frameworkMethods } from '../frameworks/methods.ts';
 import { quotaMethods } from '../quotas/methods.ts';
 import { listReferences } from '../resources/references.ts';
 import { listVolumes } from '../resources/volumes.ts';
@@ -127,6 +128,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'source.sync': syncSourceNow,
   'source.remove': unfollowSource,
   ...quotaMethods,
+  ...frameworkMethods,
   ...webhookMethods,
   ...certificateMethods,
   ...grantMethods,
@@ -169,7 +171,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
 /** How a method differs from what its name implies. */
 interface Traits {
   /** @see isRead */
-  readonly isRead?: true;
+  readonly isRead?: boolean;
   /** @see claimsOf */
   readonly claims?: Claims;
   /** It runs without admission, and records its change itself. */
@@ -193,6 +195,10 @@ const traits: { readonly [M in LeaderMethod]?: Traits } = {
   // A change that is in flight when the first quota is set has reserved no room.
   'quota.set': { claims: 'all' },
   'service.remove': { claims: [] },
+  // Only the leader knows the streams and offers.
+  'framework.list': { isRead: false },
+  'framework.inspect': { isRead: false },
+  'framework.remove': { claims: [] },
   'oidc.status': { isRead: true },
   // It stores nothing, and only the manager that received it knows the origins of its dashboard.
   'oidc.begin': { isRead: true },

@@ -80,6 +80,11 @@ export function newService(
   return serviceOf(newId<ServiceId>(context.random), spec, context.nowMs());
 }
 
+/** Validates a spec, and resolves the images, networks and files that it names. */
+export function resolvedSpec(view: StateView, spec: ServiceSpec): ServiceSpec {
+  return resolveReferences(view, required(parseServiceSpec(withPushedImages(view, spec))));
+}
+
 /** A new service with a valid spec. */
 export function serviceOf(id: ServiceId, spec: ServiceSpec, nowMs: number): Service {
   return holdStart({
@@ -445,7 +450,7 @@ function resolveFiles(view: StateView, container: ContainerSpec): ContainerSpec 
  * Throws if a published port conflicts with another service's. An ingress port is exclusive on every node; only
  * host-mode ports may be shared, on different nodes.
  */
-function requireFreePorts(view: StateView, spec: ServiceSpec, own: ServiceId | null): void {
+export function requireFreePorts(view: StateView, spec: ServiceSpec, own: ServiceId | null): void {
   const key = (port: PortConfig): string => `${port.publishedPort}/${port.protocol}`;
   const wanted = new Map(
     spec.endpoint.ports.filter((port) => port.publishedPort !== 0).map((port) => [key(port), port]),

@@ -78,6 +78,14 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   // Users set nothing here, but `certificate.retry` is recorded.
   certificate: { compared: [], shown: [], reader: 'deployer' },
   acmeAccount: null,
+  framework: {
+    name: ({ name }) => name,
+    stack: ({ name }) => name,
+    compared: ['roles', 'failoverTimeoutMs'],
+    shown: ['roles', 'failoverTimeoutMs'],
+    reader: 'deployer',
+  },
+  roleWeight: { shown: ['weight'], reader: 'operator' },
   webhook: {
     compared: ['url', 'secret', 'alerts', 'stacks'],
     shown: ['alerts', 'stacks'],

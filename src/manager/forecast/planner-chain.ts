@@ -3,6 +3,7 @@ import { planVolumeOrigins } from '../admission/volume-origins.ts';
 import { planAllocation, planAttachments } from '../allocator/allocator.ts';
 import { planNetworkRemoval } from '../dependencies/networks.ts';
 import { planDependencies } from '../dependencies/planner.ts';
+import { planLaunches } from '../frameworks/core/planner.ts';
 import { planEnforcement } from '../orchestrator/constraint-enforcer.ts';
 import { planGlobal } from '../orchestrator/global.ts';
 import { planJobs } from '../orchestrator/jobs.ts';
@@ -47,6 +48,7 @@ export const planners: readonly NamedPlanner[] = [
   // Before the reaper deletes the tasks that show where volumes are.
   { name: 'volumes', plan: planVolumeRecords },
   { name: 'origins', plan: planVolumeOrigins },
+  { name: 'launches', plan: planLaunches },
   { name: 'reaper', plan: planReaping },
   { name: 'networks', plan: planNetworkRemoval },
   { name: 'enforcer', plan: planEnforcement },

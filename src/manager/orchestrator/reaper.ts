@@ -64,10 +64,17 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   if (service === undefined) return;
   trimHistory(builder, view, service, ended, historyLimit);
   if (!service.pendingDelete || left > 0 || awaitsDependants(builder, view, service)) return;
+  if (awaitsAcknowledgement(view, service)) return;
   builder.actions.push({ kind: 'delete', table: 'service', id, expect: service.meta.version });
   if (view.get('credential', id) !== undefined) {
     builder.actions.push({ kind: 'delete', table: 'credential', id, expect: null });
   }
+}
+
+/** Whether the service holds the end of a task that its framework has yet to learn of. */
+function awaitsAcknowledgement(view: StateView, { launch }: Service): boolean {
+  if (launch === undefined || launch.isAcknowledged === true) return false;
+  return view.get('framework', launch.frameworkId) !== undefined;
 }
 
 function push<K>(groups: Map<K, Task[]>, key: K, task: Task): void {

@@ -29,7 +29,7 @@ export function planReplicated(view: StateView, context: PlanContext): Plan {
   for (const service of eachService(builder, view)) {
     if (service.spec.mode.kind !== 'replicated') continue;
     if (service.pendingDelete) removeAllTasks(builder, view, service);
-    else planService(builder, view, service, service.spec.mode.replicas);
+    else if (service.launch === undefined) planService(builder, view, service, service.spec.mode.replicas);
   }
   return finishPlan(builder);
 }

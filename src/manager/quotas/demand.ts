@@ -30,7 +30,7 @@ const NOTHING: QuotaAmounts = { tasks: 0, nanoCpus: 0, memoryBytes: 0 };
 export const NO_DEMAND: Demand = { requested: NOTHING, charged: NOTHING };
 
 export function demandOf(view: StateView, service: Service): Demand {
-  if (service.pendingDelete) return NO_DEMAND;
+  if (service.pendingDelete || service.launch?.outcome !== undefined) return NO_DEMAND;
   const { spec } = service;
   const requested = amountsOf(view, spec.mode, [spec.task]);
   const inUse = taskSpecsInUse(service);

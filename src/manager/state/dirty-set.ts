@@ -169,6 +169,11 @@ export class DirtySet implements Follower, Scope {
       case 'network':
         this.allocation = this.attachments = true;
         break;
+      case 'framework':
+        if (change.after !== null) break;
+        for (const { id, launch } of this.#view.all('service'))
+          if (launch?.frameworkId === change.id) this.services.add(id);
+        break;
       case 'cluster':
         this.markAll();
         break;

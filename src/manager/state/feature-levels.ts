@@ -55,6 +55,8 @@ export const featureTable: FeatureTable = {
     webhook: 4,
     certificate: 5,
     acmeAccount: 5,
+    framework: 7,
+    roleWeight: 7,
   },
   actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1, switch: 3 },
   features,

@@ -82,6 +82,7 @@ export const grantKinds = {
   name: 'NAME',
   host: 'NAME',
   'anti-affinity': null,
+  'framework-role': 'NAME',
 } as const satisfies Readonly<Record<string, KindShape>>;
 
 export type GrantKind = keyof typeof grantKinds;

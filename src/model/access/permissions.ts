@@ -95,6 +95,20 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'source.sync': ['deployer', 'change'],
   'source.remove': ['deployer', 'change'],
 
+  'framework.list': ['viewer', 'read'],
+  'framework.inspect': ['viewer', 'read'],
+  'framework.roles': ['viewer', 'read'],
+  'framework.accept': ['deployer', 'change'],
+  'framework.decline': ['deployer', 'change'],
+  'framework.suppress': ['deployer', 'change'],
+  'framework.revive': ['deployer', 'change'],
+  'framework.kill': ['deployer', 'change'],
+  'framework.acknowledge': ['deployer', 'change'],
+  'framework.reconcile': ['deployer', 'change'],
+  'framework.teardown': ['deployer', 'change'],
+  'framework.remove': ['deployer', 'change'],
+  'framework.set-weight': ['operator', 'change'],
+
   'quota.list': ['viewer', 'read'],
   'quota.set': ['admin', 'change'],
   'quota.remove': ['admin', 'change'],
@@ -143,6 +157,7 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
 const otherPermissions = {
   'service.logs': ['viewer', 'read'],
   'cluster.watch': ['viewer', 'read'],
+  'framework.subscribe': ['deployer', 'change'],
   'task.channel': ['deployer', 'reveal'],
   /** A `node.update` that promotes or demotes. A manager holds every secret. */
   'node.set-role': ['admin', 'change'],

@@ -8,6 +8,7 @@ import * as z from 'zod';
 import { SwarmdError } from '../../base/errors.ts';
 import { isObject } from '../../base/is-object.ts';
 import type { ApiMethod, ApiParams } from '../api.ts';
+import { SUBSCRIBE_METHOD, type SubscribeParams } from '../frameworks/api.ts';
 import type { SummarySelection } from '../summary/api.ts';
 import { eventShapes } from './methods/events.ts';
 import { joinTokenShapes } from './join-token.ts';
@@ -21,6 +22,7 @@ import {
 } from './objects.ts';
 import { oidcShapes } from './methods/oidc.ts';
 import { sampleShapes } from './methods/samples.ts';
+import { frameworkShapes, subscribeParamsSchema } from './methods/frameworks.ts';
 import { quotaShapes } from './methods/quota.ts';
 import { resourceShapes } from './methods/resources.ts';
 import { certificateShapes } from './methods/certificate.ts';
@@ -316,6 +318,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
     parameters: { stack: stackName, once },
   },
   ...quotaShapes(once),
+  ...frameworkShapes(once),
   ...eventShapes,
   ...sampleShapes,
   ...webhookShapes(once),
@@ -429,6 +432,10 @@ export function parseParams<M extends ApiMethod>(name: M, params: unknown): ApiP
 
 export function parseWatchParams(params: unknown): SummarySelection {
   return parseWith(watchParamsSchema, 'cluster.watch', params) as SummarySelection;
+}
+
+export function parseSubscribeParams(params: unknown): SubscribeParams {
+  return parseWith(subscribeParamsSchema, SUBSCRIBE_METHOD, params) as SubscribeParams;
 }
 
 function parseWith(schema: z.ZodObject, name: string, params: unknown): unknown {

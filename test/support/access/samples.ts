@@ -29,6 +29,7 @@ export interface Subject {
 }
 
 const ref = 'absent';
+const noStream = { frameworkId: ref, streamId: ref };
 const entering = { listen: null, advertise: null, dataPath: null, availability: null };
 
 function methodParams({
@@ -66,6 +67,20 @@ function methodParams({
     'grant.list': {},
     'grant.add': { stack: '', allows: [] },
     'grant.remove': { stack: '', allows: [] },
+    'framework.list': {},
+    'framework.inspect': { ref },
+    'framework.roles': {},
+    'framework.accept': { ...noStream, offerIds: [], launches: [] },
+    'framework.decline': { ...noStream, offerIds: [] },
+    'framework.suppress': noStream,
+    'framework.revive': noStream,
+    'framework.kill': { ...noStream, name: ref },
+    'framework.acknowledge': { ...noStream, uuids: [] },
+    'framework.reconcile': noStream,
+    'framework.teardown': noStream,
+    'framework.remove': { ref },
+    'framework.set-weight': { role: '', weight: 1 },
+
     'quota.list': {},
     'quota.set': { pattern: '' },
     'quota.remove': { pattern: ref },
@@ -209,6 +224,7 @@ export function samples(subject: Subject): Sample[] {
       .filter(([name]) => 'at' in methodShapes[name as ApiMethod].parameters)
       .map(([name, params]) => own(name, { ...params, at: Date.now() })),
     own('cluster.watch', { nodes: true, services: true, tasks: { ended: true } }),
+    own('framework.subscribe', { name: '' }),
     own('service.logs', { ref: `${subject.stack}_web`, follow: false, tail: null, sinceMs: null }),
     {
       operation: 'task.channel',

@@ -40,6 +40,7 @@ describe("swarmd's own API: its description", () => {
       'cluster.snapshot',
       'image.push',
       'cluster.watch',
+      'framework.subscribe',
       'service.logs',
       'task.channel',
     ];

@@ -246,6 +246,8 @@ describe('state digest', () => {
           webhook: [],
           certificate: [],
           acmeAccount: [],
+          framework: [],
+          roleWeight: [],
         },
       });
     };

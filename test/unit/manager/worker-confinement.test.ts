@@ -246,6 +246,7 @@ const rules = {
     'relay.node': MANAGERS,
     'api.large-call': MANAGERS,
     'api.logs': MANAGERS,
+    'api.framework.subscribe': MANAGERS,
     async 'dispatcher.session'() {
       const { store, dispatcher, connections, sessions } = leader;
       const claims = { id: 'other', role: 'manager', labels: { pci: 'yes' }, manager: { raftId: 7 } };

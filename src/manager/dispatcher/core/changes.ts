@@ -72,6 +72,8 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
       case 'webhook':
       case 'certificate':
       case 'acmeAccount':
+      case 'framework':
+      case 'roleWeight':
         break;
     }
   }

@@ -90,6 +90,7 @@ beforeEach(async () => {
       },
       serviceLogs: async function* () {},
       watch: async function* () {},
+      subscribe: async function* () {},
       metrics: () => Promise.resolve(Buffer.from('')),
       openChannel: () => Promise.reject(new Error('no channel here')),
     },
