@@ -163,6 +163,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   auditMaxBytes: { flag: 'audit-max-size' },
   historyMaxAgeMs: { flag: 'history-max-age' },
   historyMaxBytes: { flag: 'history-max-size' },
+  ingressConstraints: { flag: 'ingress-constraint' },
   'router.httpPort': { flag: 'http-port' },
   'router.httpsPort': { flag: 'https-port' },
   'router.constraints': { flag: 'router-constraint' },

@@ -17,6 +17,7 @@ import {
 } from './membership/address-announcer.ts';
 import type { NodeApiContext } from './api/context.ts';
 import type { Autoscaler } from './autoscaler.ts';
+import { NEEDS_METHOD } from '../model/session/needs.ts';
 import { routerCheck } from './dispatcher/core/routers.ts';
 import { hostOf, requirePeer } from './dispatcher/responses.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
@@ -80,6 +81,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
     if (method === 'dispatcher.status') return await dispatcher.status(params, context);
     if (method === 'dispatcher.restart') return await dispatcher.restart(params, context);
     if (method === 'dispatcher.leave') return await dispatcher.leave(params, context);
+    if (method === NEEDS_METHOD) return dispatcher.needs(params, context);
     if (method === WAKE_METHOD) return await wake(manager, params, context);
     if (method === LIVENESS_METHOD) return dispatcher.alive(params, context);
     throw new SwarmdError('NOT_FOUND', `there is no session method ${method}`);
@@ -156,6 +158,7 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       'dispatcher.leave': (params, context) => sessionCall('dispatcher.leave', params, context),
       'dispatcher.restart': (params, context) => sessionCall('dispatcher.restart', params, context),
       'dispatcher.status': (params, context) => sessionCall('dispatcher.status', params, context),
+      [NEEDS_METHOD]: (params, context) => sessionCall(NEEDS_METHOD, params, context),
       [WAKE_METHOD]: (params, context) => sessionCall(WAKE_METHOD, params, context),
       [RELAY_TO_LEADER]: async (envelope, context) => {
         requireManager(context);

@@ -418,8 +418,9 @@ export class Agent {
     for (;;) {
       await sleep(clock, GARBAGE_INTERVAL_MS, signal).catch(() => {});
       if (signal.aborted) return;
-      if (!this.#state.complete) continue;
-      const needs = needsOf(this.#assignments.tables);
+      const link = this.#link;
+      if (!this.#state.complete || link === null) continue;
+      const needs = { ...needsOf(this.#assignments.tables), neededAmong: link.neededAmong.bind(link) };
       for (const runtime of runtimes) {
         await runtime.collectGarbage?.(needs, signal).catch((error: unknown) => {
           log.debug('garbage collection failed', { runtime: runtime.kind, error: errorMessage(error) });

@@ -4,6 +4,7 @@
  * Every runtime call is idempotent by task id, and `list` finds everything that a runtime created, even after a daemon
  * restart.
  */
+import type { NeededNames } from '../model/session/needs.ts';
 import type { Mount, RuntimeKind } from '../model/spec.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { ContainerStatus, NodeDescription, PortMapping, Task } from '../model/objects.ts';
@@ -20,6 +21,8 @@ export interface Needs {
   readonly services: ReadonlySet<string>;
   /** The tasks assigned to this node. */
   readonly tasks: ReadonlySet<string>;
+  /** Asks which of these the services that this node does not know still need. Absent: it knows all. */
+  readonly neededAmong?: (names: NeededNames) => Promise<NeededNames>;
 }
 
 /** The names of a pod's containers. Stored in a label on each of them. */

@@ -5,10 +5,11 @@
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { compact } from '../../compose/yaml/reader.ts';
+import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { settingsOf, withSettingsFlags } from '../flags/daemon.ts';
-import { acmeOf, addRouterFlags, hasRouterFlags, routerOf } from '../flags/router.ts';
+import { acmeOf, addRouterFlags, changedList, hasRouterFlags, routerOf } from '../flags/router.ts';
 import { FlagReader } from '../flags/values.ts';
 import { hostOf, withApi, withConnectionFlags } from '../connection/host.ts';
 import { retryOnConflict } from '../connection/conflict-retry.ts';
@@ -33,6 +34,23 @@ export function registerSwarm(program: SwarmdCommand, run: Run): void {
   registerUnlock(swarm, run);
 }
 
+/** A mistyped label would otherwise close every published port unnoticed. */
+async function printIngressNodes(cli: CliEnv, api: ApiConnection): Promise<void> {
+  const options = { signal: cli.interrupt };
+  const { ingressConstraints = [] } = (await api.call('cluster.inspect', {}, options)).spec;
+  const constraints = parseConstraints(ingressConstraints);
+  if (ingressConstraints.length === 0) {
+    printLine(cli, 'Published ports are open on all nodes.');
+    return;
+  }
+  const nodes = await api.call('node.list', {}, options);
+  const { length } = nodes.filter((node) => constraints.ok && constraintsHold(constraints.value, node));
+  printLine(
+    cli,
+    `Published ports are open on ${length} of ${nodes.length} nodes: ${ingressConstraints.join(', ')}`,
+  );
+}
+
 function registerUpdate(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = parent
@@ -44,15 +62,26 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     .value('--history-max-age <duration>', 'how long managers keep the history of the cluster (default: 7d)')
     .value('--history-max-size <bytes>', 'disk space for that history on each manager (default: 1GiB)')
     .value('--audit-max-age <duration>', 'how long the audit log keeps a record (default: 90d)')
-    .value('--audit-max-size <bytes>', 'size of the audit log, 1MiB to 64MiB (default: 16MiB)');
+    .value('--audit-max-size <bytes>', 'size of the audit log, 1MiB to 64MiB (default: 16MiB)')
+    .list(
+      '--ingress-constraint-add <expression>',
+      'open published ports only on nodes that match, such as node.labels.edge==true',
+    )
+    .list('--ingress-constraint-rm <expression>', 'remove such a constraint');
   addRouterFlags(withSettingsFlags(withConnectionFlags(command)));
   command.run(run, (_args, self) => {
     const flags = new FlagReader(self.opts());
     const settings = { ...settingsOf(flags), ...retentionOf(flags) };
     const user = flags.text('default-process-user');
-    if (Object.keys(settings).length === 0 && user === undefined && !hasRouterFlags(flags)) {
+    const hasIngressFlags = flags.has('ingress-constraint-add') || flags.has('ingress-constraint-rm');
+    if (
+      Object.keys(settings).length === 0 &&
+      user === undefined &&
+      !hasIngressFlags &&
+      !hasRouterFlags(flags)
+    ) {
       throw new UsageError(
-        'nothing to change; specify --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user, --audit-max-age, --audit-max-size, --history-max-age, --history-max-size, --autolock or a flag of the HTTP router',
+        'nothing to change; specify --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user, --audit-max-age, --audit-max-size, --history-max-age, --history-max-size, --ingress-constraint-add, --ingress-constraint-rm, --autolock or a flag of the HTTP router',
         fullName(self),
         1,
       );
@@ -64,11 +93,20 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
         const defaultProcessUser = (user ?? spec.defaultProcessUser) || undefined;
         const router = routerOf(flags, spec.router);
         const acme = acmeOf(flags, spec.acme, (file) => readGiven(cli, file));
-        const changed = compact({ ...spec, ...settings, defaultProcessUser, router, acme });
+        const ingressConstraints = changedList(flags, 'ingress-constraint', spec.ingressConstraints);
+        const changed = compact({
+          ...spec,
+          ...settings,
+          defaultProcessUser,
+          ingressConstraints,
+          router,
+          acme,
+        });
         await api.call('cluster.update', { version: meta.version, spec: changed }, options);
         return spec;
       });
       printLine(cli, 'Swarm updated.');
+      if (hasIngressFlags) await printIngressNodes(cli, api);
       if (user !== undefined)
         printError(
           cli,

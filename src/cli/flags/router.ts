@@ -53,7 +53,11 @@ export function routerOf(flags: FlagReader, before: RouterConfig | undefined): R
 }
 
 /** A removal that matches nothing is an error: otherwise a mistyped proxy would stay trusted unnoticed. */
-function changedList(flags: FlagReader, name: string, before: readonly string[] = []): string[] | undefined {
+export function changedList(
+  flags: FlagReader,
+  name: string,
+  before: readonly string[] = [],
+): string[] | undefined {
   const removed = flags.list(`${name}-rm`);
   const absent = removed.find((entry) => !before.includes(entry));
   if (absent !== undefined) {

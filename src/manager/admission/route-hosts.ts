@@ -11,7 +11,7 @@ import { wildcardOver } from '../../model/routes/normalize.ts';
 import type { RouteConfig } from '../../model/routes/route.ts';
 import { routerDefaults } from '../../model/routes/settings.ts';
 import { usesAcme } from '../certificates/core/sources.ts';
-import { routerConfigOf } from '../state/router-config.ts';
+import { routerConfigOf } from '../state/ingress-nodes.ts';
 import type { Change } from '../state/actions.ts';
 import type { RouteClaim } from '../state/route-index.ts';
 import { need, type Need } from './needs.ts';

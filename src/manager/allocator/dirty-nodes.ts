@@ -7,6 +7,7 @@
 import type { Task } from '../../model/objects.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { Change } from '../state/actions.ts';
+import { ingressChoiceOf } from '../state/ingress-nodes.ts';
 import type { Follower, StateView } from '../state/view.ts';
 
 /** Whether the task requires its node to be attached to networks. */
@@ -20,17 +21,18 @@ export function needsGateways(task: Task | null): task is Task {
 export class DirtyNodes implements Follower {
   readonly #view: StateView;
   readonly #ids = new Set<string>();
-  /** The ingress network that the nodes were last checked against; undefined before the first check. */
-  #ingressId: string | null | undefined;
+  /** The ingress network and the choice of its nodes at the last check; undefined before the first. */
+  #ingress: string | null | undefined;
 
   constructor(view: StateView) {
     this.#view = view;
   }
 
-  /** The dirty nodes, given that all nodes must be attached to `ingressId` (null: to no ingress network). */
+  /** The dirty nodes, given that the entry nodes must be attached to `ingressId` (null: to no ingress network). */
   ids(ingressId: string | null): Set<string> {
-    if (ingressId !== this.#ingressId) for (const { id } of this.#view.all('node')) this.#ids.add(id);
-    this.#ingressId = ingressId;
+    const ingress = ingressId && `${ingressId} ${ingressChoiceOf(this.#view)}`;
+    if (ingress !== this.#ingress) for (const { id } of this.#view.all('node')) this.#ids.add(id);
+    this.#ingress = ingress;
     return this.#ids;
   }
 

@@ -3,12 +3,13 @@
  * address; on other networks it has no address.
  * Invariants:
  * - A gateway never collides with a task's address.
- * - While containers are published through the routing mesh or routed, every overlay-capable node is attached to the ingress
- *   network.
+ * - While containers are published through the routing mesh or routed, every overlay-capable node at which ports or routes
+ *   enter is attached to the ingress network.
  * - Removed standalone containers hold no address.
  */
 import type { AttachedContainer, ClusterNode, Network, NetworkAttachment } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
+import { isEntryNode } from '../state/ingress-nodes.ts';
 import type { Arrivals, PlanNote } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import type { NetworkPool } from './network-pools.ts';
@@ -39,7 +40,8 @@ export function findAttachmentNeeds(
   for (const id of dirty) {
     const node = view.get('node', id);
     const arriving = arrivals?.get(id);
-    const joins = ingress !== null && node?.description.networkRung === 'overlay' ? [ingress.id] : [];
+    const isEntry = node?.description.networkRung === 'overlay' && isEntryNode(view, node);
+    const joins = ingress !== null && isEntry ? [ingress.id] : [];
     const need = node === undefined ? null : needOf(view, node, networks, [...joins, ...(arriving ?? [])]);
     if (need !== null) needs.push(need);
     else if (arriving === undefined) dirty.delete(id);

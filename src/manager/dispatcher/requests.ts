@@ -18,6 +18,7 @@ import type {
 } from '../../model/objects.ts';
 import { type TaskState, taskStateOwner } from '../../model/task-state.ts';
 import type { SessionRequest } from '../../model/session/messages.ts';
+import { type NeededNames, NEEDS_NAMES_MAX } from '../../model/session/needs.ts';
 import { openObject } from '../../model/validation/schema.ts';
 import type { Action } from '../state/actions.ts';
 
@@ -159,6 +160,19 @@ const statusUpdate = z.compile(z.object({ taskId: truncated(TEXT_MAX), status })
 /** The session ID of a request; '' if it has none. */
 export function sessionIdOf(params: unknown): string {
   return isObject(params) ? text.parse(params['sessionId'] ?? '') : '';
+}
+
+const names = z.array(z.string()).max(NEEDS_NAMES_MAX);
+const neededNames = z.object({ images: names, services: names });
+
+/** Never truncates: a name that went unanswered would count as not needed. */
+export function parseNeededNames(params: unknown): NeededNames {
+  const parsed = neededNames.safeParse(params);
+  if (parsed.success) return parsed.data;
+  throw new SwarmdError(
+    'INVALID_ARGUMENT',
+    `images and services must be lists of at most ${NEEDS_NAMES_MAX} names`,
+  );
 }
 
 /** The withdrawal that a heartbeat acknowledges; 0 if none. */

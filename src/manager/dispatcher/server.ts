@@ -17,6 +17,7 @@ import type { NodeId } from '../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../model/objects.ts';
 import { type DownReason, RESTARTING_MESSAGE } from '../../model/status/node-status.ts';
 import type { HeartbeatResponse, ManagerPeer, SessionRequest } from '../../model/session/messages.ts';
+import type { NeededNames } from '../../model/session/needs.ts';
 import { compareTaskStates } from '../../model/task-state.ts';
 import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
@@ -25,6 +26,7 @@ import type { Change, Proposer } from '../state/actions.ts';
 import type { Store } from '../state/store.ts';
 import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf } from './responses.ts';
 import { nextHeartbeat } from './core/heartbeat-period.ts';
+import { neededAmong } from './core/needed-names.ts';
 import { DispatcherCore } from './core/sessions.ts';
 import { StallTimer } from './stall-timer.ts';
 import { managerPeers } from './core/assignments.ts';
@@ -34,7 +36,13 @@ import { BroadcastPace } from './core/pace.ts';
 import { StatusBatcher } from './status-batcher.ts';
 import { KeepaliveResponder } from './keepalives.ts';
 import { type OpenSession, SessionWriter } from './session-writer.ts';
-import { parseReports, parseSessionRequest, sessionIdOf, withdrawalOf } from './requests.ts';
+import {
+  parseNeededNames,
+  parseReports,
+  parseSessionRequest,
+  sessionIdOf,
+  withdrawalOf,
+} from './requests.ts';
 
 export interface DispatcherDependencies {
   readonly store: Store;
@@ -257,6 +265,12 @@ export class DispatcherServer {
     const nowMs = this.#dependencies.clock.monotonicMs();
     if (!this.#core.alive(requirePeer(context), sessionIdOf(params), nowMs)) throw sessionOver();
     return null;
+  }
+
+  /** Tells a node which of its images and services are still needed. */
+  needs(params: unknown, context: RpcContext): NeededNames {
+    if (!this.#core.isCurrent(requirePeer(context), sessionIdOf(params))) throw sessionOver();
+    return neededAmong(this.#dependencies.store, parseNeededNames(params));
   }
 
   /** Accepts a keepalive connection. False if its token was not offered. */

@@ -7,7 +7,7 @@ import { type RouterConfig, routerDefaults } from '../../model/routes/settings.t
 import { findService } from '../api/lookup.ts';
 import { taskCountsOf } from '../api/services.ts';
 import { endpointOf } from '../dispatcher/core/assignments.ts';
-import { routerConfigOf } from '../state/router-config.ts';
+import { routerConfigOf } from '../state/ingress-nodes.ts';
 import { routeIndex, routesOf } from '../state/route-index.ts';
 import type { StateView } from '../state/view.ts';
 import { Serving, type ServingContext } from './serving.ts';

@@ -8,7 +8,7 @@ import type { RouteCondition } from '../../model/status/conditions.ts';
 import { isRouterPortWarning } from '../../model/status/texts.ts';
 import { WORKLOADS_LEVEL } from '../../model/workload/level.ts';
 import { certificateStatusOf } from '../certificates/core/sources.ts';
-import { routerConfigOf } from '../state/router-config.ts';
+import { routerConfigOf } from '../state/ingress-nodes.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
 import { type RouteClaim, routeIndex, routesOf } from '../state/route-index.ts';
 import type { StateView } from '../state/view.ts';

@@ -141,6 +141,12 @@ export const features: readonly Feature[] = [
       (action.object.spec.router ?? action.object.spec.acme) !== undefined,
   },
   {
+    name: 'a choice of the ingress nodes',
+    level: SCHEDULING_LEVEL,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'cluster' && action.object.spec.ingressConstraints !== undefined,
+  },
+  {
     name: 'a default user for process tasks',
     level: 2,
     isUsedBy: (action) =>

@@ -2,9 +2,9 @@
 import type { ClusterNode } from '../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import { ROUTES_LEVEL } from '../../model/routes/route.ts';
+import type { RouterConfig } from '../../model/routes/settings.ts';
 import { reportedLevel } from './feature-levels.ts';
 import { routeIndex } from './route-index.ts';
-import { routerConfigOf } from './router-config.ts';
 import type { StateView } from './view.ts';
 
 const parsed = new WeakMap<readonly string[], ReturnType<typeof parseConstraints>>();
@@ -15,8 +15,13 @@ function selects(texts: readonly string[] | undefined, node: ClusterNode): boole
   return constraints.ok && constraintsHold(constraints.value, node);
 }
 
+export function routerConfigOf(view: StateView): RouterConfig {
+  const [cluster] = view.all('cluster');
+  return cluster?.spec.router ?? {};
+}
+
 /** Absent: every node serves published ports. */
-export function ingressConstraintsOf(view: StateView): readonly string[] | undefined {
+function ingressConstraintsOf(view: StateView): readonly string[] | undefined {
   const [cluster] = view.all('cluster');
   return cluster?.spec.ingressConstraints;
 }

@@ -2,8 +2,8 @@
  * Messages between a worker and the dispatcher, over one RPC connection.
  *
  * The worker opens the stream `dispatcher.session` (SessionRequest in, SessionMessage out) and calls
- * `dispatcher.heartbeat`, `dispatcher.status`, `dispatcher.restart`, `dispatcher.leave` and `dispatcher.alive`. Calls
- * to the worker are in ../task-io.ts.
+ * `dispatcher.heartbeat`, `dispatcher.status`, `dispatcher.restart`, `dispatcher.leave`, `dispatcher.alive` and
+ * `dispatcher.needs`. Calls to the worker are in ../task-io.ts.
  *
  * Invariant: within a session, assignment sequence numbers increase by one and the first set is `complete`. On a gap,
  * the worker opens a new session.
@@ -110,7 +110,7 @@ export interface ServiceRecord {
   readonly virtualIps: readonly NetworkAttachment[];
   /** Absent: none. */
   readonly sessionAffinity?: EndpointSpec['sessionAffinity'];
-  /** The images of its tasks and of its rollback spec. Nodes do not prune them. */
+  /** The images of its tasks and of its rollback spec. Nodes do not prune them; see also needs.ts. */
   readonly images?: readonly string[];
   /** Set if it has routes. */
   readonly draining?: Draining;

@@ -29,6 +29,7 @@ import { taintSchema } from './workload/schema.ts';
 import { acmeSchema, routerSchema } from './routes/schema.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains, prefixStart } from '../network/ip-address.ts';
 import { checkDnsName, checkFileObjectName, checkLabels } from './names.ts';
+import { parseConstraint } from '../placement/constraint.ts';
 import { predefinedNetwork } from '../network/predefined-networks.ts';
 import { logDriver, placementStrategy } from './service-schema.ts';
 import type { ClusterSpec, ConfigSpec, NetworkSpec, NodeSpec, SecretSpec } from '../spec.ts';
@@ -214,6 +215,7 @@ export const clusterSpecSchema = object<ClusterSpec>({
   auditMaxBytes: integer(AUDIT_BYTES.min, AUDIT_BYTES.max).optional(),
   historyMaxAgeMs: integer(HISTORY_AGE_MS_MIN).optional(),
   historyMaxBytes: integer(HISTORY_BYTES_MIN).optional(),
+  ingressConstraints: list(text).optional(),
   router: routerSchema.optional(),
   acme: acmeSchema.optional(),
 });
@@ -221,6 +223,10 @@ export const clusterSpecSchema = object<ClusterSpec>({
 function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {
   checkLabels(spec.labels, 'labels', problems);
   checkRouterSettings(spec, problems);
+  for (const [index, constraint] of (spec.ingressConstraints ?? []).entries()) {
+    const parsed = parseConstraint(constraint);
+    if (!parsed.ok) problems.push(`ingressConstraints[${index}]: ${parsed.reason.message}`);
+  }
   if (spec.logDriver !== undefined)
     problems.push('logDriver: a cluster has no default log driver; name one for the service');
   if (

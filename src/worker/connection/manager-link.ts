@@ -4,6 +4,7 @@
  * There is at most one session at a time. When it ends, for whatever reason, a new search begins (leader-search.ts),
  * until `stop`. Statuses are reported only within a session, and stay queued until they are acknowledged.
  */
+import type { NeededNames } from '../../model/session/needs.ts';
 import { sleep, type Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
@@ -137,6 +138,13 @@ export class ManagerLink {
 
   async wake(services: readonly ServiceId[]): Promise<void> {
     if (this.connected) await this.#session?.wake(services);
+  }
+
+  /** Rejects unless the leader has answered. */
+  async neededAmong(names: NeededNames): Promise<NeededNames> {
+    if (this.#session === null || !this.connected)
+      throw new SwarmdError('UNAVAILABLE', 'no session with a leader');
+    return await this.#session.neededAmong(names);
   }
 
   /** Schedules a status report. */

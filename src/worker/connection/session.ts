@@ -3,6 +3,7 @@
  *
  * At most one heartbeat and one report are in flight. A status stays queued until it is acknowledged.
  */
+import { type NeededNames, NEEDS_METHOD } from '../../model/session/needs.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
@@ -41,6 +42,8 @@ export interface SessionDependencies {
 export const REPORT_DELAY_MS = 100;
 /** Delay before a failed report is retried. */
 export const REPORT_RETRY_MS = 500;
+/** Nothing waits for garbage collection, so a busy leader may take its time. */
+const NEEDS_TIMEOUT_MS = 30_000;
 /** Confirmations of route withdrawals are batched for this long before a heartbeat carries them. */
 export const CONFIRM_DELAY_MS = 20;
 /** A manager whose heartbeat response is this late counts as unresponsive. */
@@ -181,6 +184,15 @@ export class Session {
 
   async wake(services: readonly ServiceId[]): Promise<void> {
     await this.#connection.call(WAKE_METHOD, services, { signal: this.#signal, timeoutMs: WAKE_TIMEOUT_MS });
+  }
+
+  async neededAmong(names: NeededNames): Promise<NeededNames> {
+    const options = { signal: this.#signal, timeoutMs: NEEDS_TIMEOUT_MS };
+    return (await this.#connection.call(
+      NEEDS_METHOD,
+      { sessionId: this.id, ...names },
+      options,
+    )) as NeededNames;
   }
 
   destroy(): void {

@@ -170,6 +170,16 @@ const rules = {
     },
     'dispatcher.heartbeat': needsOwnSession('dispatcher.heartbeat'),
     'dispatcher.leave': needsOwnSession('dispatcher.leave'),
+    async 'dispatcher.needs'() {
+      const { call, sessions } = leader;
+      const names = { images: ['unused:1'], services: ['absent'] };
+      await assert.rejects(
+        call('dispatcher.needs', { sessionId: sessions.other.sessionId, ...names }),
+        /session is over/,
+      );
+      const needed = await call('dispatcher.needs', { sessionId: sessions.me.sessionId, ...names });
+      assert.deepEqual(needed, { images: [], services: [] });
+    },
     'dispatcher.restart': needsOwnSession('dispatcher.restart'),
     // The autoscaler then starts only services that are at zero until a request.
     async 'dispatcher.wake'() {

@@ -155,7 +155,7 @@ function serviceRecordOf(service: Service): ServiceRecord {
   };
 }
 
-function imagesOf({ spec, previousSpec }: Service): readonly string[] {
+export function imagesOf({ spec, previousSpec }: Service): readonly string[] {
   const containers = [spec, previousSpec].flatMap((one) => (one === undefined ? [] : containersOf(one.task)));
   const images = containers.flatMap(({ image, mounts }) => {
     const sources = mounts.flatMap(({ type, source = '' }) => (type === 'image' ? [source] : []));

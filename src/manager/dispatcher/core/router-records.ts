@@ -6,7 +6,7 @@ import type { RouteConfig } from '../../../model/routes/route.ts';
 import { routerDefaults } from '../../../model/routes/settings.ts';
 import { hasRoutes } from '../../../model/routes/task-ports.ts';
 import { acmeThumbprintOf, certificateIdOf, usesAcme } from '../../certificates/core/sources.ts';
-import { routerConfigOf } from '../../state/router-config.ts';
+import { routerConfigOf } from '../../state/ingress-nodes.ts';
 import type { StateView } from '../../state/view.ts';
 import { canaryWeightOf } from '../../../model/canary/status.ts';
 import { routeIndex } from '../../state/route-index.ts';

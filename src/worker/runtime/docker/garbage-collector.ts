@@ -7,6 +7,7 @@
 import { readFile } from 'node:fs/promises';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
+import { NEEDS_NAMES_MAX } from '../../../model/session/needs.ts';
 import type { DockerEngine } from './engine.ts';
 import { statusOf } from './errors.ts';
 import type { Needs } from '../../types.ts';
@@ -41,10 +42,9 @@ export function sweep(
   const kept: Leftover[] = [];
   const expired: Leftover[] = [];
   for (const one of leftovers) {
-    const isNeeded = one.kind === 'image' ? needs.images.has(one.name) : needs.services.has(one.serviceId);
     const keepMs = one.kind === 'image' ? keep.imageMs : keep.volumeMs;
     // Clamp, so that a clock that was set back does not keep entries forever.
-    const neededAt = isNeeded ? nowMs : Math.min(one.neededAt, nowMs);
+    const neededAt = isNeeded(one, needs) ? nowMs : Math.min(one.neededAt, nowMs);
     if (keepMs !== null && nowMs - neededAt > keepMs) expired.push(one);
     else kept.push({ ...one, neededAt });
   }
@@ -52,6 +52,27 @@ export function sweep(
   const shared = new Set(kept.map(({ kind, name }) => `${kind} ${name}`));
   const isShared = ({ kind, name }: Leftover): boolean => shared.has(`${kind} ${name}`);
   return { kept: [...kept, ...expired.filter(isShared)], expired: expired.filter((one) => !isShared(one)) };
+}
+
+/** Adds what the cluster still needs of the leftovers that this node has no use for itself. */
+async function withClusterNeeds(leftovers: readonly Leftover[], needs: Needs): Promise<Needs> {
+  if (needs.neededAmong === undefined) return needs;
+  const [images, services] = [new Set(needs.images), new Set(needs.services)];
+  const unused = leftovers.filter((one) => !isNeeded(one, needs));
+  for (let at = 0; at < unused.length; at += NEEDS_NAMES_MAX) {
+    const some = unused.slice(at, at + NEEDS_NAMES_MAX);
+    const needed = await needs.neededAmong({
+      images: some.flatMap(({ kind, name }) => (kind === 'image' ? name : [])),
+      services: some.flatMap(({ kind, serviceId }) => (kind === 'volume' ? serviceId : [])),
+    });
+    for (const image of needed.images) images.add(image);
+    for (const id of needed.services) services.add(id);
+  }
+  return { ...needs, images, services };
+}
+
+function isNeeded({ kind, name, serviceId }: Leftover, { images, services }: Needs): boolean {
+  return kind === 'image' ? images.has(name) : services.has(serviceId);
 }
 
 /** A volume has an entry for each service that uses it. */
@@ -88,10 +109,11 @@ export class GarbageCollector {
     if (hasNew) await this.#save();
   }
 
-  /** Removes expired entries. Those that cannot be removed now stay tracked. */
+  /** Removes expired entries. Those that cannot be removed now stay tracked. Without the leader's answer, all stay. */
   async collect(needs: Needs, nowMs: number, signal: AbortSignal): Promise<void> {
     const leftovers = await this.#load();
-    const { kept, expired } = sweep([...leftovers.values()], needs, this.#keep, nowMs);
+    const all = await withClusterNeeds([...leftovers.values()], needs);
+    const { kept, expired } = sweep([...leftovers.values()], all, this.#keep, nowMs);
     for (const one of kept) leftovers.set(keyOf(one), one);
     for (const one of expired) {
       if (await this.#remove(one, signal)) leftovers.delete(keyOf(one));

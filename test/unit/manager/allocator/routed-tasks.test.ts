@@ -14,6 +14,7 @@ import type { PortConfig, TaskSpec } from '../../../../src/model/spec.ts';
 import { isUpToDate } from '../../../../src/model/task-currency.ts';
 import {
   applyAll,
+  makeCluster,
   makeNetwork,
   makeNode,
   makeService,
@@ -119,4 +120,32 @@ test('a routed task is kept off a worker that would not drain it', () => {
   const passes = (featureLevel: number): boolean =>
     checks.every((check) => check({ node: makeNode('n', { description: { featureLevel } }) } as NodeInfo));
   assert.deepEqual([passes(ROUTES_LEVEL - 1), passes(ROUTES_LEVEL)], [false, true]);
+});
+
+test('with a choice of ingress nodes, only they and the routers of existing routes join the ingress network', () => {
+  const labelled = (id: string) =>
+    makeNode(id, {
+      spec: { labels: { role: id } },
+      description: { networkRung: 'overlay', featureLevel: ROUTES_LEVEL },
+    });
+  const store = makeStore({
+    clusters: [
+      makeCluster({
+        ingressConstraints: ['node.labels.role==edge'],
+        router: { constraints: ['node.labels.role==router'] },
+      }),
+    ],
+    nodes: ['edge', 'router', 'plain'].map(labelled),
+    networks: [makeNetwork('ingress', { ingress: true })],
+    services: [web([], [PUBLISHED])],
+  });
+  const attached = (): string[] => {
+    for (let round = 0; round < 3; round++) applyAll(store, planAllocation(store, planContext()).actions);
+    return [...store.all('node')].flatMap(({ id, attachments }) => (attachments.length > 0 ? id : [])).sort();
+  };
+  assert.deepEqual(attached(), ['edge']);
+  const service = store.get('service', 'web') as Service;
+  const object = { ...service, spec: web([80], [PUBLISHED]).spec };
+  applyAll(store, [{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
+  assert.deepEqual(attached(), ['edge', 'router']);
 });

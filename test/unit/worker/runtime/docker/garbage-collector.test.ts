@@ -4,6 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger } from '../../../../../src/base/log.ts';
+import { neededAmong } from '../../../../../src/manager/dispatcher/core/needed-names.ts';
+import { parseNeededNames } from '../../../../../src/manager/dispatcher/requests.ts';
+import { type NeededNames, NEEDS_NAMES_MAX } from '../../../../../src/model/session/needs.ts';
+import { aService } from '../../../../support/fixtures/builders.ts';
+import { makeStore } from '../../../../support/fixtures/planner.ts';
 import type { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
 import {
   GarbageCollector,
@@ -67,4 +72,33 @@ test('tasks that start concurrently all get into the file', async (t) => {
   await Promise.all(volumes.map((one) => garbage.track([one])));
   assert.deepEqual(warnings, []);
   assert.deepEqual(JSON.parse(await readFile(path, 'utf8')), volumes);
+});
+
+test('what a service of other nodes needs stays, and everything does if the leader does not answer', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'swarmd-garbage-'));
+  t.after(() => rm(directory, { recursive: true, force: true }));
+  const removed: string[] = [];
+  const engine = { call: (what: string) => Promise.resolve(removed.push(what)) } as unknown as DockerEngine;
+  const garbage = new GarbageCollector(
+    engine,
+    join(directory, 'leftovers.json'),
+    { imageMs: 100, volumeMs: 100 },
+    silentLogger,
+  );
+  const many = Array.from({ length: NEEDS_NAMES_MAX }, (_, index) => volume(`v${index}`, 'elsewhere'));
+  await garbage.track([
+    ...many,
+    image('web:1', 0),
+    image('web:0', 0),
+    volume('last', 'elsewhere'),
+    volume('old', 'gone'),
+  ]);
+  const { signal } = new AbortController();
+  const unanswered = { ...needs, neededAmong: () => Promise.reject(new Error('no leader')) };
+  await assert.rejects(garbage.collect(unanswered, 1_000, signal), /no leader/);
+  assert.equal(removed.length, 0);
+  const store = makeStore({ services: [aService('elsewhere')] });
+  const ask = (names: NeededNames) => Promise.resolve(neededAmong(store, parseNeededNames(names)));
+  await garbage.collect({ ...needs, neededAmong: ask }, 1_000, signal);
+  assert.deepEqual(removed, ['remove image web:0', 'remove volume old']);
 });

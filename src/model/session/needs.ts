@@ -1,0 +1,13 @@
+/** How a node asks which of its images and volumes the cluster's services still need. It knows only some services. */
+
+/** A call of a session, with `sessionId` and {@link NeededNames}. The result has those of them that are needed. */
+export const NEEDS_METHOD = 'dispatcher.needs';
+/** Names of each kind in one call. */
+export const NEEDS_NAMES_MAX = 1_000;
+
+export interface NeededNames {
+  /** Needed while a service's spec or rollback spec has the image. */
+  readonly images: readonly string[];
+  /** Ids; needed while the service exists. */
+  readonly services: readonly string[];
+}
