@@ -26,6 +26,7 @@ import {
   statusOfCode,
   requestBytesMax,
   STACK_METHODS,
+  successStatus,
   WATCH_METHOD,
 } from './wire.ts';
 
@@ -85,7 +86,10 @@ export function addApiRoutes(
     reply: FastifyReply,
   ): Promise<FastifyReply> => {
     const result = await call(method, request, reply);
-    return reply.type('application/json').send(JSON.stringify(result ?? null));
+    return reply
+      .status(successStatus(method))
+      .type('application/json')
+      .send(JSON.stringify(result ?? null));
   };
   for (const method of STACK_METHODS)
     app.post(`${API_PREFIX}/${method}`, { bodyLimit: requestBytesMax(method) }, (request, reply) =>

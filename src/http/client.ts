@@ -9,7 +9,14 @@ import { type FrameworkEvent, SUBSCRIBE_METHOD, type SubscribeParams } from '../
 import { ClientChannel } from './channel-client.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL, errorFrom, SocketChannel } from './socket-channel.ts';
 import { parseTarget, type Target } from './target.ts';
-import { API_PREFIX, LOGS_METHOD, requestBytesMax, tooLargeMessage, WATCH_METHOD } from './wire.ts';
+import {
+  API_PREFIX,
+  LOGS_METHOD,
+  requestBytesMax,
+  successStatus,
+  tooLargeMessage,
+  WATCH_METHOD,
+} from './wire.ts';
 
 export { parseTarget };
 
@@ -100,7 +107,7 @@ export function connectApi(host: string, given?: Transport, token?: string): Con
       const response = await post(pooled, host, method, params, either);
       const value = await readJson(response, host, either);
       lastResponseMs = performance.now();
-      if (response.statusCode !== 200) throw errorOf(value, response.statusCode ?? 0);
+      if (response.statusCode !== successStatus(method)) throw errorOf(value, response.statusCode ?? 0);
       return value as ApiResult<M>;
     },
     serviceLogs: (params, { signal }) =>

@@ -9,7 +9,7 @@ import { taskIoSchemas } from '../model/validation/task-io-schema.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL } from './socket-channel.ts';
 import { SUBSCRIBE_METHOD } from '../model/frameworks/api.ts';
 import { subscribeParamsSchema } from '../model/validation/methods/frameworks.ts';
-import { API_PREFIX, LOGS_METHOD, statusOfCode, WATCH_METHOD } from './wire.ts';
+import { API_PREFIX, LOGS_METHOD, statusOfCode, successStatus, WATCH_METHOD } from './wire.ts';
 
 const objectWith = (spec: string): JsonSchema => ({
   type: 'object',
@@ -99,7 +99,10 @@ function operation(name: ApiMethod, { summary, returns }: MethodShape): JsonSche
     summary,
     requestBody: body(jsonSchemaOf(paramsSchema(name))),
     responses: {
-      200: { description: 'Success.', content: { 'application/json': { schema: resultSchema(returns) } } },
+      [successStatus(name)]: {
+        description: 'Success.',
+        content: { 'application/json': { schema: resultSchema(returns) } },
+      },
       ...errorResponses,
     },
   };

@@ -9,6 +9,13 @@ export const LOGS_METHOD = 'service.logs';
 /** Its response is streamed. */
 export const SNAPSHOT_METHOD = 'cluster.snapshot';
 
+/** The status of a successful call. A framework's calls get 202, because their results come on its stream. */
+export function successStatus(method: string): 200 | 202 {
+  return /^framework\.(?:accept|decline|suppress|revive|kill|acknowledge|reconcile|teardown)$/.test(method)
+    ? 202
+    : 200;
+}
+
 /** The largest request body: the biggest config in base64, with headroom. */
 export const REQUEST_BYTES_MAX = 8 * 1024 * 1024;
 

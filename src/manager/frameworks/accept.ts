@@ -7,11 +7,16 @@ import { isObject } from '../../base/is-object.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { defaultRestartPolicy } from '../../model/defaults.ts';
 import type { Launch, LaunchStatus, StatusReason } from '../../model/frameworks/api.ts';
-import { FRAMEWORK_TASKS_MAX, LAUNCHES_PER_ACCEPT_MAX } from '../../model/frameworks/limits.ts';
+import {
+  FRAMEWORK_TASKS_MAX,
+  LAUNCH_STOP_GRACE_MS_MAX,
+  LAUNCHES_PER_ACCEPT_MAX,
+} from '../../model/frameworks/limits.ts';
 import type { Framework } from '../../model/frameworks/objects.ts';
 import { newId, type NodeId, type ServiceId } from '../../model/ids.ts';
 import { type Service, STACK_LABEL } from '../../model/objects.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
+import { containersOf } from '../../model/pod.ts';
+import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { PRIORITY_MIN } from '../../model/workload/priority.ts';
 import { CallerScope } from '../access/caller-scope.ts';
 import { commitLatest } from '../api/commit.ts';
@@ -120,13 +125,22 @@ function draftOf(context: NodeApiContext, framework: Framework, launch: Launch):
     priority: PRIORITY_MIN,
   };
   const spec = resolvedSpec(context.view, requested as unknown as ServiceSpec);
-  if (covers(NOTHING, reservationOf(spec.task)))
-    throw invalid('task.resources.reservations: must say what the task takes of the offer');
+  requireYielding(spec.task);
   return {
     name,
     service: serviceOf(newId<ServiceId>(context.random), spec, context.nowMs()),
     registryAuth: registryAuth === null || isEmptyAuth(registryAuth) ? null : registryAuth,
   };
+}
+
+/** Refuses what would let a task take more than its share, or keep a service out. */
+function requireYielding(task: TaskSpec): void {
+  if (covers(NOTHING, reservationOf(task)))
+    throw invalid('task.resources.reservations: must say what the task takes of the offer');
+  if ((task.placement.affinities ?? []).length > 0)
+    throw invalid('task.placement.affinities: a framework chooses the node itself; omit them');
+  if (containersOf(task).some(({ stopGraceMs }) => stopGraceMs > LAUNCH_STOP_GRACE_MS_MAX))
+    throw invalid(`stopGraceMs: must be at most ${LAUNCH_STOP_GRACE_MS_MAX} for a framework's task`);
 }
 
 /** Stores the launches in one entry. If that is refused, each is tried alone, so that one does not fail the others. */

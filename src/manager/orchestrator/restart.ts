@@ -232,7 +232,7 @@ export function preemptTasks(
 ): void {
   for (const task of victims) patchTask(builder, task, { desiredState: 'shutdown', preemptedBy: by });
   const service = view.get('service', victims[0]?.serviceId ?? '');
-  if (service === undefined || service.pendingDelete) return;
+  if (service === undefined || service.pendingDelete || service.launch !== undefined) return;
   const desired = [...view.tasksOfService(service.id)].filter(
     (task) => taskStateRank[task.desiredState] < taskStateRank.shutdown,
   );

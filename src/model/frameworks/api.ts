@@ -1,8 +1,9 @@
 /**
  * The API of frameworks: outside schedulers that are offered free resources (docs/reference/FRAMEWORK-API.md).
  *
- * A framework holds one stream, `framework.subscribe`. Its calls name that stream and return null; their results are
- * events on the stream. A call that names a closed stream fails with FAILED_PRECONDITION and `details.reason` `stream`.
+ * A framework holds one stream, `framework.subscribe`. Its calls name that stream and return null, with the status 202; their
+ * results are events on the stream. A call that names a closed stream fails with FAILED_PRECONDITION and
+ * `details.reason` `stream`.
  */
 import type { Labels, Meta } from '../meta.ts';
 import type { PortConfig, RuntimeKind, TaskSpec } from '../spec.ts';

@@ -17,6 +17,8 @@ export const FRAMEWORK_TASKS_MAX = 10_000;
 /** A framework's acknowledged tasks that are kept for their logs. */
 export const ENDED_TASKS_KEPT = 20;
 export const LAUNCHES_PER_ACCEPT_MAX = 100;
+/** A service that preempts a framework's task waits this long for each of its containers. */
+export const LAUNCH_STOP_GRACE_MS_MAX = 300_000;
 /** The offer ids, uuids or task names of one call. */
 export const CALL_ITEMS_MAX = 10_000;
 

@@ -137,9 +137,10 @@ test('no read returns a mark that its caller may not see', async () => {
     for (const sample of samples(own).filter(isRead)) {
       const { status, text } = await send(name, sample);
       assertUnmarked(text, marks, `${titleOf(sample)} as ${name}`);
-      const needsMore = /^(?:engine\.|image\.inspect|certificate\.root|oidc\.|\w+\.doctor)/.test(
-        sample.operation,
-      );
+      const needsMore =
+        /^(?:engine\.|(?:image|framework)\.inspect|certificate\.root|oidc\.|\w+\.doctor)/.test(
+          sample.operation,
+        );
       if (isPermitted(authorities[name], sample.operation) && !needsMore)
         assert.equal(status, 200, `${titleOf(sample)} as ${name}: ${text}`);
     }

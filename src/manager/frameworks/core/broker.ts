@@ -55,8 +55,8 @@ export class Broker {
       else if (table === 'roleWeight') this.allocator.setWeight(id, after?.weight ?? 1);
       else if (table === 'service' && isLaunched(after ?? before)) services.add(id);
       else if (table === 'task') {
-        const { nodeId = '', serviceId = '' } = after ?? before ?? {};
-        if (nodeId !== '') nodes.add(nodeId);
+        const serviceId = (after ?? before)?.serviceId ?? '';
+        for (const nodeId of this.#capacity.taskChanged(before, after)) nodes.add(nodeId);
         if (this.ledger.has(serviceId)) services.add(serviceId);
       } else if (table === 'framework') {
         if (after === null) for (const nodeId of this.#drop(id)) nodes.add(nodeId);

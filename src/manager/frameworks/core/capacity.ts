@@ -1,15 +1,18 @@
 /**
  * Tells the allocator what is free on each node.
  * Invariant: a loss of free resources is reported at once, and a gain only after the scheduler has planned with it. So
- * services get freed resources first.
+ * services get freed resources first. The room that a service is preempting for is not free.
  */
 import type { Resources } from '../../../model/frameworks/api.ts';
+import type { Task } from '../../../model/objects.ts';
 import { barringTaint } from '../../../model/workload/taints.ts';
+import { countsAsLoad } from '../../scheduler/node-info.ts';
 import { clusterUsage } from '../../scheduler/usage.ts';
 import type { StateView } from '../../state/view.ts';
+import { waitingTasks } from '../../state/waiting-tasks.ts';
 import type { OfferAllocator } from '../allocation/allocator.ts';
-import { type Amount, covers, minus, NOTHING } from '../allocation/amounts.ts';
-import type { Ledger } from './ledger.ts';
+import { type Amount, covers, minus, NOTHING, plus } from '../allocation/amounts.ts';
+import { type Ledger, reservationOf } from './ledger.ts';
 
 interface Entry {
   readonly total: Resources;
@@ -25,12 +28,21 @@ export class Capacity {
   readonly #nodes = new Map<string, Entry>();
   /** By node id, the log index of its last gain, while that is not reported. */
   readonly #gains = new Map<string, number>();
+  /** By node id, what the tasks that are nominated for it reserve. */
+  readonly #nominated = new Map<string, Amount>();
 
   constructor(view: StateView, allocator: OfferAllocator, ledger: Ledger) {
     this.#view = view;
     this.#allocator = allocator;
     this.#ledger = ledger;
+    for (const task of view.derived(waitingTasks).pending.values()) this.#countNomination(task, plus);
     for (const { id } of view.all('node')) this.refresh(id);
+  }
+
+  /** Returns the nodes that the change concerns, which are then to be refreshed. */
+  taskChanged(before: Task | null, after: Task | null): string[] {
+    const nominated = [this.#countNomination(before, minus), this.#countNomination(after, plus)];
+    return [...nominated, (after ?? before)?.nodeId ?? ''].filter((id) => id !== '');
   }
 
   refresh(nodeId: string): void {
@@ -43,7 +55,10 @@ export class Capacity {
     }
     const { nanoCpus, memoryBytes, generic } = info.node.description.resources;
     const unreserved = { ...info.available, generic: Object.fromEntries(info.available.generic) };
-    const free = minus(unreserved, this.#ledger.waitingOn(nodeId));
+    const free = minus(
+      unreserved,
+      plus(this.#ledger.waitingOn(nodeId), this.#nominated.get(nodeId) ?? NOTHING),
+    );
     const before = this.#nodes.get(nodeId) ?? { free: NOTHING, reported: NOTHING };
     if (!covers(before.free, free)) this.#gains.set(nodeId, this.#view.index);
     const reported = minus(before.reported, minus(before.reported, free));
@@ -58,6 +73,14 @@ export class Capacity {
       this.#gains.delete(nodeId);
       this.#report(nodeId, { ...entry, reported: entry.free });
     }
+  }
+
+  #countNomination(task: Task | null, change: typeof plus): string {
+    const nodeId = task?.status.nominatedNodeId;
+    if (task === null || nodeId === undefined || task.status.state !== 'pending' || !countsAsLoad(task))
+      return '';
+    this.#nominated.set(nodeId, change(this.#nominated.get(nodeId) ?? NOTHING, reservationOf(task.spec)));
+    return nodeId;
   }
 
   #report(nodeId: string, entry: Entry): void {
