@@ -37,6 +37,19 @@ export async function prometheusScrapesCluster(cluster: TrialCluster): Promise<v
     await cluster.swarmd('service', 'create', '-d', ...flags, ...given, PROXY_IMAGE, 'sh', '-c', EXPORTER);
   }
 
+  // Prometheus reads every task of the cluster, also those that have no container.
+  await cluster.swarmd(
+    'service',
+    'create',
+    '-d',
+    '--name',
+    'process',
+    '--runtime',
+    'process',
+    'sleep',
+    '3600',
+  );
+
   const [client] = await cluster.ready('unlabelled', 1);
   const expectSeries = (query: string, label: string, expected: readonly string[]): Promise<void> =>
     eventually(query, async () => {
@@ -60,6 +73,6 @@ export async function prometheusScrapesCluster(cluster: TrialCluster): Promise<v
   assert.equal(await statusOf(`${token} --post-data {} http://discovery:9323/nodes`), '403');
   assert.equal(await statusOf(`${token} http://node:9323/nodes`), '403');
 
-  await cluster.swarmd('service', 'rm', 'by-service', 'by-container', 'unlabelled');
+  await cluster.swarmd('service', 'rm', 'by-service', 'by-container', 'unlabelled', 'process');
   await cluster.swarmd('package', 'uninstall', 'prometheus');
 }

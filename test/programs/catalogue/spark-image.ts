@@ -14,8 +14,6 @@ import { execChecked } from '../../e2e/lib/processes.ts';
 
 export const SPARK_IMAGE = 'conda/spark:4';
 
-/** Large libraries that a job on RDDs does not load. */
-const UNUSED_JARS = /\/(?:rocksdb|hive-|spark-hive|kubernetes|breeze|spire|derby|netty-codec-native-quic)/;
 /** Ten JVMs share one machine. */
 const SMALL_JVM = '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData';
 
@@ -76,7 +74,7 @@ export async function makeSparkImage(engines: readonly Engine[], downloads: stri
     { kind: 'folder', path: 'opt/spark/work-dir', mode: 0o777 },
     { kind: 'text', path: 'opt/spark/RELEASE', text: '' },
     ...programEntries('/bin/bash', 'bin/bash'),
-    ...copies(home, '{bin/*,jars/*,python/lib/*}', 'opt/spark').filter(({ path }) => !UNUSED_JARS.test(path)),
+    ...copies(home, '{bin/*,jars/*,python/lib/*}', 'opt/spark'),
     ...javaEntries(java),
     ...pythonEntries(),
   ];

@@ -1,8 +1,14 @@
-/** A Spark job on three hosts, which gains a worker and loses a node while it runs. */
+/** A Spark job on three hosts, which outlasts its master, gains a worker and loses a node while it runs. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { Task } from '../../../src/model/objects.ts';
-import { eventually, isReady, slow, type TrialCluster } from '../../e2e/formats/trial-cluster.ts';
+import {
+  containerOf,
+  eventually,
+  isReady,
+  slow,
+  type TrialCluster,
+} from '../../e2e/formats/trial-cluster.ts';
 import type { EngineNode } from '../../e2e/lib/engine-cluster.ts';
 import { waitFor } from '../../support/wait.ts';
 import { SPARK_IMAGE } from './spark-image.ts';
@@ -63,6 +69,11 @@ export async function runJobThroughChanges(cluster: TrialCluster): Promise<void>
   const first = await cluster.ready('spark_worker', 3);
   for (const worker of first) await cluster.sh(worker, 'touch /tmp/pass-one');
   for (const worker of first) await begun(worker, 2);
+
+  // Only a master that has recovered the job can give it the next worker.
+  const [master] = await cluster.ready('spark_master', 1);
+  await cluster.nodeOf(master).docker('kill', containerOf(master));
+  await eventually('the new master', async () => assert.match(job.output(), /Master has changed/));
 
   await cluster.swarmd('package', 'upgrade', 'spark', '--set', 'WORKERS=4');
   const workers = await cluster.ready('spark_worker', 4);
