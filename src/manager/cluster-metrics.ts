@@ -99,6 +99,8 @@ function serviceMetrics(view: StateView, failures: ReadonlyMap<string, number>):
   for (const service of view.all('service')) {
     // A service that is being deleted has released its name, which another service may have taken.
     if (service.pendingDelete) continue;
+    // Thousands of short-lived series would crowd out the services. Frameworks have their own.
+    if (service.launch !== undefined) continue;
     if (desired.length === MEASURED_SERVICES_MAX) {
       omitted++;
       continue;

@@ -162,8 +162,10 @@ function isDesired({ desiredState }: Task): boolean {
 }
 
 function health(evidence: Evidence): HealthCondition {
-  const { pendingDelete, spec } = evidence.service;
+  const { pendingDelete, spec, launch } = evidence.service;
   if (pendingDelete) return { type: 'Terminating', reason: 'Removing', message: 'is being removed' };
+  // What follows a task's end is up to its framework.
+  if (launch?.outcome !== undefined) return { ...COMPLETE, message: `has ended: ${launch.outcome.state}` };
   const isJob = spec.mode.kind === 'replicated-job' || spec.mode.kind === 'global-job';
   const waiting = dependencyHealth(evidence.service, isJob);
   if (isJob) return waiting ?? jobHealth(evidence);

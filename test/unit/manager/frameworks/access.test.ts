@@ -60,7 +60,9 @@ it("a launch is admitted with its caller's rights, and a refusal spares the othe
     aLaunch('bind', 1, {
       container: { image: 'alpine', mounts: [{ type: 'bind', source: '/etc', target: '/x' }] },
     }),
-    aLaunch('secret', 1, { container: { image: 'alpine', secrets: [{ id, name: 'theirs', target: 'x' }] } }),
+    aLaunch('secret', 1, {
+      container: { image: 'alpine', secrets: [{ id, name: 'theirs', file: { name: 'x' } }] },
+    }),
     { ...aLaunch('ok'), labels: { 'com.docker.stack.namespace': 'other' } },
   ]);
   assert.deepEqual((await f.drain()).sort(), ['bind error refused', 'ok starting', 'secret error refused']);

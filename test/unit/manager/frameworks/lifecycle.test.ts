@@ -1,6 +1,7 @@
 /** Streams, launches, statuses and failovers of frameworks that behave. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { clusterMetrics } from '../../../../src/manager/cluster-metrics.ts';
 import {
   ENDED_TASKS_KEPT,
   FRAMEWORK_HEARTBEAT_MS,
@@ -88,6 +89,8 @@ describe('a launch', () => {
     assert.partialDeepStrictEqual(f.take(), [{ state: 'failed', message: 'boom', exitCode: 3 }]);
     await bed.pass(HOUR_MS);
     assert.equal(bed.tasksOf('f_a').length, 1);
+    const { conditions } = await bed.call('service.inspect', { ref: 'f_a' });
+    assert.equal(conditions?.[0].message, 'has ended: failed');
   });
 
   it('has its statuses repeated, in order, until each is acknowledged', async (t) => {
@@ -177,6 +180,17 @@ describe('a launch', () => {
       ['f_t1', 'f_t2'].map((name) => bed.tasksOf(name).length),
       [0, 1],
     );
+  });
+
+  it("is in its framework's metrics, and not in those of services", async (t) => {
+    const bed = bedOf(t);
+    await (await bed.subscribe()).accept([aLaunch('a')]);
+    assert.partialDeepStrictEqual(bed.context.frameworks.metrics(), {
+      swarmd_framework_tasks: [[1, 'f']],
+      swarmd_framework_dominant_share: [[0.25, 'f']],
+      swarmd_framework_unacknowledged_tasks: [[1, 'f']],
+    });
+    assert.deepEqual(clusterMetrics(bed.store, new Map()).swarmd_service_desired_tasks, []);
   });
 
   it('cannot be scaled or updated as a service', async (t) => {
