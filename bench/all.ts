@@ -38,6 +38,7 @@ const benchmarks: readonly string[] = [
   'logs',
   'images',
   'raft/run',
+  'nomad/run',
 ];
 
 const wanted = process.argv.slice(2);

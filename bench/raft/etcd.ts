@@ -1,5 +1,6 @@
 /**
- * An etcd cluster, driven by gRPC directly over Node's HTTP/2 so that no client library is the bottleneck.
+ * An etcd cluster, driven by gRPC directly over Node's HTTP/2. A stream for each request is costly, so this client can be
+ * the bottleneck.
  *
  * Implements only the protobuf that the benchmark needs: Put(key = 1, value = 2) and Range(key = 1), linearizable by
  * default. Runs in plaintext, like etcd's published benchmarks, or with mutual TLS, which swarmd always uses.

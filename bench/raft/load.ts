@@ -4,6 +4,8 @@ export interface LoadResults {
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly errors: number;
+  /** The CPU that this process, the client, used meanwhile, in percent of one core. */
+  readonly clientCpuPercent: number;
 }
 
 /** Runs `request` from `clients` callers for `seconds` after a warm-up of a fifth of it. */
@@ -16,6 +18,7 @@ export async function closedLoop(
   let errors = 0;
   let n = 0;
   const begin = performance.now();
+  const clientCpu = cpuMeter();
   const warmUntil = begin + seconds * 200;
   const until = warmUntil + seconds * 1000;
   await Promise.all(
@@ -32,7 +35,7 @@ export async function closedLoop(
       }
     }),
   );
-  return metricsOf(latencies, seconds, errors);
+  return { ...metricsOf(latencies, seconds, errors), clientCpuPercent: clientCpu() };
 }
 
 /** Interval in milliseconds at which due requests are sent. */
@@ -51,6 +54,7 @@ export async function fixedRate(
   let errors = 0;
   const open = new Set<Promise<void>>();
   const begin = performance.now();
+  const clientCpu = cpuMeter();
   const total = perSecond * seconds;
   for (let n = 0; n < total; ) {
     const due = Math.min(total, Math.floor(((performance.now() - begin) / 1000) * perSecond));
@@ -67,10 +71,20 @@ export async function fixedRate(
     await new Promise((resolve) => setTimeout(resolve, SLICE_MS));
   }
   await Promise.all(open);
-  return metricsOf(latencies, seconds, errors);
+  return { ...metricsOf(latencies, seconds, errors), clientCpuPercent: clientCpu() };
 }
 
-function metricsOf(latencies: number[], seconds: number, errors: number): LoadResults {
+/** Returns a function that gives this process's CPU since now, in percent of one core. */
+function cpuMeter(): () => number {
+  const before = process.cpuUsage();
+  const begin = performance.now();
+  return () => {
+    const { user, system } = process.cpuUsage(before);
+    return (user + system) / 10 / (performance.now() - begin);
+  };
+}
+
+function metricsOf(latencies: number[], seconds: number, errors: number): Omit<LoadResults, 'clientCpuPercent'> {
   latencies.sort((a, b) => a - b);
   const at = (share: number): number =>
     latencies[Math.min(latencies.length - 1, Math.floor(latencies.length * share))] ?? 0;

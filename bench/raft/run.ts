@@ -4,7 +4,7 @@
  * `node bench/raft/run.ts [--parts throughput,rates,failover,restart] [--seconds 5] [--trials 20] [--megabytes 205]
  * [--clients 1,64,256] [--rates 1000,5000,10000] [--only swarmd|etcd|etcd-tls]`. swarmd speaks mutual TLS; etcd is
  * measured plain and with it. Needs Debian's etcd-server and etcd-client for the comparison; without them only
- * swarmd's results are printed. Asserts nothing.
+ * swarmd's results are printed. The client may be the bottleneck, so rates are lower bounds. Asserts nothing.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -32,6 +32,11 @@ const trials = Number(flags.trials);
 const slow: Timing = { name: '100 ms/1 s', tickMs: 100, electionTicks: 10 };
 const fast: Timing = { name: '50/250 ms', tickMs: 50, electionTicks: 5 };
 
+const CLIENT_NOTE = `Every rate is a lower bound, and every latency an upper bound: the client is one Node process on the members' cores.
+Its requests to etcd cost more than those to swarmd, so the rates do not show which of the two is faster.
+"client CPU" is in percent of one core.
+`;
+
 /** What is compared. */
 interface System {
   readonly name: string;
@@ -52,7 +57,8 @@ function print(cells: readonly (string | number)[]): void {
 }
 
 function printLoad(name: string, what: string, results: LoadResults): void {
-  print([name, what, results.perSecond, results.p50Ms, results.p99Ms, String(results.errors)]);
+  const { perSecond, p50Ms, p99Ms, errors, clientCpuPercent } = results;
+  print([name, what, perSecond, p50Ms, p99Ms, String(errors), `${clientCpuPercent.toFixed(0)} %`]);
 }
 
 function printTimes(name: string, what: string, times: number[]): void {
@@ -190,8 +196,10 @@ try {
   const parts = new Set(flags.parts.split(','));
   const hasEtcd = spawnSync('etcd', ['--version']).status === 0;
   if (!hasEtcd) console.log('etcd is not here (apt-get install etcd-server etcd-client): no comparison');
-  print(['who', 'what', 'requests/s', 'p50 ms', 'p99 ms', 'errors']);
-  print(['---', '---', '---', '---', '---', '---']);
+  console.log(CLIENT_NOTE);
+  const columns = ['who', 'what', 'requests/s, at least', 'p50 ms', 'p99 ms', 'errors', 'client CPU'];
+  print(columns);
+  print(columns.map(() => '---'));
   for (const system of systems) {
     if (flags.only !== '' && flags.only !== system.name) continue;
     if (system.name === 'swarmd' || hasEtcd) await measure(system, directory, parts);
