@@ -90,7 +90,11 @@ async function main(signal: AbortSignal): Promise<void> {
   const rows = (runs[0]?.[0] ?? []).map(({ name, unit }, row) => {
     const spreads = runs.map((own) => spreadOf(own.map((figures) => figures[row]?.value ?? Number.NaN)));
     const [ours, theirs] = spreads;
-    return [name, ...spreads.map((one) => spreadText(one, unit)), ours && theirs ? ratioText(ours, theirs) : ''];
+    return [
+      name,
+      ...spreads.map((one) => spreadText(one, unit)),
+      ours && theirs ? ratioText(ours, theirs) : '',
+    ];
   });
   printTable([['', ...systems, systems.length > 1 ? 'ratio' : ''], ...rows]);
 }

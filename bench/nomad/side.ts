@@ -46,7 +46,11 @@ function readAll(file: string): Map<number, string> {
 function systemCpuSeconds(): number {
   let ticks = 0;
   for (const stat of readAll('stat').values())
-    for (const field of stat.slice(stat.lastIndexOf(')') + 2).split(' ').slice(11, 15)) ticks += Number(field);
+    for (const field of stat
+      .slice(stat.lastIndexOf(')') + 2)
+      .split(' ')
+      .slice(11, 15))
+      ticks += Number(field);
   return ticks / 100 - cpuSeconds(process.pid);
 }
 
@@ -57,7 +61,10 @@ function memory(when: string): Figure[] {
     ([pid]) => pid !== 1 && pid !== process.pid && commands.get(pid) !== TASK_COMMAND,
   );
   const sum = (field: string): number =>
-    own.reduce((total, [, text]) => total + Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(text)?.[1] ?? 0), 0) / 1024;
+    own.reduce(
+      (total, [, text]) => total + Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(text)?.[1] ?? 0),
+      0,
+    ) / 1024;
   return [
     { name: `${when}: memory (PSS)`, unit: 'MiB', value: sum('Pss') },
     { name: `${when}: of which not file-backed`, unit: 'MiB', value: sum('Pss') - sum('Pss_File') },
@@ -72,7 +79,10 @@ async function deploy(system: System, { directory, tasks }: Settings, step: stri
   const begin = performance.now();
   const seconds = (): number => (performance.now() - begin) / 1000;
   await system.deploy(['/bin/sh', '-c', `echo >> '${file}'; exec sleep 86400`]);
-  await waitFor(`${step}: the tasks`, () => statSync(file).size >= tasks, { timeoutMs: TIMEOUT_MS, everyMs: 10 });
+  await waitFor(`${step}: the tasks`, () => statSync(file).size >= tasks, {
+    timeoutMs: TIMEOUT_MS,
+    everyMs: 10,
+  });
   const started = seconds();
   // Only now, so that the polls do not slow the system down before.
   await waitFor(`${step}: the report`, () => system.isDeployed(), { timeoutMs: TIMEOUT_MS, everyMs: 50 });

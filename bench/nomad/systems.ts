@@ -47,7 +47,9 @@ export async function startSwarmd({ directory, tasks, parallelism }: SystemOptio
     },
     async isDeployed() {
       const running = (await daemon.tasks(NAME)).filter(({ status }) => status.state === 'running');
-      return running.length === tasks && running.every(({ specVersion }) => specVersion === last?.specVersion);
+      return (
+        running.length === tasks && running.every(({ specVersion }) => specVersion === last?.specVersion)
+      );
     },
   };
 }
@@ -105,10 +107,18 @@ export async function startNomad({ directory, tasks, parallelism }: SystemOption
   const config = join(directory, 'nomad.hcl');
   writeFileSync(config, nomadConfig(directory));
   const agent = plainPlace(directory).spawn(['nomad', 'agent', '-config', config], 'nomad');
-  type Node = { readonly Status: string; readonly Drivers: { readonly raw_exec?: { readonly Healthy: boolean } } };
+  type Node = {
+    readonly Status: string;
+    readonly Drivers: { readonly raw_exec?: { readonly Healthy: boolean } };
+  };
   const isReady = async (): Promise<boolean> =>
-    (await callNomad<Node[]>('nodes')).some((node) => node.Status === 'ready' && node.Drivers.raw_exec?.Healthy === true);
-  await waitFor('Nomad', async () => !agent.running || (await isReady()), { timeoutMs: READY_TIMEOUT_MS, everyMs: 100 });
+    (await callNomad<Node[]>('nodes')).some(
+      (node) => node.Status === 'ready' && node.Drivers.raw_exec?.Healthy === true,
+    );
+  await waitFor('Nomad', async () => !agent.running || (await isReady()), {
+    timeoutMs: READY_TIMEOUT_MS,
+    everyMs: 100,
+  });
   if (!agent.running) throw new Error(`Nomad ended:\n${agent.output()}`);
   let version = -1;
   return {
@@ -132,7 +142,9 @@ export async function startNomad({ directory, tasks, parallelism }: SystemOption
       version++;
     },
     async isDeployed() {
-      const all = await callNomad<{ ClientStatus: string; JobVersion: number }[]>('allocations?task_states=false');
+      const all = await callNomad<{ ClientStatus: string; JobVersion: number }[]>(
+        'allocations?task_states=false',
+      );
       const running = all.filter(({ ClientStatus }) => ClientStatus === 'running');
       return running.length === tasks && running.every(({ JobVersion }) => JobVersion === version);
     },

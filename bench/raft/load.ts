@@ -84,7 +84,11 @@ function cpuMeter(): () => number {
   };
 }
 
-function metricsOf(latencies: number[], seconds: number, errors: number): Omit<LoadResults, 'clientCpuPercent'> {
+function metricsOf(
+  latencies: number[],
+  seconds: number,
+  errors: number,
+): Omit<LoadResults, 'clientCpuPercent'> {
   latencies.sort((a, b) => a - b);
   const at = (share: number): number =>
     latencies[Math.min(latencies.length - 1, Math.floor(latencies.length * share))] ?? 0;

@@ -48,7 +48,12 @@ export function planJobs(view: StateView, context: PlanContext): Plan {
         ? planGlobalJob(builder, view, service, runs)
         : planReplicatedJob(builder, view, service, runs, mode);
     if (isInProgress || scheduleStatus === undefined) continue;
-    const outcome = runs.values().every((run) => run.completed) ? 'complete' : 'failed';
+    // A gang that shrank has given up its higher slots.
+    const size = mode.kind === 'replicated-job' && mode.gang === true ? mode.totalCompletions : null;
+    const isDone = runs
+      .entries()
+      .every(([slot, run]) => run.completed || (size !== null && Number(slot) >= size));
+    const outcome = isDone ? 'complete' : 'failed';
     updateService(builder, withRunEnded(service, outcome, context.nowMs));
   }
   return finishPlan(builder);

@@ -22,6 +22,7 @@ import { explainFit, type GroupFit, withGroupFit } from './group-fit.ts';
 import { GroupRanking } from './group-ranking.ts';
 import { Groups, isLive, type Member, memberName, usableTask } from './groups.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
+import { isGang } from '../../model/workload/jobs.ts';
 
 interface Run {
   readonly view: StateView;
@@ -70,6 +71,16 @@ export function placeGroups(
 
 /** If no node suits all members, those that have run before are repaired without the rest, and each job is tried alone. */
 function placeGroup(run: Run, members: readonly Member[]): void {
+  // A gang is placed as a whole, never task by task with those that share with it.
+  const gang = members.find(({ service, current }) => isGang(service.spec) && current?.nodeId === '');
+  if (gang !== undefined) {
+    for (const member of members.filter((one) => isPending(one) && !isGang(one.service.spec)))
+      run.placer.wait(
+        member.current as Task,
+        `${AWAITS_PROVIDER_MESSAGE}: ${gang.service.spec.name} waits as a gang`,
+      );
+    return;
+  }
   const reason = placeTogether(run, members);
   if (reason === null) return;
   const core = members.filter(isEstablished);
@@ -123,6 +134,7 @@ function chooseNode(run: Run, fit: GroupFit): NodeInfo | string {
   const homes = [...byHome].sort(([, a], [, b]) => b.length - a.length).flatMap(([home]) => home ?? []);
   const mayMove =
     homes.every(({ takesTasks }) => takesTasks) &&
+    !fit.candidates.some(({ member }) => isGang(member.service.spec)) &&
     fit.candidates.some(({ member }) => isPending(member) && !isJob(member.service.spec));
   const mustStay = homes.length > 0 && !mayMove;
   if (mustStay && homes.length > 1) return explainFit(fit, []);

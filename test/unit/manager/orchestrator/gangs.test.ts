@@ -189,6 +189,9 @@ test('a scheduled gang follows a change of its size during a run, and records th
     assert.equal(states(cluster), Array(size).fill('running').join(' '));
     assert.equal(inSlot(cluster, 0).id === before, size === 2);
   }
+  cluster.report(inSlot(cluster, 2), 'failed');
+  cluster.advance(DELAY_MS);
+  cluster.update((spec) => ({ ...spec, ...gang(2) }));
   cluster.fate = () => 'complete';
   cluster.settle();
   assert.equal(cluster.service().scheduleStatus?.lastRun?.outcome, 'complete');

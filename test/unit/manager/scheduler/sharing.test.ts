@@ -405,3 +405,19 @@ test('after any changes, every sharer runs on the node of a running task of each
     { numRuns: 150 },
   );
 });
+
+test('a service that shares with a gang neither places nor moves a task of it', () => {
+  const gang = (size: number): Options => ({
+    cpus: 3,
+    spec: { mode: { kind: 'replicated-job', maxConcurrent: size, totalCompletions: size, gang: true } },
+  });
+  const cluster = new Cluster().deploy({ job: gang(4), app: { shares: [volumes('job')] } });
+  const placed = (): Task[] => cluster.store.all('task').filter(({ nodeId }) => nodeId !== '');
+  assert.deepEqual(placed(), []);
+  assert.match(cluster.one('app').status.message, /job waits as a gang$/);
+  assert.equal(cluster.deploy({ job: gang(2) }).nodes('app'), 'a');
+  const ofJob = (): Task[] => placed().filter(({ serviceId }) => serviceId === 'job');
+  const before = ofJob();
+  assert.equal(cluster.deploy({ app: { shares: [volumes('job')], on: 'c' } }).nodes('app'), '-');
+  assert.deepEqual(ofJob(), before);
+});
