@@ -1,11 +1,12 @@
 /** Which nodes accept connections from outside: for ports published in ingress mode, and for routes. */
-import type { ClusterNode } from '../../model/objects.ts';
+import type { ClusterNode, Service } from '../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import { ROUTES_LEVEL } from '../../model/routes/route.ts';
 import type { RouterConfig } from '../../model/routes/settings.ts';
+import { hasRoutes } from '../../model/routes/task-ports.ts';
 import { reportedLevel } from './feature-levels.ts';
-import { routeIndex } from './route-index.ts';
-import type { StateView } from './view.ts';
+import type { Change } from './actions.ts';
+import type { Follower, StateView } from './view.ts';
 
 const parsed = new WeakMap<readonly string[], ReturnType<typeof parseConstraints>>();
 
@@ -34,17 +35,50 @@ export function servesRoutes(view: StateView, node: ClusterNode): boolean {
   return reportedLevel(node) >= ROUTES_LEVEL && selects(routerConfigOf(view).constraints, node);
 }
 
-/** Whether the node passes connections to tasks on the ingress network, and so must be attached to it. */
-export function isEntryNode(view: StateView, node: ClusterNode): boolean {
-  return servesPorts(view, node) || (hasRoutes(view) && servesRoutes(view, node));
+/** Counts the services with routes, and with ports in ingress mode. One that is being removed still drains. */
+class Fronts implements Follower {
+  routed = 0;
+  published = 0;
+
+  constructor(view: StateView) {
+    for (const service of view.all('service')) this.#count(service, 1);
+  }
+
+  get hasOnlyRoutes(): boolean {
+    return this.routed > 0 && this.published === 0;
+  }
+
+  changed({ table, before, after }: Change): void {
+    if (table !== 'service') return;
+    if (before !== null) this.#count(before, -1);
+    if (after !== null) this.#count(after, 1);
+  }
+
+  #count({ spec, endpoint }: Service, step: 1 | -1): void {
+    const ports = [...spec.endpoint.ports, ...endpoint.ports];
+    if (ports.some(({ publishMode }) => publishMode === 'ingress')) this.published += step;
+    if (hasRoutes(spec)) this.routed += step;
+  }
 }
 
-function hasRoutes(view: StateView): boolean {
-  return view.derived(routeIndex).size > 0;
+const fronts = (view: StateView): Fronts => new Fronts(view);
+
+/**
+ * Whether the node may pass connections to tasks on the ingress network. After the last port or route is gone, the
+ * nodes that serve ports still count, so that connections in flight keep their path.
+ */
+export function isEntryNode(view: StateView, node: ClusterNode): boolean {
+  const { routed, hasOnlyRoutes } = view.derived(fronts);
+  return (!hasOnlyRoutes && servesPorts(view, node)) || (routed > 0 && servesRoutes(view, node));
 }
 
 /** Changes whenever the functions above may give another answer for an unchanged node. */
 export function ingressChoiceOf(view: StateView): string {
-  const ports = ingressConstraintsOf(view);
-  return JSON.stringify([ports, routerConfigOf(view).constraints, ports !== undefined && hasRoutes(view)]);
+  const { routed, hasOnlyRoutes } = view.derived(fronts);
+  return JSON.stringify([
+    ingressConstraintsOf(view),
+    routerConfigOf(view).constraints,
+    routed > 0,
+    hasOnlyRoutes,
+  ]);
 }

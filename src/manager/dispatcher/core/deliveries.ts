@@ -200,7 +200,12 @@ export class Deliveries {
       ...(this.#topics.get('endpoint', task.id)?.scopes ?? []),
     ]);
     // Its service may just have lost the port or the route, and a node may not have applied that yet.
-    if (task.endpointPorts.some(({ publishMode }) => publishMode === 'ingress')) scopes.add('ports');
+    if (
+      task.endpointPorts.some(
+        ({ publishMode, publishedPort }) => publishMode === 'ingress' && publishedPort !== 0,
+      )
+    )
+      scopes.add('ports');
     if (task.endpointSpec?.routedPorts !== undefined) scopes.add('routes');
     this.#withdrawals.withdraw({ id: task.id, nodeId: task.nodeId }, scopes);
     this.#fallBehind(true);

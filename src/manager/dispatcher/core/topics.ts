@@ -36,6 +36,12 @@ interface Topic {
   readonly subscribers: Set<Subscriber>;
 }
 
+/** A topic's changes since some version: the lists that its subscribers share, and the records that each resolves itself. */
+interface Difference {
+  readonly parts: readonly Part[];
+  readonly others: readonly Entry[];
+}
+
 interface Subscriber {
   readonly nodeId: NodeId;
   topics: ReadonlySet<Topic>;
@@ -46,7 +52,7 @@ interface Subscriber {
 /** A record with more scopes than a number has exact bits is projected anew for each subscriber. */
 const CACHED_SCOPES_MAX = 52;
 /** Fewer records than this are not worth a message of their own. */
-const PAGED_RECORDS_MIN = 64;
+const SHARED_RECORDS_MIN = 16;
 
 /** The topics of one term of leadership. */
 export class Topics {
@@ -57,6 +63,8 @@ export class Topics {
   readonly #subscribers = new Map<NodeId, Subscriber>();
   /** The topics whose logs have grown since the last `release`. */
   readonly #changed = new Set<Topic>();
+  /** The differences that were computed since the last change, by the version of their first change. */
+  readonly #differences = new Map<Topic, Map<number, Difference>>();
 
   get(kind: AssignmentKind, id: string): Publication | null {
     return this.#entries.get(`${kind}/${id}`)?.publication ?? null;
@@ -86,6 +94,7 @@ export class Topics {
     entry.topics = topics;
     entry.variants = null;
     this.#version += 1;
+    if (this.#differences.size > 0) this.#differences.clear();
     let isAwaited = false;
     for (const topic of new Set([...left, ...topics])) {
       this.#dropIfUnused(topic);
@@ -127,7 +136,7 @@ export class Topics {
         behind.add(nodeId);
         oldest = Math.min(oldest, version);
       }
-      log.splice(0, log.findLastIndex(({ version }) => version <= oldest) + 1);
+      log.splice(0, firstAfter(log, oldest));
     }
     this.#changed.clear();
   }
@@ -141,18 +150,15 @@ export class Topics {
     subscriber.version = this.#version;
     const { topics } = subscriber;
     const joined = topics === before ? [] : [...topics].filter((topic) => !before.has(topic));
-    const paged = joined.filter(({ uniform }) => uniform.size >= PAGED_RECORDS_MIN);
+    const paged = joined.filter(({ uniform }) => uniform.size >= SHARED_RECORDS_MIN);
     const [put, remove]: [AssignmentItem[], Entry['name'][]] = [[], []];
     const take = ++this.#takes;
-    const visit = (logged: Entry): void => {
-      // A record that was removed and published again has a new entry.
-      const { name } = logged;
-      const entry =
-        logged.publication === null ? (this.#entries.get(`${name.kind}/${name.id}`) ?? logged) : logged;
+    const parts = paged.flatMap(pagesOf);
+    const visit = (entry: Entry): void => {
       if (entry.takenIn === take) return;
       entry.takenIn = take;
       const item = variantOf(entry, topics);
-      if (item === null) remove.push(name);
+      if (item === null) remove.push(entry.name);
       else put.push(item);
     };
     for (const topic of joined) {
@@ -161,13 +167,49 @@ export class Topics {
     }
     for (const topic of before) {
       const { log } = topic;
-      const first = log.findLastIndex(({ version }) => version <= (since ?? 0)) + 1;
-      for (let at = first; at < log.length; at++) visit((log[at] as Topic['log'][number]).entry);
-      if (topics.has(topic)) continue;
-      topic.uniform.forEach(visit);
-      topic.varying.forEach(visit);
+      const first = firstAfter(log, since ?? 0);
+      if (!topics.has(topic)) {
+        for (const entries of [this.#logged(topic, first), topic.uniform, topic.varying])
+          entries.forEach(visit);
+      } else if (first < log.length) {
+        const difference = this.#difference(topic, first);
+        parts.push(...difference.parts);
+        difference.others.forEach(visit);
+      }
     }
-    return [...paged.flatMap(pagesOf), ...partsOf(put, remove)];
+    return [...parts, ...partsOf(put, remove)];
+  }
+
+  /** The records in the log from index `first`. One that was removed and published again has a new entry. */
+  #logged({ log }: Topic, first: number): Set<Entry> {
+    const current = ({ entry }: Topic['log'][number]): Entry =>
+      entry.publication === null
+        ? (this.#entries.get(`${entry.name.kind}/${entry.name.id}`) ?? entry)
+        : entry;
+    return new Set(log.slice(first).map(current));
+  }
+
+  #difference(topic: Topic, first: number): Difference {
+    const known = this.#differences.getOrInsertComputed(topic, () => new Map());
+    return known.getOrInsertComputed(topic.log[first]?.version ?? 0, () => {
+      const all = [...this.#logged(topic, first)];
+      const {
+        put = [],
+        gone = [],
+        others = [],
+      } = Object.groupBy(all, (entry) => {
+        if (entry.publication === null) return 'gone';
+        return topic.uniform.has(entry) ? 'put' : 'others';
+      });
+      if (put.length + gone.length < SHARED_RECORDS_MIN) return { parts: [], others: all };
+      return {
+        parts: partsOf(
+          itemsIn(topic, put),
+          gone.map(({ name }) => name),
+        ),
+        others,
+      };
+    });
   }
 
   #subscriber(nodeId: NodeId): Subscriber {
@@ -205,6 +247,17 @@ export class Topics {
   }
 }
 
+/** The index of the first change after `version`, by bisection. */
+function firstAfter(log: Topic['log'], version: number): number {
+  let [low, high] = [0, log.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((log[middle]?.version ?? 0) <= version) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 /** Whether only the record's other scopes have changed, which their own logs report. */
 function looksAlike(before: Publication | null, after: Publication | null, scope: Scope): boolean {
   if (!before?.scopes.includes(scope) || !after?.scopes.includes(scope)) return false;
@@ -228,9 +281,11 @@ function variantOf(entry: Entry, topics: ReadonlySet<Topic>): AssignmentItem | n
 
 /** The uniform records of a topic, as lists that its new subscribers share. */
 function pagesOf(topic: Topic): readonly Part[] {
-  if (topic.pages !== null) return topic.pages;
-  const only = new Set([topic]);
-  const items = [...topic.uniform].flatMap((entry) => variantOf(entry, only) ?? []);
-  topic.pages = partsOf(items, []);
+  topic.pages ??= partsOf(itemsIn(topic, [...topic.uniform]), []);
   return topic.pages;
+}
+
+function itemsIn(topic: Topic, uniform: readonly Entry[]): AssignmentItem[] {
+  const only = new Set([topic]);
+  return uniform.flatMap((entry) => variantOf(entry, only) ?? []);
 }

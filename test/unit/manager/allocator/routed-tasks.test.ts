@@ -47,7 +47,7 @@ function allocated(service: Service): { store: Store; task: Task } {
   const created = newTask(service, { slot: 1, nodeId: '', desiredState: 'running' }, planContext());
   const networks = [makeNetwork('ingress', { ingress: true }), makeNetwork('host', { driver: 'host' })];
   const store = makeStore({
-    nodes: [makeNode('n1', { description: { networkRung: 'overlay' } })],
+    nodes: [makeNode('n1', { description: { networkRung: 'overlay', featureLevel: ROUTES_LEVEL } })],
     networks,
     services: [service],
     tasks: [created],
@@ -148,4 +148,9 @@ test('with a choice of ingress nodes, only they and the routers of existing rout
   const object = { ...service, spec: web([80], [PUBLISHED]).spec };
   applyAll(store, [{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
   assert.deepEqual(attached(), ['edge', 'router']);
+  const { meta } = store.get('service', 'web') as Service;
+  // A removed service drains through the routers, and nothing is published any more.
+  const removed = { ...web([80]), pendingDelete: true };
+  applyAll(store, [{ kind: 'update', table: 'service', object: removed, expect: meta.version }]);
+  assert.deepEqual(attached(), ['router']);
 });

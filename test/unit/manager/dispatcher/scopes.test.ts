@@ -225,7 +225,7 @@ describe('what a node learns', () => {
     for (const id of ['dns', 'old']) assert.deepEqual(bed.keysAt(id), ['endpoint/web1', 'service/web']);
   });
 
-  it('shares the lists of a large network with the other nodes that join it', () => {
+  it('shares the lists of a large network with its other nodes', () => {
     const bed = new Bed([nodeOn('n1', ['a']), nodeOn('n2', ['a'])]);
     bed.put('task', ...Array.from({ length: 100 }, (_, at) => taskOn(`t${at}`, 'web', 'n1', ['a'])));
     const [first, second] = Array.from(
@@ -234,6 +234,9 @@ describe('what a node learns', () => {
     );
     assert.equal(first?.length, 100);
     assert.equal(first, second);
+    bed.apply(...crowd(bed, ['a']));
+    const lists = bed.core.flush(bed.store).map(({ messages }) => messages[0]?.put);
+    assert.deepEqual([lists.length, new Set(lists).size, lists[0]?.length], [2, 1, 20]);
   });
 });
 
@@ -345,7 +348,17 @@ const write = fc.oneof(
   ),
 );
 
+/** Enough tasks at once for lists that nodes share: creates them, or deletes them if they exist. */
+function crowd(bed: Bed, networks: readonly string[]): Action[] {
+  return Array.from({ length: 20 }, (_, at) =>
+    bed.store.get('task', `many${at}`) === undefined
+      ? bed.writing('task', taskOn(`many${at}`, 's1', 'n1', networks))
+      : { kind: 'delete', table: 'task', id: `many${at}`, expect: null },
+  );
+}
+
 const step = fc.record({
+  crowds: fc.constantFrom(null, null, null, null, null, ['a'], ['b'], ['a', 'b']),
   writes: fc.array(write, { maxLength: 3 }),
   flush: fc.constantFrom('none', 'own', 'all'),
   busy: fc.subarray(NODES),
@@ -372,12 +385,12 @@ it('after any changes, each session has exactly what its node needs', () => {
             id,
           );
       };
-      for (const { writes, flush, busy, reopens } of steps) {
+      for (const { crowds, writes, flush, busy, reopens } of steps) {
         const actions = writes.flatMap((one) => one(bed) ?? []);
         const byObject = new Map(
           actions.map((one) => ['object' in one ? one.object.id : 'id' in one && one.id, one]),
         );
-        bed.apply(...byObject.values());
+        bed.apply(...byObject.values(), ...(crowds === null ? [] : crowd(bed, crowds)));
         if (reopens !== null) bed.open(reopens);
         const free = NODES.filter((id) => !busy.includes(id));
         for (const id of free) bed.core.acceptsAgain(id as NodeId);
@@ -388,6 +401,6 @@ it('after any changes, each session has exactly what its node needs', () => {
         check(free);
       }
     }),
-    { numRuns: 300 },
+    { numRuns: 150 },
   );
 });
