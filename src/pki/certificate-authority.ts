@@ -14,6 +14,7 @@ import { readSigningRequest } from './signing-request.ts';
 import { loadX509, type X509 } from './x509-library.ts';
 
 type Certificate = InstanceType<X509['X509Certificate']>;
+type Extension = InstanceType<X509['Extension']>;
 
 const dayMs = 86_400_000;
 /** Lifetime of a root certificate: 20 years. */
@@ -79,8 +80,7 @@ export async function issueNodeCertificate(
   const publicKey = await readSigningRequest(request.csrPem);
   if (!publicKey.ok) return publicKey;
   const x509 = await loadX509();
-  const root = readRoot(x509, authority.certificatePem);
-  const signingKeys = await importKeyPair(authority.privateKeyPem);
+  const { root, signingKey, usages, keyIdentifier } = await issuerOf(x509, authority);
   const lifetimeMs = Math.min(request.lifetimeMs ?? nodeCertificateLifetimeMs, nodeCertificateLifetimeMs);
   const notAfterMs = Math.min(request.nowMs + lifetimeMs, root.notAfter.getTime());
   const certificate = await x509.X509CertificateGenerator.create({
@@ -95,20 +95,47 @@ export async function issueNodeCertificate(
     notAfter: new Date(notAfterMs),
     signingAlgorithm: signatureAlgorithm,
     publicKey: publicKey.value,
-    signingKey: signingKeys.privateKey as CryptoKey,
+    signingKey,
     extensions: [
-      new x509.BasicConstraintsExtension(false, undefined, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-      new x509.ExtendedKeyUsageExtension([
-        x509.ExtendedKeyUsage.serverAuth,
-        x509.ExtendedKeyUsage.clientAuth,
-      ]),
+      ...usages,
       new x509.SubjectAlternativeNameExtension([{ type: 'dns', value: request.nodeId }]),
       await x509.SubjectKeyIdentifierExtension.create(publicKey.value),
-      await x509.AuthorityKeyIdentifierExtension.create(root.publicKey),
+      keyIdentifier,
     ],
   });
   return ok(`${pemOf(certificate)}${authority.crossSignedPem ?? ''}`);
+}
+
+/** What all node certificates of one authority have in common. */
+interface Issuer {
+  readonly authority: CertificateAuthority;
+  readonly root: Certificate;
+  readonly signingKey: CryptoKey;
+  readonly usages: readonly Extension[];
+  readonly keyIdentifier: Extension;
+}
+
+/** Preparing an issuer takes about as long as signing, so the last one is kept. */
+let lastIssuer: Issuer | null = null;
+
+async function issuerOf(x509: X509, authority: CertificateAuthority): Promise<Issuer> {
+  const { certificatePem, privateKeyPem } = authority;
+  if (lastIssuer?.authority.certificatePem === certificatePem && lastIssuer.authority.privateKeyPem === privateKeyPem)
+    return lastIssuer;
+  const root = readRoot(x509, certificatePem);
+  const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
+  lastIssuer = {
+    authority,
+    root,
+    signingKey: (await importKeyPair(privateKeyPem)).privateKey as CryptoKey,
+    usages: [
+      new x509.BasicConstraintsExtension(false, undefined, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+      new x509.ExtendedKeyUsageExtension([serverAuth, clientAuth]),
+    ],
+    keyIdentifier: await x509.AuthorityKeyIdentifierExtension.create(root.publicKey),
+  };
+  return lastIssuer;
 }
 
 /**

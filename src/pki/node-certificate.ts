@@ -74,7 +74,7 @@ export function verifyNodeCertificate(
 ): Result<PeerIdentity, CertificateRefusal> {
   const chain = parseCertificates(certificate);
   if (!chain.ok) return chain;
-  const trusted = parseCertificates(roots);
+  const trusted = parseRoots(roots);
   if (!trusted.ok) return trusted;
   const [leaf, ...intermediates] = chain.value;
   const issuers = issuersOf(leaf, [...intermediates, ...presented], trusted.value);
@@ -131,6 +131,15 @@ function parseCertificates(
     certificates.push(parsed.value);
   }
   return ok(certificates as [X509Certificate, ...X509Certificate[]]);
+}
+
+/** Every handshake is verified against the same roots, so the last ones are kept. */
+let lastRoots: { readonly pem: string; readonly parsed: ReturnType<typeof parseCertificates> } | null = null;
+
+function parseRoots(roots: string | Uint8Array): ReturnType<typeof parseCertificates> {
+  if (typeof roots !== 'string') return parseCertificates(roots);
+  if (lastRoots?.pem !== roots) lastRoots = { pem: roots, parsed: parseCertificates(roots) };
+  return lastRoots.parsed;
 }
 
 /** The leaf's issuer chain, trusted root first; empty if it does not chain to a trusted root. */
