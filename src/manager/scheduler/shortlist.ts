@@ -18,6 +18,8 @@ import type { ClusterUsage } from './usage.ts';
 const FEW_SHARE = 1 / 8;
 /** With more classes than this, skipping rejected nodes one by one is likely cheaper than checking each class. */
 const FEW_CLASSES_MAX = 64;
+/** Unless the classes are large: one check then spares this many on average. */
+const LARGE_CLASS_NODES = 32;
 
 /** Ranks the nodes for tasks of one spec, by shortlist or by full scan, whichever is cheaper. */
 export function rankFor(
@@ -40,7 +42,8 @@ export function rankFor(
   const needsClasses = group.keys.length > 0 || group.unmet !== null || pipeline.terms.length > 0;
   if (tasks.length > few || prefersByName || (needsClasses && classCount() > few))
     return rankAll(usage.nodes, group);
-  const isByClass = needsClasses || (pipeline.isSelective && classCount() <= FEW_CLASSES_MAX);
+  const classesMax = Math.max(FEW_CLASSES_MAX, usage.nodeCount / LARGE_CLASS_NODES);
+  const isByClass = needsClasses || (pipeline.isSelective && classCount() <= classesMax);
   return rankSome(() => shortlist(usage, task, pipeline, group, isByClass), group);
 }
 

@@ -3,6 +3,7 @@
  * Invariants: any change that may give a planner work marks its service or node; rolling back a tentative change marks
  * nothing; initially everything is dirty.
  */
+import { deepEqual } from '../../base/deep-equal.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, TableName, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
@@ -35,6 +36,12 @@ function movesOnNetworks(before: Task | null, after: Task | null): boolean {
 function leavesRoom(before: Task | null, after: Task | null): boolean {
   if (before === null || before.nodeId === '' || isTerminalState(before.status.state)) return false;
   return after === null || isTerminalState(after.status.state);
+}
+
+/** A node joins a network with nearly every task that it gets. Only the allocator cares, not the services on that node. */
+function changesOnlyAttachments(before: ClusterNode | null, after: ClusterNode | null): boolean {
+  if (before === null || after === null || before.attachments.length === after.attachments.length) return false;
+  return deepEqual({ ...before, meta: after.meta, attachments: after.attachments }, after);
 }
 
 /** Services planned per iteration, so that the leader can serve requests in between. */
@@ -164,7 +171,9 @@ export class DirtySet implements Follower, Scope {
         this.#taskChanged(change.before, change.after);
         break;
       case 'node':
-        this.#nodeChanged(change.after ?? (change.before as ClusterNode));
+        this.allocation = this.attachments = true;
+        if (!changesOnlyAttachments(change.before, change.after))
+          this.#nodeChanged(change.after ?? (change.before as ClusterNode));
         break;
       case 'network':
         this.allocation = this.attachments = true;
@@ -204,7 +213,6 @@ export class DirtySet implements Follower, Scope {
 
   #nodeChanged(node: ClusterNode): void {
     this.nodes.add(node.id);
-    this.allocation = this.attachments = true;
     for (const ids of [this.#global, this.#rebalanced]) for (const id of ids) this.services.add(id);
     for (const task of this.#view.tasksOfNode(node.id)) this.services.add(task.serviceId);
   }

@@ -229,3 +229,18 @@ test('a service with rebalancing is marked when another frees resources', () => 
   assert.equal([...store.tasksOfNode('n1' as NodeId)].length, 1);
   assert.equal([...store.tasksOfService('even' as ServiceId)].length, 3, 'a move has begun');
 });
+
+test('a node that only joins a network marks none of its services', () => {
+  const service = makeService('web');
+  const store = makeStore({ nodes: [makeNode('n1')], services: [service] });
+  settle(store, NOW_MS);
+  const dirty = store.derived(dirtySetOf);
+  const change = (over: Partial<ClusterNode>): ServiceId[] => {
+    const node = store.get('node', 'n1') as ClusterNode;
+    applyAll(store, [{ kind: 'update', table: 'node', object: { ...node, ...over }, expect: node.meta.version }]);
+    return [...dirty.services];
+  };
+  assert.deepEqual(change({ attachments: [{ networkId: 'app' as NetworkId, address: '10.0.1.254/24' }] }), []);
+  assert.ok(dirty.attachments);
+  assert.deepEqual(change({ attachments: [], status: { state: 'down', message: '', address: '' } }), [service.id]);
+});
