@@ -29,7 +29,7 @@ import { openKeepalive } from '../rpc/keepalive-connection.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { createRpcCounters } from '../rpc/counters.ts';
 import { RpcServer } from '../rpc/server.ts';
-import type { PeerIdentity, RpcConnection, RpcContext, RpcHandlers } from '../rpc/types.ts';
+import type { Queueing, PeerIdentity, RpcConnection, RpcContext, RpcHandlers } from '../rpc/types.ts';
 import type { NodeImages } from '../worker/images/node-images.ts';
 import type { TaskApi } from '../worker/runtime/api-socket.ts';
 import { callManagers, NO_HANDLERS, notAManager } from './manager-client.ts';
@@ -205,7 +205,7 @@ export class Member {
         clock,
         random,
         log: this.#log,
-        connect: (address, extra, signal) =>
+        connect: (address, extra, signal, queueing) =>
           this.#connect(
             address,
             withIdentityCalls(
@@ -217,6 +217,7 @@ export class Member {
               this.#dependencies.onFatal,
             ),
             signal,
+            queueing,
           ),
         taskApi: this.#dependencies.taskApi,
         clusterImages: this.images,
@@ -376,11 +377,16 @@ export class Member {
     return { ...identity, managers: [...new Set([this.advertised, ...identity.managers])] };
   }
 
-  async #connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection> {
+  async #connect(
+    address: string,
+    handlers: RpcHandlers,
+    signal: AbortSignal,
+    queueing?: Queueing,
+  ): Promise<RpcConnection> {
     const target = parseAddress(address);
     if (!target.ok) throw new SwarmdError('INVALID_ARGUMENT', target.reason);
     const credentials = { kind: 'node', ...this.#stored.credentials, expectRole: 'manager' } as const;
-    return await connect({ ...target.value, credentials, handlers, clock, log: this.#log, signal });
+    return await connect({ ...target.value, credentials, handlers, clock, log: this.#log, signal, queueing });
   }
 
   async call(method: string, params: unknown, signal: AbortSignal, caller: Caller): Promise<unknown> {

@@ -30,7 +30,7 @@ import { redirectsDns, TaskResolvers } from '../network/task-resolvers.ts';
 import { Wireguard } from '../network/wireguard.ts';
 import { detectCapabilities, type NetworkCapabilities } from '../network/capabilities.ts';
 import { formatAddress } from '../rpc/address.ts';
-import type { RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
+import type { Queueing, RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import { installedBuild } from '../system/program.ts';
 import { Agent } from '../worker/agent.ts';
 import { WakeRequests } from '../worker/connection/wake-requests.ts';
@@ -60,7 +60,12 @@ export interface WorkerAssemblyDependencies {
   readonly log: Logger;
   readonly taskApi?: TaskApi;
   readonly clusterImages?: NodeImages;
-  connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
+  connect(
+    address: string,
+    handlers: RpcHandlers,
+    signal: AbortSignal,
+    queueing?: Queueing,
+  ): Promise<RpcConnection>;
   openKeepalive(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   onManagers(peers: readonly ManagerPeer[]): void;
   onRole(role: 'manager' | 'worker', raftId: number): void;
@@ -261,7 +266,7 @@ export class WorkerAssembly {
         }),
         sockets: new TaskSockets(readListeners, clock),
         drain: new RequestDrain(readConnections, clock),
-        connect: (address, handlers, signal) => dependencies.connect(address, handlers, signal),
+        connect: (...dial) => dependencies.connect(...dial),
         openKeepalive: (address, token, signal) => dependencies.openKeepalive(address, token, signal),
         clock,
         random,

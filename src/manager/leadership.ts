@@ -21,6 +21,7 @@ import { Autoscaler } from './autoscaler.ts';
 import { CertificateKeeper } from './certificates/keeper.ts';
 import { acmeOrdering } from './certificates/ordering.ts';
 import { ControlLoop } from './control-loop.ts';
+import { managerNodes } from './dispatcher/core/manager-nodes.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import { DispatcherServer } from './dispatcher/server.ts';
 import { Following } from './follow/following.ts';
@@ -67,6 +68,8 @@ export interface LeadershipDependencies {
   readonly heartbeatsPerSecond?: number;
   /** @see DispatcherDependencies */
   readonly isListening?: ListenProbe;
+  /** @see DispatcherDependencies */
+  readonly socketsMax?: number;
   readonly repositories?: Repositories;
 }
 
@@ -295,7 +298,7 @@ export class Leadership {
     const { raft, stateMachine, proposer, random, clock, log, isLeaving } = this.#dependencies;
     const { store } = stateMachine;
     let isDone = true;
-    for (const node of [...store.all('node')]) {
+    for (const node of managerNodes(store)) {
       if (node.manager === undefined) continue;
       if (isLeaving(node.manager.raftId)) {
         // A removal is in progress. If it fails, the member must be added back or its demotion completed.
@@ -359,7 +362,7 @@ export class Leadership {
     for (const { id, address, voter } of raft.status().members) if (voter) voters.set(id, address);
     const missing: RaftMember[] = [];
     const level = clusterLevel(stateMachine.store);
-    for (const node of stateMachine.store.all('node')) {
+    for (const node of managerNodes(stateMachine.store)) {
       const { id, manager, spec } = node;
       if (
         manager === undefined ||

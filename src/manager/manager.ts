@@ -15,6 +15,7 @@ import { unknownMethodError } from '../model/unsupported.ts';
 import type { RaftNode } from '../raft/node.ts';
 import { openOnDisk } from '../raft/open-on-disk.ts';
 import type { RaftMember, RaftStatus } from '../raft/types.ts';
+import { socketsMax } from '../rpc/limits.ts';
 import { isListening } from '../rpc/port-probe.ts';
 import type { PeerIdentity, RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import {
@@ -302,6 +303,7 @@ export class Manager {
       call: (caller, method, params, signal) => this.callAs(caller, method, params, signal),
       callLocal: ({ method, caller = FORWARDED_CALLER }, params, signal) =>
         this.#callLocal(caller, method, params, signal),
+      nodeCount: () => this.stateMachine.store.count('node'),
       dispatcher: () => this.#dispatcher(),
       autoscaler: () => this.#leadership?.autoscaler,
     });
@@ -389,6 +391,7 @@ export class Manager {
     if (this.#leadership !== null || !this.#leads(term) || !(await this.#catchUp(term))) return;
     this.#leadership = new Leadership(term, {
       isListening: (address, signal) => isListening(address, this.#dependencies.clock, signal),
+      socketsMax: socketsMax(),
       ...this.#dependencies,
       stateMachine: this.stateMachine,
       proposer: this.#proposer,

@@ -4,7 +4,7 @@
  */
 import { SwarmdError } from '../base/errors.ts';
 import type { JoinRequest } from '../model/session/messages.ts';
-import { LIVENESS_METHOD } from '../model/session/reconnect.ts';
+import { backlogMsOf, LIVENESS_METHOD } from '../model/session/reconnect.ts';
 import { WAKE_METHOD } from '../model/routes/traffic.ts';
 import { parseServiceIds } from '../model/validation/routes/traffic.ts';
 import type { RpcContext, RpcHandlers } from '../rpc/types.ts';
@@ -50,6 +50,7 @@ export interface RpcDependencies {
   readonly history?: History | undefined;
   readonly samples?: StepHolder | undefined;
   readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void } & ImageCallDependencies['raft'];
+  nodeCount(): number;
   api(): NodeApiContext;
   announcement(): AnnouncementContext;
   /** Serves an API call, forwarding it to the leader if necessary. */
@@ -174,6 +175,9 @@ export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
       ...history.streams,
       'dispatcher.session': async (params, stream, context) => {
         manager.blocked.rejectIfBlocked(context.connection.peer);
+        // In a large cluster, thousands of nodes may wait here for a leader. Pinging them all would delay it.
+        const backlogMs = backlogMsOf(manager.nodeCount());
+        if (backlogMs > 0) context.connection.allowSilence(backlogMs);
         if (!(await manager.relay.relay(params, stream, context)))
           await manager.dispatcher().session(params, stream, context);
       },

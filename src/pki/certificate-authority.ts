@@ -120,7 +120,10 @@ let lastIssuer: Issuer | null = null;
 
 async function issuerOf(x509: X509, authority: CertificateAuthority): Promise<Issuer> {
   const { certificatePem, privateKeyPem } = authority;
-  if (lastIssuer?.authority.certificatePem === certificatePem && lastIssuer.authority.privateKeyPem === privateKeyPem)
+  if (
+    lastIssuer?.authority.certificatePem === certificatePem &&
+    lastIssuer.authority.privateKeyPem === privateKeyPem
+  )
     return lastIssuer;
   const root = readRoot(x509, certificatePem);
   const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;

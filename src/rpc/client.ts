@@ -3,7 +3,7 @@
  * handshake is sent before the server's identity is verified.
  */
 import type { IncomingMessage } from 'node:http';
-import { connect as connectTls, type TLSSocket } from 'node:tls';
+import { connect as connectTls, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import type { Clock } from '../base/clock.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
@@ -14,7 +14,7 @@ import { createRpcCounters, type RpcCounters } from './counters.ts';
 import { connectTimeoutMs, defaultLimits, refusalBytesMax, type RpcLimits } from './limits.ts';
 import { verifyServer } from './peer-verification.ts';
 import { sharedTimerOf } from './shared-timer.ts';
-import type { ClientCredentials, PeerIdentity, RpcConnection, RpcHandlers } from './types.ts';
+import type { ClientCredentials, PeerIdentity, Queueing, RpcConnection, RpcHandlers } from './types.ts';
 import { enableTcpKeepalive } from './tcp-keepalive.ts';
 import { cancelled } from './wire-error.ts';
 
@@ -33,6 +33,7 @@ export interface ConnectOptions {
   readonly signal: AbortSignal;
   /** Milliseconds for the whole attempt; default {@link connectTimeoutMs}. */
   readonly connectTimeoutMs?: number;
+  readonly queueing?: Queueing | undefined;
   readonly limits?: Partial<RpcLimits>;
   readonly counters?: RpcCounters;
 }
@@ -47,7 +48,8 @@ export async function connect(options: ConnectOptions): Promise<RpcConnection> {
   const address = formatAddress(host, port);
   if (signal.aborted) throw cancelled(signal, `connecting to ${address}`);
   const socket = openTls(options, address);
-  const timeoutMs = options.connectTimeoutMs ?? connectTimeoutMs;
+  const timeoutMs = (options.connectTimeoutMs ?? connectTimeoutMs) + (options.queueing?.waitMs ?? 0);
+  socket.once('connect', () => options.queueing?.onQueued());
   const onAbort = (): void => {
     socket.destroy(cancelled(signal, `connecting to ${address}`));
   };
@@ -73,18 +75,27 @@ export async function connect(options: ConnectOptions): Promise<RpcConnection> {
   }
 }
 
+/** Making a context costs more than a refused dial, so retries with the same credentials share one. */
+const contexts = new WeakMap<ClientCredentials, SecureContext>();
+
+function contextOf(credentials: ClientCredentials): SecureContext {
+  return createSecureContext({
+    minVersion: 'TLSv1.3',
+    ...(credentials.kind === 'node'
+      ? { ca: credentials.rootPem, cert: credentials.certificatePem, key: credentials.keyPem }
+      : {}),
+  });
+}
+
 function openTls(options: ConnectOptions, address: string): TLSSocket {
   const { host, port, credentials } = options;
   try {
     const socket = connectTls({
       host,
       port,
-      minVersion: 'TLSv1.3',
       // verifyServer checks the chain, by node identity instead of host name.
       rejectUnauthorized: false,
-      ...(credentials.kind === 'node'
-        ? { ca: credentials.rootPem, cert: credentials.certificatePem, key: credentials.keyPem }
-        : {}),
+      secureContext: contexts.getOrInsertComputed(credentials, contextOf),
     });
     socket.setNoDelay(true);
     return socket;

@@ -2,6 +2,7 @@
  * The limits of the RPC layer. All nodes of a cluster use the same ones; a peer that violates one loses its connection,
  * and nothing else is affected.
  */
+import { openFilesMax } from '../system/open-files.ts';
 
 /** Limits of one connection. */
 export interface RpcLimits {
@@ -81,10 +82,19 @@ export interface ServerLimits {
 
 /** Limits of a listening server. */
 export const defaultServerLimits: ServerLimits = {
-  connectionsMax: 16_384,
+  connectionsMax: 32_768,
   unauthenticatedMax: 256,
   handshakeTimeoutMs: 5000,
 };
+
+/** File descriptors kept for the log, the history, the API and tasks; half of all if there are few. */
+export const RESERVED_FILES = 1_024;
+
+/** The sockets that a server may hold without running out of file descriptors. */
+export function socketsMax(filesMax = openFilesMax()): number {
+  const free = Math.max(filesMax - RESERVED_FILES, Math.floor(filesMax / 2));
+  return Math.min(defaultServerLimits.connectionsMax, free);
+}
 
 /** Milliseconds `connect` waits for TCP, TLS and the upgrade; then UNAVAILABLE. */
 export const connectTimeoutMs = 5000;

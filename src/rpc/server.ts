@@ -30,6 +30,7 @@ import {
   defaultServerLimits,
   type RpcLimits,
   type ServerLimits,
+  socketsMax,
 } from './limits.ts';
 import { verifyClient } from './peer-verification.ts';
 import { type SharedTimer, sharedTimerOf } from './shared-timer.ts';
@@ -100,7 +101,7 @@ export class RpcServer {
     this.#options = options;
     this.#limits = { ...defaultLimits, ...options.limits };
     this.#ticks = sharedTimerOf(options.clock, this.#limits.pingIntervalMs);
-    this.#serverLimits = { ...defaultServerLimits, ...options.serverLimits };
+    this.#serverLimits = { ...defaultServerLimits, connectionsMax: socketsMax(), ...options.serverLimits };
     this.#counters = options.counters ?? createRpcCounters();
     this.#rootPem = options.credentials.rootPem;
     this.#port = options.port;
@@ -131,7 +132,8 @@ export class RpcServer {
     return new Promise((resolve, reject) => {
       const onError = (error: Error): void => reject(describeListenFailure(error, formatAddress(host, port)));
       this.#net.once('error', onError);
-      this.#net.listen({ host, port }, () => {
+      // After a failover all nodes connect at once, and wait here. The kernel caps this at net.core.somaxconn.
+      this.#net.listen({ host, port, backlog: this.#serverLimits.connectionsMax }, () => {
         this.#net.off('error', onError);
         this.#port = (this.#net.address() as AddressInfo).port;
         this.#net.on('error', (error) => this.#options.log.error('the RPC port failed to accept', { error }));

@@ -131,3 +131,11 @@ export type ClientCredentials =
       /** The 50 base36 digits between the dashes of the join token. */
       readonly digest: string;
     };
+
+/** Lets a connection attempt wait in the accept queue of a busy server. */
+export interface Queueing {
+  /** Added to the attempt's timeout. */
+  readonly waitMs: number;
+  /** The server's kernel has accepted the TCP connection, so the server is reachable. */
+  onQueued(): void;
+}

@@ -4,7 +4,7 @@ import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import type { NodeDescription } from '../model/objects.ts';
 import type { ManagerPeer } from '../model/session/messages.ts';
-import type { RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
+import type { Queueing, RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import type { ManagerLink } from './connection/manager-link.ts';
 import type { TaskSockets } from './tasks/listening-sockets.ts';
 import type { SamplerDependencies } from './tasks/sampler.ts';
@@ -28,7 +28,12 @@ export interface AgentOptions {
 export interface AgentDependencies {
   readonly runtimes: readonly Runtime[];
   readonly networks: TaskNetworkProvider;
-  connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
+  connect(
+    address: string,
+    handlers: RpcHandlers,
+    signal: AbortSignal,
+    queueing?: Queueing,
+  ): Promise<RpcConnection>;
   /** Opens a keepalive connection to a manager. If omitted, only RPC heartbeats are used. */
   openKeepalive?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   readonly clock: Clock;

@@ -1,6 +1,7 @@
 /** The resource usage of the daemon's own process, computed at scrape time. */
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import type { MetricValues } from '../../model/metrics.ts';
+import { openFilesMax } from '../../system/open-files.ts';
 import { version } from '../../system/program.ts';
 
 const STARTED_S = Math.round((Date.now() / 1_000 - process.uptime()) * 1_000) / 1_000;
@@ -9,11 +10,8 @@ const STARTED_S = Math.round((Date.now() / 1_000 - process.uptime()) * 1_000) / 
 export async function processMetrics(): Promise<MetricValues> {
   const { user, system } = process.cpuUsage();
   const { rss, heapTotal, heapUsed } = process.memoryUsage();
-  const [files, limits] = await Promise.all([
-    readdir('/proc/self/fd').catch(() => null),
-    readFile('/proc/self/limits', 'utf8').catch(() => ''),
-  ]);
-  const filesMax = /^Max open files\s+(\d+)/m.exec(limits)?.[1];
+  const files = await readdir('/proc/self/fd').catch(() => null);
+  const filesMax = openFilesMax();
   return {
     swarmd_build_info: [[1, version]],
     swarmd_event_loop_busy_seconds_total: performance.eventLoopUtilization().active / 1_000,
@@ -23,6 +21,6 @@ export async function processMetrics(): Promise<MetricValues> {
     process_resident_memory_bytes: rss,
     process_start_time_seconds: STARTED_S,
     ...(files === null ? {} : { process_open_fds: files.length }),
-    ...(filesMax === undefined ? {} : { process_max_fds: Number(filesMax) }),
+    ...(filesMax === Infinity ? {} : { process_max_fds: filesMax }),
   };
 }

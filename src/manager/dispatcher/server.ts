@@ -16,8 +16,9 @@ import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../model/objects.ts';
 import { type DownReason, RESTARTING_MESSAGE } from '../../model/status/node-status.ts';
-import type { HeartbeatResponse, ManagerPeer, SessionRequest } from '../../model/session/messages.ts';
 import type { NeededNames } from '../../model/session/needs.ts';
+import type { HeartbeatResponse, SessionMessage, SessionRequest } from '../../model/session/messages.ts';
+import { backlogMsOf, unpingedMs } from '../../model/session/reconnect.ts';
 import { compareTaskStates } from '../../model/task-state.ts';
 import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
@@ -52,11 +53,21 @@ export interface DispatcherDependencies {
   readonly log: Logger;
   /** Overrides the default heartbeat budget. */
   readonly heartbeatsPerSecond?: number;
+  /** How many sockets of nodes this manager can hold. If omitted, any number. */
+  readonly socketsMax?: number;
   /** The node of this leader. */
   readonly ownNode?: NodeId;
   /** Probes other managers' ports. If omitted, none is probed. */
   readonly isListening?: ListenProbe;
 }
+
+/** What a node needs to find the next leader. */
+type Directions = Omit<Extract<SessionMessage, { kind: 'managers' }>, 'kind'>;
+
+/** The share of the sockets that sessions and keepalive connections may take. The rest is for joins and streams. */
+const SOCKET_SHARE_MAX = 0.95;
+/** Finding the next deadline visits every session, so it is done at most once in this time per node. */
+const SCAN_INTERVAL_MS_PER_NODE = 0.02;
 
 /** Worker sessions of one term of leadership. */
 export class DispatcherServer {
@@ -72,7 +83,8 @@ export class DispatcherServer {
   /** Set while a broadcast is being delayed. */
   #broadcastTimer: Timer | null = null;
   readonly #reports: StatusBatcher;
-  #peers: readonly ManagerPeer[] = [];
+  #directions: Directions = { managers: [] };
+  #keepaliveCount = 0;
   readonly #nodes: NodeWrites;
 
   constructor(dependencies: DispatcherDependencies) {
@@ -153,11 +165,21 @@ export class DispatcherServer {
   }
 
   #sendPeers(): void {
-    const before = JSON.stringify(this.#peers);
-    this.#peers = managerPeers(this.#dependencies.store);
-    if (JSON.stringify(this.#peers) === before) return;
+    const before = this.#directions;
+    const managers = managerPeers(this.#dependencies.store);
+    const backlogMs = this.#backlogMs;
+    this.#directions = backlogMs === 0 ? { managers } : { managers, backlogMs };
+    if (isDeepStrictEqual(this.#directions, before)) return;
     for (const session of this.#sessions.values())
-      this.#writer.send(session, { kind: 'managers', managers: this.#peers });
+      this.#writer.send(session, { kind: 'managers', ...this.#directions });
+  }
+
+  get #backlogMs(): number {
+    return backlogMsOf(this.#dependencies.store.count('node'));
+  }
+
+  #allowSilence(connection: RpcConnection, silenceMs: number): void {
+    connection.allowSilence(Math.max(silenceMs, unpingedMs(this.#core.heartbeatMs, this.#backlogMs)));
   }
 
   #flushSoon(): void {
@@ -218,13 +240,13 @@ export class DispatcherServer {
       keepaliveToken: null,
       keepalive: null,
     };
+    this.#sendPeers();
     this.#sessions.set(nodeId, session);
-    this.#peers = managerPeers(store);
     this.#writer.send(session, {
       kind: 'welcome',
       sessionId: session.id,
       heartbeatMs: this.#core.heartbeatMs,
-      managers: this.#peers,
+      ...this.#directions,
     });
     this.#writer.send(session, roleOf(node));
     const [cluster] = store.all('cluster');
@@ -253,9 +275,12 @@ export class DispatcherServer {
       context.connection.allowSilence(idleTimeoutMs(nextMs, shortBeats, heartbeatMs));
       return { heartbeatMs, nextMs, shortBeats };
     }
-    context.connection.allowSilence(extraSilenceMs);
+    this.#allowSilence(context.connection, extraSilenceMs);
     if (allowsKeepaliveBytes) return { heartbeatMs, nextMs: nextHeartbeat(clock.monotonicMs(), nextMs) };
-    if (!offersKeepalive || session === undefined) return { heartbeatMs, nextMs };
+    // Every node needs a socket for its session; keepalive connections get only what remains.
+    const { store, socketsMax = Infinity } = this.#dependencies;
+    const hasRoom = store.count('node') + this.#keepaliveCount < socketsMax * SOCKET_SHARE_MAX;
+    if (!offersKeepalive || !hasRoom || session === undefined) return { heartbeatMs, nextMs };
     session.keepaliveToken = randomBase36(random, 25);
     return { heartbeatMs, nextMs, watch: `${nodeId}.${session.keepaliveToken}` };
   }
@@ -281,6 +306,7 @@ export class DispatcherServer {
       return false;
     session.keepaliveToken = null;
     session.keepalive = keepalive;
+    this.#keepaliveCount++;
     this.#core.keepaliveOpened(nodeId);
     void keepalive.lost.then((silentMs) => this.#keepaliveLost(session, silentMs));
     return true;
@@ -296,13 +322,14 @@ export class DispatcherServer {
   }
 
   #keepaliveLost(session: OpenSession, silentMs: number): void {
+    this.#keepaliveCount--;
     session.keepalive = null;
     if (this.#sessions.get(session.nodeId) !== session) return;
     this.#dependencies.log.debug('keepalive connection lost; waiting for a heartbeat', {
       node: session.nodeId,
       silentMs,
     });
-    session.connection.allowSilence(0);
+    this.#allowSilence(session.connection, 0);
     this.#core.keepaliveLost(session.nodeId, this.#dependencies.clock.monotonicMs() - silentMs, silentMs > 0);
     this.#arm();
   }
@@ -416,11 +443,22 @@ export class DispatcherServer {
     session.over.abort(reason ?? undefined);
   }
 
+  /** Call when a deadline may have come closer. */
   #arm(): void {
+    if (this.#scanIntervalMs < 1 || this.#abort.signal.aborted) this.#armExactly();
+    else this.#timer.within(this.#scanIntervalMs);
+  }
+
+  get #scanIntervalMs(): number {
+    return Math.floor(this.#dependencies.store.count('node') * SCAN_INTERVAL_MS_PER_NODE);
+  }
+
+  #armExactly(): void {
     this.#timer.set((nowMs) => {
       const nextMs = this.#abort.signal.aborted ? null : this.#core.nextExpiryMs(nowMs);
       // Only a late timer reveals a stall, so it fires at least once a period.
-      return nextMs === null ? null : Math.min(nextMs, nowMs + this.#core.heartbeatMs);
+      if (nextMs === null) return null;
+      return Math.min(Math.max(nextMs, nowMs + this.#scanIntervalMs), nowMs + this.#core.heartbeatMs);
     });
   }
 
@@ -432,7 +470,7 @@ export class DispatcherServer {
       void this.#nodes.serially(nodeId, () => this.#markDown(nodeId, silentMs));
       this.#flushSoon();
     }
-    this.#arm();
+    this.#armExactly();
   }
 
   /** Never rejects: if the write fails, the node expires again. */

@@ -31,6 +31,12 @@ export class StallTimer {
     });
   }
 
+  /** Makes the timer fire within `delayMs`. */
+  within(delayMs: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#dueMs < nowMs - LATE_MS || this.#dueMs > nowMs + delayMs) this.set(() => nowMs + delayMs);
+  }
+
   cancel(): void {
     this.#timer?.cancel();
     this.#dueMs = Infinity;

@@ -40,7 +40,8 @@ function leavesRoom(before: Task | null, after: Task | null): boolean {
 
 /** A node joins a network with nearly every task that it gets. Only the allocator cares, not the services on that node. */
 function changesOnlyAttachments(before: ClusterNode | null, after: ClusterNode | null): boolean {
-  if (before === null || after === null || before.attachments.length === after.attachments.length) return false;
+  if (before === null || after === null || before.attachments.length === after.attachments.length)
+    return false;
   return deepEqual({ ...before, meta: after.meta, attachments: after.attachments }, after);
 }
 

@@ -186,8 +186,14 @@ export type SessionMessage =
       readonly sessionId: string;
       readonly heartbeatMs: number;
       readonly managers: readonly ManagerPeer[];
+      /** How long the node may have to queue at the next leader (reconnect.ts). Absent: not at all. */
+      readonly backlogMs?: number | undefined;
     }
-  | { readonly kind: 'managers'; readonly managers: readonly ManagerPeer[] }
+  | {
+      readonly kind: 'managers';
+      readonly managers: readonly ManagerPeer[];
+      readonly backlogMs?: number | undefined;
+    }
   /** The node's desired role, sent after `welcome` and on every change. `raftId` is 0 for a worker. */
   | { readonly kind: 'role'; readonly role: 'manager' | 'worker'; readonly raftId: number }
   /** The trusted roots, and the root that should sign the node's certificate, as PEM. */

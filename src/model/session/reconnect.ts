@@ -9,12 +9,38 @@
 export const CONNECT_TIMEOUT_MS = 3_000;
 /** Time for the first message of a session. */
 export const WELCOME_TIMEOUT_MS = 5_000;
-/** Longest wait before a node tries the same manager again. */
+/** Longest wait before a node tries the same manager again, in all but the largest clusters. */
 export const RECONNECT_CAP_MS = 1_000;
+
+/** Clusters below this size reconnect within the plain timeouts. */
+export const BACKLOG_NODES_MIN = 512;
+/** The time that a busy new leader may need for one node: its handshake and its complete set. */
+const BACKLOG_MS_PER_NODE = 25;
+
+/**
+ * How long a node may have to queue behind the others at a new leader (ADR 83). It rises in steps, at powers of two,
+ * since each step is sent to all nodes.
+ */
+export function backlogMsOf(nodes: number): number {
+  return nodes < BACKLOG_NODES_MIN ? 0 : 2 ** Math.floor(Math.log2(nodes)) * BACKLOG_MS_PER_NODE;
+}
+
+/** Longest wait before a node tries the same manager again. All nodes together try about 1,000 to 2,000 times a second. */
+export function retryCapMs(backlogMs: number): number {
+  return Math.max(RECONNECT_CAP_MS, backlogMs / BACKLOG_MS_PER_NODE);
+}
 
 /** Time for the response to a heartbeat; shorter once there is a reason to suspect the leader. */
 export function heartbeatTimeoutMs(heartbeatMs: number, isSuspected: boolean): number {
   return Math.max(1_000, isSuspected ? heartbeatMs : 2 * heartbeatMs);
+}
+
+/**
+ * How long a session's connection goes without pings. A large cluster relies on heartbeats alone: a ping a second from
+ * each node would cost the leader more than they do, and one stall of 3 s would end every session.
+ */
+export function unpingedMs(heartbeatMs: number, backlogMs: number): number {
+  return Math.min(backlogMs, heartbeatMs + heartbeatTimeoutMs(heartbeatMs, false));
 }
 
 /** Time for the response to a keepalive byte. The leader reads them once a period. */
@@ -51,6 +77,8 @@ export interface Reconnect {
   readonly dialsConcurrently: boolean;
   /** Managers of the cluster. */
   readonly managers: number;
+  /** @see backlogMsOf */
+  readonly backlogMs?: number;
 }
 
 /** Addresses of former managers that a node of 0.1.0 may still dial: the one it joined at, and seven managers of that time. */
@@ -64,6 +92,7 @@ export function reconnectBoundMs({
   periodsApart,
   dialsConcurrently,
   managers,
+  backlogMs = 0,
 }: Reconnect): number {
   const unansweredMs = Math.max(
     heartbeatTimeoutMs(heartbeatMs, false),
@@ -71,7 +100,7 @@ export function reconnectBoundMs({
   );
   const noticeMs = periodsApart * heartbeatMs + unansweredMs;
   const firstFailureMs = Math.max(noticeMs + CONNECT_TIMEOUT_MS, WELCOME_TIMEOUT_MS);
-  if (dialsConcurrently) return firstFailureMs + RECONNECT_CAP_MS + CONNECT_TIMEOUT_MS;
+  if (dialsConcurrently) return firstFailureMs + retryCapMs(backlogMs) + CONNECT_TIMEOUT_MS;
   const passMs = (managers + SERIAL_STALE_ADDRESSES) * CONNECT_TIMEOUT_MS + 2 * SERIAL_PASS_WAIT_MS;
   return firstFailureMs + passMs + CONNECT_TIMEOUT_MS;
 }

@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - Each address has its own retry loop and at most one connection, so no address delays another.
- * - An address is retried within {@link RECONNECT_CAP_MS}.
+ * - An address is retried within {@link retryCapMs}.
  * - A manager with several addresses gets one request at a time, since a second session would end the first.
  * - Only the winner's connection stays open.
  */
@@ -12,7 +12,7 @@ import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
-import { RECONNECT_CAP_MS } from '../../model/session/reconnect.ts';
+import { retryCapMs } from '../../model/session/reconnect.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 
 export interface LeaderSearchDependencies<Opened> {
@@ -25,6 +25,8 @@ export interface LeaderSearchDependencies<Opened> {
   open(connection: RpcConnection, relayTo: string | null, address: string): Promise<Opened>;
   /** Ends a session that was accepted after the winner's. */
   discard(opened: Opened): void;
+  /** How long this node may have to queue at a manager; 0 in a small cluster. */
+  readonly backlogMs?: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
@@ -39,7 +41,7 @@ export interface Found<Opened> {
   readonly relayTo: string | null;
 }
 
-/** Delay after the first failure, before jitter; it doubles up to {@link RECONNECT_CAP_MS}. */
+/** Delay after the first failure, before jitter; it doubles up to {@link retryCapMs}. */
 export const RECONNECT_BASE_MS = 100;
 /** Addresses that one search dials; further ones that managers redirect to are ignored. */
 const ADDRESSES_MAX = 64;
@@ -47,8 +49,8 @@ const ADDRESSES_MAX = 64;
 const QUIET_MS = 3_000;
 
 /** The delay with jitter before the next attempt; `failures` counts from 0. */
-export function retryDelayMs(failures: number, random: Random): number {
-  return withJitter(backoffMs(failures + 1, RECONNECT_BASE_MS, RECONNECT_CAP_MS), random);
+export function retryDelayMs(failures: number, random: Random, backlogMs = 0): number {
+  return withJitter(backoffMs(failures + 1, RECONNECT_BASE_MS, retryCapMs(backlogMs)), random);
 }
 
 export class LeaderSearch<Opened> {
@@ -104,7 +106,7 @@ export class LeaderSearch<Opened> {
 
   /** `leader` is the address that this manager is believed to follow. Never rejects. */
   async #keepTrying(address: string, leader: string | null): Promise<void> {
-    const { clock, random } = this.#dependencies;
+    const { clock, random, backlogMs = 0 } = this.#dependencies;
     const { signal } = this.#done;
     let connection: RpcConnection | null = null;
     for (let failures = 0; !signal.aborted; failures++) {
@@ -124,7 +126,10 @@ export class LeaderSearch<Opened> {
           connection = null;
         }
       }
-      await sleep(clock, retryDelayMs(failures, random), signal).catch(() => {});
+      // In a large cluster, quick retries of all nodes would keep a manager from serving any of them.
+      const isDialFailure = backlogMs > 0 && connection === null;
+      const delayMs = retryDelayMs(isDialFailure ? Infinity : failures, random, backlogMs);
+      await sleep(clock, delayMs, signal).catch(() => {});
     }
     if (connection !== null) this.#close(connection);
   }

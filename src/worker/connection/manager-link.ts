@@ -15,13 +15,18 @@ import type { ServiceId } from '../../model/ids.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { CONNECT_TIMEOUT_MS, type RelayRequest } from '../../model/session/reconnect.ts';
 import type { SessionMessage, SessionRequest } from '../../model/session/messages.ts';
-import type { RpcConnection, RpcHandlers } from '../../rpc/types.ts';
+import type { Queueing, RpcConnection, RpcHandlers } from '../../rpc/types.ts';
 import { type Found, LeaderSearch, RECONNECT_BASE_MS, retryDelayMs } from './leader-search.ts';
 import { LivenessNotices } from './liveness-notices.ts';
 import { REPORT_DELAY_MS, RESTART_NOTICE_MS, Session, type SessionDependencies } from './session.ts';
 
 export interface ManagerLinkDependencies extends SessionDependencies {
-  connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
+  connect(
+    address: string,
+    handlers: RpcHandlers,
+    signal: AbortSignal,
+    queueing?: Queueing,
+  ): Promise<RpcConnection>;
   readonly handlers: RpcHandlers;
   readonly random: Random;
   /** Address at which other nodes reach this one. If empty, the manager uses the source address. */
@@ -58,6 +63,8 @@ export class ManagerLink {
   #running: Promise<void> | null = null;
   #session: Session | null = null;
   #previousSession = '';
+  /** How long this node may have to queue at a manager, as its last leader said. */
+  #backlogMs = 0;
   #reopen = false;
   #partitionTimer: Timer | null = null;
 
@@ -157,9 +164,10 @@ export class ManagerLink {
     let silentLeader: string | null = null;
     while (!signal.aborted) {
       const search = new LeaderSearch<OpenedSession>({
-        dial: (address) => this.#dial(address, signal),
+        dial: (address) => this.#dial(address, signal, this.#backlogMs),
         open: (connection, relayTo, address) => this.#open(connection, relayTo, address),
         discard: ({ session }) => session.destroy(),
+        backlogMs: this.#backlogMs,
         clock,
         random,
         log,
@@ -172,7 +180,8 @@ export class ManagerLink {
     }
   }
 
-  async #dial(address: string, signal: AbortSignal): Promise<RpcConnection> {
+  /** A manager whose kernel accepts the connection has `waitMs` more: to give up would only lose the place in its queue. */
+  async #dial(address: string, signal: AbortSignal, waitMs = 0): Promise<RpcConnection> {
     const { clock, connect, handlers } = this.#dependencies;
     const abort = new AbortController();
     const onAbort = (): void => abort.abort(signal.reason);
@@ -183,7 +192,13 @@ export class ManagerLink {
       ),
     );
     try {
-      return await connect(address, handlers, abort.signal);
+      if (waitMs === 0) return await connect(address, handlers, abort.signal);
+      const connection = await connect(address, handlers, abort.signal, {
+        waitMs,
+        onQueued: () => timer.cancel(),
+      });
+      connection.allowSilence(waitMs);
+      return connection;
     } finally {
       timer.cancel();
       signal.removeEventListener('abort', onAbort);
@@ -214,7 +229,15 @@ export class ManagerLink {
       log,
       signal,
     });
-    const session = new Session(connection, request, this.#dependencies, signal, onLiveness, notices);
+    const session = new Session(
+      connection,
+      request,
+      this.#dependencies,
+      signal,
+      onLiveness,
+      notices,
+      () => this.#backlogMs,
+    );
     try {
       const first = await session.next();
       if (first === null) throw new SwarmdError('UNAVAILABLE', 'the manager ended the session at once');
@@ -272,6 +295,7 @@ export class ManagerLink {
     this.#reopen = false;
     try {
       for (let message: SessionMessage | null = first; message !== null; message = await session.next()) {
+        if ('managers' in message) this.#backlogMs = message.backlogMs ?? 0;
         if (message.kind === 'welcome') {
           session.welcome(message.sessionId, message.heartbeatMs);
           this.#previousSession = message.sessionId;

@@ -11,14 +11,17 @@ const managers: z.ZodType<ManagerPeer[]> = z.array(
   z.looseObject({ nodeId: z.string() as z.ZodType<string> as z.ZodType<NodeId>, address: z.string() }),
 );
 
+const backlogMs = z.number().min(0).max(3_600_000).optional().catch(undefined);
+
 const controlMessage: z.ZodType<SessionMessage> = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('welcome'),
     managers,
+    backlogMs,
     sessionId: z.string(),
     heartbeatMs: z.number().positive(),
   }),
-  z.object({ kind: z.literal('managers'), managers }),
+  z.object({ kind: z.literal('managers'), managers, backlogMs }),
   z.object({ kind: z.literal('role'), role: z.enum(['manager', 'worker']), raftId: z.number() }),
   z.object({ kind: z.literal('trust'), rootsPem: z.string(), signingRootPem: z.string() }),
 ]);

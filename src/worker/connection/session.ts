@@ -14,6 +14,7 @@ import {
   heartbeatTimeoutMs,
   keepaliveTimeoutMs,
   noticeDelayMs,
+  unpingedMs,
   WELCOME_TIMEOUT_MS,
 } from '../../model/session/reconnect.ts';
 import type {
@@ -61,6 +62,7 @@ export class Session {
   /** Whether the leader responded through another manager, but not to the heartbeat in flight. */
   #isReachedIndirectly = false;
   readonly #notices: LivenessNotices;
+  readonly #backlogMs: () => number;
   /** Set from a heartbeat until its response. */
   #notice: Timer | null = null;
   readonly #messages: AsyncIterator<unknown>;
@@ -100,10 +102,12 @@ export class Session {
     signal: AbortSignal,
     onLiveness: (liveness: Liveness, heartbeatMs: number) => void,
     notices: LivenessNotices,
+    backlogMs: () => number = () => 0,
   ) {
     const { clock, log, openKeepalive } = dependencies;
     this.#onLiveness = onLiveness;
     this.#notices = notices;
+    this.#backlogMs = backlogMs;
     this.#liveness = { lastSeenMs: clock.monotonicMs(), keepaliveGraceMs: 0 };
     this.#keepalive = new SessionKeepalive({
       open: (token, abort) =>
@@ -118,7 +122,7 @@ export class Session {
     this.#messages = this.stream[Symbol.asyncIterator]();
     this.#dependencies = dependencies;
     this.#signal = signal;
-    this.#watchdog = dependencies.clock.setTimer(WELCOME_TIMEOUT_MS, () =>
+    this.#watchdog = dependencies.clock.setTimer(WELCOME_TIMEOUT_MS + backlogMs(), () =>
       this.#fail(new SwarmdError('TIMEOUT', 'the manager did not begin the session in time')),
     );
   }
@@ -144,8 +148,13 @@ export class Session {
     this.#heartbeatMs = this.#intervalMs = heartbeatMs;
     this.#onLiveness(this.#liveness, heartbeatMs);
     this.#lastResponseMs = this.#dependencies.clock.monotonicMs();
+    if (this.#backlogMs() > 0) this.#allowSilence(0);
     this.#scheduleHeartbeat(heartbeatMs);
     this.reportIn(0);
+  }
+
+  #allowSilence(silenceMs: number): void {
+    this.#connection.allowSilence(Math.max(silenceMs, unpingedMs(this.#heartbeatMs, this.#backlogMs())));
   }
 
   /** Whether the network path to this session's manager seems to be lost. */
@@ -226,7 +235,7 @@ export class Session {
   /** Either side may now suspect that the other is down; an immediate heartbeat settles it. */
   #onKeepaliveLost(silentMs: number): void {
     this.#withoutKeepalive(silentMs);
-    this.#connection.allowSilence(0);
+    this.#allowSilence(0);
     this.#isSuspected = true;
     this.#isMachineSilent = silentMs > 0;
     if (this.#sentMs !== null && this.#isMachineSilent) this.#shortenTimeout(this.#sentMs);
@@ -316,7 +325,7 @@ export class Session {
       this.#isSuspected = this.#isMachineSilent = false;
       const delayMs = this.#keepalive.isOpen ? nextMs : Math.min(nextMs, heartbeatMs);
       this.#pingsLeft = this.#keepalive.isOpen ? shortBeats : 0;
-      this.#connection.allowSilence(Math.max(0, idleTimeoutMs(delayMs, this.#pingsLeft, heartbeatMs)));
+      this.#allowSilence(idleTimeoutMs(delayMs, this.#pingsLeft, heartbeatMs));
       this.#onResponse(sentMs, delayMs);
       this.#confirmed = withdrawal;
       this.#scheduleHeartbeat(this.#withdrawal === withdrawal ? delayMs : CONFIRM_DELAY_MS);

@@ -98,6 +98,7 @@ async function aLeader() {
       refuseFrame: () => frames.push('refused'),
       readIndex: async () => 0,
     },
+    nodeCount: () => store.count('node'),
     api: () => api,
     call: (caller, method, params) => runMethod({ ...api, caller }, method, params, signal),
     dispatcher: () => dispatcher,

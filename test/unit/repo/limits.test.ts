@@ -132,7 +132,7 @@ import {
   VARIABLE_BYTES_MAX,
 } from '../../../src/worker/core/variables/environment.ts';
 import { POD_CONTAINERS_MAX } from '../../../src/model/pod.ts';
-import { reconnectBoundMs } from '../../../src/model/session/reconnect.ts';
+import { BACKLOG_NODES_MIN, reconnectBoundMs } from '../../../src/model/session/reconnect.ts';
 import {
   REVISIONS_MAX,
   STACK_OBJECTS_MAX,
@@ -157,7 +157,7 @@ import {
   nodeCertificateLifetimeMs,
   rootLifetimeMs,
 } from '../../../src/pki/certificate-authority.ts';
-import { defaultLimits } from '../../../src/rpc/limits.ts';
+import { defaultLimits, RESERVED_FILES, socketsMax } from '../../../src/rpc/limits.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS } from '../../../src/worker/core/probes.ts';
 import { RESERVED_BYTES } from '../../../src/worker/images/store.ts';
 import { FETCH_SILENCE_MS } from '../../../src/worker/images/transfer.ts';
@@ -312,6 +312,8 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'idempotency keys': `${count(OUTCOMES_MAX)}, for ${time(OUTCOME_TTL_MS)}`,
     'heartbeats that the leader aims for': `${HEARTBEATS_PER_SECOND} per second`,
     "interval between a worker's heartbeats": `${HEARTBEAT_PERIODS_MAX} periods`,
+    'sockets of nodes at a manager': `${count(socketsMax(Infinity))}, or its limit on open files less ${count(RESERVED_FILES)}`,
+    'nodes from which they queue at a new leader': count(BACKLOG_NODES_MIN),
     'services with their own metrics': count(MEASURED_SERVICES_MAX),
     'tasks of a node with their own metrics': count(MEASURED_TASKS_MAX),
     'routes of a node with their own metrics': count(MEASURED_ROUTES_MAX),

@@ -37,6 +37,7 @@ import { isNamesOnly } from '../../../model/network/names-only.ts';
 import { UNREADY } from '../../../model/network/selected-endpoints.ts';
 import { includingSelectors, selectionsOf, selectorRecordOf } from './selections.ts';
 import { withSelectorDraining } from '../../state/selected-ports.ts';
+import { managerNodes } from './manager-nodes.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -329,7 +330,7 @@ export function ownSet(view: StateView, node: ClusterNode): AssignmentItem[] {
 /** The managers that workers may connect to, in a stable order. */
 export function managerPeers(view: StateView): ManagerPeer[] {
   const peers: ManagerPeer[] = [];
-  for (const node of view.all('node')) {
+  for (const node of managerNodes(view)) {
     if (node.manager !== undefined) peers.push({ nodeId: node.id, address: node.manager.address });
   }
   return peers.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));

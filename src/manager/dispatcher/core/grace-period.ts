@@ -6,6 +6,7 @@ import {
   heartbeatTimeoutMs,
   noticeDelayMs,
   noticeTransitMs,
+  retryCapMs,
 } from '../../../model/session/reconnect.ts';
 
 /** The leader's liveness state for one node. */
@@ -80,5 +81,14 @@ export const GRACE_PERIODS_MAX = 10;
  */
 export function graceUntil(untilMs: number, nowMs: number, heartbeatMs: number): number {
   const longer = Math.max(untilMs, nowMs) + heartbeatMs * ARRIVAL_PERIODS;
-  return Math.min(longer, nowMs + heartbeatMs * GRACE_PERIODS_MAX);
+  return Math.max(untilMs, Math.min(longer, nowMs + heartbeatMs * GRACE_PERIODS_MAX));
+}
+
+/** Multiples of the backlog for which arrivals at a new leader count as its queue. Later ones may be a flapping node's. */
+const QUEUE_BACKLOGS_MAX = 4;
+
+/** An arrival at the new leader of a large cluster shows that its queue moves: the next node has time for one more try. */
+export function queueMovesUntil(startedMs: number, nowMs: number, backlogMs: number): number {
+  const isQueued = nowMs - startedMs < QUEUE_BACKLOGS_MAX * backlogMs;
+  return isQueued ? nowMs + retryCapMs(backlogMs) + CONNECT_TIMEOUT_MS : 0;
 }

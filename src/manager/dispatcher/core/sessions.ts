@@ -19,6 +19,7 @@ import { withoutKeepalive } from '../../../model/session/liveness.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode } from '../../../model/objects.ts';
 import {
+  backlogMsOf,
   KEEPALIVE_LAG_MS,
   NOTICE_INTERVAL_MS,
   reconnectBoundMs,
@@ -44,6 +45,7 @@ import {
   expiryOf,
   noticeDeadline,
   graceUntil,
+  queueMovesUntil,
   RESTART_PERIODS_MAX,
   unreachableManagerMs,
 } from './grace-period.ts';
@@ -74,6 +76,8 @@ export class DispatcherCore {
   #graceUntilMs = 0;
   #heartbeatMs: number;
   #managers: number;
+  /** How long nodes may queue at this leader, by the cluster's size at its start. */
+  readonly #backlogMs: number;
   readonly #heartbeatsPerSecond: number | undefined;
   readonly #ownNode: NodeId | undefined;
   readonly #deliveries: Deliveries;
@@ -85,6 +89,7 @@ export class DispatcherCore {
     this.#heartbeatsPerSecond = options.heartbeatsPerSecond;
     this.#ownNode = options.ownNode;
     this.#startedMs = options.nowMs;
+    this.#backlogMs = backlogMsOf(view.count('node'));
     const nodes = [...view.all('node')].filter(({ status }) => status.state !== 'down');
     this.#managers = [...view.all('node')].filter(({ manager }) => manager !== undefined).length;
     for (const node of nodes) {
@@ -120,7 +125,8 @@ export class DispatcherCore {
   ): AssignmentMessage[] {
     // Merely renewing a session does not extend the grace period, or one node could postpone expiry forever.
     if (this.#sessions.get(node.id)?.stalledMs !== 0)
-      this.#graceUntilMs = graceUntil(this.#graceUntilMs, nowMs, this.#heartbeatMs);
+      this.#graceUntilMs = Math.max(
+ graceUntil(this.#graceUntilMs, nowMs, this.#heartbeatMs), queueMovesUntil(this.#startedMs, nowMs, this.#backlogMs));
     this.#awaited.delete(node.id);
     const session: Session = {
       id: sessionId,
@@ -198,7 +204,7 @@ export class DispatcherCore {
 
   #reconnectMs(dialsConcurrently: boolean, periodsApart: number): number {
     const heartbeatMs = this.#heartbeatMs;
-    return reconnectBoundMs({ heartbeatMs, periodsApart, dialsConcurrently, managers: this.#managers });
+    return reconnectBoundMs({ heartbeatMs, periodsApart, dialsConcurrently, managers: this.#managers, backlogMs: this.#backlogMs });
   }
 
   /** Whether the node is expected to open a session. */

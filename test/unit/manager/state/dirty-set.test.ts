@@ -237,10 +237,17 @@ test('a node that only joins a network marks none of its services', () => {
   const dirty = store.derived(dirtySetOf);
   const change = (over: Partial<ClusterNode>): ServiceId[] => {
     const node = store.get('node', 'n1') as ClusterNode;
-    applyAll(store, [{ kind: 'update', table: 'node', object: { ...node, ...over }, expect: node.meta.version }]);
+    applyAll(store, [
+      { kind: 'update', table: 'node', object: { ...node, ...over }, expect: node.meta.version },
+    ]);
     return [...dirty.services];
   };
-  assert.deepEqual(change({ attachments: [{ networkId: 'app' as NetworkId, address: '10.0.1.254/24' }] }), []);
+  assert.deepEqual(
+    change({ attachments: [{ networkId: 'app' as NetworkId, address: '10.0.1.254/24' }] }),
+    [],
+  );
   assert.ok(dirty.attachments);
-  assert.deepEqual(change({ attachments: [], status: { state: 'down', message: '', address: '' } }), [service.id]);
+  assert.deepEqual(change({ attachments: [], status: { state: 'down', message: '', address: '' } }), [
+    service.id,
+  ]);
 });
