@@ -24,6 +24,7 @@ const benchmarks: readonly string[] = [
   'large-overlay',
   'endpoints',
   'offers',
+  'scale/run',
   'history/run',
   'dashboard/run',
   'dashboard/samples',

@@ -8,9 +8,9 @@ const loading = import(process.argv[2] ?? '') as Promise<{ default: Observer<unk
 async function serve(request: FleetRequest): Promise<unknown> {
   const { default: observer } = await loading;
   if (request.kind === 'ask') return observer.answer(request.question);
-  let left = request.count;
+  const indexes = request.indexes.values();
   const joinInTurn = async (): Promise<void> => {
-    while (left-- > 0) await startWorker(request.target, observer);
+    for (const index of indexes) await startWorker(request.target, observer, index);
   };
   await Promise.all(Array.from({ length: request.atOnce }, joinInTurn));
   return null;

@@ -16,7 +16,12 @@ export interface Observer<Question, Answer> extends WorkerOptions {
 }
 
 export type FleetRequest =
-  | { readonly kind: 'join'; readonly target: JoinTarget; readonly count: number; readonly atOnce: number }
+  | {
+      readonly kind: 'join';
+      readonly target: JoinTarget;
+      readonly indexes: readonly number[];
+      readonly atOnce: number;
+    }
   | { readonly kind: 'ask'; readonly question: unknown };
 
 export interface FleetResponse {
@@ -58,6 +63,7 @@ class FleetProcess {
 
 export class ProcessFleet<Question, Answer> {
   readonly #processes: readonly FleetProcess[];
+  #workers = 0;
   readonly #atExit = (): void => this.kill();
 
   /** Starts the processes, without workers yet. */
@@ -80,9 +86,10 @@ export class ProcessFleet<Question, Answer> {
     const target = await joinTargetOf(leader);
     const { length } = this.#processes;
     const atOnce = Math.ceil(JOINS_MAX / length);
+    const all = Array.from({ length: count }, () => this.#workers++);
     await Promise.all(
-      this.#processes.map((one, index) =>
-        one.call({ kind: 'join', target, count: Math.floor((count + index) / length), atOnce }),
+      this.#processes.map((one, at) =>
+        one.call({ kind: 'join', target, indexes: all.filter((index) => index % length === at), atOnce }),
       ),
     );
   }

@@ -2,8 +2,11 @@
  * One simulated worker: the product's own `ManagerLink` on real connections. It joins, holds a session, sends heartbeats
  * and receives tasks, but runs none.
  */
+import { randomUUID } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
 import { hostname } from 'node:os';
 import { systemClock } from '../../src/base/clock.ts';
+import { SwarmdError } from '../../src/base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { systemRandom } from '../../src/base/random.ts';
@@ -14,15 +17,17 @@ import { parseJoinToken } from '../../src/pki/join-token.ts';
 import { generatePrivateKey } from '../../src/pki/key-pair.ts';
 import { createSigningRequest } from '../../src/pki/signing-request.ts';
 import { connect } from '../../src/rpc/client.ts';
-import type { ClientCredentials, RpcHandlers } from '../../src/rpc/types.ts';
+import type { ClientCredentials, Queueing, RpcConnection, RpcHandlers } from '../../src/rpc/types.ts';
 import { openKeepalive } from '../../src/rpc/keepalive-connection.ts';
 import { ManagerLink } from '../../src/worker/connection/manager-link.ts';
 
 /** A session message with assignments. */
 export type Assignments = Extract<SessionMessage, { kind: 'assignments' }>;
 
+const JOIN_ATTEMPTS_MAX = 5;
 const clock = systemClock();
 const forever = new AbortController();
+setMaxListeners(0, forever.signal);
 
 /** Observers of the workers, and how the workers treat their tasks. */
 export interface WorkerOptions {
@@ -32,6 +37,8 @@ export interface WorkerOptions {
   readonly pretends?: boolean;
   /** The tasks that such workers report as failed instead. */
   readonly fails?: (task: Task) => boolean;
+  /** What the worker with this index describes differently from the others. */
+  readonly describe?: (index: number) => Partial<NodeDescription>;
   /** The calls of the leader that the workers answer. */
   readonly calls?: RpcHandlers['calls'];
 }
@@ -55,23 +62,53 @@ const statusOf = (state: TaskStatus['state'], error = ''): TaskStatus => ({
   error,
 });
 
+/** The workers of a process share one key, which saves each a signing request. */
+let sharedKey: ReturnType<typeof createKey> | undefined;
+
+async function createKey(): Promise<{ keyPem: string; csrPem: string }> {
+  const keyPem = await generatePrivateKey();
+  return { keyPem, csrPem: await createSigningRequest(keyPem) };
+}
+
+/** Retries a join whose connection was lost. */
+async function join(open: () => Promise<RpcConnection>, request: JoinRequest): Promise<JoinResponse> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const connection = await open();
+      const answer = await connection.call('node.join', request, { signal: forever.signal });
+      connection.close('joined');
+      return answer as JoinResponse;
+    } catch (error) {
+      const isLost = error instanceof SwarmdError && error.code === 'UNAVAILABLE';
+      if (!isLost || attempt === JOIN_ATTEMPTS_MAX) throw error;
+    }
+  }
+}
+
 /** Joins as a worker and keeps a session open. */
 export async function startWorker(
   { token, host, port }: JoinTarget,
-  { onSession, onAssignments, pretends = false, fails, calls = {} }: WorkerOptions,
+  { onSession, onAssignments, pretends = false, fails, describe, calls = {} }: WorkerOptions,
+  index = 0,
 ): Promise<ManagerLink> {
   const parsed = parseJoinToken(token);
   if (!parsed.ok) throw new Error('the join token cannot be read');
-  const keyPem = await generatePrivateKey();
+  const { keyPem, csrPem } = await (sharedKey ??= createKey());
   const request: JoinRequest = {
     token,
-    csrPem: await createSigningRequest(keyPem),
+    // The leader takes the same text for a retry of the same join.
+    csrPem: `${csrPem}\n${randomUUID()}\n`,
     address: '127.0.0.1',
     port: 1,
     hostname: hostname(),
   };
   const handlers = { calls, streams: {}, notifications: {} };
-  const open = (credentials: ClientCredentials, at = port): ReturnType<typeof connect> =>
+  const open = (
+    credentials: ClientCredentials,
+    at = port,
+    signal = forever.signal,
+    queueing?: Queueing,
+  ): ReturnType<typeof connect> =>
     connect({
       host,
       port: at,
@@ -79,13 +116,13 @@ export async function startWorker(
       handlers,
       clock,
       log: silentLogger,
-      signal: forever.signal,
+      signal,
       connectTimeoutMs: 60_000,
+      queueing,
     });
-  const joining = await open({ kind: 'pinned-root', digest: parsed.value.digest });
-  const answer = (await joining.call('node.join', request, { signal: forever.signal })) as JoinResponse;
-  joining.close('joined');
+  const answer = await join(() => open({ kind: 'pinned-root', digest: parsed.value.digest }), request);
   const { rootPem, certificatePem } = answer;
+  const credentials = { kind: 'node', rootPem, certificatePem, keyPem } as const;
   const description: NodeDescription = {
     hostname: answer.nodeId,
     platform: { os: 'linux', architecture: 'x86_64' },
@@ -97,13 +134,14 @@ export async function startWorker(
     swarmdVersion: '0',
     featureLevel: SUPPORTED_FEATURE_LEVEL,
     networkRung: 'host-ports',
+    ...describe?.(index),
   };
   const reports = new Map<TaskId, TaskStatus>();
   return await new Promise((resolve) => {
     const link = new ManagerLink(
       {
-        connect: (address) =>
-          open({ kind: 'node', rootPem, certificatePem, keyPem }, Number(address.split(':')[1])),
+        connect: (address, _handlers, signal, queueing) =>
+          open(credentials, Number(address.split(':')[1]), signal, queueing),
         openKeepalive: (address, secret, signal) => openKeepalive(address, secret, clock, signal),
         handlers,
         clock,

@@ -126,7 +126,9 @@ export class DispatcherCore {
     // Merely renewing a session does not extend the grace period, or one node could postpone expiry forever.
     if (this.#sessions.get(node.id)?.stalledMs !== 0)
       this.#graceUntilMs = Math.max(
- graceUntil(this.#graceUntilMs, nowMs, this.#heartbeatMs), queueMovesUntil(this.#startedMs, nowMs, this.#backlogMs));
+        graceUntil(this.#graceUntilMs, nowMs, this.#heartbeatMs),
+        queueMovesUntil(this.#startedMs, nowMs, this.#backlogMs),
+      );
     this.#awaited.delete(node.id);
     const session: Session = {
       id: sessionId,
@@ -204,7 +206,13 @@ export class DispatcherCore {
 
   #reconnectMs(dialsConcurrently: boolean, periodsApart: number): number {
     const heartbeatMs = this.#heartbeatMs;
-    return reconnectBoundMs({ heartbeatMs, periodsApart, dialsConcurrently, managers: this.#managers, backlogMs: this.#backlogMs });
+    return reconnectBoundMs({
+      heartbeatMs,
+      periodsApart,
+      dialsConcurrently,
+      managers: this.#managers,
+      backlogMs: this.#backlogMs,
+    });
   }
 
   /** Whether the node is expected to open a session. */
