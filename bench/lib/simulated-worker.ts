@@ -106,7 +106,6 @@ export async function startWorker(
   const open = (
     credentials: ClientCredentials,
     at = port,
-    signal = forever.signal,
     queueing?: Queueing,
   ): ReturnType<typeof connect> =>
     connect({
@@ -116,7 +115,8 @@ export async function startWorker(
       handlers,
       clock,
       log: silentLogger,
-      signal,
+      // Many workers share this process, so a dial is late through no fault of the manager's.
+      signal: forever.signal,
       connectTimeoutMs: 60_000,
       queueing,
     });
@@ -140,8 +140,8 @@ export async function startWorker(
   return await new Promise((resolve) => {
     const link = new ManagerLink(
       {
-        connect: (address, _handlers, signal, queueing) =>
-          open(credentials, Number(address.split(':')[1]), signal, queueing),
+        connect: (address, _handlers, _signal, queueing) =>
+          open(credentials, Number(address.split(':')[1]), queueing),
         openKeepalive: (address, secret, signal) => openKeepalive(address, secret, clock, signal),
         handlers,
         clock,

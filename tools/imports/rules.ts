@@ -45,7 +45,7 @@ export const importRules: readonly ImportRule[] = [
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['registry/**'], mayImport: LEAVES },
   { files: ['pki/**'], mayImport: ['base/**'] },
-  { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/libc.ts'] },
+  { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/libc.ts', 'system/open-files.ts'] },
   { files: ['raft/**'], mayImport: ['base/**'] },
   { files: ['raft/core/**'], mayImport: ['base/**'], pure: true },
   {
