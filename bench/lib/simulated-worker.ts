@@ -103,11 +103,7 @@ export async function startWorker(
     hostname: hostname(),
   };
   const handlers = { calls, streams: {}, notifications: {} };
-  const open = (
-    credentials: ClientCredentials,
-    at = port,
-    queueing?: Queueing,
-  ): ReturnType<typeof connect> =>
+  const open = (credentials: ClientCredentials, at = port, queueing?: Queueing): ReturnType<typeof connect> =>
     connect({
       host,
       port: at,

@@ -17,8 +17,8 @@ import type { NodeId } from '../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../model/objects.ts';
 import { type DownReason, RESTARTING_MESSAGE } from '../../model/status/node-status.ts';
 import type { NeededNames } from '../../model/session/needs.ts';
-import type { HeartbeatResponse, SessionMessage, SessionRequest } from '../../model/session/messages.ts';
-import { backlogMsOf, unpingedMs } from '../../model/session/reconnect.ts';
+import type { HeartbeatResponse, SessionRequest } from '../../model/session/messages.ts';
+import { unpingedMs } from '../../model/session/reconnect.ts';
 import { compareTaskStates } from '../../model/task-state.ts';
 import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
@@ -30,7 +30,7 @@ import { nextHeartbeat } from './core/heartbeat-period.ts';
 import { neededAmong } from './core/needed-names.ts';
 import { DispatcherCore } from './core/sessions.ts';
 import { StallTimer } from './stall-timer.ts';
-import { managerPeers } from './core/assignments.ts';
+import { type Directions, directionsOf, hasRoomForKeepalive, scanIntervalMs } from './core/cluster-size.ts';
 import { type ListenProbe, probeManagers } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
 import { BroadcastPace } from './core/pace.ts';
@@ -60,14 +60,6 @@ export interface DispatcherDependencies {
   /** Probes other managers' ports. If omitted, none is probed. */
   readonly isListening?: ListenProbe;
 }
-
-/** What a node needs to find the next leader. */
-type Directions = Omit<Extract<SessionMessage, { kind: 'managers' }>, 'kind'>;
-
-/** The share of the sockets that sessions and keepalive connections may take. The rest is for joins and streams. */
-const SOCKET_SHARE_MAX = 0.95;
-/** Finding the next deadline visits every session, so it is done at most once in this time per node. */
-const SCAN_INTERVAL_MS_PER_NODE = 0.02;
 
 /** Worker sessions of one term of leadership. */
 export class DispatcherServer {
@@ -166,20 +158,15 @@ export class DispatcherServer {
 
   #sendPeers(): void {
     const before = this.#directions;
-    const managers = managerPeers(this.#dependencies.store);
-    const backlogMs = this.#backlogMs;
-    this.#directions = backlogMs === 0 ? { managers } : { managers, backlogMs };
+    this.#directions = directionsOf(this.#dependencies.store);
     if (isDeepStrictEqual(this.#directions, before)) return;
     for (const session of this.#sessions.values())
       this.#writer.send(session, { kind: 'managers', ...this.#directions });
   }
 
-  get #backlogMs(): number {
-    return backlogMsOf(this.#dependencies.store.count('node'));
-  }
-
   #allowSilence(connection: RpcConnection, silenceMs: number): void {
-    connection.allowSilence(Math.max(silenceMs, unpingedMs(this.#core.heartbeatMs, this.#backlogMs)));
+    const { backlogMs = 0 } = this.#directions;
+    connection.allowSilence(Math.max(silenceMs, unpingedMs(this.#core.heartbeatMs, backlogMs)));
   }
 
   #flushSoon(): void {
@@ -277,9 +264,8 @@ export class DispatcherServer {
     }
     this.#allowSilence(context.connection, extraSilenceMs);
     if (allowsKeepaliveBytes) return { heartbeatMs, nextMs: nextHeartbeat(clock.monotonicMs(), nextMs) };
-    // Every node needs a socket for its session; keepalive connections get only what remains.
-    const { store, socketsMax = Infinity } = this.#dependencies;
-    const hasRoom = store.count('node') + this.#keepaliveCount < socketsMax * SOCKET_SHARE_MAX;
+    const { store, socketsMax } = this.#dependencies;
+    const hasRoom = hasRoomForKeepalive(store, this.#keepaliveCount, socketsMax);
     if (!offersKeepalive || !hasRoom || session === undefined) return { heartbeatMs, nextMs };
     session.keepaliveToken = randomBase36(random, 25);
     return { heartbeatMs, nextMs, watch: `${nodeId}.${session.keepaliveToken}` };
@@ -445,12 +431,9 @@ export class DispatcherServer {
 
   /** Call when a deadline may have come closer. */
   #arm(): void {
-    if (this.#scanIntervalMs < 1 || this.#abort.signal.aborted) this.#armExactly();
-    else this.#timer.within(this.#scanIntervalMs);
-  }
-
-  get #scanIntervalMs(): number {
-    return Math.floor(this.#dependencies.store.count('node') * SCAN_INTERVAL_MS_PER_NODE);
+    const intervalMs = scanIntervalMs(this.#dependencies.store);
+    if (intervalMs === 0 || this.#abort.signal.aborted) this.#armExactly();
+    else this.#timer.within(intervalMs);
   }
 
   #armExactly(): void {
@@ -458,7 +441,8 @@ export class DispatcherServer {
       const nextMs = this.#abort.signal.aborted ? null : this.#core.nextExpiryMs(nowMs);
       // Only a late timer reveals a stall, so it fires at least once a period.
       if (nextMs === null) return null;
-      return Math.min(Math.max(nextMs, nowMs + this.#scanIntervalMs), nowMs + this.#core.heartbeatMs);
+      const earliestMs = nowMs + scanIntervalMs(this.#dependencies.store);
+      return Math.min(Math.max(nextMs, earliestMs), nowMs + this.#core.heartbeatMs);
     });
   }
 
