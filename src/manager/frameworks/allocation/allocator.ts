@@ -260,6 +260,18 @@ export class OfferAllocator {
     if (this.#nodes.get(launch.nodeId) === promised.node) this.#changed.add(promised.node);
   }
 
+  /** Releases a launch whose tasks were refused, as by a quota. It counts as a decline, or the framework would retry at once. */
+  abandon(launch: Launch, now: number): void {
+    const promised = this.#launches.get(launch);
+    this.release(launch);
+    if (promised === undefined || this.#nodes.get(launch.nodeId) !== promised.node) return;
+    this.#refuse(promised, {
+      resources: promised.node.free,
+      until: now + REFUSE_MIN_MS,
+      turn: ++this.#turns,
+    });
+  }
+
   /** Rescinds the offers that timed out or no longer fit, and makes new ones. */
   allocate(now: number): Allocation {
     for (let due; (due = this.#expiries.takeDue(now)) !== undefined; ) this.#timeOut(due, now);

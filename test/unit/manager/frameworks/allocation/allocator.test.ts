@@ -195,6 +195,15 @@ test('an accept is refused if a service took the resources since the last run', 
   assert.deepEqual(onlyOffer(allocator, 0).resources, amount(1, 8));
 });
 
+test('a launch that is refused counts as a decline', () => {
+  const allocator = allocatorOf(1, ['A', 'B']);
+  allocator.setUsage('B', '*', amount(1, 1));
+  const result = allocator.accept('A', [onlyOffer(allocator, 0).id], amount(1, 1), 0, 0);
+  assert.ok(result.ok);
+  allocator.abandon(result.launch, 0);
+  assert.equal(onlyOffer(allocator, 0).frameworkId, 'B');
+});
+
 test('a hoarder loses its offers and pauses twice as long each time, although it revives', () => {
   const allocator = allocatorOf(1, ['A']);
   const offeredAt: number[] = [];
