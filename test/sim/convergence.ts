@@ -63,6 +63,8 @@ export function convergenceProblems(
 function serviceProblems(store: Store, service: Service, nowMs: number): string[] {
   const { name, mode, task, schedule } = service.spec;
   if (service.pendingDelete) return [`service ${name} is not removed yet`];
+  // A framework's task runs once; Frameworks checks that its end is delivered.
+  if (service.launch !== undefined) return [];
   if (schedule !== undefined) {
     const leftMs = (service.scheduleStatus?.nextAt ?? Infinity) - nowMs;
     return leftMs > SCHEDULE_AHEAD_MS ? [`service ${name} runs next in ${leftMs} ms`] : [];
@@ -93,7 +95,7 @@ function isSettled(store: Store, task: Task): boolean {
 }
 
 /** Whether no available node has room for the largest reservation. */
-function isFull(store: Store): boolean {
+export function isFull(store: Store): boolean {
   const free = [...store.all('node')].filter(
     (node) => node.spec.availability === 'active' && node.status.state === 'ready',
   );

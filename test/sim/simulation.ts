@@ -11,9 +11,10 @@ import { SwarmdError } from '../../src/base/errors.ts';
 import { type BrokenVariant, breakCode } from './broken.ts';
 import { ClusterChecks } from './cluster-checks.ts';
 import { ClusterMachines } from './cluster-machines.ts';
-import { convergenceProblems } from './convergence.ts';
+import { convergenceProblems, isFull } from './convergence.ts';
 import { Dice, type Draws, drawWith } from './draws.ts';
 import { Faults } from './faults/faults.ts';
+import { Frameworks } from './frameworks/models.ts';
 import type { World } from './world/manager-host.ts';
 import { Network } from './world/network.ts';
 import { RaftChecks } from './raft-checks.ts';
@@ -31,6 +32,8 @@ export interface SimulationOptions {
   readonly draws?: Partial<Pick<Draws, 'managers' | 'workers' | 'faults'>>;
   /** Users release one application with dependencies, instead of changing services at random. */
   readonly releases?: boolean;
+  /** Frameworks run beside the services. They expect faults that lose no committed entry. */
+  readonly frameworks?: boolean;
   /** Prints every event and log line. */
   readonly trace?: (line: string) => void;
 }
@@ -69,6 +72,7 @@ class Simulation {
   readonly #clusterChecks: ClusterChecks;
   readonly #workload: Workload;
   readonly #releases: Releases | null;
+  readonly #frameworks: Frameworks | null;
   readonly #faults: Faults;
   readonly #world: World;
   #trail = 0;
@@ -105,6 +109,7 @@ class Simulation {
       onState: (host, state) => {
         state.subscribe((changes) => {
           this.#releases?.applied(state.store, changes);
+          this.#frameworks?.applied(changes);
           if (host.isRetired) this.#clusterChecks.leftBehind(changes);
           else this.#clusterChecks.applied(state.store, changes);
         });
@@ -125,6 +130,8 @@ class Simulation {
       },
     });
     this.#workload = new Workload(this.#world, () => this.machines.managers);
+    this.#frameworks =
+      options.frameworks === true ? new Frameworks(this.#world, () => this.machines.managers) : null;
     this.#faults = new Faults(this.#world, this.machines);
     this.#raftChecks.onLeaderCommit = (host) => this.#faults.committed(host);
     this.time.onEvent = (label, owner) => this.#remember(label, owner);
@@ -141,6 +148,7 @@ class Simulation {
     this.#faults.begin();
     this.#every(draws.workloadEveryMs, 'user', () => this.#workload.act(this.#releases));
     this.#every(draws.registerEveryMs, 'client', () => this.#workload.register());
+    if (this.#frameworks !== null) this.#every(1_000, 'frameworks', () => this.#frameworks?.act());
     this.#every(draws.faultEveryMs, 'fault', () => this.#faults.strike());
     while (time.events < this.#options.events && this.failedAt === null) await this.#step();
     if (this.failedAt === null) await this.#heal();
@@ -170,6 +178,7 @@ class Simulation {
         ...this.#workload.counts,
         ...this.#clusterChecks.seen,
         ...this.#releases?.seen,
+        ...this.#frameworks?.seen,
         convergedMs: this.#convergedMs,
         unjudged: this.#unjudged,
         faults: Object.fromEntries(this.#faults.counts),
@@ -263,6 +272,8 @@ class Simulation {
       const leader = this.machines.leader();
       if (problems.length === 0 && leader?.state)
         problems = this.#releases?.problems(leader.state.store, leader.clock?.nowMs() ?? 0) ?? [];
+      if (this.#frameworks !== null && leader?.state)
+        problems = [...problems, ...this.#frameworks.problems(!isFull(leader.state.store))];
       index = leader?.state?.store.index ?? index;
     }
     this.#convergedMs = Math.round(time.nowMs - from);
