@@ -127,6 +127,8 @@ export class WorkerHost {
       swarmdVersion: 'sim',
       featureLevel: SUPPORTED_FEATURE_LEVEL,
       networkRung: 'host-ports',
+      // These nodes must learn every endpoint, and the others only those of their own tasks.
+      ...(/[13579]$/.test(this.name) && { servesHostDns: true }),
     };
   }
 
