@@ -204,7 +204,10 @@ describe('what a node learns', () => {
         nodeId,
         overlay: true,
       });
-      return Array.from(table, ([port, { backends }]) => `${port} ${backends.map(({ host }) => host).join()}`);
+      return Array.from(
+        table,
+        ([port, { backends }]) => `${port} ${backends.map(({ host }) => host).join()}`,
+      );
     };
     assert.deepEqual(
       nodes.map(({ id }) => portsAt(id)),

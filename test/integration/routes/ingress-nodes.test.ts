@@ -1,8 +1,8 @@
 /** Published ports on labelled nodes only. The daemons share a kernel, so one of them at a time can have the port. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { waitFor } from '../support/wait.ts';
-import { type Answer, ANSWER, LocalCluster, publishedPort } from './lib/cluster.ts';
+import { waitFor } from '../../support/wait.ts';
+import { type Answer, ANSWER, LocalCluster, publishedPort } from '../lib/cluster.ts';
 
 const cluster = new LocalCluster();
 after(() => cluster.remove());
