@@ -5,6 +5,7 @@
  * every unchanged record and table, on which the name table's incremental indexes rely.
  */
 import { changedKeys, NO_ENTRIES, withChanges } from '../base/map-changes.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
 
 const TABLES = ['networks', 'services', 'endpoints', 'router', 'routedServices', 'certificates'] as const;
@@ -26,9 +27,18 @@ export function diffRouting(before: RoutingState | null, after: RoutingState): R
   for (const table of TABLES) {
     const next = after[table] ?? NO_ENTRIES;
     for (const id of changedKeys<unknown>(before?.[table] ?? NO_ENTRIES, next))
-      changes.push([table, id, next.get(id) ?? null]);
+      changes.push([
+        table,
+        id,
+        (table === 'networks' ? namedPeers(after.networks.get(id)) : next.get(id)) ?? null,
+      ]);
   }
   return { isComplete: before === null, changes };
+}
+
+/** The process needs the peers of a network only for the names of their containers. */
+function namedPeers(network: AssignedNetwork | undefined): AssignedNetwork | undefined {
+  return network && { ...network, peers: network.peers.filter(({ containers }) => containers !== undefined) };
 }
 
 /** Splits a difference into at least one part of at most `size` changes, to be applied in order. */

@@ -24,6 +24,7 @@ import {
   routingOf,
 } from './core/assignments.ts';
 import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
+import { type StoredRouting, tablesOf } from './core/routing-journal.ts';
 import { acknowledge, forget, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
 import { concealedEvent } from './core/variables/messages.ts';
@@ -73,6 +74,7 @@ export class Agent {
   #description: NodeDescription | null = null;
   #wakeTimer: Timer | null = null;
   #routingTimer: Timer | null = null;
+  #hasRouting = false;
   /** Resolves once the latest routing state has been applied. */
   #routed: Promise<void> = Promise.resolve();
   #emptied: (() => void) | null = null;
@@ -157,7 +159,7 @@ export class Agent {
   async start(): Promise<void> {
     const { runtimes, onManagers, describe, log } = this.#dependencies;
     const stored = await this.#store.load();
-    this.#assignments = restoredAssignments(stored);
+    this.#assignments = restoredAssignments(stored.routing);
     this.#description = await describe();
     for (const runtime of runtimes) {
       runtime.onEvent((taskId) => this.#dispatch({ kind: 'changed', taskId }));
@@ -189,7 +191,7 @@ export class Agent {
     await this.#reverseDialer.stop();
     await this.#operations.stop(deadline.signal);
     timer.cancel();
-    if (this.#routingTimer !== null) this.#storeRouting();
+    if (this.#hasRouting) this.#storeRouting(true);
     await Promise.all(this.#loops);
     await this.#store.flush();
   }
@@ -310,22 +312,16 @@ export class Agent {
   }
 
   #publishRouting(): void {
+    this.#hasRouting = true;
     this.#routed = this.#dependencies.onRouting(routingOf(this.#assignments.tables));
     const { clock } = this.#dependencies;
     this.#routingTimer ??= clock.setTimer(ROUTING_WRITE_INTERVAL_MS, () => this.#storeRouting());
   }
 
-  /** Routes and certificates are omitted: they hold keys and password hashes. */
-  #storeRouting(): void {
+  #storeRouting(isLast = false): void {
     this.#routingTimer?.cancel();
     this.#routingTimer = null;
-    const { network, service, endpoint, member } = this.#assignments.tables;
-    this.#store.putRouting({
-      networks: [...network.values()],
-      services: [...service.values()],
-      endpoints: [...endpoint.values()],
-      ...(member.size > 0 && { members: [...member.values()] }),
-    });
+    this.#store.putRouting(routingOf(this.#assignments.tables), isLast);
   }
 
   #dispatch(event: WorkerEvent): void {
@@ -473,17 +469,8 @@ async function withTimeout<T>(
   }
 }
 
-function restoredAssignments(stored: Awaited<ReturnType<WorkerStore['load']>>): Assignments {
-  const { tables } = noAssignments();
-  return {
-    sequence: null,
-    partial: null,
-    tables: {
-      ...tables,
-      network: new Map(stored.routing.networks.map((network) => [network.id, network])),
-      service: new Map(stored.routing.services.map((service) => [service.id, service])),
-      endpoint: new Map(stored.routing.endpoints.map((endpoint) => [endpoint.taskId, endpoint])),
-      member: new Map(stored.routing.members?.map((member) => [member.taskId, member])),
-    },
-  };
+function restoredAssignments(stored: StoredRouting): Assignments {
+  const { networks: network, services: service, endpoints: endpoint, members: member } = tablesOf(stored);
+  const none = noAssignments();
+  return { ...none, tables: { ...none.tables, network, service, endpoint, member } };
 }

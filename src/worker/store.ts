@@ -2,14 +2,16 @@
  * The worker's state on disk, which lets it resume before it reaches a manager: its tasks with their last status, the
  * known managers and the routing state. Secrets and configs are never stored.
  *
- * Files in `<dataDir>/worker/`: tasks/<id>.json, managers.json, routing.json.
+ * Files in `<dataDir>/worker/`: tasks/<id>.json, managers.json, routing.json and routing.journal.
  *
  * Invariants:
  * - Files are replaced atomically (temporary file, fsync, rename), and writes to one file are coalesced.
+ * - Only the journal is appended to (core/routing-journal.ts), and never after a write that may be incomplete.
  * - A corrupt file is renamed to `.corrupt` and logged.
  * - A file with a newer format is left untouched, and loading fails.
  */
-import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { randomUUID } from 'node:crypto';
+import { mkdir, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { isObject } from '../base/is-object.ts';
@@ -17,25 +19,14 @@ import type { Logger } from '../base/log.ts';
 import { isNewerDataError, rejectNewerFormat } from '../base/stored-format.ts';
 import { isId, type TaskId } from '../model/ids.ts';
 import type { Task, TaskStatus } from '../model/objects.ts';
-import type {
-  AssignedNetwork,
-  EndpointRecord,
-  ManagerPeer,
-  ServiceRecord,
-} from '../model/session/messages.ts';
-import type { MemberRecord } from '../model/network/policy-members.ts';
+import type { ManagerPeer } from '../model/session/messages.ts';
 import { isTaskState } from '../model/task-state.ts';
+import { journalLine, replayed, snapshotOf, type StoredRouting } from './core/routing-journal.ts';
+import type { RoutingState } from './types.ts';
 
 export interface StoredTask {
   readonly task: Task;
   readonly status: TaskStatus;
-}
-
-export interface StoredRouting {
-  readonly networks: readonly AssignedNetwork[];
-  readonly services: readonly ServiceRecord[];
-  readonly endpoints: readonly EndpointRecord[];
-  readonly members?: readonly MemberRecord[];
 }
 
 export interface StoredWorker {
@@ -98,11 +89,24 @@ export async function writeFileAtomically(
   }
 }
 
+/** The journal is merged into the snapshot once it is longer than both that and this, in characters. */
+const JOURNAL_LENGTH_MIN = 65_536;
+
+/** The routing state that is on disk. */
+interface Journal {
+  readonly snapshot: string;
+  readonly routing: RoutingState;
+  readonly length: number;
+  readonly lengthMax: number;
+}
+
 export class WorkerStore {
   readonly #directory: string;
   readonly #log: Logger;
-  /** Pending content by path; null means that the file is to be removed. */
-  readonly #pending = new Map<string, (() => string) | null>();
+  /** The pending write of each path. */
+  readonly #pending = new Map<string, (path: string) => Promise<void>>();
+  /** Null until this process has written a snapshot, and after a write has failed. */
+  #journal: Journal | null = null;
   #writing: Promise<void> | null = null;
 
   constructor(dataDir: string, log: Logger) {
@@ -122,28 +126,30 @@ export class WorkerStore {
       if (record !== null) found.push(record);
     }
     const managers = await this.#read(join(this.#directory, 'managers.json'), isManagerList);
-    const routing = await this.#read(join(this.#directory, 'routing.json'), isStoredRouting);
     return {
       tasks: found,
       managers: managers ?? [],
-      routing: routing ?? { networks: [], services: [], endpoints: [] },
+      routing: await this.#readRouting(),
     };
   }
 
   putTask(record: StoredTask): void {
-    this.#write(join('tasks', `${record.task.id}.json`), () => encodeWorkerFile(record));
+    this.#write(join('tasks', `${record.task.id}.json`), (path) =>
+      writeFileAtomically(path, encodeWorkerFile(record)),
+    );
   }
 
   removeTask(id: TaskId): void {
-    this.#write(join('tasks', `${id}.json`), null);
+    this.#write(join('tasks', `${id}.json`), (path) => rm(path, { force: true }));
   }
 
   putManagers(managers: readonly ManagerPeer[]): void {
-    this.#write('managers.json', () => JSON.stringify(managers));
+    this.#write('managers.json', (path) => writeFileAtomically(path, JSON.stringify(managers)));
   }
 
-  putRouting(routing: StoredRouting): void {
-    this.#write('routing.json', () => encodeWorkerFile(routing));
+  /** Stores the difference from the last state. With `isLast` it leaves no journal, which older versions do not read. */
+  putRouting(routing: RoutingState, isLast = false): void {
+    this.#write('routing.json', (path) => this.#writeRouting(path, routing, isLast));
   }
 
   /** Resolves once all pending writes are on disk, or their failure is logged. */
@@ -155,11 +161,42 @@ export class WorkerStore {
   async clear(): Promise<void> {
     this.#pending.clear();
     await this.flush();
+    this.#journal = null;
     await rm(this.#directory, { recursive: true, force: true });
   }
 
-  #write(name: string, content: (() => string) | null): void {
-    this.#pending.set(join(this.#directory, name), content);
+  get #journalPath(): string {
+    return join(this.#directory, 'routing.journal');
+  }
+
+  async #readRouting(): Promise<StoredRouting> {
+    const stored = await this.#read(join(this.#directory, 'routing.json'), isStoredRouting);
+    if (stored === null) return { networks: [], services: [], endpoints: [] };
+    const { snapshot, ...routing } = stored;
+    return replayed(routing, snapshot, (await readText(this.#journalPath)) ?? '');
+  }
+
+  async #writeRouting(path: string, routing: RoutingState, isLast: boolean): Promise<void> {
+    const journal = this.#journal;
+    this.#journal = null;
+    if (journal !== null) {
+      const line = journalLine(journal.snapshot, journal.routing, routing);
+      const length = journal.length + line.length;
+      if (length <= (isLast ? 0 : journal.lengthMax)) {
+        if (line !== '') await writeFile(this.#journalPath, line, { flag: 'a', mode: 0o600, flush: true });
+        this.#journal = { ...journal, routing, length };
+        return;
+      }
+    }
+    const snapshot = randomUUID();
+    const text = encodeWorkerFile({ snapshot, ...snapshotOf(routing) });
+    await writeFileAtomically(path, text);
+    await rm(this.#journalPath, { force: true });
+    this.#journal = { snapshot, routing, length: 0, lengthMax: Math.max(text.length, JOURNAL_LENGTH_MIN) };
+  }
+
+  #write(name: string, write: (path: string) => Promise<void>): void {
+    this.#pending.set(join(this.#directory, name), write);
     this.#writing ??= this.#drain().finally(() => {
       this.#writing = null;
     });
@@ -171,14 +208,13 @@ export class WorkerStore {
     for (;;) {
       const next = this.#pending.entries().next();
       if (next.done === true) return;
-      const [path, content] = next.value;
+      const [path, write] = next.value;
       this.#pending.delete(path);
       try {
-        if (content === null) await rm(path, { force: true });
-        else await writeFileAtomically(path, content());
+        await write(path);
       } catch (error) {
         // Keep running, and retry with the next change: the disk may have space by then.
-        if (!this.#pending.has(path)) this.#pending.set(path, content);
+        if (!this.#pending.has(path)) this.#pending.set(path, write);
         this.#log.error('worker state could not be written', { path, error: errorMessage(error) });
         return;
       }
@@ -186,13 +222,8 @@ export class WorkerStore {
   }
 
   async #read<T>(path: string, accepts: (value: unknown) => value is T): Promise<T | null> {
-    let text: string;
-    try {
-      text = await readFile(path, 'utf8');
-    } catch (error) {
-      if (systemErrorCode(error) === 'ENOENT') return null;
-      throw new SwarmdError('UNAVAILABLE', `cannot read ${path}: ${errorMessage(error)}`, { cause: error });
-    }
+    const text = await readText(path);
+    if (text === null) return null;
     try {
       const value = decodeWorkerFile(path, text);
       if (accepts(value)) return value;
@@ -203,6 +234,16 @@ export class WorkerStore {
     this.#log.error('worker state file is damaged and was set aside', { path, as: `${path}.corrupt` });
     await rename(path, `${path}.corrupt`);
     return null;
+  }
+}
+
+/** Null if the file does not exist. */
+async function readText(path: string): Promise<string | null> {
+  try {
+    return await readFile(path, 'utf8');
+  } catch (error) {
+    if (systemErrorCode(error) === 'ENOENT') return null;
+    throw new SwarmdError('UNAVAILABLE', `cannot read ${path}: ${errorMessage(error)}`, { cause: error });
   }
 }
 
@@ -226,7 +267,7 @@ function isManagerList(value: unknown): value is ManagerPeer[] {
   );
 }
 
-function isStoredRouting(value: unknown): value is StoredRouting {
+function isStoredRouting(value: unknown): value is StoredRouting & { readonly snapshot?: unknown } {
   return (
     isObject(value) &&
     ['networks', 'services', 'endpoints'].every((key) => {

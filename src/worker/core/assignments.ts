@@ -9,7 +9,7 @@
  */
 import { ok, type Result, refuse } from '../../base/result.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
-import { NO_ENTRIES, withChanges } from '../../base/map-changes.ts';
+import { changedKeys, type MapChange, NO_ENTRIES, withChanges } from '../../base/map-changes.ts';
 import type { TaskId } from '../../model/ids.ts';
 import { withPeers } from '../../model/network/peers.ts';
 import type { Credential, Task } from '../../model/objects.ts';
@@ -151,10 +151,7 @@ function applied(
   for (const { kind } of set.remove) kinds.add(kind);
   const networkRecord = changed(base.networkRecord, 'network', set, kinds);
   const peer = changed(base.peer, 'peer', set, kinds);
-  const network =
-    kinds.has('network') || kinds.has('peer')
-      ? networksOf({ networkRecord, peer }, ownNode, base.network)
-      : base.network;
+  const network = networksOf({ networkRecord, peer }, ownNode, base, complete);
   if (network !== base.network) kinds.add('network');
   const tables: AssignmentTables = {
     task: changed(base.task, 'task', set, kinds),
@@ -200,21 +197,30 @@ function changed<Value>(
   return withChanges(set.type === 'complete' ? NO_ENTRIES : table, changes);
 }
 
-/** Joins networks with their peers. Reuses unchanged objects of `known`, or `known` itself if nothing changed. */
+/** Joins the changed networks with their peers. Returns the table of `before` if none has changed. */
 function networksOf(
   { networkRecord, peer }: Pick<AssignmentTables, 'networkRecord' | 'peer'>,
   ownNode: string,
-  known: ReadonlyMap<string, AssignedNetwork>,
+  before: AssignmentTables,
+  isComplete: boolean,
 ): ReadonlyMap<string, AssignedNetwork> {
-  const networks = new Map<string, AssignedNetwork>();
-  for (const [id, record] of networkRecord) {
+  // The networks that were read from the disk have no records to compare with.
+  const ids = new Set([
+    ...(isComplete ? before.network.keys() : []),
+    ...changedKeys(before.networkRecord, networkRecord),
+  ]);
+  for (const id of changedKeys(before.peer, peer)) {
+    for (const record of [before.peer.get(id), peer.get(id)])
+      for (const { networkId } of record?.attachments ?? []) ids.add(networkId);
+  }
+  const changes = [...ids].flatMap((id): MapChange<AssignedNetwork>[] => {
+    const record = networkRecord.get(id);
+    if (record === undefined) return before.network.has(id) ? [[id, null]] : [];
     const { peers } = record;
     const next = peers === undefined ? withPeers(record, peer.values(), ownNode) : { ...record, peers };
-    const before = known.get(id);
-    networks.set(id, before !== undefined && deepEqual(before, next) ? before : next);
-  }
-  const isSame = networks.size === known.size && [...networks].every(([id, one]) => known.get(id) === one);
-  return isSame ? known : networks;
+    return deepEqual(before.network.get(id), next) ? [] : [[id, next]];
+  });
+  return changes.length === 0 ? before.network : withChanges(before.network, changes);
 }
 
 export function routingOf(tables: AssignmentTables): RoutingState {

@@ -9,12 +9,9 @@ import type { NodeDescription } from '../../../src/model/objects.ts';
 import type { ManagerPeer } from '../../../src/model/session/messages.ts';
 import type { PeerIdentity } from '../../../src/rpc/types.ts';
 import { Agent } from '../../../src/worker/agent.ts';
-import {
-  type StoredRouting,
-  type StoredTask,
-  type StoredWorker,
-  WorkerStore,
-} from '../../../src/worker/store.ts';
+import { type StoredTask, type StoredWorker, WorkerStore } from '../../../src/worker/store.ts';
+import { snapshotOf, type StoredRouting } from '../../../src/worker/core/routing-journal.ts';
+import type { RoutingState } from '../../../src/worker/types.ts';
 import { noTaskNetworks } from '../../support/fakes/runtime.ts';
 import type { Dice } from '../draws.ts';
 import { CLUSTER_ID, type World } from './manager-host.ts';
@@ -64,8 +61,8 @@ class SimWorkerStore extends WorkerStore {
     this.#later(() => (this.#records.managers = text));
   }
 
-  override putRouting(routing: StoredRouting): void {
-    const text = JSON.stringify(routing);
+  override putRouting(routing: RoutingState): void {
+    const text = JSON.stringify(snapshotOf(routing));
     this.#later(() => (this.#records.routing = text));
   }
 
