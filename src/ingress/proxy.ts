@@ -7,6 +7,7 @@
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { changedKeys, NO_ENTRIES } from '../base/map-changes.ts';
 import type { Logger } from '../base/log.ts';
 import { publishedPortName } from '../model/validation/names.ts';
 import type { PortProtocol } from '../model/spec.ts';
@@ -14,7 +15,7 @@ import { loadLibc } from '../system/libc.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { PortBackends } from './backends.ts';
 import { Relay } from './relay/relay.ts';
-import { buildIngressTable, portKey, type PublishedPort } from './table.ts';
+import { IngressTable, portKey, type PublishedPort } from './table.ts';
 import { TcpPort } from './tcp-port.ts';
 import { nodeSockets, type TcpSockets } from './tcp-sockets.ts';
 import { UdpPort } from './udp-port.ts';
@@ -83,6 +84,8 @@ const ADDRESS_ABSENT: readonly string[] = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 export class IngressProxy {
   readonly #options: IngressOptions;
   readonly #deps: IngressDependencies;
+  readonly #table: IngressTable;
+  #published: ReadonlyMap<string, PublishedPort> = NO_ENTRIES;
   /** By {@link portKey}. */
   readonly #ports = new Map<string, OpenPort>();
   /** Listeners of removed ports that still have connections. */
@@ -94,19 +97,23 @@ export class IngressProxy {
   constructor(options: IngressOptions, deps: IngressDependencies) {
     this.#options = options;
     this.#deps = deps;
+    this.#table = new IngressTable(options);
     this.#sockets = deps.sockets ?? defaultSockets(deps.clock);
   }
 
   /** Opens and closes ports for a new routing state. New connections use it at once. */
   update(routing: RoutingState): void {
     if (this.#closed) return;
-    const table = buildIngressTable(routing, this.#options);
-    for (const [key, open] of this.#ports) {
-      if (table.has(key)) continue;
+    const table = this.#table.update(routing);
+    const keys = [...changedKeys(this.#published, table)];
+    this.#published = table;
+    for (const key of keys) {
+      const open = this.#ports.get(key);
+      if (open === undefined || table.has(key)) continue;
       this.#ports.delete(key);
       this.#track(this.#drain(open));
     }
-    for (const published of table.values()) this.#apply(published);
+    for (const published of keys.flatMap((key) => table.get(key) ?? [])) this.#apply(published);
   }
 
   /** Every published port with its state, sorted by protocol and port. */

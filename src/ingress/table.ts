@@ -4,11 +4,15 @@
  * A task is a backend exactly while it has an endpoint record. Host-mode ports belong to the runtime and are omitted.
  * If two services publish the same port, the one with the smaller id gets it.
  */
+import type { Groups } from '../base/incremental/grouping.ts';
+import { Union } from '../base/incremental/union.ts';
+import { changedKeys, NO_ENTRIES } from '../base/map-changes.ts';
+import { groupingByService } from '../model/network/endpoint-groups.ts';
 import { allPorts, isBound, mappingOf } from '../model/network/port-addresses.ts';
 import type { EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { PortConfig, PortProtocol } from '../model/spec.ts';
 import type { RoutingState } from '../worker/types.ts';
-import { ingressPortOf, selectedEndpoints } from '../model/network/selected-endpoints.ts';
+import { ingressPortOf } from '../model/network/selected-endpoints.ts';
 
 /** The address at which this node reaches a task's port. */
 export interface Backend {
@@ -47,36 +51,47 @@ export function portKey(protocol: PortProtocol, port: number, address?: string):
   return address === undefined ? `${protocol}/${port}` : `${protocol}/${port}@${address}`;
 }
 
-/** Every port published in ingress mode, by its key. */
-export function buildIngressTable(
-  routing: RoutingState,
-  view: IngressView,
-): ReadonlyMap<string, PublishedPort> {
-  const services = [...routing.services.values()]
-    .filter((service) => allPorts(service).length > 0)
-    .toSorted((a, b) => (a.id < b.id ? -1 : 1));
-  // Most services publish nothing, so their endpoints are not collected.
-  const endpoints = new Map<string, EndpointRecord[]>(services.map(({ id }) => [id, []]));
-  if (services.length > 0) {
-    for (const endpoint of routing.endpoints.values()) {
-      endpoints.get(endpoint.serviceId)?.push(endpoint);
-      for (const selected of selectedEndpoints(endpoint)) endpoints.get(selected.serviceId)?.push(selected);
-    }
+/** The published ports of one node. An update rebuilds only those of changed services. */
+export class IngressTable {
+  readonly #view: IngressView;
+  readonly #grouping = groupingByService();
+  readonly #ports = new Union<PublishedPort>();
+  #services: RoutingState['services'] = NO_ENTRIES;
+  #endpoints: Groups<EndpointRecord> = NO_ENTRIES;
+  #ingressIds: ReadonlySet<string> = new Set();
+
+  constructor(view: IngressView) {
+    this.#view = view;
   }
-  const ingressIds = new Set<string>(
-    [...routing.networks.values()].filter((network) => network.ingress).map((network) => network.id),
-  );
-  const table = new Map<string, PublishedPort>();
-  for (const service of services) {
+
+  /** Every port published in ingress mode, by its key. Unchanged ports are the same objects as before. */
+  update({ networks, services, endpoints }: RoutingState): ReadonlyMap<string, PublishedPort> {
+    const groups = this.#grouping.of(endpoints);
+    const ingressIds = new Set<string>(networks.values().flatMap(({ id, ingress }) => (ingress ? [id] : [])));
+    const changed = new Set([
+      ...changedKeys(this.#services, services),
+      ...changedKeys(this.#endpoints, groups),
+      ...(ingressIds.symmetricDifference(this.#ingressIds).size > 0 ? services.keys() : []),
+    ]);
+    this.#services = services;
+    this.#endpoints = groups;
+    this.#ingressIds = ingressIds;
+    for (const id of changed) {
+      const service = services.get(id);
+      this.#ports.set(id, service === undefined ? NO_ENTRIES : this.#portsOf(service, groups.get(id) ?? []));
+    }
+    return this.#ports.merged;
+  }
+
+  #portsOf(service: ServiceRecord, endpoints: readonly EndpointRecord[]): ReadonlyMap<string, PublishedPort> {
+    const ports = new Map<string, PublishedPort>();
     for (const config of allPorts(service)) {
       if (config.publishMode !== 'ingress' || config.publishedPort === 0) continue;
-      const backends = (endpoints.get(service.id) ?? [])
-        .flatMap((endpoint) => backendOf(service, endpoint, config, ingressIds, view))
-        .toSorted((a, b) => (a.taskId < b.taskId ? -1 : 1));
+      const backends = endpoints.flatMap((endpoint) =>
+        backendOf(service, endpoint, config, this.#ingressIds, this.#view),
+      );
       for (const address of config.hostIps ?? [undefined]) {
-        const key = portKey(config.protocol, config.publishedPort, address);
-        if (table.has(key)) continue;
-        table.set(key, {
+        ports.getOrInsert(portKey(config.protocol, config.publishedPort, address), {
           protocol: config.protocol,
           port: config.publishedPort,
           ...(address === undefined ? {} : { address }),
@@ -88,8 +103,8 @@ export function buildIngressTable(
         });
       }
     }
+    return ports;
   }
-  return table;
 }
 
 /** A task's backend: the mapped port on its node if there is one, otherwise its address on the ingress network. */

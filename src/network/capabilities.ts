@@ -16,7 +16,7 @@ import { number, parseList, text } from './plan/json.ts';
 import { batchLine } from './kernel/iproute/executor.ts';
 import { loadTable } from './kernel/nft/script.ts';
 import { markRule } from './plan/routes.ts';
-import { planRules } from './plan/services.ts';
+import { planRules } from './plan/rule-planner.ts';
 import type { KernelFeatures } from './plan/types.ts';
 
 /** The network mode and kernel features of a node. */

@@ -4,7 +4,7 @@
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import type { KernelEvent } from './kernel/monitor.ts';
-import { entryId } from './plan/operations.ts';
+import { entryId, type KernelEntry } from './plan/operations.ts';
 
 /** Debounce delay, from the first event of a burst. */
 const DEBOUNCE_MS = 200;
@@ -13,8 +13,8 @@ const REPAIR_INTERVAL_MIN_MS = 1_000;
 
 export interface DriftRepairDependencies {
   readonly clock: Clock;
-  /** Whether any of these entries (see `entryId`) should still exist. */
-  isAnyDesired(deletedIds: ReadonlySet<string>): Promise<boolean>;
+  /** Whether any of these entries should still exist. */
+  isAnyDesired(deleted: readonly KernelEntry[]): Promise<boolean>;
   repair(): void;
 }
 
@@ -22,7 +22,7 @@ export class DriftRepair {
   readonly #deps: DriftRepairDependencies;
   #timer: Timer | null = null;
   #hasDrift = false;
-  #deletedIds = new Set<string>();
+  readonly #deleted = new Map<string, KernelEntry>();
   #nextMs = 0;
 
   constructor(deps: DriftRepairDependencies) {
@@ -30,7 +30,7 @@ export class DriftRepair {
   }
 
   add(event: Exclude<KernelEvent, { kind: 'port' }>): void {
-    if (event.kind === 'deleted') this.#deletedIds.add(entryId(event.entry));
+    if (event.kind === 'deleted') this.#deleted.set(entryId(event.entry), event.entry);
     else this.#hasDrift = true;
     const { clock } = this.#deps;
     const delayMs = Math.max(DEBOUNCE_MS, this.#nextMs - clock.monotonicMs());
@@ -43,10 +43,10 @@ export class DriftRepair {
 
   async #flush(): Promise<void> {
     this.#timer = null;
-    const [hasDrift, deletedIds] = [this.#hasDrift, this.#deletedIds];
+    const [hasDrift, deleted] = [this.#hasDrift, [...this.#deleted.values()]];
     this.#hasDrift = false;
-    this.#deletedIds = new Set();
-    if (!hasDrift && !(await this.#deps.isAnyDesired(deletedIds))) return;
+    this.#deleted.clear();
+    if (!hasDrift && !(await this.#deps.isAnyDesired(deleted))) return;
     this.#nextMs = this.#deps.clock.monotonicMs() + REPAIR_INTERVAL_MIN_MS;
     this.#deps.repair();
   }

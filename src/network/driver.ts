@@ -21,11 +21,19 @@ import type { KernelEvent, KernelMonitor } from './kernel/monitor.ts';
 import { DriftRepair } from './drift.ts';
 import { applySteps } from './steps.ts';
 import { observeNetworks, whilePending } from './observe.ts';
-import { desiredNetworks, networkMtu, planForwarding, planNetworks } from './plan/networks.ts';
-import { firewallNeeds } from './plan/iptables.ts';
+import {
+  desiredNetworks,
+  isForwarded,
+  type NetworkInputs,
+  networkMtu,
+  planForwarding,
+  planNetworks,
+} from './plan/networks.ts';
+import { type FirewallNeeds, firewallNeeds } from './plan/iptables.ts';
+import { LastResult, sameItems } from './plan/memo.ts';
 import { nodeTaskPorts } from './plan/node-tasks.ts';
-import { entryId } from './plan/operations.ts';
-import type { DesiredNetworks, NetworkStep, OverlaySettings } from './plan/types.ts';
+import type { KernelEntry } from './plan/operations.ts';
+import type { NetworkStep, OverlaySettings } from './plan/types.ts';
 import { ServiceRules } from './service-rules.ts';
 import { taskNetworking } from './task-networking.ts';
 import { syncTunnel } from './tunnel.ts';
@@ -61,6 +69,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   readonly #drift: DriftRepair;
   /** Null on a node without overlay networks. */
   readonly #firewall: HostFirewall | null;
+  readonly #firewallNeeds = new LastResult<FirewallNeeds>();
   /** Separate from the passes, which wait for an engine that is starting while it rearranges the firewall. */
   readonly #firewallChanges: DriftRepair;
   /** Periodic checks since the last update or drift. */
@@ -73,9 +82,11 @@ export class OverlayNetworks implements TaskNetworkProvider {
   #leaving: ReadonlyMap<string, SwarmdError> = new Map();
   #failure: SwarmdError | null = null;
   /** The last state that was applied completely. Tasks keep using it while the engine is unavailable. */
-  #built: DesiredNetworks | null = null;
+  #built: NetworkInputs | null = null;
   /** The state that the last or current pass applies, assuming success. Null makes the next pass a full one. */
-  #applied: DesiredNetworks | null = null;
+  #applied: NetworkInputs | null = null;
+  /** The networks for which the tunnel was last configured. */
+  #tunnelled: readonly AssignedNetwork[] = [];
   #running: Promise<void> | null = null;
   #next: Promise<void> | null = null;
   #timer: Timer | null = null;
@@ -102,7 +113,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     });
     this.#drift = new DriftRepair({
       clock: deps.clock,
-      isAnyDesired: (entryIds) => this.#isAnyDesired(entryIds),
+      isAnyDesired: (entries) => this.#isAnyDesired(entries),
       repair: () => {
         this.#idleChecks = 0;
         void this.reconcile();
@@ -289,8 +300,11 @@ export class OverlayNetworks implements TaskNetworkProvider {
     const applied = this.#applied;
     // Set before the work, so that a `reconcile` during this pass can reset it and force another full pass.
     this.#applied = desired;
-    await syncTunnel(this.#assignedNetworks(), this.#settings, this.#deps, this.#closing.signal);
-    const forwardingSteps = applied === null ? null : planForwarding(applied, desired);
+    if (applied === null || !sameItems(this.#tunnelled, desired.networks)) {
+      this.#tunnelled = desired.networks;
+      await syncTunnel(this.#assignedNetworks(), this.#settings, this.#deps, this.#closing.signal);
+    }
+    const forwardingSteps = applied === null ? null : planForwarding(applied, desired, this.#settings);
     const listing = forwardingSteps === null ? this.#deps.engine?.list(this.#closing.signal) : undefined;
     if (listing !== undefined && (await this.#routeUntil(listing))) {
       desired = this.#desired();
@@ -323,9 +337,13 @@ export class OverlayNetworks implements TaskNetworkProvider {
   }
 
   /** Observes, plans and applies. Returns whether every step succeeded. */
-  async #fullPass(desired: DesiredNetworks, listing?: Promise<EngineNetwork[]>): Promise<boolean> {
+  async #fullPass(
+    { networks, endpoints }: NetworkInputs,
+    listing?: Promise<EngineNetwork[]>,
+  ): Promise<boolean> {
     const { view, logger } = this.#deps;
     const signal = this.#closing.signal;
+    const desired = desiredNetworks(networks, endpoints.values(), this.#settings);
     try {
       const observed = await observeNetworks(desired, listing, view, signal);
       const steps = planNetworks(desired, observed);
@@ -349,21 +367,26 @@ export class OverlayNetworks implements TaskNetworkProvider {
         logger.warn('failed to check task networks', { code: failure.code, error: failure });
       }
       this.#failure = failure;
-      await this.#syncForwarding(desired);
+      await this.#syncForwarding({ networks, endpoints });
       return false;
     }
   }
 
   /** Updates the forwarding entries of the networks that are already built, without observing. */
-  async #syncForwarding(desired: DesiredNetworks): Promise<void> {
-    const forwardingSteps = this.#built === null ? null : planForwarding(this.#built, desired);
+  async #syncForwarding(desired: NetworkInputs): Promise<void> {
+    const forwardingSteps =
+      this.#built === null ? null : planForwarding(this.#built, desired, this.#settings);
     if (forwardingSteps !== null && (await this.#apply(forwardingSteps)).size === 0) this.#built = desired;
   }
 
   async #syncFirewall(check: boolean): Promise<void> {
     // Nodes without service rules may share a kernel, and its INPUT chain.
-    const services = this.#services === null ? [] : this.#routing.services.values();
-    const needs = firewallNeeds(this.#assignedNetworks(), services, this.#deps.foreignPorts?.() ?? new Set());
+    const services = this.#services === null ? null : this.#routing.services;
+    const networks = [...this.#assignedNetworks()];
+    const foreignPorts = this.#deps.foreignPorts?.() ?? new Set();
+    const needs = this.#firewallNeeds.of([services, ...networks, ...foreignPorts], () =>
+      firewallNeeds(networks, services?.values() ?? [], foreignPorts),
+    );
     const routerPorts = this.#services === null ? [] : (this.#deps.routerPorts?.() ?? []);
     const hasNodeTasks =
       this.#services !== null && nodeTaskPorts(this.#routing, this.#options.nodeId).size > 0;
@@ -401,13 +424,11 @@ export class OverlayNetworks implements TaskNetworkProvider {
   }
 
   /** Whether any of these entries should exist, once the running passes have finished. */
-  async #isAnyDesired(entryIds: ReadonlySet<string>): Promise<boolean> {
+  async #isAnyDesired(entries: readonly KernelEntry[]): Promise<boolean> {
     while (this.#running !== null) await this.#running;
-    return (
-      this.#services?.isAnyDesired(entryIds) === true ||
-      this.#desired().devices.some(({ name, forwarding }) =>
-        forwarding.some((entry) => entryIds.has(entryId({ kind: 'fdb', device: name, ...entry }))),
-      )
+    const desired = this.#desired();
+    return entries.some((entry) =>
+      entry.kind === 'fdb' ? isForwarded(desired, entry, this.#settings) : this.#services?.isDesired(entry),
     );
   }
 
@@ -422,9 +443,9 @@ export class OverlayNetworks implements TaskNetworkProvider {
     });
   }
 
-  #desired(): DesiredNetworks {
-    if (this.#deps.engine === null) return desiredNetworks([], [], this.#settings);
-    return desiredNetworks(this.#assignedNetworks(), this.#routing.endpoints.values(), this.#settings);
+  #desired(): NetworkInputs {
+    const networks = this.#deps.engine === null ? [] : [...this.#assignedNetworks()];
+    return { networks, endpoints: this.#routing.endpoints };
   }
 
   #apply(steps: readonly NetworkStep[]): Promise<ReadonlyMap<string, SwarmdError>> {

@@ -5,6 +5,7 @@
  * zone, and the rich rules for the router's ports.
  * Invariants: runs never overlap; a run waits for the engine only to restore the engine's rules; nothing rejects.
  */
+import { deepEqual } from '../base/deep-equal.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { CommandRunner } from './kernel/commands.ts';
@@ -67,7 +68,7 @@ export class HostFirewall {
 
   /** Applies `needs` if they have changed, or always with `check`. */
   apply(needs: FirewallNeeds, check: boolean, signal: AbortSignal): Promise<void> {
-    if (!check && JSON.stringify(needs) === JSON.stringify(this.#needs)) return Promise.resolve();
+    if (!check && deepEqual(needs, this.#needs)) return Promise.resolve();
     this.#needs = needs;
     return this.#enqueue(check, signal);
   }

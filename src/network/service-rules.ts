@@ -8,20 +8,23 @@
  */
 import type { Clock } from '../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
+import { NO_ENTRIES } from '../base/map-changes.ts';
 import type { Logger } from '../base/log.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
 import type { CommandRunner } from './kernel/commands.ts';
 import type { KernelExecutor } from './kernel/executor.ts';
-import { type BatchOperation, entryId } from './plan/operations.ts';
+import { type BatchOperation, entryId, type KernelEntry } from './plan/operations.ts';
 import { KernelRules } from './kernel/nft/rules.ts';
 import type { NftSession } from './kernel/nft/session.ts';
 import type { KernelView } from './kernel/view.ts';
 import { LoopbackRoute } from './loopback-route.ts';
-import { NO_POLICIES, planPolicies, type PolicyPlan, withPolicies } from './plan/policy.ts';
-import { planRules, type RulePlan, TABLE } from './plan/services.ts';
+import { NO_POLICIES, planPolicies, type PolicyPlan } from './plan/policy.ts';
+import { type RulePlan, RulePlanner } from './plan/rule-planner.ts';
 import type { RuleSettings } from './plan/types.ts';
-import { groupTasks, type TaskGroups } from './plan/endpoints.ts';
-import { bareAddress, bridgeName } from './plan/family.ts';
+import { endpointsByAddress } from './plan/endpoints.ts';
+import { Memo } from './plan/memo.ts';
+import { bridgeName } from './plan/family.ts';
 import { TrackedConnections } from './kernel/conntrack.ts';
 
 export interface ServiceRulesDependencies {
@@ -38,7 +41,8 @@ export class ServiceRules {
   readonly #settings: RuleSettings;
   readonly #deps: ServiceRulesDependencies;
   readonly #rules: KernelRules;
-  #tasks: TaskGroups = new Map();
+  readonly #planner = new RulePlanner();
+  #endpoints: RoutingState['endpoints'] = NO_ENTRIES;
   /** Task devices with hairpin mode enabled, and their bridges. */
   readonly #hairpinPorts = new Map<string, string>();
   readonly #connections: TrackedConnections;
@@ -51,7 +55,10 @@ export class ServiceRules {
     this.#settings = settings;
     this.#deps = deps;
     this.#rules = new KernelRules(deps);
-    this.#connections = new TrackedConnections(deps);
+    this.#connections = new TrackedConnections({
+      ...deps,
+      isInUse: (address) => endpointsByAddress.of(this.#endpoints).has(address),
+    });
     this.#loopback = new LoopbackRoute(deps.executor, deps.view);
   }
 
@@ -70,9 +77,9 @@ export class ServiceRules {
     return this.#policies.tasks.has(taskId);
   }
 
-  /** Whether any of these entries (see `entryId`) belongs to the applied plan. */
-  isAnyDesired(entryIds: ReadonlySet<string>): boolean {
-    return this.#rules.routes.some((entry) => entryIds.has(entryId(entry)));
+  /** Whether the entry belongs to the applied plan. */
+  isDesired(entry: KernelEntry): boolean {
+    return this.#rules.hasRoute(entryId(entry));
   }
 
   /** Applies the rules for `routing`, and the policies of `whole`, which also has unbuilt networks. `check` repairs drift. */
@@ -85,18 +92,16 @@ export class ServiceRules {
   ): Promise<void> {
     const { logger } = this.#deps;
     try {
-      this.#tasks = groupTasks(routing.endpoints.values(), this.#tasks);
+      this.#endpoints = routing.endpoints;
       const ingress = [...routing.networks.values()].find((network) => network.ingress);
       await this.#loopback.setBridge(ingress === undefined ? '' : bridgeName(ingress), check, signal);
       const policies = await this.#planPolicies(whole, check, signal);
-      const planned = (): RulePlan => {
-        const rules = planRules(
+      const planned = (): RulePlan =>
+        this.#planner.plan(
           routing,
           { ...this.#settings, ...host, loopback: this.#loopback.isOpen },
-          this.#tasks,
+          policies,
         );
-        return { ...rules, tables: withPolicies(rules.tables, policies, TABLE) };
-      };
       const plan = planned();
       if (check && this.working && !(await this.#rules.verify(plan, signal))) {
         logger.warn('service rules were changed by another program; restoring them');
@@ -188,20 +193,22 @@ export class ServiceRules {
    * UDP.
    */
   #dropConnections(addresses: ReadonlyMap<string, string>, routing: RoutingState, signal: AbortSignal): void {
-    const targets = (): string[] =>
-      [...routing.endpoints.values()].flatMap(({ networks }) =>
-        networks.flatMap(({ address, address6 = '' }) => [bareAddress(address), bareAddress(address6)]),
-      );
-    this.#connections.keep(targets);
     if (addresses.size === 0) return;
-    const lost = new Set<string>(
-      [...routing.networks.values()].flatMap(({ peers }) =>
-        peers.filter(({ down }) => down === true).map(({ nodeId }) => nodeId),
-      ),
-    );
+    const isLost = (nodeId: string): boolean =>
+      routing.networks.values().some((network) => downPeers(network).has(nodeId));
     const former = [...addresses].map(
-      ([address, nodeId]) => [address, lost.has(nodeId) ? 'all' : 'datagrams'] as const,
+      ([address, nodeId]) => [address, isLost(nodeId) ? 'all' : 'datagrams'] as const,
     );
     this.#connections.drop(new Map(former), signal);
   }
+}
+
+const downMemo = new Memo<AssignedNetwork, ReadonlySet<string>>();
+
+function downPeers(network: AssignedNetwork): ReadonlySet<string> {
+  return downMemo.of(
+    network,
+    '',
+    () => new Set(network.peers.flatMap(({ down, nodeId }) => (down === true ? nodeId : []))),
+  );
 }

@@ -18,6 +18,8 @@ export interface TrackedConnectionsDependencies {
   readonly commands: CommandRunner;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Whether a task has the address now. Its entries are not swept. */
+  isInUse(address: string): boolean;
 }
 
 export class TrackedConnections {
@@ -51,12 +53,6 @@ export class TrackedConnections {
     this.#arm(signal);
   }
 
-  /** Stops sweeping addresses that are backends again. */
-  keep(backends: () => Iterable<string>): void {
-    if (this.#removedBackends.size > 0)
-      for (const address of backends()) this.#removedBackends.delete(address);
-  }
-
   /** Resolves when the queued deletions are done. */
   async settled(): Promise<void> {
     await this.#dropping;
@@ -80,6 +76,10 @@ export class TrackedConnections {
     const now = this.#deps.clock.monotonicMs();
     for (const [address, { atMs, stepMs }] of this.#removedBackends) {
       if (atMs > now) continue;
+      if (this.#deps.isInUse(address)) {
+        this.#removedBackends.delete(address);
+        continue;
+      }
       this.#toDrop.push(['-D', '--orig-src', address, '-p', 'udp']);
       const next = 2 * stepMs;
       if (next > SWEEP_DELAY_LAST_MS) this.#removedBackends.delete(address);

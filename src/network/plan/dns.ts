@@ -10,7 +10,7 @@
  */
 import type { AssignedNetwork } from '../../model/session/messages.ts';
 import { familyNetworks, gatewayMac } from './family.ts';
-import type { NftChain, NftTable } from './nft.ts';
+import type { NftChain } from './nft.ts';
 
 const TRANSPORTS = 'meta l4proto { tcp, udp }';
 /** Before connection tracking, and before `br_netfilter` shows bridged packets to the IP rules. */
@@ -25,8 +25,10 @@ export function resolverMac(gateway: string): string {
 }
 
 /** The chains to add to swarmd's table of `family`. */
-function dnsChains(networks: Iterable<AssignedNetwork>, family: NftTable['family']): [string, NftChain][] {
-  if (family === 'ip6') return [];
+export function dnsChains(
+  networks: Iterable<AssignedNetwork>,
+  family: 'ip' | 'bridge',
+): [string, NftChain][] {
   const overlays = familyNetworks(networks, 'ip');
   const chains = (hookRules: string[], rules: string[]): [string, NftChain][] => [
     ['dns_gateways', { hook: '', rules }],
@@ -62,9 +64,4 @@ function dnsChains(networks: Iterable<AssignedNetwork>, family: NftTable['family
     ['dns_node', { hook: 'type nat hook output priority -120', rules }],
     ['dns_node_source', { hook: 'type nat hook postrouting priority 80', rules: sources }],
   ];
-}
-
-/** `table` with the chains for DNS. */
-export function withDnsChains(table: NftTable, networks: Iterable<AssignedNetwork>): NftTable {
-  return { ...table, chains: new Map([...table.chains, ...dnsChains(networks, table.family)]) };
 }

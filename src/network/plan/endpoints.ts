@@ -1,26 +1,17 @@
-/** Groups endpoints by service id, with stable array identity so that plans can memoise per service. */
-import { selectedEndpoints } from '../../model/network/selected-endpoints.ts';
+/** The indexes of endpoints that the kernel's plan uses. */
+import type { Grouping } from '../../base/incremental/grouping.ts';
+import { endpointsBy, groupingByService } from '../../model/network/endpoint-groups.ts';
 import type { EndpointRecord } from '../../model/session/messages.ts';
+import { bareAddress } from './family.ts';
 
-export type TaskGroups = ReadonlyMap<string, readonly EndpointRecord[]>;
-
-/** Groups `endpoints`, also under the selector services that select them. A group with the same records as in `before` is the same array. */
-export function groupTasks(endpoints: Iterable<EndpointRecord>, before: TaskGroups = new Map()): TaskGroups {
-  const groups = new Map<string, EndpointRecord[]>();
-  const add = (endpoint: EndpointRecord): void => {
-    const group = groups.get(endpoint.serviceId);
-    if (group === undefined) groups.set(endpoint.serviceId, [endpoint]);
-    else group.push(endpoint);
-  };
-  for (const endpoint of endpoints) {
-    add(endpoint);
-    for (const selected of selectedEndpoints(endpoint)) add(selected);
-  }
-  const same = new Map<string, readonly EndpointRecord[]>(groups);
-  for (const [serviceId, group] of groups) {
-    const old = before.get(serviceId);
-    if (old?.length === group.length && old.every((endpoint, i) => endpoint === group[i]))
-      same.set(serviceId, old);
-  }
-  return same;
+/** A task's addresses on one network or on all, without prefix lengths. */
+export function addressesOf({ networks }: EndpointRecord, only?: string): string[] {
+  return networks
+    .filter(({ networkId }) => only === undefined || networkId === only)
+    .flatMap(({ address, address6 = '' }) => [bareAddress(address), bareAddress(address6)])
+    .filter((address) => address !== '');
 }
+
+export const endpointsByAddress: Grouping<EndpointRecord> = endpointsBy((endpoint) => addressesOf(endpoint));
+export const endpointsByNode: Grouping<EndpointRecord> = endpointsBy(({ nodeId }) => [nodeId]);
+export const endpointsByService: Grouping<EndpointRecord> = groupingByService();

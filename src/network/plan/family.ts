@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { formatIpAddress, parseIpAddress } from '../../model/network/ip-address.ts';
 import type { NetworkAttachment } from '../../model/objects.ts';
 import type { AssignedNetwork } from '../../model/session/messages.ts';
+import { Memo } from './memo.ts';
 
 /** A network with the addresses it has in one family. */
 export interface FamilyNetwork {
@@ -52,6 +53,15 @@ function macOf(prefix: string, address: string): string {
   return `${prefix}:${octets.join(':')}`;
 }
 
+/** The IPv4 address in the last four octets of a MAC address. */
+export function addressInMac(mac: string): string {
+  return mac
+    .split(':')
+    .slice(2)
+    .map((octet) => Number.parseInt(octet, 16))
+    .join('.');
+}
+
 /** The solicited-node multicast address of an IPv6 address. @see RFC 4291 §2.7.1 */
 export function solicitedAddress(address: string): string {
   const low = (parseIpAddress(address)?.value ?? 0n) & 0xff_ffffn;
@@ -64,40 +74,39 @@ export function tunnelAddress(nodeId: string): string {
   return formatIpAddress({ version: 6, value: BigInt(`0xfd5d${digest}`) });
 }
 
-/** The overlay networks that have a subnet in `family`, sorted by VNI. */
+const familyMemo = new Memo<AssignedNetwork, readonly FamilyNetwork[]>();
+
+/** The overlay networks that have a subnet in `family`, sorted by VNI. The same network always gives the same object. */
 export function familyNetworks(networks: Iterable<AssignedNetwork>, family: 'ip' | 'ip6'): FamilyNetwork[] {
-  const addressOf: FamilyNetwork['addressOf'] =
-    family === 'ip' ? ({ address }) => bareAddress(address) : ({ address6 }) => bareAddress(address6 ?? '');
   return [...networks]
-    .flatMap((network): FamilyNetwork[] => {
-      const subnet = family === 'ip' ? network.subnet : network.subnet6;
-      if (subnet === undefined || network.driver !== undefined) return [];
-      const { id, vni, internal, ingress } = network;
-      return [
-        {
-          id,
-          family,
-          vni,
-          internal,
-          ingress,
-          subnet,
-          gateway: bareAddress(family === 'ip' ? network.gateway : (network.gateway6 ?? '')),
-          mac: gatewayMac(bareAddress(network.gateway)),
-          peers: network.peers.flatMap((peer) => {
-            const gateway = bareAddress(family === 'ip' ? peer.gateway : (peer.gateway6 ?? ''));
-            if (gateway === '') return [];
-            return [
-              {
-                nodeId: peer.nodeId,
-                address: peer.address,
-                gateway,
-                mac: gatewayMac(bareAddress(peer.gateway)),
-              },
-            ];
-          }),
-          addressOf,
-        },
-      ];
-    })
+    .flatMap((network) => familyMemo.of(network, family, () => inFamily(network, family)))
     .toSorted((a, b) => a.vni - b.vni);
+}
+
+function inFamily(network: AssignedNetwork, family: 'ip' | 'ip6'): FamilyNetwork[] {
+  const subnet = family === 'ip' ? network.subnet : network.subnet6;
+  if (subnet === undefined || network.driver !== undefined) return [];
+  const { id, vni, internal, ingress } = network;
+  const gatewayOf = ({ gateway, gateway6 = '' }: Pick<AssignedNetwork, 'gateway' | 'gateway6'>): string =>
+    bareAddress(family === 'ip' ? gateway : gateway6);
+  return [
+    {
+      id,
+      family,
+      vni,
+      internal,
+      ingress,
+      subnet,
+      gateway: gatewayOf(network),
+      mac: gatewayMac(bareAddress(network.gateway)),
+      peers: network.peers.flatMap((peer) => {
+        const { nodeId, address } = peer;
+        const gateway = gatewayOf(peer);
+        return gateway === ''
+          ? []
+          : [{ nodeId, address, gateway, mac: gatewayMac(bareAddress(peer.gateway)) }];
+      }),
+      addressOf: ({ address, address6 = '' }) => bareAddress(family === 'ip' ? address : address6),
+    },
+  ];
 }

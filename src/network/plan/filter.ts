@@ -5,13 +5,13 @@
  * - Networks cannot reach one another, and internal networks cannot reach the outside.
  * - On the ingress network a task is reachable only from nodes, or at the ports that its service publishes.
  */
-import { allPorts, isBound } from '../../model/network/port-addresses.ts';
-import type { RoutingState } from '../../worker/types.ts';
+import { isBound } from '../../model/network/port-addresses.ts';
+import type { EndpointRecord, ServiceRecord } from '../../model/session/messages.ts';
+import type { PortConfig } from '../../model/spec.ts';
 import { publishedTasks } from './selectors.ts';
 import { bridgeName, type FamilyNetwork } from './family.ts';
 import { type NftChain, type NftSet, plainSet } from './nft.ts';
 import type { RuleSettings } from './types.ts';
-import type { TaskGroups } from './endpoints.ts';
 
 /** Sets and chains to add to a table. */
 export interface TablePart {
@@ -23,16 +23,10 @@ export interface TablePart {
 export const LINK_CONTROL = 'icmpv6 type 130-143 accept';
 
 /** The forward hook of one family. `rejectRules` reject connections to virtual IPs that have no task. */
-export function forwardFilter(
-  routing: RoutingState,
-  endpoints: TaskGroups,
-  networks: readonly FamilyNetwork[],
-  settings: RuleSettings,
-  rejectRules: readonly string[],
-): TablePart {
+export function forwardFilter(networks: readonly FamilyNetwork[], rejectRules: readonly string[]): TablePart {
   const names = (some: readonly FamilyNetwork[]): string[] => some.map((one) => `"${bridgeName(one)}"`);
   const ingress = networks.find((network) => network.ingress);
-  const toIngress = ingress === undefined ? null : ingressFilter(routing, endpoints, ingress, settings);
+  const toIngress = ingress === undefined ? null : ingressFilter(ingress);
   const rules = [
     'ct state established,related accept',
     ...rejectRules,
@@ -69,24 +63,11 @@ export function forwardFilter(
  * Traffic from a node is accepted on any port. That node has checked the connection itself, and may know of a task
  * earlier or longer than this node does: a dropped packet would fail a request during an update.
  */
-function ingressFilter(
-  routing: RoutingState,
-  endpoints: TaskGroups,
-  ingress: FamilyNetwork,
-  settings: RuleSettings,
-): { readonly sets: TablePart['sets']; readonly rules: readonly string[] } {
+function ingressFilter(ingress: FamilyNetwork): {
+  readonly sets: TablePart['sets'];
+  readonly rules: readonly string[];
+} {
   const { family } = ingress;
-  const exposed = new Set<string>();
-  for (const service of routing.services.values()) {
-    for (const { protocol, targetPort, publishMode } of service.ports) {
-      if (publishMode !== 'ingress') continue;
-      const tasks = endpoints.get(service.id) ?? [];
-      const { backends } = publishedTasks(ingress, tasks, { protocol, number: targetPort }, settings.nodeId);
-      for (const { address, port = targetPort } of backends)
-        exposed.add(`${address} . ${protocol} . ${port}`);
-    }
-  }
-  const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
   return {
     sets: [
       [
@@ -96,7 +77,7 @@ function ingressFilter(
           ingress.peers.map(({ mac }) => mac),
         ),
       ],
-      ['exposed', plainSet(`${type} . inet_proto . inet_service`, exposed)],
+      exposedSet(family, []),
     ],
     rules: [
       'ct status dnat accept',
@@ -112,6 +93,30 @@ function ingressFilter(
       'drop',
     ],
   };
+}
+
+function exposedSet(family: 'ip' | 'ip6', elements: readonly string[]): readonly [string, NftSet] {
+  return [
+    'exposed',
+    plainSet(`${family === 'ip' ? 'ipv4_addr' : 'ipv6_addr'} . inet_proto . inet_service`, elements),
+  ];
+}
+
+/** The ports of a service's tasks that other tasks may reach on the ingress network. */
+export function exposedPorts(
+  service: ServiceRecord,
+  tasks: readonly EndpointRecord[],
+  ingress: FamilyNetwork,
+  nodeId: string,
+): readonly [string, NftSet] {
+  const elements = service.ports
+    .filter(({ publishMode }) => publishMode === 'ingress')
+    .flatMap(({ protocol, targetPort }) =>
+      publishedTasks(ingress, tasks, { protocol, number: targetPort }, nodeId).backends.map(
+        ({ address, port = targetPort }) => `${address} . ${protocol} . ${port}`,
+      ),
+    );
+  return exposedSet(ingress.family, elements);
 }
 
 /** For the IPv6 table, where the ingress network has no IPv6: tasks could still reach one another at link-local addresses. */
@@ -144,13 +149,10 @@ export function bridgeFilter(ingress: readonly FamilyNetwork[], settings: RuleSe
  * bridge would let tasks reach the host's loopback services. Also, engines before 28 translate a neighbour's packet to
  * 127.0.0.1 like the host's own, which would expose a host-mode port bound to that address.
  */
-export function loopbackGuard(routing: RoutingState): TablePart {
-  const ports = [...routing.services.values()]
-    .flatMap((service) => allPorts(service).filter((port) => isBound(port) && port.publishedPort !== 0))
-    .map(({ protocol, publishedPort }) => `${protocol} . ${publishedPort}`);
+export function loopbackGuard(): TablePart {
   const rules = ['iifname "sw*" drop', 'iifname != "lo" meta l4proto . th dport @bound_ports drop'];
   return {
-    sets: [['bound_ports', plainSet('inet_proto . inet_service', ports)]],
+    sets: [boundPorts([])],
     chains: [
       ['to_loopback', { hook: '', rules }],
       [
@@ -162,4 +164,12 @@ export function loopbackGuard(routing: RoutingState): TablePart {
       ],
     ],
   };
+}
+
+/** Those of the ports that {@link loopbackGuard} protects. */
+export function boundPorts(ports: readonly PortConfig[]): readonly [string, NftSet] {
+  const elements = ports
+    .filter((port) => isBound(port) && port.publishedPort !== 0)
+    .map(({ protocol, publishedPort }) => `${protocol} . ${publishedPort}`);
+  return ['bound_ports', plainSet('inet_proto . inet_service', elements)];
 }

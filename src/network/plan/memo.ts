@@ -1,6 +1,5 @@
 /**
- * Memoises by object identity, for the object's lifetime. Plans are recomputed on every change, but most of their
- * inputs are unchanged.
+ * Memoises by object identity, for the object's lifetime. Most inputs of a plan are unchanged from the last one.
  */
 
 /** Values keyed by a source object and by a string that encodes all other inputs. */
@@ -14,4 +13,20 @@ export class Memo<Source extends object, Value> {
     if (value === undefined) values.set(key, (value = compute()));
     return value;
   }
+}
+
+/** The last result, for inputs that are several objects. */
+export class LastResult<Value> {
+  #last: { readonly inputs: readonly unknown[]; readonly value: Value } | null = null;
+
+  of(inputs: readonly unknown[], compute: () => Value): Value {
+    if (this.#last === null || !sameItems(this.#last.inputs, inputs))
+      this.#last = { inputs, value: compute() };
+    return this.#last.value;
+  }
+}
+
+/** Whether two lists hold the same objects in the same order. */
+export function sameItems(a: readonly unknown[], b: readonly unknown[]): boolean {
+  return a.length === b.length && a.every((item, index) => item === b[index]);
 }

@@ -6,9 +6,11 @@
  * - Tasks on the entry node are preferred.
  * - Only clients that nodes reach by another path (nodes and tasks) are masqueraded; without policy routing, all are.
  */
+import { Grouping, type Groups } from '../../base/incremental/grouping.ts';
 import { allPorts, mappingOf } from '../../model/network/port-addresses.ts';
-import type { RoutingState } from '../../worker/types.ts';
-import { type Frontend, frontendChain, type Backend, backendsOn } from './frontends.ts';
+import type { EndpointRecord, ServiceRecord } from '../../model/session/messages.ts';
+import type { PortConfig } from '../../model/spec.ts';
+import { type Frontend, frontendChain, backendsOn } from './frontends.ts';
 import { bridgeName, type FamilyNetwork } from './family.ts';
 import type { NftChain, NftSet } from './nft.ts';
 import { gatewayRoute, permanentNeighbour, markRule, ownPacketsRule } from './routes.ts';
@@ -16,16 +18,14 @@ import type { RoutingEntry } from './operations.ts';
 import type { RuleSettings } from './types.ts';
 import { publishedTasks } from './selectors.ts';
 import { Memo } from './memo.ts';
-import type { TaskGroups } from './endpoints.ts';
 
 /** The first octet of mesh connection marks. The rest identifies the entry node, and is 0 on the entry node itself. */
 export const MESH_MARK = 0x5d000000;
 export const MESH_MASK = '0xff000000';
 const ENTERED_HERE = `0x${MESH_MARK.toString(16)}`;
 
-/** The part of the rules that the mesh adds. */
+/** The part of the rules that the mesh adds whatever the services are. */
 export interface MeshPlan {
-  readonly frontends: readonly Frontend[];
   readonly sets: readonly (readonly [string, NftSet])[];
   readonly prerouting: readonly string[];
   readonly output: readonly string[];
@@ -35,7 +35,6 @@ export interface MeshPlan {
 }
 
 const NOTHING: MeshPlan = {
-  frontends: [],
   sets: [],
   prerouting: [],
   output: [],
@@ -46,8 +45,6 @@ const NOTHING: MeshPlan = {
 
 /** Plans the mesh on the ingress network among `networks`; empty if there is none. */
 export function planMesh(
-  routing: RoutingState,
-  endpoints: TaskGroups,
   networks: readonly FamilyNetwork[],
   family: 'ip' | 'ip6',
   settings: RuleSettings,
@@ -55,11 +52,10 @@ export function planMesh(
   const ingress = networks.find((network) => network.ingress);
   if (ingress === undefined) return NOTHING;
   const bridge = bridgeName(ingress);
-  const frontends = meshFrontends(routing, endpoints, ingress, settings);
   const nodes = family === 'ip' ? [settings.address, ...ingress.peers.map(({ address }) => address)] : [];
   const known = new Set(nodes.filter((address) => !address.includes(':') && address !== ''));
   const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
-  const published = portMaps(frontends, type);
+  const published = portMaps([], family);
   // Gateway addresses are excluded: the DNS server and, for published ports, the proxy serve them.
   const toPublished = `${family} daddr != @networks fib daddr type local meta l4proto . th dport vmap @published`;
   const bound = `fib daddr type local ${family} daddr . meta l4proto . th dport vmap @bound`;
@@ -70,7 +66,6 @@ export function planMesh(
   // IPv6 never routes a packet from the loopback address off the loopback device.
   const proxied = family === 'ip' && settings.loopback === true ? '' : outside;
   const own = {
-    frontends,
     prerouting: [`${outside}${bound}`, toPublished],
     output: [`${proxied}${bound}`, `${proxied}${toPublished}`],
   };
@@ -115,7 +110,14 @@ export function planMesh(
         },
       ],
     ],
-    routes: meshRoutes(endpoints, ingress, returnPaths, family, settings),
+    routes: [
+      ...returnPaths.flatMap(({ gateway, mac, mark }) => [
+        permanentNeighbour(family, gateway, mac, bridge),
+        gatewayRoute(family, 'default', gateway, bridge, mark),
+        markRule(family, mark, mark),
+      ]),
+      ownPacketsRule(family, MESH_MARK, Number(MESH_MASK)),
+    ],
   };
 }
 
@@ -125,7 +127,8 @@ interface MeshFrontend extends Frontend {
 }
 
 /** The verdict maps from a port to its chain: `published` for all addresses, `bound` for specific ones. */
-function portMaps(frontends: readonly MeshFrontend[], addressType: string): MeshPlan['sets'] {
+export function portMaps(frontends: readonly MeshFrontend[], family: 'ip' | 'ip6'): MeshPlan['sets'] {
+  const addressType = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
   const [published, bound] = [new Map<string, string>(), new Map<string, string>()];
   for (const { id, addresses } of frontends) {
     const [port, verdict] = [id.replace('-', ' . '), `goto ${frontendChain(id)}`];
@@ -139,46 +142,53 @@ function portMaps(frontends: readonly MeshFrontend[], addressType: string): Mesh
   ];
 }
 
-function meshFrontends(
-  routing: RoutingState,
-  endpoints: TaskGroups,
+/** The service's ports in ingress mode, by the id of their frontend. */
+function meshPorts(service: ServiceRecord): ReadonlyMap<string, PortConfig> {
+  const ports = new Map<string, PortConfig>();
+  for (const config of allPorts(service)) {
+    const { protocol, publishedPort, publishMode } = config;
+    if (publishMode === 'ingress' && publishedPort !== 0)
+      ports.getOrInsert(`${protocol}-${publishedPort}`, config);
+  }
+  return ports;
+}
+
+/** The services that publish each port. If there are several, the first gets it. */
+export const servicesByPort: Grouping<ServiceRecord> = new Grouping(
+  (service) => Array.from(meshPorts(service).keys(), (id) => [id, service]),
+  ({ id }) => id,
+);
+
+/** The frontends of a service that have backends. `publishers` is from {@link servicesByPort}. */
+export function meshFrontends(
+  service: ServiceRecord,
+  group: readonly EndpointRecord[],
+  publishers: Groups<ServiceRecord>,
   ingress: FamilyNetwork,
   settings: RuleSettings,
 ): MeshFrontend[] {
-  const frontends = new Map<string, MeshFrontend>();
-  for (const service of [...routing.services.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))) {
-    const group = endpoints.get(service.id) ?? [];
-    for (const config of allPorts(service)) {
-      const { protocol, publishedPort, targetPort, publishMode, proxyProtocol, hostIps } = config;
-      const id = `${protocol}-${publishedPort}`;
-      if (publishMode !== 'ingress' || publishedPort === 0 || frontends.has(id)) continue;
-      const port = { protocol, number: targetPort };
-      const { tasks, backends: all } = publishedTasks(ingress, group, port, settings.nodeId);
-      // The proxy serves a port whose tasks are reached through a node port, or need the PROXY protocol.
-      const isMapped = tasks.some(
-        ({ ports }) => ports.length > 0 && mappingOf(service, config, ports) !== undefined,
-      );
-      const proxied = all.length < tasks.length || isMapped;
-      const local = all.filter((backend) => backend.local);
-      const isFree = (suffix: string): boolean =>
-        settings.foreignPorts?.has(`${protocol}/${publishedPort}${suffix}`) !== true;
-      const addresses =
-        hostIps?.filter((ip) => ip.includes(':') === (ingress.family === 'ip6') && isFree(`@${ip}`)) ?? null;
-      const isOpen = addresses === null ? isFree('') : addresses.length > 0;
-      const backends =
-        !isOpen || proxied || proxyProtocol !== undefined ? [] : local.length > 0 ? local : all;
-      const sticky = service.sessionAffinity === 'client-ip';
-      frontends.set(id, {
-        id,
-        port,
-        addresses,
-        backends,
-        sticky,
-        mark: `ct mark set ${ENTERED_HERE} `,
-      });
-    }
+  const frontends: MeshFrontend[] = [];
+  for (const [id, config] of meshPorts(service)) {
+    if (publishers.get(id)?.[0] !== service) continue;
+    const { protocol, publishedPort, targetPort, proxyProtocol, hostIps } = config;
+    const port = { protocol, number: targetPort };
+    const { tasks, backends: all } = publishedTasks(ingress, group, port, settings.nodeId);
+    // The proxy serves a port whose tasks are reached through a node port, or need the PROXY protocol.
+    const isMapped = tasks.some(
+      ({ ports }) => ports.length > 0 && mappingOf(service, config, ports) !== undefined,
+    );
+    const proxied = all.length < tasks.length || isMapped;
+    const local = all.filter((backend) => backend.local);
+    const isFree = (suffix: string): boolean =>
+      settings.foreignPorts?.has(`${protocol}/${publishedPort}${suffix}`) !== true;
+    const addresses =
+      hostIps?.filter((ip) => ip.includes(':') === (ingress.family === 'ip6') && isFree(`@${ip}`)) ?? null;
+    const isOpen = addresses === null ? isFree('') : addresses.length > 0;
+    const backends = !isOpen || proxied || proxyProtocol !== undefined ? [] : local.length > 0 ? local : all;
+    const sticky = service.sessionAffinity === 'client-ip';
+    frontends.push({ id, port, addresses, backends, sticky, mark: `ct mark set ${ENTERED_HERE} ` });
   }
-  return [...frontends.values()].filter(({ backends }) => backends.length > 0);
+  return frontends.filter(({ backends }) => backends.length > 0);
 }
 
 /** Identifies a bridge within its network: the last three octets of its MAC address, and so of its IPv4 address. */
@@ -186,37 +196,28 @@ function hostPart(mac: string): number {
   return Number.parseInt(mac.split(':').slice(3).join(''), 16);
 }
 
-const routeMemo = new Memo<readonly Backend[], readonly RoutingEntry[]>();
+const gatewayMemo = new Memo<FamilyNetwork, ReadonlyMap<string, string>>();
 
-/** Routes to remote tasks through their node, and return routes to clients through the entry node. */
-function meshRoutes(
-  endpoints: TaskGroups,
+/** The addresses of the other nodes on a network, by node id. */
+export function peerGateways(network: FamilyNetwork): ReadonlyMap<string, string> {
+  return gatewayMemo.of(
+    network,
+    '',
+    () => new Map(network.peers.map(({ nodeId, gateway }) => [nodeId, gateway])),
+  );
+}
+
+/** Routes to remote tasks through their node. */
+export function taskRoutes(
+  tasks: readonly EndpointRecord[],
   ingress: FamilyNetwork,
-  returnPaths: readonly {
-    readonly nodeId: string;
-    readonly gateway: string;
-    readonly mac: string;
-    readonly mark: number;
-  }[],
-  family: 'ip' | 'ip6',
-  settings: RuleSettings,
+  { nodeId: ownNode, features }: RuleSettings,
 ): RoutingEntry[] {
-  const bridge = bridgeName(ingress);
-  const gateways = new Map(returnPaths.map(({ nodeId, gateway }) => [nodeId, gateway]));
-  const memoKey = JSON.stringify([bridge, ...gateways]);
-  const toTasks = [...endpoints.values()].flatMap((tasks) => {
-    const backends = backendsOn(ingress, tasks, settings.nodeId);
-    return routeMemo.of(backends, memoKey, () =>
-      backends.flatMap(({ nodeId, address, local }) => {
-        const gateway = gateways.get(nodeId);
-        return local || gateway === undefined ? [] : [gatewayRoute(family, address, gateway, bridge)];
-      }),
-    );
+  if (!features.policyRouting) return [];
+  return backendsOn(ingress, tasks, ownNode).flatMap(({ nodeId, address, local }) => {
+    const gateway = peerGateways(ingress).get(nodeId);
+    return local || gateway === undefined
+      ? []
+      : gatewayRoute(ingress.family, address, gateway, bridgeName(ingress));
   });
-  const toClients = returnPaths.flatMap(({ gateway, mac, mark }) => [
-    permanentNeighbour(family, gateway, mac, bridge),
-    gatewayRoute(family, 'default', gateway, bridge, mark),
-    markRule(family, mark, mark),
-  ]);
-  return [...toTasks, ...toClients, ownPacketsRule(family, MESH_MARK, Number(MESH_MASK))];
 }

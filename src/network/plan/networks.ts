@@ -5,16 +5,13 @@
  * - Every step names its network, so that a failure stops only that network.
  * - The plan for a state that is already as desired is empty.
  */
-import { isIPv4 } from 'node:net';
 import type { AssignedNetwork, EndpointRecord } from '../../model/session/messages.ts';
 import type { EngineNetwork, EngineNetworkSpec } from '../engine-networks.ts';
 import { MTU_OPTION } from '../../model/defaults.ts';
-import { bareAddress, gatewayMac, taskMac, tunnelAddress } from './family.ts';
-import { diffDevice, forwardingSteps } from './vxlan.ts';
+import { bareAddress, gatewayMac, tunnelAddress } from './family.ts';
+import { diffDevice, forwardingChanges, forwardingEntries, hasForwarding } from './vxlan.ts';
 import {
   type DesiredNetworks,
-  FLOOD_MAC,
-  type ForwardingEntry,
   type NetworkStep,
   type ObservedNetworks,
   type OverlaySettings,
@@ -23,7 +20,8 @@ import {
   WIREGUARD_OVERHEAD_BYTES,
 } from './types.ts';
 import { INGRESS_ENGINE_PREFIX } from '../../model/network/engine-names.ts';
-import type { KernelOperation } from './operations.ts';
+import type { FdbEntry, KernelOperation } from './operations.ts';
+import { sameItems } from './memo.ts';
 import { subnetConflict } from './subnet.ts';
 
 /** Name of a network on the engine. */
@@ -41,9 +39,7 @@ export function desiredNetworks(
   settings: OverlaySettings,
 ): DesiredNetworks {
   const all = [...networks].toSorted((a, b) => a.vni - b.vni);
-  const sorted = all.filter(
-    ({ driver, encrypted }) => driver === undefined && (encrypted !== true || settings.encrypts),
-  );
+  const sorted = all.filter((network) => isOverlay(network, settings));
   const unencryptable = new Map(
     all.filter(({ encrypted }) => encrypted === true && !settings.encrypts).map(({ id, name }) => [id, name]),
   );
@@ -56,7 +52,7 @@ export function desiredNetworks(
   const base = { nodeId: settings.nodeId, networks: specs, nodeAddresses, unencryptable };
   if (!settings.overlay) return { ...base, devices: [], sysctls: [], overlay: false };
 
-  const remote = remoteTasks(endpoints, settings);
+  const tasks = [...endpoints];
   const devices = sorted.map((network) => ({
     networkId: network.id,
     name: `vx${network.vni}`,
@@ -66,7 +62,7 @@ export function desiredNetworks(
     local: network.encrypted === true ? tunnelAddress(settings.nodeId) : settings.address,
     port: settings.vxlanPort,
     mtu: networkMtu(network, settings),
-    forwarding: forwardingEntries(network, remote.get(network.id) ?? []),
+    forwarding: forwardingEntries(network, tasks, settings),
   }));
   const setting = (networkId: string, name: string, value: string): SysctlValue => ({
     networkId,
@@ -86,6 +82,11 @@ export function desiredNetworks(
     sysctls: sysctls.length === 0 ? [] : [setting('', 'all.send_redirects', '0'), ...sysctls],
     overlay: true,
   };
+}
+
+/** Whether it is a network of swarmd's own that this node can build. */
+function isOverlay({ driver, encrypted }: AssignedNetwork, { encrypts }: OverlaySettings): boolean {
+  return driver === undefined && (encrypted !== true || encrypts);
 }
 
 /** The network's MTU option, which all nodes share, or else the largest MTU that fits this node's path. */
@@ -126,64 +127,6 @@ function dualStackSettings({ id: networkId, vni }: AssignedNetwork): SysctlValue
   ];
 }
 
-interface TaskEntry {
-  readonly networkId: string;
-  readonly entry: ForwardingEntry;
-}
-
-const entryMemo = new WeakMap<EndpointRecord, readonly TaskEntry[]>();
-
-/** The FDB entries for a task's addresses, memoised by record. */
-function taskEntries(endpoint: EndpointRecord): readonly TaskEntry[] {
-  const known = entryMemo.get(endpoint);
-  if (known !== undefined) return known;
-  const entries = endpoint.networks.flatMap(({ networkId, address }) => {
-    const bare = bareAddress(address);
-    return isIPv4(bare) ? [{ networkId, entry: { mac: taskMac(bare), peer: endpoint.nodeAddress } }] : [];
-  });
-  entryMemo.set(endpoint, entries);
-  return entries;
-}
-
-/** The FDB entries of the tasks on other nodes, by network id. */
-function remoteTasks(
-  endpoints: Iterable<EndpointRecord>,
-  settings: OverlaySettings,
-): ReadonlyMap<string, readonly ForwardingEntry[]> {
-  const byNetwork = new Map<string, ForwardingEntry[]>();
-  for (const endpoint of endpoints) {
-    if (endpoint.nodeId === settings.nodeId || endpoint.nodeAddress === settings.address) continue;
-    for (const { networkId, entry } of taskEntries(endpoint)) {
-      const entries = byNetwork.get(networkId);
-      if (entries === undefined) byNetwork.set(networkId, [entry]);
-      else entries.push(entry);
-    }
-  }
-  return byNetwork;
-}
-
-function forwardingEntries(
-  network: AssignedNetwork,
-  tasks: readonly ForwardingEntry[],
-): readonly ForwardingEntry[] {
-  const own = bareAddress(network.gateway);
-  const peers = network.peers.filter((peer) => isIPv4(peer.address) && bareAddress(peer.gateway) !== own);
-  const addresses = new Set(peers.map((peer) => peer.address));
-  const unicast = new Map<string, ForwardingEntry>();
-  for (const { gateway, address: peer } of peers) {
-    if (gateway === '') continue;
-    const mac = gatewayMac(bareAddress(gateway));
-    unicast.set(mac, { mac, peer });
-  }
-  // A task on a node that is not yet a peer is left to flooding: a wrong entry would black-hole its traffic.
-  for (const task of tasks) if (addresses.has(task.peer)) unicast.set(task.mac, task);
-  const flood = [...addresses].map((peer) => ({ mac: FLOOD_MAC, peer }));
-  const entries = [...flood, ...unicast.values()];
-  if (network.encrypted !== true) return entries;
-  const tunnels = new Map(peers.map(({ address, nodeId }) => [address, tunnelAddress(nodeId)]));
-  return entries.map(({ mac, peer }) => ({ mac, peer: tunnels.get(peer) ?? peer }));
-}
-
 /** The steps that turn `observed` into `desired`, in execution order. */
 export function planNetworks(desired: DesiredNetworks, observed: ObservedNetworks): NetworkStep[] {
   const created = new Set<string>();
@@ -217,21 +160,43 @@ export function planNetworks(desired: DesiredNetworks, observed: ObservedNetwork
   return steps;
 }
 
+/** What a node's desired networks are computed from. */
+export interface NetworkInputs {
+  readonly networks: readonly AssignedNetwork[];
+  readonly endpoints: ReadonlyMap<string, EndpointRecord>;
+}
+
 /**
  * The steps from the applied state `before` to `after` if only forwarding entries differ; null if a full plan is
  * needed.
  */
-export function planForwarding(before: DesiredNetworks, after: DesiredNetworks): NetworkStep[] | null {
-  const shape = ({ devices, nodeAddresses, ...rest }: DesiredNetworks): string =>
-    JSON.stringify([
-      rest,
-      [...nodeAddresses.keys()],
-      devices.map((device) => ({ ...device, forwarding: [] })),
-    ]);
-  if (shape(before) !== shape(after)) return null;
-  return after.devices.flatMap((device, index) =>
-    forwardingSteps(device, before.devices[index]?.forwarding ?? []),
-  );
+export function planForwarding(
+  before: NetworkInputs,
+  after: NetworkInputs,
+  settings: OverlaySettings,
+): NetworkStep[] | null {
+  const shape = ({ networks }: NetworkInputs): string => {
+    const alone = networks.map((network) => ({ ...network, peers: [] }));
+    const { nodeAddresses, unencryptable, ...rest } = desiredNetworks(alone, [], settings);
+    return JSON.stringify([rest, [...nodeAddresses.keys()], [...unencryptable.keys()]]);
+  };
+  if (!sameItems(before.networks, after.networks) && shape(before) !== shape(after)) return null;
+  if (!settings.overlay) return [];
+  const earlier = new Map(before.networks.map((network) => [network.id, network]));
+  const versions = after.networks
+    .filter((network) => isOverlay(network, settings))
+    .map((network) => [earlier.get(network.id) ?? network, network] as const);
+  return forwardingChanges(versions, before.endpoints, after.endpoints, settings);
+}
+
+/** Whether the FDB entry is one that the node should have. */
+export function isForwarded(
+  { networks, endpoints }: NetworkInputs,
+  entry: FdbEntry,
+  settings: OverlaySettings,
+): boolean {
+  const network = networks.find((one) => isOverlay(one, settings) && `vx${one.vni}` === entry.device);
+  return settings.overlay && network !== undefined && hasForwarding(network, endpoints, entry, settings);
 }
 
 /** Removes an engine network, then its devices. */

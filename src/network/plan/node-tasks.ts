@@ -7,6 +7,7 @@
 import { isIP } from 'node:net';
 import type { EndpointRecord } from '../../model/session/messages.ts';
 import type { RoutingState } from '../../worker/types.ts';
+import { endpointsByNode } from './endpoints.ts';
 import { bridgeName, type FamilyNetwork } from './family.ts';
 import type { TablePart } from './filter.ts';
 import { type NftSet, plainSet } from './nft.ts';
@@ -19,8 +20,7 @@ export function nodeTaskPorts(
   nodeId: string,
 ): Map<string, Set<string>> {
   const found = new Map<string, Set<string>>();
-  for (const endpoint of endpoints.values()) {
-    if (endpoint.nodeId !== nodeId) continue;
+  for (const endpoint of endpointsByNode.of(endpoints).get(nodeId) ?? []) {
     for (const { networkId, address } of endpoint.networks) {
       if (address !== '' || !networks.has(networkId) || networks.get(networkId)?.driver !== undefined)
         continue;

@@ -6,9 +6,11 @@
  * - The node's own packets to a task are not forwarded, so its probes always pass.
  * - The ingress network has its own filter, and a policy's `ingress` does not apply there.
  */
+import { Grouping } from '../../base/incremental/grouping.ts';
+import { NO_ENTRIES } from '../../base/map-changes.ts';
 import { formatIpAddress, parseIpPrefix, prefixStart } from '../../model/network/ip-address.ts';
 import type { MemberRecord } from '../../model/network/policy-members.ts';
-import { selectedEndpoints } from '../../model/network/selected-endpoints.ts';
+import type { ServiceRecord } from '../../model/session/messages.ts';
 import {
   ANY_SERVICE,
   type Direction,
@@ -18,8 +20,10 @@ import {
   type PolicyRule,
 } from '../../model/workload/network-policy.ts';
 import type { RoutingState } from '../../worker/types.ts';
+import { endpointsByService } from './endpoints.ts';
 import { bareAddress, type FamilyNetwork, familyNetworks, taskMac } from './family.ts';
 import { LINK_CONTROL, type TablePart } from './filter.ts';
+import { LastResult } from './memo.ts';
 import { type NftChain, type NftSet, type NftTable, plainSet } from './nft.ts';
 
 type Family = FamilyNetwork['family'];
@@ -45,8 +49,18 @@ const TRANSPORTS = 'meta l4proto { tcp, udp }';
 /** Before the filter of networks, although a drop in either is final. */
 const hook = (name: string): string => `type filter hook ${name} priority -20`;
 
+const taskIdOf = ({ taskId }: MemberRecord): string => taskId;
+const membersByNode = new Grouping<MemberRecord>((member) => [[member.nodeId, member]], taskIdOf);
+const membersByService = new Grouping<MemberRecord>((member) => [[member.service, member]], taskIdOf);
+const selectorsByName = new Grouping<ServiceRecord>(
+  (service) => (service.selector === undefined ? [] : [[service.name, service]]),
+  ({ id }) => id,
+);
+const lastPlan = new LastResult<PolicyPlan>();
+
+/** The same plan for as long as the networks, this node's tasks and the services that their policies name are. */
 export function planPolicies(routing: RoutingState, nodeId: string): PolicyPlan {
-  const local = [...(routing.members?.values() ?? [])].filter((member) => member.nodeId === nodeId);
+  const local = membersByNode.of(routing.members ?? NO_ENTRIES).get(nodeId) ?? [];
   const subjects = [...Map.groupBy(local, ({ serviceId }) => serviceId)].flatMap(
     ([id, tasks]): Subject | [] => {
       const policy = routing.services.get(id)?.networkPolicy;
@@ -54,7 +68,26 @@ export function planPolicies(routing: RoutingState, nodeId: string): PolicyPlan 
     },
   );
   if (subjects.length === 0) return NO_POLICIES;
-  const peers = tasksByService(routing);
+  const names = subjects
+    .flatMap(({ policy }) => [...(policy.ingress ?? []), ...(policy.egress ?? [])])
+    .flatMap(({ peers = [] }) => peers.flatMap(({ service }) => service ?? []));
+  const named = new Map(names.map((name) => [name, groupsNamed(routing, name)]));
+  const inputs = [
+    local,
+    ...routing.networks.values(),
+    ...subjects.flatMap(({ id, policy }) => [id, policy]),
+    ...[...named].flatMap(([name, groups]) => [name, ...groups]),
+  ];
+  return lastPlan.of(inputs, () =>
+    planSubjects(routing, subjects, new Map(Array.from(named, ([name, groups]) => [name, groups.flat()]))),
+  );
+}
+
+function planSubjects(
+  routing: RoutingState,
+  subjects: readonly Subject[],
+  peers: ReadonlyMap<string, readonly Placed[]>,
+): PolicyPlan {
   const parts = new Map<NftTable['family'], TablePart>([['bridge', linkLocalPart(subjects)]]);
   for (const family of ['ip', 'ip6'] as const) {
     const networks = familyNetworks(routing.networks.values(), family);
@@ -68,18 +101,16 @@ export function planPolicies(routing: RoutingState, nodeId: string): PolicyPlan 
   };
 }
 
-/** By the service's name. A selector service stands for its endpoints. */
-function tasksByService({
-  members,
-  endpoints,
-  services,
-}: RoutingState): ReadonlyMap<string, readonly Placed[]> {
-  const tasks: Map<string, Placed[]> = Map.groupBy(members?.values() ?? [], ({ service }) => service);
-  for (const endpoint of endpoints.values()) {
-    for (const selected of selectedEndpoints(endpoint))
-      tasks.getOrInsert(services.get(selected.serviceId)?.name ?? '', []).push(selected);
-  }
-  return tasks;
+/** The tasks of the service with this name. A selector service stands for its endpoints. */
+function groupsNamed(
+  { members = NO_ENTRIES, endpoints, services }: RoutingState,
+  name: string,
+): (readonly Placed[])[] {
+  const selectors = selectorsByName.of(services).get(name) ?? [];
+  return [
+    membersByService.of(members).get(name),
+    ...selectors.map(({ id }) => endpointsByService.of(endpoints).get(id)),
+  ].filter((group) => group !== undefined);
 }
 
 /** No policy names IPv6 link-local addresses, at which tasks could otherwise reach one another. */
@@ -249,23 +280,4 @@ function rangeIn(family: Family, text: string): string | undefined {
 function portRule({ protocol, port, endPort = port }: PolicyPort): string {
   if (port === undefined) return `meta l4proto ${protocol} accept`;
   return `${protocol} dport ${port === endPort ? port : `${port}-${endPort}`} accept`;
-}
-
-/** `tables` with the rules of the policies, which stay also while their networks are not built. */
-export function withPolicies(
-  tables: readonly NftTable[],
-  { parts }: PolicyPlan,
-  name: string,
-): readonly NftTable[] {
-  const byFamily = new Map(tables.map((table) => [table.family, table]));
-  for (const [family, { sets, chains }] of parts) {
-    const table = byFamily.get(family);
-    byFamily.set(family, {
-      family,
-      name,
-      sets: new Map([...(table?.sets ?? []), ...sets]),
-      chains: new Map([...(table?.chains ?? []), ...chains]),
-    });
-  }
-  return [...byFamily.values()];
 }

@@ -1,4 +1,6 @@
 /** Builds the routes, policy rules and neighbour entries that accompany the service rules, and diffs sets of them. */
+import { Grouping } from '../../base/incremental/grouping.ts';
+import { changedKeys } from '../../base/map-changes.ts';
 import {
   type BatchOperation,
   entryId,
@@ -77,18 +79,23 @@ export function permanentNeighbour(
   return { kind: 'neighbour', key: `${address} lladdr ${mac} dev ${device}`, family, address, mac, device };
 }
 
+/** By `entryId`. */
+export const routesById: Grouping<RoutingEntry> = new Grouping(
+  (entry) => [[entryId(entry), entry]],
+  ({ key }) => key,
+);
+
 /** The operations that turn `before` into `after`: IPv4 first, and within a family deletions first. */
 export function diffRouting(
   before: ReadonlyMap<string, RoutingEntry>,
   after: ReadonlyMap<string, RoutingEntry>,
 ): BatchOperation[] {
-  let stale = [...before.values()].filter(({ key }) => !after.has(key));
-  if (stale.length > 0) {
-    // An entry that was replaced in place no longer exists; deleting it would delete its replacement.
-    const desired = new Set([...after.values()].map(entryId));
-    stale = stale.filter((entry) => !desired.has(entryId(entry)));
-  }
-  const missing = [...after.values()].filter(({ key }) => !before.has(key));
+  const keys = [...changedKeys(before, after)];
+  // An entry that was replaced in place no longer exists; deleting it would delete its replacement.
+  const stale = keys
+    .flatMap((key) => (after.has(key) ? [] : (before.get(key) ?? [])))
+    .filter((entry) => !routesById.of(after).has(entryId(entry)));
+  const missing = keys.flatMap((key) => (before.has(key) ? [] : (after.get(key) ?? [])));
   const operations = [
     ...stale.map((entry) => ({ kind: 'delete-entry', entry }) as const),
     ...missing.map((entry) => ({ kind: 'add-entry', entry }) as const),

@@ -5,31 +5,46 @@
  * - A virtual IP is reachable only from its own network and from the host.
  * - The client's address is preserved wherever the reply takes the same path back.
  * - A port with a backend that only the user-space proxy can reach is left to the proxy.
+ *
+ * The rules are planned in parts, which rule-planner.ts merges: one for the networks, and one for each service.
  */
-import type { ServiceRecord } from '../../model/session/messages.ts';
-import type { RoutingState } from '../../worker/types.ts';
-import { withDnsChains } from './dns.ts';
+import type { Groups } from '../../base/incremental/grouping.ts';
+import { allPorts } from '../../model/network/port-addresses.ts';
+import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../model/session/messages.ts';
+import { dnsChains } from './dns.ts';
 import { type Frontend, frontendChain, frontendChains, type Backend, backendsOn } from './frontends.ts';
 import { bridgeName, type FamilyNetwork, familyNetworks, solicitedAddress } from './family.ts';
-import { bridgeFilter, forwardFilter, linkLocalFilter, loopbackGuard, type TablePart } from './filter.ts';
-import { type MeshPlan, planMesh } from './mesh.ts';
+import {
+  boundPorts,
+  bridgeFilter,
+  exposedPorts,
+  forwardFilter,
+  linkLocalFilter,
+  loopbackGuard,
+  type TablePart,
+} from './filter.ts';
+import { meshFrontends, type MeshPlan, planMesh, portMaps } from './mesh.ts';
 import { type NftChain, type NftSet, type NftTable, plainSet as set } from './nft.ts';
-import { nodeTaskMarks, nodeTaskPorts } from './node-tasks.ts';
 import { dispatchPorts, type PortDispatch } from './selectors.ts';
 import { localRoute, proxiedNeighbour } from './routes.ts';
 import type { RoutingEntry } from './operations.ts';
 import type { RuleSettings } from './types.ts';
-import { groupTasks, type TaskGroups } from './endpoints.ts';
 
 /** The name of swarmd's table in each family. */
 export const TABLE = 'swarmd';
 
-/** The desired kernel state for services. */
-export interface RulePlan {
-  readonly tables: readonly NftTable[];
-  readonly routes: ReadonlyMap<string, RoutingEntry>;
-  /** The backends of each frontend. */
-  readonly backends: ReadonlySet<readonly Backend[]>;
+/** Some of the desired kernel state. Parts may have sets of the same name, whose elements are then merged. */
+export interface RulePart {
+  readonly tables: readonly (readonly [NftTable['family'], TablePart])[];
+  readonly routes?: readonly RoutingEntry[];
+  readonly backends?: readonly Backend[];
+}
+
+/** The networks of one family, of which there is at least one. */
+export interface FamilyView {
+  readonly family: 'ip' | 'ip6';
+  readonly networks: ReadonlyMap<string, FamilyNetwork>;
+  readonly ingress: FamilyNetwork | undefined;
 }
 
 /** Marks balanced connections for masquerading, which they need if bridge netfilter is unavailable. */
@@ -45,88 +60,72 @@ const PROTOCOLS = 'meta l4proto { tcp, udp, sctp }';
  */
 const CLOSED = ['protocol tcp', 'policy = { last_ack : 5, time_wait : 1 }'];
 
-/**
- * Plans the rules of one node. `endpoints` are those of `routing`; if they were grouped from the previous groups,
- * unchanged services are served from memos.
- */
-export function planRules(
-  routing: RoutingState,
-  settings: RuleSettings,
-  endpoints: TaskGroups = groupTasks(routing.endpoints.values()),
-): RulePlan {
-  const tables: NftTable[] = [];
-  const routes = new Map<string, RoutingEntry>();
-  const backends = new Set<readonly Backend[]>();
-  const vips = new Set<string>();
-  const solicitedGroups = new Set<string>();
+/** What the rules need whatever the services are: the base chains, and the sets that the services fill. */
+export function networksPart(assigned: readonly AssignedNetwork[], settings: RuleSettings): RulePart {
+  const tables: [NftTable['family'], TablePart][] = [];
+  const routes: RoutingEntry[] = [];
   const ingress: FamilyNetwork[] = [];
-  const nodePorts = nodeTaskPorts(routing, settings.nodeId);
   for (const family of ['ip', 'ip6'] as const) {
-    const networks = familyNetworks(routing.networks.values(), family);
+    const networks = familyNetworks(assigned, family);
     if (networks.length === 0) continue;
-    const frontends = vipFrontends(routing, endpoints, networks, settings);
-    const mesh = planMesh(routing, endpoints, networks, family, settings);
-    const filter = forwardFilter(routing, endpoints, networks, settings, rejectRules(family));
-    const guard = family === 'ip' ? [loopbackGuard(routing)] : [];
+    const mesh = planMesh(networks, family, settings);
     tables.push(
-      withParts(
-        serviceTable(family, networks, frontends, mesh, settings),
-        nodeTaskMarks(nodePorts, networks),
-        filter,
-        ...guard,
-      ),
+      [family, serviceTable(family, networks, mesh, settings)],
+      [family, forwardFilter(networks, rejectRules(family))],
     );
+    if (family === 'ip') tables.push([family, loopbackGuard()]);
     ingress.push(...networks.filter((network) => network.ingress));
-    for (const { network, address } of frontends) {
-      const device = bridgeName(network);
-      const entry = family === 'ip' ? localRoute(address) : proxiedNeighbour(address, device);
-      routes.set(entry.key, entry);
-      if (family === 'ip') vips.add(address);
-      else solicitedGroups.add(`"vx${network.vni}" . ${solicitedAddress(address)}`);
-    }
-    for (const entry of mesh.routes) routes.set(entry.key, entry);
-    for (const frontend of [...frontends.flatMap(balancersOf), ...mesh.frontends])
-      backends.add(frontend.backends);
+    routes.push(...mesh.routes);
   }
+  if (tables.length === 0) return { tables };
   const [first, second] = ingress;
-  if (first !== undefined && second === undefined) {
-    const empty: NftTable = { family: 'ip6', name: TABLE, sets: new Map(), chains: new Map() };
-    tables[1] = withParts(tables[1] ?? empty, linkLocalFilter(first));
+  if (first !== undefined && second === undefined) tables.push(['ip6', linkLocalFilter(first)]);
+  tables.push(['bridge', bridgeTable()], ['bridge', bridgeFilter(ingress, settings)]);
+  if (settings.redirectsDns === true) {
+    for (const family of ['ip', 'bridge'] as const)
+      tables.push([family, { sets: [], chains: dnsChains(assigned, family) }]);
   }
-  if (tables.length > 0) {
-    tables.push(withParts(bridgeTable(vips, solicitedGroups), bridgeFilter(ingress, settings)));
-  }
-  if (settings.redirectsDns !== true) return { tables, routes, backends };
+  return { tables, routes };
+}
+
+/** What one service and its `tasks` add in one family. It must not depend on the networks' peers. */
+export function servicePart(
+  service: ServiceRecord,
+  tasks: readonly EndpointRecord[],
+  publishers: Groups<ServiceRecord>,
+  { family, networks, ingress }: FamilyView,
+  settings: RuleSettings,
+): RulePart {
+  const vips = vipFrontends(service, tasks, networks, settings);
+  const published = ingress === undefined ? [] : meshFrontends(service, tasks, publishers, ingress, settings);
+  const balancers = vips.flatMap(balancersOf).map((frontend) => ({ ...frontend, mark: vipMark(settings) }));
+  const [affinity, chains] = frontendChains([...balancers, ...published], family);
+  const dispatchers = vips.flatMap(({ id, dispatch }) =>
+    dispatch === undefined || dispatch.frontends.length === 0
+      ? []
+      : [[frontendChain(id), dispatch.chain] as const],
+  );
+  const shared = [
+    ...vipSets(family, vips),
+    ...portMaps(published, family),
+    ...(ingress === undefined ? [] : [exposedPorts(service, tasks, ingress, settings.nodeId)]),
+    ...(family === 'ip' ? [boundPorts(allPorts(service))] : []),
+  ];
+  const isFilled = ([, { elements }]: readonly [string, NftSet]): boolean => elements.size > 0;
   return {
-    tables: tables.map((table) => withDnsChains(table, routing.networks.values())),
-    routes,
-    backends,
+    tables: [
+      [family, { sets: [...shared.filter(isFilled), ...affinity], chains: [...chains, ...dispatchers] }],
+      ['bridge', { sets: bridgeSets(vips).filter(isFilled), chains: [] }],
+    ],
+    routes: vips.map(({ network, address }) =>
+      family === 'ip' ? localRoute(address) : proxiedNeighbour(address, bridgeName(network)),
+    ),
+    backends: [...balancers, ...published].flatMap(({ backends }) => backends),
   };
 }
 
-function withParts(table: NftTable, ...parts: TablePart[]): NftTable {
-  return {
-    ...table,
-    sets: new Map([...table.sets, ...parts.flatMap(({ sets }) => sets)]),
-    chains: new Map([...table.chains, ...parts.flatMap(({ chains }) => chains)]),
-  };
-}
-
-/** The backends that are in `before` but not in `after`, as node ids by {@link backendKey}. */
-export function removedBackends(before: RulePlan, after: RulePlan): ReadonlyMap<string, string> {
-  const removed = new Map<string, string>();
-  for (const backends of before.backends) {
-    if (after.backends.has(backends)) continue;
-    for (const backend of backends) removed.set(backendKey(backend), backend.nodeId);
-  }
-  if (removed.size === 0) return removed;
-  for (const backends of after.backends) for (const backend of backends) removed.delete(backendKey(backend));
-  return removed;
-}
-
-/** The task's address. A node's address has other uses, so a space and the port follow it; 0 stands for all. */
-function backendKey({ address, atNode, port = 0 }: Backend): string {
-  return atNode === true ? `${address} ${port}` : address;
+function vipMark({ features }: RuleSettings): string {
+  return features.bridgeNetfilter ? '' : `ct mark set ${VIP_MARK} `;
 }
 
 interface VipFrontend extends Frontend {
@@ -141,35 +140,23 @@ function balancersOf(frontend: VipFrontend): readonly Frontend[] {
   return frontend.dispatch?.frontends ?? (frontend.backends.length > 0 ? [frontend] : []);
 }
 
-/** One frontend per network of each service in VIP mode, even if it has no backends. */
+/** One frontend per network of a service in VIP mode, even if it has no backends. */
 function vipFrontends(
-  routing: RoutingState,
-  endpoints: TaskGroups,
-  networks: readonly FamilyNetwork[],
-  settings: RuleSettings,
+  service: ServiceRecord,
+  tasks: readonly EndpointRecord[],
+  networks: FamilyView['networks'],
+  { nodeId }: RuleSettings,
 ): VipFrontend[] {
-  const byId = new Map(networks.map((network) => [network.id as string, network]));
-  const frontends: VipFrontend[] = [];
-  for (const service of routing.services.values()) {
-    if (service.mode !== 'vip') continue;
-    for (const virtual of service.virtualIps) {
-      const network = byId.get(virtual.networkId);
-      const address = network === undefined ? '' : network.addressOf(virtual);
-      if (network === undefined || network.ingress || address === '') continue;
-      const tasks = endpoints.get(service.id) ?? [];
-      const base = { ...frontendOf(service), id: address, network, address };
-      frontends.push(
-        service.selector === undefined
-          ? { ...base, backends: backendsOn(network, tasks, settings.nodeId) }
-          : {
-              ...base,
-              backends: [],
-              dispatch: dispatchPorts(network, address, tasks, base.sticky, settings.nodeId),
-            },
-      );
-    }
-  }
-  return frontends.toSorted((a, b) => (a.address < b.address ? -1 : 1));
+  if (service.mode !== 'vip') return [];
+  return service.virtualIps.flatMap((virtual): VipFrontend | [] => {
+    const network = networks.get(virtual.networkId);
+    const address = network === undefined ? '' : network.addressOf(virtual);
+    if (network === undefined || network.ingress || address === '') return [];
+    const base = { ...frontendOf(service), id: address, network, address };
+    return service.selector === undefined
+      ? { ...base, backends: backendsOn(network, tasks, nodeId) }
+      : { ...base, backends: [], dispatch: dispatchPorts(network, address, tasks, base.sticky, nodeId) };
+  });
 }
 
 function frontendOf(service: ServiceRecord): Pick<Frontend, 'sticky' | 'port'> {
@@ -184,79 +171,45 @@ function map(type: string, elements: Iterable<readonly [string, string]>): NftSe
   return { kind: 'map', options: [`type ${type}`], elements: new Map(elements) };
 }
 
+/** The sets that lead to the chains of virtual IPs. */
+function vipSets(family: 'ip' | 'ip6', frontends: readonly VipFrontend[]): TablePart['sets'] {
+  const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
+  const open = frontends.filter((frontend) => balancersOf(frontend).length > 0);
+  const addresses = frontends.map(({ address }) => address);
+  const itself = open
+    .flatMap(balancersOf)
+    .flatMap(({ backends }) => backends.filter(({ local, atNode }) => local && atNode !== true))
+    .map(({ address }) => `${address} . ${address}`);
+  const verdicts = (keyOf: (frontend: VipFrontend) => string): [string, string][] =>
+    open.map((frontend) => [keyOf(frontend), `goto ${frontendChain(frontend.id)}`]);
+  const fromTasks = verdicts(({ network, address }) => `"${bridgeName(network)}" . ${address}`);
+  const fromHost = verdicts(({ address }) => address);
+  return [
+    ['virtual', set(type, addresses)],
+    ['itself', set(`${type} . ${type}`, itself)],
+    ['services', map(`ifname . ${type} : verdict`, fromTasks)],
+    ['host', map(`${type} : verdict`, fromHost)],
+  ];
+}
+
 function serviceTable(
   family: 'ip' | 'ip6',
   networks: readonly FamilyNetwork[],
-  frontends: readonly VipFrontend[],
   mesh: MeshPlan,
   settings: RuleSettings,
-): NftTable {
-  const address = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
-  const open = frontends.filter((frontend) => balancersOf(frontend).length > 0);
-  const balancers = open.flatMap(balancersOf);
-  const itself = balancers.flatMap(({ backends }) =>
-    backends.filter(({ local, atNode }) => local && atNode !== true),
-  );
-  const mark = settings.features.bridgeNetfilter ? '' : `ct mark set ${VIP_MARK} `;
+): TablePart {
+  const subnets = networks.map(({ subnet }) => subnet);
   const chain = (hook: string, ...rules: string[]): NftChain => ({ hook, rules });
-  const [sets, chains] = frontendChains(
-    [...balancers.map((frontend) => ({ ...frontend, mark })), ...mesh.frontends],
-    family,
-  );
   return {
-    family,
-    name: TABLE,
-    sets: new Map<string, NftSet>([
-      [
-        'virtual',
-        set(
-          address,
-          frontends.map((frontend) => frontend.address),
-        ),
-      ],
-      [
-        'itself',
-        set(
-          `${address} . ${address}`,
-          itself.map((one) => `${one.address} . ${one.address}`),
-        ),
-      ],
-      [
-        'networks',
-        set(
-          address,
-          networks.map(({ subnet }) => subnet),
-          'flags interval',
-        ),
-      ],
-      [
-        'services',
-        map(
-          `ifname . ${address} : verdict`,
-          open.map((frontend) => [
-            `"${bridgeName(frontend.network)}" . ${frontend.address}`,
-            `goto ${frontendChain(frontend.id)}`,
-          ]),
-        ),
-      ],
-      [
-        'host',
-        map(
-          `${address} : verdict`,
-          open.map((frontend) => [frontend.address, `goto ${frontendChain(frontend.id)}`]),
-        ),
-      ],
+    sets: [
+      ...vipSets(family, []),
+      ['networks', set(family === 'ip' ? 'ipv4_addr' : 'ipv6_addr', subnets, 'flags interval')],
       ...(settings.features.conntrackTimeouts
         ? [['closed', policy(...CLOSED, `l3proto ${family}`)] as const]
         : []),
       ...mesh.sets,
-      ...sets,
-    ]),
-    chains: new Map<string, NftChain>([
-      ...chains,
-      ...open.flatMap(({ id, dispatch }) =>
-        dispatch === undefined ? [] : [[frontendChain(id), dispatch.chain] as const],
-      ),
+    ],
+    chains: [
       [
         'prerouting',
         chain(
@@ -282,14 +235,14 @@ function serviceTable(
             : []),
           `${family} saddr . ${family} daddr @itself masquerade`,
           `${family} saddr @virtual masquerade`,
-          ...(mark === '' ? [] : [`ct mark ${VIP_MARK} masquerade`]),
+          ...(vipMark(settings) === '' ? [] : [`ct mark ${VIP_MARK} masquerade`]),
           ...mesh.postrouting,
           ...outboundRules(family, networks, settings.translated?.[family] ?? []),
         ),
       ],
       ['input_refuse', chain('type filter hook input priority -10', ...rejectRules(family))],
       ...mesh.chains,
-    ]),
+    ],
   };
 }
 
@@ -313,7 +266,7 @@ function outboundRules(
 }
 
 /** Each node answers ARP and NDP for virtual IPs itself, so those requests must not cross the VXLAN. */
-function bridgeTable(vips: Iterable<string>, solicitedGroups: Iterable<string>): NftTable {
+function bridgeTable(): TablePart {
   const chain = (hook: string, device: string): NftChain => ({
     hook: `type filter hook ${hook} priority 0`,
     rules: [
@@ -322,16 +275,22 @@ function bridgeTable(vips: Iterable<string>, solicitedGroups: Iterable<string>):
     ],
   });
   return {
-    family: 'bridge',
-    name: TABLE,
-    sets: new Map([
-      ['virtual', set('ipv4_addr', vips)],
-      ['solicited', set('ifname . ipv6_addr', solicitedGroups)],
-    ]),
-    chains: new Map([
+    sets: bridgeSets([]),
+    chains: [
       ['forward', chain('forward', 'oifname')],
       ['output', chain('output', 'oifname')],
       ['input', chain('input', 'iifname')],
-    ]),
+    ],
   };
+}
+
+function bridgeSets(frontends: readonly VipFrontend[]): TablePart['sets'] {
+  const vips = frontends.flatMap(({ network, address }) => (network.family === 'ip' ? address : []));
+  const solicited = frontends.flatMap(({ network, address }) =>
+    network.family === 'ip' ? [] : `"vx${network.vni}" . ${solicitedAddress(address)}`,
+  );
+  return [
+    ['virtual', set('ipv4_addr', vips)],
+    ['solicited', set('ifname . ipv6_addr', solicited)],
+  ];
 }

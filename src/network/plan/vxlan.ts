@@ -5,12 +5,20 @@
  * frames would otherwise be flooded: those of attached containers, and the random ones that engines 28.0 to 29.2 assign
  * on connect.
  */
+import { isIPv4 } from 'node:net';
+import { changedKeys } from '../../base/map-changes.ts';
+import { endpointsBy } from '../../model/network/endpoint-groups.ts';
+import type { AssignedNetwork, EndpointRecord } from '../../model/session/messages.ts';
+import { addressesOf, endpointsByAddress } from './endpoints.ts';
+import { addressInMac, bareAddress, gatewayMac, taskMac, tunnelAddress } from './family.ts';
+import { Memo } from './memo.ts';
 import {
   FLOOD_MAC,
   type ForwardingEntry,
   type NetworkStep,
   type ObservedDevice,
   type ObservedNetworks,
+  type OverlaySettings,
   type VxlanDevice,
 } from './types.ts';
 import type { BatchOperation, FdbEntry, KernelOperation } from './operations.ts';
@@ -52,7 +60,10 @@ export function diffDevice(
 }
 
 /** One step that turns a device's `current` FDB entries into the desired ones; empty if they are equal. */
-export function forwardingSteps(desired: VxlanDevice, current: readonly ForwardingEntry[]): NetworkStep[] {
+function forwardingSteps(
+  desired: Pick<VxlanDevice, 'name' | 'networkId' | 'forwarding'>,
+  current: readonly ForwardingEntry[],
+): NetworkStep[] {
   const operations = diffForwarding(desired.name, desired.forwarding, current);
   return operations.length === 0 ? [] : [{ kind: 'kernel', networkId: desired.networkId, operations }];
 }
@@ -67,11 +78,7 @@ function sameDevice(found: ObservedDevice, desired: VxlanDevice, alias: string):
   );
 }
 
-/** Set difference by object identity, which cheaply skips the memoised entries of unchanged tasks. */
-function without(entries: readonly ForwardingEntry[], others: readonly ForwardingEntry[]): ForwardingEntry[] {
-  const known = new Set(others);
-  return entries.filter((entry) => !known.has(entry));
-}
+const key = ({ mac, peer }: ForwardingEntry): string => `${mac} ${peer}`;
 
 /** The operations that turn `current` into `desired`, deletions first. */
 function diffForwarding(
@@ -79,15 +86,122 @@ function diffForwarding(
   desired: readonly ForwardingEntry[],
   current: readonly ForwardingEntry[],
 ): BatchOperation[] {
-  const [added, removed] = [without(desired, current), without(current, desired)];
-  const key = (entry: ForwardingEntry): string => `${entry.mac} ${entry.peer}`;
-  const [addedKeys, removedKeys] = [new Set(added.map(key)), new Set(removed.map(key))];
-  const replaced = new Set(added.map((entry) => entry.mac).filter((mac) => mac !== FLOOD_MAC));
-  const stale = removed.filter((entry) => !addedKeys.has(key(entry)) && !replaced.has(entry.mac));
-  const missing = added.filter((entry) => !removedKeys.has(key(entry)));
+  const [desiredKeys, currentKeys] = [new Set(desired.map(key)), new Set(current.map(key))];
+  const replaced = new Set(desired.map((entry) => entry.mac).filter((mac) => mac !== FLOOD_MAC));
+  const stale = current.filter((entry) => !desiredKeys.has(key(entry)) && !replaced.has(entry.mac));
+  const missing = desired.filter((entry) => !currentKeys.has(key(entry)));
   const fdb = ({ mac, peer }: ForwardingEntry): FdbEntry => ({ kind: 'fdb', device, mac, peer });
   return [
     ...stale.map((entry): BatchOperation => ({ kind: 'delete-entry', entry: fdb(entry) })),
     ...missing.map((entry): BatchOperation => ({ kind: 'add-entry', entry: fdb(entry) })),
   ];
+}
+
+type Endpoints = ReadonlyMap<string, EndpointRecord>;
+
+interface Peers {
+  /** The flood entries, and those of the gateways, by `key`. */
+  readonly entries: ReadonlyMap<string, ForwardingEntry>;
+  /** Where frames are sent to, by the address of the node. */
+  readonly destinations: ReadonlyMap<string, string>;
+}
+
+const peersMemo = new Memo<AssignedNetwork, Peers>();
+
+function peersOf(network: AssignedNetwork): Peers {
+  return peersMemo.of(network, '', () => {
+    const own = bareAddress(network.gateway);
+    const peers = network.peers.filter((peer) => isIPv4(peer.address) && bareAddress(peer.gateway) !== own);
+    const destinations = new Map(
+      peers.map(({ address, nodeId }) => [
+        address,
+        network.encrypted === true ? tunnelAddress(nodeId) : address,
+      ]),
+    );
+    const gateways = new Map<string, ForwardingEntry>();
+    for (const { gateway, address } of peers) {
+      if (gateway === '') continue;
+      const mac = gatewayMac(bareAddress(gateway));
+      gateways.set(mac, { mac, peer: destinations.get(address) ?? address });
+    }
+    const flood = Array.from(destinations.values(), (peer) => ({ mac: FLOOD_MAC, peer }));
+    const entries = new Map([...flood, ...gateways.values()].map((entry) => [key(entry), entry]));
+    return { entries, destinations };
+  });
+}
+
+/** The entries of those of `tasks` that run on other nodes. If two have one address, the greater id gets it. */
+function taskEntries(
+  network: AssignedNetwork,
+  tasks: readonly EndpointRecord[],
+  settings: OverlaySettings,
+): ForwardingEntry[] {
+  const { destinations } = peersOf(network);
+  const found = new Map<string, { readonly taskId: string; readonly peer: string }>();
+  for (const { taskId, nodeId, nodeAddress, networks } of tasks) {
+    if (nodeId === settings.nodeId || nodeAddress === settings.address) continue;
+    // A task on a node that is not yet a peer is left to flooding: a wrong entry would black-hole its traffic.
+    const peer = destinations.get(nodeAddress);
+    if (peer === undefined) continue;
+    for (const attachment of networks) {
+      if (attachment.networkId !== network.id) continue;
+      const address = bareAddress(attachment.address);
+      if (isIPv4(address) && taskId > (found.get(address)?.taskId ?? ''))
+        found.set(address, { taskId, peer });
+    }
+  }
+  return Array.from(found, ([address, { peer }]) => ({ mac: taskMac(address), peer }));
+}
+
+/** All FDB entries of a network. */
+export function forwardingEntries(
+  network: AssignedNetwork,
+  tasks: readonly EndpointRecord[],
+  settings: OverlaySettings,
+): ForwardingEntry[] {
+  return [...peersOf(network).entries.values(), ...taskEntries(network, tasks, settings)];
+}
+
+/** Whether `entry` is among {@link forwardingEntries}. */
+export function hasForwarding(
+  network: AssignedNetwork,
+  endpoints: Endpoints,
+  entry: ForwardingEntry,
+  settings: OverlaySettings,
+): boolean {
+  const tasks = endpointsByAddress.of(endpoints).get(addressInMac(entry.mac)) ?? [];
+  return (
+    peersOf(network).entries.has(key(entry)) ||
+    taskEntries(network, tasks, settings).some((one) => key(one) === key(entry))
+  );
+}
+
+const endpointsByNodeAddress = endpointsBy(({ nodeAddress }) => [nodeAddress]);
+
+/**
+ * The steps between two versions of the networks and endpoints. Only the addresses of changed tasks, and of tasks on
+ * changed peers, are planned again.
+ */
+export function forwardingChanges(
+  networks: readonly (readonly [before: AssignedNetwork, after: AssignedNetwork])[],
+  before: Endpoints,
+  after: Endpoints,
+  settings: OverlaySettings,
+): NetworkStep[] {
+  const changed = [...changedKeys(before, after)].flatMap((id) =>
+    [before.get(id), after.get(id)].filter((endpoint) => endpoint !== undefined),
+  );
+  return networks.flatMap(([old, network]) => {
+    const moved = [...changedKeys(peersOf(old).destinations, peersOf(network).destinations)].flatMap(
+      (address) => endpointsByNodeAddress.of(after).get(address) ?? [],
+    );
+    const addresses = [...changed, ...moved].flatMap((endpoint) => addressesOf(endpoint, network.id));
+    const entriesOf = (version: AssignedNetwork, endpoints: Endpoints): ForwardingEntry[] => {
+      const tasks = addresses.flatMap((address) => endpointsByAddress.of(endpoints).get(address) ?? []);
+      return (old === network ? taskEntries : forwardingEntries)(version, tasks, settings);
+    };
+    const current = entriesOf(old, before);
+    const device = { networkId: network.id, name: `vx${network.vni}`, forwarding: entriesOf(network, after) };
+    return forwardingSteps(device, current);
+  });
 }

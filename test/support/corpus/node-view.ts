@@ -8,7 +8,7 @@ import type { Store } from '../../../src/manager/state/store.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { NftTable } from '../../../src/network/plan/nft.ts';
-import { planRules } from '../../../src/network/plan/services.ts';
+import { planRules } from '../../../src/network/plan/rule-planner.ts';
 import { noAssignments, receive, routingOf } from '../../../src/worker/core/assignments.ts';
 
 const features = { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true };

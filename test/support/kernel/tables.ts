@@ -8,7 +8,7 @@ import { KernelRules } from '../../../src/network/kernel/nft/rules.ts';
 import { kernelExecutor } from '../../../src/network/kernel/netlink/executor.ts';
 import { nftSession } from '../../../src/network/kernel/nft/session.ts';
 import { kernelView } from '../../../src/network/kernel/netlink/view.ts';
-import { planRules } from '../../../src/network/plan/services.ts';
+import { planRules } from '../../../src/network/plan/rule-planner.ts';
 import { endpoint, network, routing, service } from '../fixtures/routing.ts';
 
 const SERVICES = 120;

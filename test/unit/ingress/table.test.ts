@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { buildIngressTable } from '../../../src/ingress/table.ts';
+import { IngressTable } from '../../../src/ingress/table.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const ingress = network('ingress', 4096, { ingress: true });
@@ -21,7 +21,7 @@ test('a task is reached at its ingress address and target port', () => {
       endpoint('web', 2, { nodeId: 'node-b', on: [[ingress, '10.16.0.6']] }),
     ],
   });
-  const port = buildIngressTable(state, here).get('tcp/8080');
+  const port = new IngressTable(here).update(state).get('tcp/8080');
   assert.deepEqual(
     port?.backends.map(({ host, port: number, local }) => [host, number, local]),
     [
@@ -41,7 +41,7 @@ test('a mapped port is reached on loopback locally, and on the node address remo
       endpoint('web', 2, { ports, nodeId: 'node-b', nodeAddress: '192.0.2.2' }),
     ],
   });
-  const port = buildIngressTable(state, here).get('tcp/8080');
+  const port = new IngressTable(here).update(state).get('tcp/8080');
   assert.deepEqual(
     port?.backends.map(({ host, port: number }) => [host, number]),
     [
@@ -62,8 +62,8 @@ test('a node without the overlay hands over to the node of the task', () => {
   // Such as one whose engine is away: the managers take it off the networks.
   const offNetworks = { ...state, networks: new Map() };
   for (const port of [
-    buildIngressTable(state, { nodeId: 'node-a', overlay: false }).get('tcp/8080'),
-    buildIngressTable(offNetworks, here).get('tcp/8080'),
+    new IngressTable({ nodeId: 'node-a', overlay: false }).update(state).get('tcp/8080'),
+    new IngressTable(here).update(offNetworks).get('tcp/8080'),
   ]) {
     assert.deepEqual(
       port?.backends.map(({ host, port: number }) => [host, number]),
@@ -80,7 +80,7 @@ test('host-mode ports, unallocated ports and unreachable tasks are omitted', () 
     services: [service('web', { ports: [hostMode, unallocated] }), service('api', { tcp: [[8081, 80]] })],
     endpoints: [endpoint('api', 1, { on: [[app, '10.16.1.5']] })],
   });
-  const table = buildIngressTable(state, here);
+  const table = new IngressTable(here).update(state);
   assert.deepEqual([...table.keys()], ['tcp/8081']);
   assert.deepEqual(table.get('tcp/8081')?.backends, []);
 });
@@ -88,7 +88,7 @@ test('host-mode ports, unallocated ports and unreachable tasks are omitted', () 
 test('of two services with one port the smaller id has it, whatever the order', () => {
   const services = [service('b', { tcp: [[8080, 80]] }), service('a', { tcp: [[8080, 80]] })];
   for (const order of [services, services.toReversed()]) {
-    const table = buildIngressTable(routing({ services: order }), here);
+    const table = new IngressTable(here).update(routing({ services: order }));
     assert.equal(table.get('tcp/8080')?.serviceName, 'a');
   }
 });

@@ -1,7 +1,7 @@
 /** A port that is published on one address, from the compose file to the node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { buildIngressTable } from '../../../src/ingress/table.ts';
+import { IngressTable } from '../../../src/ingress/table.ts';
 import { portsAgree } from '../../../src/manager/allocator/port-allocation.ts';
 import { filters } from '../../../src/manager/scheduler/filters.ts';
 import type { NodeInfo } from '../../../src/manager/scheduler/node-info.ts';
@@ -78,6 +78,6 @@ test("the proxy does not use another node's loopback port as the path to a task"
     endpoints: [task],
   });
   const [backend] =
-    buildIngressTable(state, { nodeId: 'node-a', overlay: true }).get('tcp/8080')?.backends ?? [];
+    new IngressTable({ nodeId: 'node-a', overlay: true }).update(state).get('tcp/8080')?.backends ?? [];
   assert.deepEqual([backend?.host, backend?.port], ['10.16.0.11', 80]);
 });

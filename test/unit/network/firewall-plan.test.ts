@@ -6,7 +6,7 @@ import { engineRules, restoreEngineRules } from '../../../src/network/plan/engin
 import { lateAcceptedPorts, planRichRules } from '../../../src/network/plan/firewalld.ts';
 import { type FirewallNeeds, firewallNeeds, planIptables } from '../../../src/network/plan/iptables.ts';
 import type { NftTable } from '../../../src/network/plan/nft.ts';
-import { planRules } from '../../../src/network/plan/services.ts';
+import { planRules } from '../../../src/network/plan/rule-planner.ts';
 import type { RuleSettings } from '../../../src/network/plan/types.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 

@@ -8,7 +8,7 @@ import { parseResolvConf } from '../../../src/model/network/resolv-conf.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { NetworkDriver, RuntimeKind } from '../../../src/model/spec.ts';
 import { dnsClients, dnsGateways, withResolverConfig } from '../../../src/network/plan/resolvers.ts';
-import { planRules } from '../../../src/network/plan/services.ts';
+import { planRules } from '../../../src/network/plan/rule-planner.ts';
 import { taskNetworking } from '../../../src/network/task-networking.ts';
 import {
   aNetwork,

@@ -144,9 +144,11 @@ test('tasks and peers that come and go change forwarding entries only', () => {
     '  fdb replace 02:42:0a:10:01:14 dev vx4097 dst 192.0.2.3 self static',
   ];
   assert.deepEqual(golden(planNetworks(after, observedFor(before))), expected);
-  assert.deepEqual(golden(planForwarding(before, after) ?? []), expected);
-  assert.deepEqual(planForwarding(before, before), []);
-  assert.equal(planForwarding(before, desiredNetworks([], [], settings)), null);
+  const first = { networks: [app], endpoints: new Map([[remote.taskId, remote]]) };
+  const second = { networks: [fewer], endpoints: new Map([[moved.taskId, moved]]) };
+  assert.deepEqual(golden(planForwarding(first, second, settings) ?? []), expected);
+  assert.deepEqual(planForwarding(first, first, settings), []);
+  assert.equal(planForwarding(first, { networks: [], endpoints: new Map() }, settings), null);
 });
 
 test('a task on this node, or on a node that is no peer, has no forwarding entry', () => {

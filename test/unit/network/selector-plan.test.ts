@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { PortTarget } from '../../../src/model/network/selector-records.ts';
 import type { EndpointRecord, ServiceRecord } from '../../../src/model/session/messages.ts';
 import { planIptables } from '../../../src/network/plan/iptables.ts';
-import { planRules, removedBackends, type RulePlan } from '../../../src/network/plan/services.ts';
+import { planRules, removedBackends, type RulePlan } from '../../../src/network/plan/rule-planner.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const app = network('app', 4097, { peerList: [['192.0.2.2', '10.16.1.3/24']] });

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { diffTable, loadTable } from '../../../src/network/kernel/nft/script.ts';
 import type { NftTable } from '../../../src/network/plan/nft.ts';
-import { planRules, type RulePlan } from '../../../src/network/plan/services.ts';
+import { planRules, type RulePlan } from '../../../src/network/plan/rule-planner.ts';
 import type { KernelFeatures, RuleSettings } from '../../../src/network/plan/types.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
@@ -68,7 +68,7 @@ test('a virtual IP balances round robin, from its own network and from the host'
   );
   assert.deepEqual([...plan.routes.keys()], ['local 10.16.1.254']);
   assert.deepEqual(
-    [...plan.backends].flat().map(({ address, nodeId }) => [address, nodeId]),
+    [...plan.backends],
     [
       ['10.16.1.11', 'node-a'],
       ['10.16.1.12', 'peer-0'],

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { buildIngressTable } from '../../../src/ingress/table.ts';
+import { IngressTable } from '../../../src/ingress/table.ts';
 import { readinessOf } from '../../../src/manager/dependencies/readiness.ts';
 import { assignedTask, endpointOf } from '../../../src/manager/dispatcher/core/assignments.ts';
 import { completeSet } from '../../support/fixtures/needed-records.ts';
@@ -207,10 +207,10 @@ test("a published port leads to each task's own port, if that is open to ingress
   } as const;
   const received = receive(noAssignments(), message, 'n1');
   assert.ok(received.ok);
-  const table = buildIngressTable(routingOf(received.value.assignments.tables), {
+  const table = new IngressTable({
     nodeId: 'n1',
     overlay: true,
-  });
+  }).update(routingOf(received.value.assignments.tables));
   assert.deepEqual(
     table.get('tcp/8000')?.backends.map((one) => `${one.host}:${one.port}`),
     ['ingress-t1:8080', '127.0.0.1:31000'],

@@ -12,15 +12,15 @@ import type { NftSession } from './session.ts';
 import type { KernelView } from '../view.ts';
 import { type KernelExecutor, throwIfFailed } from '../executor.ts';
 import type { NftTable } from '../../plan/nft.ts';
-import type { RoutingEntry } from '../../plan/operations.ts';
-import { diffRouting } from '../../plan/routes.ts';
+import { diffRouting, routesById } from '../../plan/routes.ts';
 import { diffTable, dropTable, loadTable } from './script.ts';
-import { removedBackends, type RulePlan, TABLE } from '../../plan/services.ts';
+import { removedBackends, type RulePlan } from '../../plan/rule-planner.ts';
+import { TABLE } from '../../plan/services.ts';
 
 const FAMILIES = ['ip', 'ip6', 'bridge'] as const;
 type Family = NftTable['family'];
 
-const NO_PLAN: RulePlan = { tables: [], routes: new Map(), backends: new Set() };
+const NO_PLAN: RulePlan = { tables: [], routes: new Map(), backends: new Map() };
 
 export interface KernelRulesDependencies {
   readonly nft: NftSession;
@@ -51,9 +51,9 @@ export class KernelRules {
     this.#view = view;
   }
 
-  /** The applied routing entries; empty while they are unknown. */
-  get routes(): readonly RoutingEntry[] {
-    return [...(this.#applied?.routes.values() ?? [])];
+  /** Whether the routing entry with this `entryId` is applied; false while the entries are unknown. */
+  hasRoute(id: string): boolean {
+    return this.#applied !== null && routesById.of(this.#applied.routes).has(id);
   }
 
   /** Applies `plan`. Resolves with the node ids of the removed backends, by address. */
@@ -61,8 +61,11 @@ export class KernelRules {
     const before = this.#applied;
     this.#applied = null;
     const known = before?.routes ?? (await this.#view.ownRouting(signal));
-    const both = new Map([...known, ...plan.routes]);
-    const failures = await this.#executor.execute(diffRouting(known, both), signal);
+    const operations = diffRouting(known, plan.routes);
+    const failures = await this.#executor.execute(
+      operations.filter(({ kind }) => kind === 'add-entry'),
+      signal,
+    );
     // An entry that already exists, or whose device is gone, is not an error.
     throwIfFailed(failures.filter(({ code }) => code === 'OTHER'));
     const generation = this.#view.generation();
@@ -86,7 +89,10 @@ export class KernelRules {
       const own = generation + transactions;
       this.#generation = this.#view.generation() === own ? own : null;
     }
-    await this.#executor.execute(diffRouting(both, plan.routes), signal);
+    await this.#executor.execute(
+      operations.filter(({ kind }) => kind === 'delete-entry'),
+      signal,
+    );
     this.#applied = plan;
     return removedBackends(before ?? NO_PLAN, plan);
   }

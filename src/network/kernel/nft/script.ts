@@ -4,6 +4,7 @@
  * Each script is one transaction. A difference leaves unchanged objects alone, including the contents of dynamic sets,
  * and is empty for equal tables.
  */
+import { changedKeys, NO_ENTRIES } from '../../../base/map-changes.ts';
 import type { NftChain, NftSet, NftTable } from '../../plan/nft.ts';
 
 /** A script that replaces any table of the same name. */
@@ -24,12 +25,14 @@ export function diffTable(before: NftTable, after: NftTable): string | null {
   const name = `${after.family} ${after.name}`;
   const lines: string[] = [];
   const last: string[] = [];
-  for (const [id, set] of after.sets) {
+  const [sets, removedSets] = changesOf(before.sets, after.sets);
+  const [chains, removedChains] = changesOf(before.chains, after.chains);
+  for (const [id, set] of sets) {
     const old = before.sets.get(id);
     if (old === undefined) lines.push(`add ${set.kind} ${name} ${id} { ${set.options.join('; ')}; }`);
     else if (!sameKind(old, set)) return null;
   }
-  const changed = [...after.chains].filter(([id, chain]) => !sameRules(before.chains.get(id), chain));
+  const changed = chains.filter(([id, chain]) => !sameRules(before.chains.get(id), chain));
   for (const [id, { hook }] of changed) {
     const old = before.chains.get(id);
     if (old === undefined) lines.push(`add chain ${name} ${id}${hook === '' ? '' : ` { ${hook}; }`}`);
@@ -39,15 +42,13 @@ export function diffTable(before: NftTable, after: NftTable): string | null {
   for (const [id, { rules }] of changed) {
     for (const rule of rules) lines.push(`add rule ${name} ${id} ${rule}`);
   }
-  for (const [id, set] of after.sets) lines.push(...diffElements(`${name} ${id}`, before.sets.get(id), set));
+  for (const [id, set] of sets) lines.push(...diffElements(`${name} ${id}`, before.sets.get(id), set));
   // Chains and sets are deleted last, when nothing refers to them any more.
-  for (const id of before.chains.keys()) {
-    if (after.chains.has(id)) continue;
+  for (const [id] of removedChains) {
     lines.push(`flush chain ${name} ${id}`);
     last.push(`delete chain ${name} ${id}`);
   }
-  for (const [id, { kind }] of before.sets) {
-    if (after.sets.has(id)) continue;
+  for (const [id, { kind }] of removedSets) {
     lines.push(...diffElements(`${name} ${id}`, before.sets.get(id), null));
     last.push(`delete ${kind} ${name} ${id}`);
   }
@@ -69,21 +70,27 @@ function sameKind(a: NftSet | undefined, b: NftSet): boolean {
   return a?.kind === b.kind && a.options.join() === b.options.join();
 }
 
-function changedKeys(
-  before: NftSet | undefined,
-  after: NftSet | null,
-): { removed: string[]; added: string[] } {
-  const changed = (from: NftSet | null | undefined, to: NftSet | null | undefined): string[] =>
-    [...(from?.elements ?? [])].flatMap(([key, value]) => (to?.elements.get(key) === value ? [] : [key]));
-  return { removed: changed(before, after), added: changed(after, before) };
+/** The entries of `after` that are new or other objects, and those of `before` that are gone. */
+function changesOf<Value>(
+  before: ReadonlyMap<string, Value>,
+  after: ReadonlyMap<string, Value>,
+): readonly [put: [string, Value][], removed: [string, Value][]] {
+  const put: [string, Value][] = [];
+  const removed: [string, Value][] = [];
+  for (const key of changedKeys(before, after)) {
+    const [old, value] = [before.get(key), after.get(key)];
+    if (value !== undefined) put.push([key, value]);
+    else if (old !== undefined) removed.push([key, old]);
+  }
+  return [put, removed];
 }
 
 function diffElements(name: string, before: NftSet | undefined, after: NftSet | null): string[] {
-  const { removed, added } = changedKeys(before, after);
-  const texts = added.map((key) => {
-    const value = after?.elements.get(key) ?? '';
-    return value === '' ? key : `${key} : ${value}`;
-  });
+  const old = before?.elements ?? NO_ENTRIES;
+  const [put, gone] = changesOf(old, after?.elements ?? NO_ENTRIES);
+  // An element whose value changes is deleted first.
+  const removed = [...gone, ...put].map(([key]) => key).filter((key) => old.has(key));
+  const texts = put.map(([key, value]) => (value === '' ? key : `${key} : ${value}`));
   return [
     ...(removed.length === 0 ? [] : [`delete element ${name} { ${removed.join(', ')} }`]),
     ...(texts.length === 0 ? [] : [`add element ${name} { ${texts.join(', ')} }`]),
