@@ -35,6 +35,8 @@ export interface WorkerOptions {
   readonly onAssignments?: (message: Assignments, nodeId: string) => void;
   /** The workers report a new task as running at once. */
   readonly pretends?: boolean;
+  /** Such workers wait for this before they report. */
+  readonly starts?: () => Promise<void>;
   /** The tasks that such workers report as failed instead. */
   readonly fails?: (task: Task) => boolean;
   /** What the worker with this index describes differently from the others. */
@@ -88,7 +90,7 @@ async function join(open: () => Promise<RpcConnection>, request: JoinRequest): P
 /** Joins as a worker and keeps a session open. */
 export async function startWorker(
   { token, host, port }: JoinTarget,
-  { onSession, onAssignments, pretends = false, fails, describe, calls = {} }: WorkerOptions,
+  { onSession, onAssignments, pretends = false, fails, starts, describe, calls = {} }: WorkerOptions,
   index = 0,
 ): Promise<ManagerLink> {
   const parsed = parseJoinToken(token);
@@ -160,11 +162,17 @@ export async function startWorker(
               pretends &&
               item.value.desiredState === 'running' &&
               item.value.status.state === 'assigned'
-            )
-              reports.set(
-                item.id,
-                fails?.(item.value) === true ? statusOf('failed', 'exit code 1') : statusOf('running'),
-              );
+            ) {
+              const start = (): void => {
+                reports.set(
+                  item.id,
+                  fails?.(item.value) === true ? statusOf('failed', 'exit code 1') : statusOf('running'),
+                );
+                link.reportSoon();
+              };
+              if (starts === undefined) start();
+              else void starts().then(start);
+            }
           }
           onAssignments?.(message, answer.nodeId);
           if (reports.size > 0) link.reportSoon();
