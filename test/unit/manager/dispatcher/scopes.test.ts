@@ -10,7 +10,7 @@ import type { ClusterNode, Service, Tables, Task } from '../../../../src/model/o
 import type { AssignmentItem } from '../../../../src/model/session/messages.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { SCHEDULING_LEVEL } from '../../../../src/model/workload/level.ts';
-import { buildIngressTable } from '../../../../src/ingress/table.ts';
+import { IngressTable } from '../../../../src/ingress/table.ts';
 import {
   type AssignmentMessage,
   noAssignments,
@@ -200,10 +200,10 @@ describe('what a node learns', () => {
       } as const;
       const received = receive(noAssignments(), { kind: 'assignments', ...set }, nodeId);
       assert.ok(received.ok);
-      const table = buildIngressTable(routingOf(received.value.assignments.tables), {
+      const table = new IngressTable({
         nodeId,
         overlay: true,
-      });
+      }).update(routingOf(received.value.assignments.tables));
       return Array.from(
         table,
         ([port, { backends }]) => `${port} ${backends.map(({ host }) => host).join()}`,
