@@ -80,6 +80,7 @@ export class SessionWriter {
   sendSet(session: OpenSession, message: AssignmentMessage): void {
     const sent = sharingParts(message);
     if (sent === message && message.put.length > 0) encodeOnce(message.put);
+    if (sent.parts !== undefined) encodeOnce(sent.parts);
     if (message.remove.length > 0) encodeOnce(message.remove);
     this.send(session, sent);
   }
