@@ -16,7 +16,7 @@ import { printHeading, printTable } from '../lib/results.ts';
 const { values } = parseArgs({ options: { changes: { type: 'string', default: '200' } } });
 const changes = Number(values.changes);
 const SIZES = [100, 1_000, 10_000];
-const WARM_UP = 50;
+const WARM_UP = 10;
 
 const writtenBytes = (): number => Number(/wchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))?.[1]);
 

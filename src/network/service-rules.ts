@@ -41,7 +41,7 @@ export class ServiceRules {
   readonly #settings: RuleSettings;
   readonly #deps: ServiceRulesDependencies;
   readonly #rules: KernelRules;
-  readonly #planner = new RulePlanner();
+  #planner = new RulePlanner();
   #endpoints: RoutingState['endpoints'] = NO_ENTRIES;
   /** Task devices with hairpin mode enabled, and their bridges. */
   readonly #hairpinPorts = new Map<string, string>();
@@ -113,6 +113,8 @@ export class ServiceRules {
       this.#policies = policies;
       this.#dropConnections(removed, routing, signal);
     } catch (error) {
+      // A planner that was interrupted may have skipped changes.
+      this.#planner = new RulePlanner();
       if (signal.aborted) return;
       const failure = toSwarmdError(error, 'RUNTIME');
       if (failure.message !== this.error) {
