@@ -9,7 +9,7 @@ import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import type { Need } from './needs.ts';
-import { mayOverlap, namePattern, stackOf } from './patterns.ts';
+import { mayOverlap, namePattern } from './patterns.ts';
 import { providersOf, stackIndex } from './stack-index.ts';
 import { isNamedVolume } from '../../model/workload/volumes.ts';
 import { type Origin, originsOf } from './volume-origins.ts';
@@ -130,20 +130,17 @@ export class ProposedState {
     return links;
   });
 
-  /** By network id, before the change. */
-  readonly networkUsers = lazy(() => {
-    const users = new Map<string, Service[]>();
-    for (const service of this.view.all('service'))
-      for (const { target } of taskSpecsInUse(service).flatMap(({ networks }) => networks))
-        users.getOrInsert(target, []).push(service);
-    return users;
-  });
+  /** The services on a network before the change, lazily: a framework may have thousands there. */
+  *networkUsers(networkId: string, exceptStack?: string): Generator<Service> {
+    for (const [stack, users] of this.view.derived(stackIndex).networkUsers.get(networkId) ?? [])
+      if (stack !== exceptStack) yield* users.values();
+  }
 
   /** The users of a network that are outside the stack. */
   neighboursOn(networkId: string, stack: string): readonly Service[] {
-    return this.#neighbours.getOrInsertComputed(`${networkId}/${stack}`, () =>
-      (this.networkUsers().get(networkId) ?? []).filter(({ spec }) => stackOf(spec) !== stack),
-    );
+    return this.#neighbours.getOrInsertComputed(`${networkId}/${stack}`, () => [
+      ...this.networkUsers(networkId, stack),
+    ]);
   }
 
   /** Before the change. */

@@ -72,8 +72,8 @@ export class ServiceNeeds {
     const beside = (
       kind: 'network' | 'volume',
       name: string,
-      users: readonly Service[],
-      ways: readonly Service[],
+      users: IteratorObject<Service>,
+      ways: IteratorObject<Service>,
     ): Need[] => {
       // It gains nothing if the caller can already change a service that has the same use.
       if (ways.some((one) => (!this.#isScoped || stackOf(one.spec) === stack) && !this.#isLocked(one)))
@@ -84,8 +84,7 @@ export class ServiceNeeds {
     const networks = each(spec.task.networks, ({ target }) => {
       const network = state.view.get('network', target)?.spec;
       if (network === undefined || ['host', 'null'].includes(network.driver)) return [];
-      const users = state.networkUsers().get(target) ?? [];
-      return beside('network', network.name, users, users);
+      return beside('network', network.name, state.networkUsers(target), state.networkUsers(target));
     });
     const volumes = inVolumes(spec, (volume, mount) => {
       const uses = state.volumeUses()(volume);
@@ -93,8 +92,8 @@ export class ServiceNeeds {
       return beside(
         'volume',
         volume,
-        uses.map(({ service }) => service),
-        ways.map(({ service }) => service),
+        uses.values().map(({ service }) => service),
+        ways.values().map(({ service }) => service),
       );
     });
     const names = this.#isScoped

@@ -19,6 +19,8 @@ export class StackIndex implements Follower {
   readonly stacks = new Map<string, string[]>();
   /** The ids of the services that have providers. */
   readonly sharers = new Set<string>();
+  /** The services on each network: by network id, stack and service id. */
+  readonly networkUsers = new Map<string, Map<string, Map<string, Service>>>();
   readonly #objectsByStack = new Map<string, number>();
 
   constructor(view: StateView) {
@@ -36,6 +38,20 @@ export class StackIndex implements Follower {
     if (table !== 'service') return;
     if (after !== null && providersOf(after).length > 0) this.sharers.add(id);
     else this.sharers.delete(id);
+    if (before !== null) this.#useNetworks(before, false);
+    if (after !== null) this.#useNetworks(after, true);
+  }
+
+  #useNetworks(service: Service, isUser: boolean): void {
+    const stack = stackOf(service.spec);
+    for (const { target } of taskSpecsInUse(service).flatMap(({ networks }) => networks)) {
+      const stacks = this.networkUsers.getOrInsertComputed(target, () => new Map());
+      const users = stacks.getOrInsertComputed(stack, () => new Map());
+      if (isUser) users.set(service.id, service);
+      else users.delete(service.id);
+      if (users.size === 0) stacks.delete(stack);
+      if (stacks.size === 0) this.networkUsers.delete(target);
+    }
   }
 
   #count(stack: string, step: number): void {

@@ -176,8 +176,11 @@ export class FrameworkLeader {
 
   /** Whatever is not applied is among the next writes again. */
   async #write(actions: readonly Action[]): Promise<void> {
-    const { proposer } = withAudit(this.#context, 'framework.remove');
-    const interruption = await proposeAll(proposer, actions, this.ended);
+    // Only an expiry is worth an audit record.
+    const expiries = actions.filter(({ kind }) => kind === 'delete');
+    const interruption = await (expiries.length === 0
+      ? proposeAll(this.#context.proposer, actions, this.ended)
+      : proposeAll(withAudit(this.#context, 'framework.remove').proposer, expiries, this.ended));
     if (interruption !== null) this.#retryAt = this.#clock.monotonicMs() + WRITE_RETRY_MS;
     this.#writing = null;
     this.#runBy(0);

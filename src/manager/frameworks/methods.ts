@@ -32,7 +32,13 @@ async function killTask(
 ): Promise<null> {
   const names = wordsOf('name', [params.name]);
   const serviceId = onStream(context, params, ({ broker, framework }) => {
-    const service = broker.ledger.account(framework.id).open.get(params.name);
+    const { open, storing } = broker.ledger.account(framework.id);
+    const service = open.get(params.name);
+    if (service === undefined && storing.has(params.name))
+      throw new SwarmdError(
+        'FAILED_PRECONDITION',
+        `task ${params.name} is being launched; kill it once that call has returned`,
+      );
     if (service === undefined) broker.reconcile(framework.id, names);
     return service?.id ?? '';
   });

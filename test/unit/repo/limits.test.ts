@@ -44,6 +44,7 @@ import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admission/refusal.ts';
 import { NODE_PROBLEMS_MAX } from '../../../src/manager/routes/list.ts';
 import * as routeLimits from '../../../src/model/routes/limits.ts';
+import * as frameworks from '../../../src/model/frameworks/limits.ts';
 import { POLICY_ENTRIES_MAX } from '../../../src/model/workload/network-policy.ts';
 import { LISTED_VOLUMES_MAX } from '../../../src/model/workload/resource-api.ts';
 import { HOST_LENGTH_MAX, PATH_LENGTH_MAX } from '../../../src/model/routes/normalize.ts';
@@ -428,6 +429,19 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'a wait that the CA asks for': time(orders.BLOCKED_MAX_MS),
     'certificates in a chain': count(CHAIN_LENGTH_MAX),
     quotas: count(QUOTAS_MAX),
+    frameworks: count(frameworks.FRAMEWORKS_MAX),
+    'name of a framework': `${frameworks.FRAMEWORK_NAME_LENGTH_MAX} characters`,
+    'roles of a framework': count(frameworks.FRAMEWORK_ROLES_MAX),
+    'roles with a weight': `${frameworks.ROLE_WEIGHTS_MAX}, each from ${frameworks.ROLE_WEIGHT_MIN} to ${count(frameworks.ROLE_WEIGHT_MAX)}`,
+    'failover timeout': `${frameworks.FAILOVER_TIMEOUT_MS_MAX / DAY_MS} days`,
+    'time to subscribe again after a change of leader': `at least ${time(frameworks.RESUBSCRIBE_GRACE_MS)}`,
+    "a framework's tasks whose end is not acknowledged": count(frameworks.FRAMEWORK_TASKS_MAX),
+    "a framework's acknowledged tasks that are kept": count(frameworks.ENDED_TASKS_KEPT),
+    'launches in an accept': count(frameworks.LAUNCHES_PER_ACCEPT_MAX),
+    'offers, statuses or tasks named in a call': count(frameworks.CALL_ITEMS_MAX),
+    "stop grace period of a framework's task": time(frameworks.LAUNCH_STOP_GRACE_MS_MAX),
+    'repetition of a status': `after ${time(frameworks.STATUS_RETRY_MS)}, doubling to ${time(frameworks.STATUS_RETRY_MS_MAX)}`,
+    'unread events of a framework': `${count(frameworks.EVENTS_QUEUED_MAX)}, or none read for ${time(frameworks.STREAM_STALL_MS)}`,
     webhooks: count(WEBHOOKS_MAX),
     "alerts that share a webhook's message": `within ${time(GATHER_MS)}, ${MESSAGE_EVENTS_MAX} listed`,
     'messages that wait for a webhook': count(QUEUE_MESSAGES_MAX),

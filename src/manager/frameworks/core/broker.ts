@@ -119,10 +119,12 @@ export class Broker {
 
   /** Sends the last status of the named tasks; of all if there are no names. */
   reconcile(frameworkId: string, names: readonly string[]): void {
-    const { open } = this.ledger.account(frameworkId);
-    for (const name of names.length === 0 ? open.keys() : names) {
+    const { open, storing } = this.ledger.account(frameworkId);
+    for (const name of names.length === 0 ? storing.union(open) : names) {
       const service = open.get(name);
-      if (service === undefined) {
+      if (service === undefined && storing.has(name))
+        this.notify(frameworkId, { name, state: 'starting', message: 'its launch is being stored' });
+      else if (service === undefined) {
         const message = 'the framework has no such task';
         this.notify(frameworkId, { name, state: 'lost', reason: 'unknown-task', message });
       } else {

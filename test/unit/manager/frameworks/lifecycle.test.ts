@@ -256,6 +256,8 @@ describe('failover', () => {
     assert.equal(bed.store.count('framework'), 1);
     await bed.pass(RESUBSCRIBE_GRACE_MS);
     assert.equal(bed.store.count('framework'), 0);
+    const { records } = await bed.call('audit.list', {});
+    assert.equal(records.filter(({ operation }) => operation === 'framework.remove').length, 2);
   });
 });
 

@@ -45,6 +45,9 @@ describe('a service', () => {
     };
     const accepting = f.accept([aLaunch('a', 4)]);
     await createWeb(bed, 3);
+    await f.call('reconcile', { names: ['a'] });
+    assert.deepEqual(await f.drain(), ['a starting']);
+    await assert.rejects(f.call('kill', { name: 'a' }), /is being launched/);
     resolve();
     await accepting;
     assert.deepEqual(await f.drain(), ['a starting', 'a lost unschedulable']);
