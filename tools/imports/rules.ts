@@ -161,6 +161,7 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'manager/state/**', 'stack/**'],
     pure: true,
   },
+  { files: ['manager/frameworks/allocation/**'], mayImport: LEAVES, pure: true },
   {
     files: ['manager/frameworks/core/**'],
     mayImport: [...LEAVES, ...PURE_MANAGER, 'manager/frameworks/allocation/**'],
