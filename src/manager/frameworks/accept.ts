@@ -168,17 +168,19 @@ async function storeAll(
       throw error;
     }
   };
-  const storeAlone = async (draft: Draft): Promise<void> => {
+  const storeAlone = async (draft: Draft): Promise<boolean> => {
     const error = await store([draft]);
-    if (error === null) return;
+    if (error === null) return true;
     broker.notify(framework.id, refusal(draft.name, 'refused', redactedText(context, error.message)));
+    return false;
   };
   for (const { name } of drafts) storing.add(name);
   const cancel = broker.releaseWith(drafts[0]?.service.id ?? '', accepted);
   try {
     if ((await store(drafts)) === null) return;
     cancel();
-    await Promise.all(drafts.map(storeAlone));
+    const stored = await Promise.all(drafts.map(storeAlone));
+    if (!stored.includes(true)) leader.use((_, now) => broker.allocator.abandon(accepted, now.monotonicMs));
   } finally {
     cancel();
     for (const { name } of drafts) storing.delete(name);
