@@ -1,9 +1,10 @@
 /**
  * The time from a freed resource to its offer, and the allocator's cost when every offer is declined.
  *
- * `node bench/offers.ts [--frameworks 20] [--nodes 20] [--runs 50]`. Needs only Node. The first part uses the cluster
- * of lib/fleet.ts and real subscriptions. A framework's task takes a whole node and is killed; the time runs from
- * sending the kill until any framework reads the offer, and so includes two commits and the worker's report.
+ * `node bench/offers.ts [--frameworks 20] [--nodes 20] [--runs 50] [--allocator-nodes 10000]`. Needs only Node.
+ * The delay is measured with the cluster of lib/fleet.ts and real subscriptions. A framework's task takes a whole node
+ * and is killed; the time runs from sending the kill until any framework reads the offer, and so includes two commits
+ * and the worker's report.
  */
 import { EventEmitter, once } from 'node:events';
 import { parseArgs } from 'node:util';
@@ -16,12 +17,13 @@ const { values } = parseArgs({
   options: {
     frameworks: { type: 'string', default: '20' },
     nodes: { type: 'string', default: '20' },
+    'allocator-nodes': { type: 'string', default: '10000' },
     runs: { type: 'string', default: '50' },
   },
 });
 const names = Array.from({ length: Number(values.frameworks) }, (_, i) => `f${i}`);
 const nodes = Number(values.nodes);
-const LARGE_CLUSTER = 10_000;
+const allocatorNodes = Number(values['allocator-nodes']);
 
 /** Frameworks fill each offer with one task, so the only offers are of resources that were just freed. */
 async function measureDelay(): Promise<void> {
@@ -82,7 +84,7 @@ function cpuMs(work: () => void): number {
 function measureAllocator(): void {
   const allocator = new OfferAllocator({ idPrefix: 'bench' });
   const total = { nanoCpus: 8e9, memoryBytes: 2 ** 35, generic: {} };
-  for (let i = 0; i < LARGE_CLUSTER; i++) allocator.setNode(`n${i}`, total, { ...total, nanoCpus: 4e9 });
+  for (let i = 0; i < allocatorNodes; i++) allocator.setNode(`n${i}`, total, { ...total, nanoCpus: 4e9 });
   for (const name of names) allocator.setFramework(name, { roles: ['*'], connected: true });
   let made = 0;
   const declineAll = (now: number): void => {
@@ -95,15 +97,15 @@ function measureAllocator(): void {
   declineAll(0);
   made = 0;
   const roundMs = cpuMs(() => declineAll(REFUSE_DEFAULT_MS));
-  print(`the allocator alone, ${LARGE_CLUSTER.toLocaleString('en')} nodes, CPU time:`);
+  print(`the allocator alone, ${allocatorNodes.toLocaleString('en')} nodes, CPU time:`);
   print(`  one offer and its decline: ${((roundMs * 1_000) / made).toFixed(1)} µs (${made} in a round)`);
   const freedMs = cpuMs(() => {
-    for (let i = 0; i < LARGE_CLUSTER; i++) {
+    for (let i = 0; i < allocatorNodes; i++) {
       allocator.setNode(`n${i}`, total, total);
       if (allocator.allocate(REFUSE_DEFAULT_MS).offers.length !== 1) throw new Error('no offer was made');
     }
   });
-  print(`  from a freed resource to its offer: ${((freedMs * 1_000) / LARGE_CLUSTER).toFixed(1)} µs`);
+  print(`  from a freed resource to its offer: ${((freedMs * 1_000) / allocatorNodes).toFixed(1)} µs`);
 }
 
 printHeading(`offers: ${names.length} frameworks`);
