@@ -92,3 +92,30 @@ it('a quota counts a task until it ends', async (t) => {
   await f.accept([aLaunch('b')]);
   assert.deepEqual(await f.drain(), ['b starting']);
 });
+
+it('a framework over its quota does not get the same resources straight back', async (t) => {
+  const bed = bedOf(t);
+  await bed.call('quota.set', { pattern: 'f', tasks: 0 });
+  const [f, g] = [await bed.subscribe(), await bed.subscribe({ name: 'g' })];
+  await f.accept([aLaunch('a')]);
+  await g.call('decline', { offerIds: [...g.offers.keys()] });
+  assert.deepEqual([await f.drain(), f.offeredCpus, g.offeredCpus], [['a error refused'], 0, 4]);
+});
+
+it("the audit log has weights and removals, and none of a launch's secrets", async (t) => {
+  const bed = bedOf(t);
+  const f = await bed.subscribe();
+  const registryAuth = Buffer.from('{"username":"u","password":"PLANTED"}').toString('base64url');
+  await f.accept([
+    { ...aLaunch('a', 1, { container: { image: 'alpine', env: ['A=PLANTED'] } }), registryAuth },
+  ]);
+  assert.deepEqual([await f.drain(), bed.store.count('credential')], [['a starting'], 1]);
+  await bed.call('framework.set-weight', { role: '*', weight: 2 });
+  await bed.call('framework.remove', { ref: 'f' });
+  const { records } = await bed.call('audit.list', {});
+  assert.deepEqual(
+    records.map(({ operation }) => operation),
+    ['framework.subscribe', 'framework.accept', 'framework.set-weight', 'framework.remove'],
+  );
+  for (const secret of ['PLANTED', registryAuth]) assert.ok(!JSON.stringify(records).includes(secret));
+});
