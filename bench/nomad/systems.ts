@@ -1,6 +1,6 @@
 /**
  * The two systems with equal settings: one process that is both server and node, with its Raft log on disk; tasks as root
- * without isolation and with their output kept; stop-first updates that go on as soon as a new task runs.
+ * with their output kept; stop-first updates that go on as soon as a new task runs.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
