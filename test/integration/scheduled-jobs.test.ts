@@ -17,6 +17,37 @@ describe('scheduled jobs', () => {
   });
   after(() => cluster.remove());
 
+  test('an indexed gang takes no node until all its tasks fit, and each gets its index', async () => {
+    const job = '--runtime process --mode replicated-job --schedule @yearly --suspend --indexed --gang';
+    const flags = `${job} --replicas 4 --replicas-max-per-node 1`.split(' ');
+    await leader.run(
+      'service',
+      'create',
+      '--name',
+      'gang',
+      ...flags,
+      'sh',
+      '-c',
+      'echo index=$JOB_COMPLETION_INDEX',
+    );
+    await leader.call('service.run', { ref: 'gang', replace: false });
+    const waiting = await waitFor('the reason', async () => {
+      const tasks = await leader.tasks('gang');
+      return tasks.some(({ status }) => status.error.includes('gang needs all 4 tasks at once')) && tasks;
+    });
+    assert.deepEqual(
+      waiting.map(({ nodeId }) => nodeId),
+      ['', '', '', ''],
+    );
+    await leader.run('service', 'scale', '-d', 'gang=3');
+    await waitFor('the run to complete', async () => {
+      const { scheduleStatus } = await leader.call('service.inspect', { ref: 'gang' });
+      return scheduleStatus?.lastRun?.outcome === 'complete';
+    });
+    const output = await leader.run('service', 'logs', 'gang');
+    assert.deepEqual(output.match(/index=\w*/g)?.sort(), ['index=0', 'index=1', 'index=2']);
+  });
+
   test('a run is started once, by the leader at the time it is due, and not earlier', async () => {
     const flags = ['--runtime', 'process', '--mode', 'replicated-job', '--schedule', '* * * * *'];
     const made = await leader.run('service', 'create', '--name', 'tick', ...flags, 'true');
