@@ -3,8 +3,8 @@
  *
  * `node bench/offers.ts [--frameworks 20] [--nodes 20] [--runs 50] [--allocator-nodes 10000]`. Needs only Node.
  * The delay is measured with the cluster of lib/fleet.ts and real subscriptions. A framework's task takes a whole node
- * and is killed; the time runs from sending the kill until any framework reads the offer, and so includes two commits
- * and the worker's report.
+ * and is killed. Its resources are free with the log entry that records its end, whose time the history gives. The time
+ * from the kill also includes the worker's report, which is delayed by up to 100 ms.
  */
 import { EventEmitter, once } from 'node:events';
 import { parseArgs } from 'node:util';
@@ -42,7 +42,7 @@ async function measureDelay(): Promise<void> {
     for await (const event of framework.events()) {
       if (event.kind === 'subscribed') subscribed++;
       if (event.kind === 'offers') {
-        news.emit('offer', performance.now());
+        news.emit('offer', Date.now());
         for (const offer of event.offers) await fill(framework, offer);
       }
       if (event.kind === 'status') {
@@ -59,18 +59,25 @@ async function measureDelay(): Promise<void> {
   const next = (event: string): Promise<unknown[]> =>
     once(news, event, { signal: AbortSignal.timeout(60_000) });
   await next('full');
-  const delays: number[] = [];
+  const sinceKill: number[] = [];
+  const sinceEnd: number[] = [];
   for (let run = 0; run < Number(values.runs); run++) {
     const victim = running.shift();
-    const startedMs = performance.now();
+    const startedMs = Date.now();
     const [[offeredMs]] = await Promise.all([
       next('offer'),
       next('full'),
       victim?.framework.kill(victim.name),
     ]);
-    delays.push(Number(offeredMs) - startedMs);
+    const filter = { kinds: ['task'], actions: ['stopped'], sinceMs: startedMs, waitMs: 5_000 };
+    const [stopped] = (await leader.call('event.list', filter)).events;
+    if (stopped === undefined) throw new Error('the end of the task was not recorded');
+    sinceKill.push(Number(offeredMs) - startedMs);
+    sinceEnd.push(Number(offeredMs) - stopped.atMs);
   }
-  print(`from a kill to the offer, 3 managers and ${nodes} workers: ${spreadText(spreadOf(delays), 'ms')}`);
+  print(`3 managers and ${nodes} workers, until a framework reads the offer:`);
+  print(`  from the leader's proposal of the task's end: ${spreadText(spreadOf(sinceEnd), 'ms')}`);
+  print(`  from the kill: ${spreadText(spreadOf(sinceKill), 'ms')}`);
   cluster.remove();
 }
 
