@@ -56,7 +56,7 @@ function totalsOf(question: Question): Totals {
   return totals;
 }
 
-const observer: Observer<Question, Totals> = {
+export const observer: Observer<Question, Totals> = {
   pretends: true,
   starts: () => gate.promise,
   onSession: (nodeId) =>
@@ -80,5 +80,3 @@ const observer: Observer<Question, Totals> = {
     return totalsOf(question);
   },
 };
-
-export default observer;

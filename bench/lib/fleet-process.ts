@@ -3,10 +3,10 @@ import { errorMessage } from '../../src/base/errors.ts';
 import type { FleetRequest, FleetResponse, Observer } from './process-fleet.ts';
 import { startWorker } from './simulated-worker.ts';
 
-const loading = import(process.argv[2] ?? '') as Promise<{ default: Observer<unknown, unknown> }>;
+const loading = import(process.argv[2] ?? '') as Promise<{ observer: Observer<unknown, unknown> }>;
 
 async function serve(request: FleetRequest): Promise<unknown> {
-  const { default: observer } = await loading;
+  const { observer } = await loading;
   if (request.kind === 'ask') return observer.answer(request.question);
   const indexes = request.indexes.values();
   const joinInTurn = async (): Promise<void> => {

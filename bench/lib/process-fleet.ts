@@ -1,7 +1,7 @@
 /**
  * Simulated workers in several processes, so that neither their file descriptors nor their stalls add up in one.
  *
- * A benchmark names an observer: a module whose default export is an {@link Observer}. Each process loads it, runs its
+ * A benchmark names an observer: a module that exports an {@link Observer} as `observer`. Each process loads it, runs its
  * workers with the observer's options, and lets it answer the benchmark's questions. The processes end with this one.
  */
 import { type ChildProcess, fork } from 'node:child_process';

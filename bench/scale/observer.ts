@@ -39,7 +39,7 @@ function sample(params: unknown): NodeReport {
   return { usage: Array<number>(length * USAGE_WIDTH).fill(1), routes: null, hasMoreRoutes: false };
 }
 
-const observer: Observer<Question, Counts> = {
+export const observer: Observer<Question, Counts> = {
   pretends: true,
   describe: (index) => ({ networkRung: 'overlay', engineLabels: { pool: String(index % pools) } }),
   calls: { [SAMPLE_METHOD]: (params) => Promise.resolve(sample(params)) },
@@ -66,5 +66,3 @@ const observer: Observer<Question, Counts> = {
     return { synced: synced.size, sessions, tasks: tasks.size, started, records };
   },
 };
-
-export default observer;
