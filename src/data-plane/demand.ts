@@ -3,7 +3,7 @@ import { allPorts } from '../model/network/port-addresses.ts';
 import type { RoutingState } from '../worker/types.ts';
 import type { PlaneSettings } from './protocol.ts';
 
-/** True with a DNS listener for the host, a network on which tasks look up names, a route, or a port published in ingress mode. */
+/** True with a DNS listener for the host, a network on which tasks look up names, a route, or an ingress port that this node opens. */
 export function hasWork(
   { dnsHost, overlay }: PlaneSettings,
   { networks, services, router }: RoutingState,
@@ -14,6 +14,10 @@ export function hasWork(
     (overlay && networks.values().some(({ ingress, driver }) => !ingress && driver === undefined)) ||
     services
       .values()
-      .some((service) => allPorts(service).some(({ publishMode }) => publishMode === 'ingress'))
+      .some((service) =>
+        allPorts(service).some(
+          ({ publishMode, publishedPort }) => publishMode === 'ingress' && publishedPort !== 0,
+        ),
+      )
   );
 }
