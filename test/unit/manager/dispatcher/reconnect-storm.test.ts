@@ -45,7 +45,7 @@ describe('dispatcher: a reconnect storm at a new leader', () => {
     assert.deepEqual(core.expire(5_000), ['lost']);
   });
 
-  it('an update between two sessions leaves most lists identical, so they are encoded once', () => {
+  it('an update between two sessions leaves the other records identical, so they are encoded once', () => {
     const { store, core, open } = crowd(2);
     const apply = (actions: Action[]): void =>
       core.changed(store, store.apply(store.index + 1, { at: 1, actions }).changes);
@@ -59,10 +59,9 @@ describe('dispatcher: a reconnect storm at a new leader', () => {
     const first = open(0, 0);
     apply([{ kind: 'delete', table: 'service', id: 's0', expect: null }]);
     const second = open(1, 0);
-    assert.deepEqual(
-      second.map(({ put }, at) => put === first[at]?.put),
-      [false, true, true, true],
-    );
-    assert.equal(second.flatMap(({ put }) => put).length, 999);
+    const known = new Set(first.flatMap(({ put }) => put));
+    const records = second.flatMap(({ put }) => put);
+    assert.equal(records.length, 999);
+    assert.ok(records.every((record) => known.has(record)));
   });
 });
