@@ -112,7 +112,13 @@ export class GarbageCollector {
   /** Removes expired entries. Those that cannot be removed now stay tracked. Without the leader's answer, all stay. */
   async collect(needs: Needs, nowMs: number, signal: AbortSignal): Promise<void> {
     const leftovers = await this.#load();
-    const all = await withClusterNeeds([...leftovers.values()], needs);
+    const all = await withClusterNeeds([...leftovers.values()], needs).catch(async (error: unknown) => {
+      // A volume's service may still exist, and the time for which its data is kept must not run meanwhile.
+      for (const [key, one] of leftovers)
+        if (one.kind === 'volume') leftovers.set(key, { ...one, neededAt: nowMs });
+      await this.#save();
+      throw error;
+    });
     const { kept, expired } = sweep([...leftovers.values()], all, this.#keep, nowMs);
     for (const one of kept) leftovers.set(keyOf(one), one);
     for (const one of expired) {

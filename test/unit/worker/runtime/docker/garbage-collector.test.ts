@@ -99,6 +99,9 @@ test('what a service of other nodes needs stays, and everything does if the lead
   assert.equal(removed.length, 0);
   const store = makeStore({ services: [aService('elsewhere')] });
   const ask = (names: NeededNames) => Promise.resolve(neededAmong(store, parseNeededNames(names)));
-  await garbage.collect({ ...needs, neededAmong: ask }, 1_000, signal);
+  // The volume's service may have existed until the unanswered question, so its time counts from there.
+  await garbage.collect({ ...needs, neededAmong: ask }, 1_100, signal);
+  assert.deepEqual(removed, ['remove image web:0']);
+  await garbage.collect({ ...needs, neededAmong: ask }, 1_101, signal);
   assert.deepEqual(removed, ['remove image web:0', 'remove volume old']);
 });
