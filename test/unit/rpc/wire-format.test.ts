@@ -212,6 +212,17 @@ it('a list that many messages carry is encoded once, and reads the same', () => 
   }
 });
 
+it('a record that several lists carry is encoded once', () => {
+  let reads = 0;
+  const record = Object.defineProperty({}, 'id', { enumerable: true, get: () => ++reads });
+  for (const put of [[record], [{ id: 0 }, record]]) {
+    encodeOnce(put);
+    const expected = { put: put.map((one) => (one === record ? { id: 1 } : one)) };
+    assert.deepEqual(decodeValue(encodeValue({ put })), { ok: true, value: expected });
+  }
+  assert.equal(reads, 1);
+});
+
 it('bytes are encoded without being enumerated', () => {
   const bytes = Object.defineProperty(Buffer.from('abc'), 'probe', {
     enumerable: true,
