@@ -36,7 +36,9 @@ export type Scope =
   | 'all-ports'
   /** The nodes on a network, and those of them at which ports and routes enter. A node has at most one of the two. */
   | `peers/${string}`
-  | `entries/${string}`;
+  | `entries/${string}`
+  /** A node's own peer item, where `entries` lacks it. By its address the node recognizes a peer that it has replaced. */
+  | `self/${string}`;
 
 /** A record with the scopes that it is published in. */
 export interface Publication {
@@ -126,9 +128,10 @@ export function peerPublications(view: StateView, node: ClusterNode, peer: PeerR
     if (kind === 'local') return [];
     const containers = all.filter((one) => one.networkId === networkId);
     const value = { ...common, attachments: [attachment], ...(containers.length > 0 && { containers }) };
+    const id = peerId(node.id, networkId);
     const scopes: Scope[] = [`peers/${networkId}`];
-    if (kind === 'ingress' && isEntryNode(view, node)) scopes.push(`entries/${networkId}`);
-    return { item: { kind: 'peer', id: peerId(node.id, networkId), value }, scopes };
+    if (kind === 'ingress') scopes.push(isEntryNode(view, node) ? `entries/${networkId}` : `self/${id}`);
+    return { item: { kind: 'peer', id, value }, scopes };
   });
 }
 
@@ -143,7 +146,8 @@ export function nodeScopes(view: StateView, node: ClusterNode, takesPeers = true
   const networks = idsOf(node.attachments);
   for (const id of takesPeers ? networks : []) {
     const kind = kindOf(view, id);
-    if (kind === 'ingress' && !isEntryNode(view, node)) scopes.add(`entries/${id}`);
+    if (kind === 'ingress' && !isEntryNode(view, node))
+      scopes.add(`entries/${id}`).add(`self/${peerId(node.id, id)}`);
     else if (kind !== 'local') scopes.add(`peers/${id}`);
   }
   if (needsAll(node)) return servesPorts(view, node) ? scopes.add('all').add('all-ports') : scopes.add('all');

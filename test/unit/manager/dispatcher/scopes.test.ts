@@ -6,6 +6,7 @@ import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NetworkId, NodeId } from '../../../../src/model/ids.ts';
+import { withPeers } from '../../../../src/model/network/peers.ts';
 import type { ClusterNode, Service, Tables, Task } from '../../../../src/model/objects.ts';
 import type { AssignmentItem } from '../../../../src/model/session/messages.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
@@ -214,7 +215,20 @@ describe('what a node learns', () => {
       [['tcp/8080 address-on-ingress'], [], [], []],
     );
     assert.doesNotMatch(JSON.stringify(bed.itemsAt('edge')), /"a"|on-a/);
-    assert.deepEqual(bed.keysAt('n2'), ['peer/edge/ingress']);
+    assert.deepEqual(bed.keysAt('n2'), ['peer/edge/ingress', 'peer/n2/ingress']);
+  });
+
+  it('has no peer at its own address after an entry node has joined again without its label', () => {
+    const at = (node: ClusterNode, state: 'ready' | 'down'): ClusterNode => ({
+      ...node,
+      status: { ...node.status, state, address: '192.0.2.1' },
+    });
+    const nodes = [at(nodeOn('former', ['ingress'], true), 'down'), at(nodeOn('n1', ['ingress']), 'ready')];
+    const records = new Bed(nodes, EDGE).itemsAt('n1');
+    const network = records.find((item) => item.kind === 'network');
+    const peers = records.flatMap((item) => (item.kind === 'peer' ? item.value : []));
+    assert.ok(network !== undefined && peers.some(({ nodeId }) => nodeId === 'former'));
+    assert.deepEqual(withPeers(network.value, peers, 'n1').peers, []);
   });
 
   it('has every name if it serves DNS to its host, or is too old to say', () => {
@@ -237,6 +251,8 @@ describe('what a node learns', () => {
     );
     assert.equal(first?.length, 100);
     assert.equal(first, second);
+    bed.put('task', taskOn('elsewhere', 'db', 'n1', ['b']));
+    assert.equal(bed.core.open(bed.store, bed.store.get('node', 'n1') as ClusterNode, 'last', 0)[0]?.put, first);
     bed.apply(...crowd(bed, ['a']));
     const lists = bed.core.flush(bed.store).map(({ messages }) => messages[0]?.put);
     assert.deepEqual([lists.length, new Set(lists).size, lists[0]?.length], [2, 1, 20]);
