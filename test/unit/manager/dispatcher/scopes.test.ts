@@ -252,7 +252,10 @@ describe('what a node learns', () => {
     assert.equal(first?.length, 100);
     assert.equal(first, second);
     bed.put('task', taskOn('elsewhere', 'db', 'n1', ['b']));
-    assert.equal(bed.core.open(bed.store, bed.store.get('node', 'n1') as ClusterNode, 'last', 0)[0]?.put, first);
+    assert.equal(
+      bed.core.open(bed.store, bed.store.get('node', 'n1') as ClusterNode, 'last', 0)[0]?.put,
+      first,
+    );
     bed.apply(...crowd(bed, ['a']));
     const lists = bed.core.flush(bed.store).map(({ messages }) => messages[0]?.put);
     assert.deepEqual([lists.length, new Set(lists).size, lists[0]?.length], [2, 1, 20]);
