@@ -16,6 +16,7 @@ import { type Caller, anonymousCaller } from '../../model/access/caller.ts';
 import type { Credential } from '../../model/access/identity.ts';
 import { allowsAnonymous, type Operation, permissions } from '../../model/access/permissions.ts';
 import { unauthenticated } from '../../model/access/token.ts';
+import { SUBSCRIBE_METHOD } from '../../model/frameworks/api.ts';
 import { API_PREFIX, statusOfCode, WATCH_METHOD } from '../wire.ts';
 import { isCredential, type Peer, type Proof, proofOf, tlsPeer, tokenOnlyPeer } from './credentials.ts';
 import { SignInLimits } from './sign-in-limits.ts';
@@ -49,7 +50,7 @@ const RECHECKED_ROUTES = /^\/(?:services|tasks|nodes|secrets|configs)(?:$|\/(?!.
 /** The Docker routes that change the cluster in one step. */
 const CHANGE_ROUTES = /^\/(?:services|nodes|secrets|configs|swarm)\//;
 /** The streams whose format can carry the reason for their end. */
-const EXPLAINING_ROUTES = /logs$|watch$|^\/events$/;
+const EXPLAINING_ROUTES = /logs$|watch$|subscribe$|^\/events$/;
 
 const NO_CREDENTIALS: Peer = { from: '', proof: unauthenticated('missing', 'the client is not known') };
 
@@ -259,7 +260,8 @@ function routeOf(request: FastifyRequest): Route {
     return { url, method: null, isChange: request.method !== 'GET' && CHANGE_ROUTES.test(url) };
   const { method = url.slice(API_PREFIX.length + 1) } = request.params as { readonly method?: string };
   const isChange = Object.hasOwn(permissions, method) && permissions[method as Operation][1] === 'change';
-  return { url, method, isChange };
+  // A subscription lasts after its change, and must end with its caller's access.
+  return { url, method, isChange: isChange && method !== SUBSCRIBE_METHOD };
 }
 
 /** An error in the format of the API that the request is for. */

@@ -127,9 +127,9 @@ export class FrameworkStreams {
   }
 }
 
-/** Whether a stream was ended by this manager, because it stops or has lost the quorum. */
+/** Whether a stream was ended by this manager, because it stops, has lost the quorum, or the credential lapsed. */
 function isInterruption(reason: unknown): boolean {
-  return reason instanceof SwarmdError && (reason.code === 'UNAVAILABLE' || reason.code === 'NO_LEADER');
+  return reason instanceof SwarmdError && ['UNAVAILABLE', 'NO_LEADER', 'UNAUTHENTICATED'].includes(reason.code);
 }
 
 function aborted(signal: AbortSignal): Promise<unknown> {

@@ -90,7 +90,10 @@ beforeEach(async () => {
       },
       serviceLogs: async function* () {},
       watch: async function* () {},
-      subscribe: async function* () {},
+      subscribe: async function* (_params, signal) {
+        yield { kind: 'heartbeat' };
+        if (!signal.aborted) await once(signal, 'abort');
+      },
       metrics: () => Promise.resolve(Buffer.from('')),
       openChannel: () => Promise.reject(new Error('no channel here')),
     },
@@ -283,6 +286,15 @@ it('revocation ends long polls, events and engine streams, and the engine never 
   assert.match(JSON.parse(await events).Actor.Attributes.reason, /the token of ci was revoked/);
   assert.ok(engineRequests.length >= 3);
   assert.ok(!JSON.stringify(engineRequests.map(({ rawHeaders }) => rawHeaders)).includes(token));
+});
+
+it("revocation ends a framework's stream, which says why", async () => {
+  const api = connectApi(socketPath, undefined, await c.token('ci'));
+  cleanups.push(() => api.close());
+  const events = api.subscribe({ name: 'f' }, soon())[Symbol.asyncIterator]();
+  await events.next();
+  await c.call('identity.remove', { ref: 'ci' });
+  await assert.rejects(events.next(), refusal('revoked'));
 });
 
 it('revocation leaves alone a response that is complete and still being sent', async () => {
