@@ -183,7 +183,7 @@ export class OfferAllocator {
     this.#updateWanting(framework);
   }
 
-  /** Resumes offers and clears filters. It does not end a pause for hoarding. */
+  /** Resumes offers and clears filters. It does not end a pause. */
   revive(frameworkId: string): void {
     const framework = this.#frameworks.get(frameworkId);
     if (framework === undefined) return;
@@ -270,6 +270,15 @@ export class OfferAllocator {
       until: now + REFUSE_MIN_MS,
       turn: ++this.#turns,
     });
+  }
+
+  /** Stops offers for the time of the shortest filter, which `revive` does not shorten. */
+  pause(frameworkId: string, now: number): void {
+    const framework = this.#frameworks.get(frameworkId);
+    if (framework === undefined || framework.paused) return;
+    framework.paused = true;
+    this.#pauseEnds.set(framework, now + REFUSE_MIN_MS);
+    this.#updateWanting(framework);
   }
 
   /** Rescinds the offers that timed out or no longer fit, and makes new ones. */

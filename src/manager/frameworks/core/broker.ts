@@ -228,12 +228,14 @@ export class Broker {
     const launching = this.#launching.get(serviceId);
     if (launching !== undefined) this.allocator.release(launching);
     if (service === undefined) return;
-    const { frameworkId, name, role, nodeId } = service.launch;
+    const { frameworkId, name, role, nodeId, outcome } = service.launch;
     const { open, used } = this.ledger.account(frameworkId);
     nodes.add(nodeId);
     this.allocator.setUsage(frameworkId, role, used.get(role) ?? NOTHING);
-    if (open.get(name) === service)
-      this.#sessions.get(frameworkId)?.report(serviceId, statusOf(this.#view, service), now.monotonicMs);
+    if (open.get(name) !== service) return;
+    // Such a task ends without a worker, so nothing else would pace a framework that launches it again.
+    if (outcome?.reason === 'unschedulable') this.allocator.pause(frameworkId, now.monotonicMs);
+    this.#sessions.get(frameworkId)?.report(serviceId, statusOf(this.#view, service), now.monotonicMs);
   }
 
   #shown({ id, role, nodeId, resources }: Allocated): Offer[] {
