@@ -152,7 +152,7 @@ export function planServices(
   return { changes, problems };
 }
 
-/** Services of the stack that the definition no longer has, not even as disabled. */
+/** Services of the stack that the definition no longer has, not even as disabled. The tasks of a framework stay. */
 export function servicesToPrune(definition: StackDefinition, existing: readonly Service[]): Service[] {
   const names = new Set([
     ...definition.services.map((spec) => spec.name),
@@ -162,6 +162,7 @@ export function servicesToPrune(definition: StackDefinition, existing: readonly 
     (service) =>
       service.spec.labels[STACK_LABEL] === definition.name &&
       !names.has(service.spec.name) &&
+      service.launch === undefined &&
       !service.pendingDelete,
   );
 }

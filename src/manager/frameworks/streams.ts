@@ -129,7 +129,9 @@ export class FrameworkStreams {
 
 /** Whether a stream was ended by this manager, because it stops, has lost the quorum, or the credential lapsed. */
 function isInterruption(reason: unknown): boolean {
-  return reason instanceof SwarmdError && ['UNAVAILABLE', 'NO_LEADER', 'UNAUTHENTICATED'].includes(reason.code);
+  return (
+    reason instanceof SwarmdError && ['UNAVAILABLE', 'NO_LEADER', 'UNAUTHENTICATED'].includes(reason.code)
+  );
 }
 
 function aborted(signal: AbortSignal): Promise<unknown> {

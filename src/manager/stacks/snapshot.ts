@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
-import { type Config, STACK_LABEL, type Tables } from '../../model/objects.ts';
+import { type Config, type Service, STACK_LABEL, type Tables } from '../../model/objects.ts';
 import type { NetworkSpec, ServiceSpec } from '../../model/spec.ts';
 import type { StackDefinition, StackObjectKind, StackPackage } from '../../model/stack/definition.ts';
 import type { StoredRevision } from '../../model/stack/objects.ts';
@@ -34,6 +34,11 @@ export function objectsByStack(view: StateView, only?: string): Map<string, Stac
 
 export function objectsOf(view: StateView, stack: string): StackObjects {
   return objectsByStack(view, stack).get(stack) ?? noObjects();
+}
+
+/** The services that deployments manage. The tasks of a framework with the stack's name are in no revision. */
+export function deployedServices({ services }: StackObjects): Service[] {
+  return services.filter(({ launch }) => launch === undefined);
 }
 
 /** The spec with names instead of ids. */
@@ -85,7 +90,7 @@ export function takeSnapshot(view: StateView, declared: Declarations): StackSnap
   const namesOf = (kinds: 'networks' | 'secrets' | 'configs'): Set<string> =>
     new Set(declared[kinds].map(({ name }) => name));
   const used = { network: namesOf('networks'), secret: namesOf('secrets'), config: namesOf('configs') };
-  const services = objectsOf(view, stack).services.map(({ spec }) =>
+  const services = deployedServices(objectsOf(view, stack)).map(({ spec }) =>
     unresolveSpec(spec, (kind, id) => {
       const name = view.get(kind, id)?.spec.name;
       if (name !== undefined) used[kind].add(name);

@@ -13,6 +13,7 @@ import type { StateView } from '../state/view.ts';
 import { findRevision } from './deployment.ts';
 import { definitionOf, packageOf, revisionOf, revisionsOf, servicesOf } from './revisions.ts';
 import {
+  deployedServices,
   differingServices,
   isSameService,
   namedSpec,
@@ -65,7 +66,7 @@ function viewOf(view: StateView, name: string, objects: StackObjects): StackView
     configs: objects.configs.filter((config) => packageRevisionNumber(config) === 0),
   };
   const names = objectKinds.map((kind) => [`${kind}s`, own[`${kind}s`].map(({ spec }) => spec.name).sort()]);
-  const running = objects.services.map(({ spec }) => withoutAutoUpdates(namedSpec(view, spec)));
+  const running = deployedServices(objects).map(({ spec }) => withoutAutoUpdates(namedSpec(view, spec)));
   const drifted =
     current === undefined
       ? []

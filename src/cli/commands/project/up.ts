@@ -67,7 +67,9 @@ async function up(cli: CliEnv, command: SwarmdCommand): Promise<number> {
 async function warnOfOrphans(cli: CliEnv, api: ApiConnection, plan: StackPlan): Promise<void> {
   const known = new Set([...plan.services.map(({ name }) => name), ...plan.disabledServices]);
   const existing = await api.call('service.list', { stack: plan.name }, { signal: cli.interrupt });
-  const orphans = existing.map(({ spec }) => spec.name).filter((name) => !known.has(name));
+  const orphans = existing
+    .filter(({ spec, launch }) => !known.has(spec.name) && launch === undefined)
+    .map(({ spec }) => spec.name);
   if (orphans.length > 0)
     printError(cli, `warning: no longer in the file: ${orphans.join(', ')}; --remove-orphans removes them`);
 }

@@ -1,7 +1,7 @@
 /** Frameworks beside services: who gets resources, and what a framework that misbehaves can harm. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { OFFER_TIMEOUT_MS } from '../../../../src/manager/frameworks/allocation/allocator.ts';
+import { OFFER_TIMEOUT_MS, REFUSE_MIN_MS } from '../../../../src/manager/frameworks/allocation/allocator.ts';
 import { subscribe } from '../../../../src/manager/frameworks/subscribe.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import {
@@ -13,6 +13,7 @@ import {
   STREAM_STALL_MS,
 } from '../../../../src/model/frameworks/limits.ts';
 import type { ServiceId } from '../../../../src/model/ids.ts';
+import { target } from '../../../support/fixtures/stack-cluster.ts';
 import { aLaunch, bedOf, type FrameworkBed } from '../../../support/frameworks.ts';
 
 async function createWeb(bed: FrameworkBed, cpus: number, more: object = {}): Promise<void> {
@@ -51,6 +52,7 @@ describe('a service', () => {
     resolve();
     await accepting;
     assert.deepEqual(await f.drain(), ['a starting', 'a lost unschedulable']);
+    await bed.pass(REFUSE_MIN_MS);
     assert.deepEqual([stateOfWeb(bed), f.offeredCpus], ['assigned', 1]);
   });
 
@@ -82,6 +84,28 @@ describe('a service', () => {
   });
 });
 
+it("deployments of a framework's stack neither remove nor record its tasks", async (t) => {
+  const bed = bedOf(t);
+  const f = await bed.subscribe();
+  await f.accept([aLaunch('a')]);
+  for (const image of ['one', 'two'])
+    await bed.call('stack.apply', {
+      ...target(`services: {scheduler: {image: ${image}}}`, {}, 'f'),
+      prune: true,
+      digest: null,
+    });
+  await bed.call('stack.apply', { stack: 'f', definition: null, revision: 1, prune: true, digest: null });
+  assert.equal(bed.tasksOf('f_a')[0]?.desiredState, 'running');
+  assert.deepEqual(
+    (await bed.call('stack.history', { stack: 'f' })).map(({ services }) => services),
+    [1, 1, 1],
+  );
+  assert.deepEqual((await bed.call('stack.inspect', { stack: 'f' })).drifted, []);
+  await bed.call('stack.remove', { stack: 'f' });
+  await bed.report('f_a', 'shutdown');
+  assert.deepEqual(await f.drain(), ['a starting', 'a killed removed']);
+});
+
 it('offers go to the role with the lowest share by weight', async (t) => {
   const bed = bedOf(t);
   await bed.call('framework.set-weight', { role: 'b', weight: 3 });
@@ -111,6 +135,18 @@ describe('a framework that', () => {
     assert.deepEqual([hoarder.offeredCpus, other.offeredCpus], [0, 4]);
     await createWeb(bed, 4);
     assert.equal(stateOfWeb(bed), 'assigned');
+  });
+
+  it('launches what cannot be scheduled waits for its next offer, even if it revives', async (t) => {
+    const bed = bedOf(t);
+    const f = await bed.subscribe();
+    await f.accept([aLaunch('a', 4, { placement: { constraints: ['node.role==manager'] } })]);
+    assert.ok((await f.drain()).includes('a lost unschedulable'));
+    await f.call('revive');
+    await bed.pass(REFUSE_MIN_MS - 1);
+    assert.equal(f.offeredCpus, 0);
+    await bed.pass(1);
+    assert.equal(f.offeredCpus, 4);
   });
 
   it('accepts twice launches once', async (t) => {
