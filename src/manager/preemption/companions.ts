@@ -1,6 +1,6 @@
 /** The tasks that cannot run without each other, and therefore yield together. */
 import type { NodeId } from '../../model/ids.ts';
-import type { Task } from '../../model/objects.ts';
+import type { Service, Task } from '../../model/objects.ts';
 import { countsAsLoad } from '../scheduler/node-info.ts';
 import { holdsPlace } from '../scheduler/usage.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
@@ -8,18 +8,23 @@ import type { StateView } from '../state/view.ts';
 import { isGang } from '../../model/workload/jobs.ts';
 
 const isPlaced = (task: Task): boolean => countsAsLoad(task) && holdsPlace(task);
+const uses = (a: Task, b: Task): boolean => a.providers?.some(({ taskId }) => taskId === b.id) === true;
 
-/** The task, and those that stop with it: its gang, or all that it shares namespaces or volumes with. */
+/** The task, and those that stop with it: its gang, all that it shares namespaces or volumes with, and theirs in turn. */
 export function withCompanions(view: StateView, task: Task): readonly Task[] {
-  const service = view.get('service', task.serviceId);
-  if (service === undefined) return [task];
-  if (isGang(service.spec)) return [...view.tasksOfService(service.id)].filter(isPlaced);
   const sharers = view.derived(sharerIndex);
-  if (sharers.isEmpty || !sharers.includes(service)) return [task];
-  const neighbours = [...view.tasksOfNode(task.nodeId as NodeId)].filter(isPlaced);
-  const uses = (a: Task, b: Task): boolean => a.providers?.some(({ taskId }) => taskId === b.id) === true;
   const linked = new Map([[task.id, task]]);
-  for (const one of linked.values())
-    for (const other of neighbours) if (uses(one, other) || uses(other, one)) linked.set(other.id, other);
+  const gangs = new Set<Service>();
+  for (const one of linked.values()) {
+    const service = view.get('service', one.serviceId);
+    if (service === undefined) continue;
+    if (isGang(service.spec) && !gangs.has(service)) {
+      gangs.add(service);
+      for (const other of view.tasksOfService(service.id)) if (isPlaced(other)) linked.set(other.id, other);
+    }
+    if (sharers.isEmpty || !sharers.includes(service)) continue;
+    for (const other of view.tasksOfNode(one.nodeId as NodeId))
+      if (isPlaced(other) && (uses(one, other) || uses(other, one))) linked.set(other.id, other);
+  }
   return [...linked.values()];
 }
