@@ -16,7 +16,7 @@ import type { StateView } from '../state/view.ts';
 import { settle } from './settle.ts';
 import { isCanary } from '../../model/canary/status.ts';
 import { drainHold } from '../orchestrator/budget.ts';
-import { preemptedText } from '../../model/workload/priority.ts';
+import { type Preemptor, preemptedText } from '../../model/workload/priority.ts';
 
 /** A store that can apply actions tentatively and roll them back. */
 export interface DraftStore extends StateView {
@@ -47,7 +47,13 @@ export function forecastChange(
       outcome = { kind: 'refused', refusal };
       return;
     }
-    const settled = settle(store, apply, {
+    // Noted as they stop: a victim may have no replacement that says so, and may be reaped.
+    const preemptors = new Map<string, Preemptor>();
+    const applyPlan = (actions: readonly Action[]): Refusal | null => {
+      for (const action of actions) notePreemption(store, action, preemptors);
+      return apply(actions);
+    };
+    const settled = settle(store, applyPlan, {
       ...context,
       isSimulated: (task) => task.desiredState !== 'complete',
     });
@@ -55,7 +61,7 @@ export function forecastChange(
     outcome = {
       kind: 'forecast',
       forecast: {
-        moves: compare(store, before, after),
+        moves: compare(store, before, after, preemptors),
         shortages: shortagesOf(store),
         settled,
         quorum: null,
@@ -110,7 +116,7 @@ function placementsOf(view: StateView): Map<string, Placement> {
       const hostname = hostnameOf(view, task.nodeId);
       const role = isCanary(service, task) ? ' (canary)' : '';
       const name = `${service.spec.name}.${isGlobal(service) ? hostname : task.slot}${role}`;
-      places.set(`${service.id}/${slotKey(service, task)}`, {
+      places.set(placeKey(service, task), {
         task,
         service: service.spec.name,
         name,
@@ -119,6 +125,18 @@ function placementsOf(view: StateView): Map<string, Placement> {
     }
   }
   return places;
+}
+
+function placeKey(service: Service, task: Task): string {
+  return `${service.id}/${slotKey(service, task)}`;
+}
+
+function notePreemption(view: StateView, action: Action, preemptors: Map<string, Preemptor>): void {
+  if (action.kind !== 'patch-task' || action.patch.preemptedBy === undefined) return;
+  const task = view.get('task', action.id);
+  const service = view.get('service', task?.serviceId ?? '');
+  if (task !== undefined && service !== undefined)
+    preemptors.set(placeKey(service, task), action.patch.preemptedBy);
 }
 
 function hostnameOf(view: StateView, id: NodeId | ''): string {
@@ -133,26 +151,29 @@ function compare(
   view: StateView,
   before: ReadonlyMap<string, Placement>,
   after: ReadonlyMap<string, Placement>,
+  preemptors: ReadonlyMap<string, Preemptor>,
 ): ForecastMove[] {
   const moves: ForecastMove[] = [];
   for (const [key, place] of after) {
     const old = before.get(key);
     const move = moveOf(view, old, place);
-    if (move !== null) moves.push(withPreemption(move, old, place));
+    if (move !== null) moves.push(withPreemption(move, old && preemptors.get(key)));
   }
   for (const [key, old] of before) {
     if (after.has(key)) continue;
     const { service, name, hostname } = old;
-    moves.push({ kind: 'remove', service, name, from: hostname, to: '', reason: removalReason(view, old) });
+    const reason = removalReason(view, old);
+    const move: ForecastMove = { kind: 'remove', service, name, from: hostname, to: '', reason };
+    moves.push(withPreemption(move, preemptors.get(key)));
   }
   return moves.toSorted(
     (a, b) => compareText(a.service, b.service) || slotOf(a) - slotOf(b) || compareText(a.name, b.name),
   );
 }
 
-function withPreemption(move: ForecastMove, old: Placement | undefined, { task }: Placement): ForecastMove {
-  if (task.origin?.kind !== 'preempted' || old === undefined || old.task.id === task.id) return move;
-  const reason = [preemptedText(task.origin.by), move.reason].filter((text) => text !== '').join('; ');
+function withPreemption(move: ForecastMove, by: Preemptor | undefined): ForecastMove {
+  if (by === undefined) return move;
+  const reason = [preemptedText(by), move.reason].filter((text) => text !== '').join('; ');
   return { ...move, reason, preempted: true };
 }
 

@@ -242,8 +242,13 @@ export function preemptTasks(
     const isMoving = slot.some((one) => one.id === task.movedFrom && !victims.includes(one));
     // The slot has its successor already or keeps its original, and the planner of canaries replaces its own.
     if (slot.at(-1)?.id !== task.id || isMoving || isCanary(service, task)) continue;
+    const next = replacement(builder, view, asPartitioned(view, service, task), task, 'node-drained');
+    const { update } = task;
+    const isStarting = update !== undefined && (update.runningAt ?? update.failedAt) === undefined;
     createTask(builder, {
-      ...replacement(builder, view, asPartitioned(view, service, task), task, 'node-drained'),
+      ...next,
+      // An update keeps waiting for this slot. Otherwise it would stop the task of one more.
+      ...(isStarting && next.specVersion === task.specVersion && { update }),
       ...originOf(builder, view, service, task, { kind: 'preempted', by }),
     });
   }

@@ -5,7 +5,7 @@ import { seededRandom } from '../../../../src/base/random.ts';
 import { explainService } from '../../../../src/manager/forecast/explain.ts';
 import { forecastChange } from '../../../../src/manager/forecast/forecast.ts';
 import { stopCause } from '../../../../src/manager/events/core/task-causes.ts';
-import { defaultRestartPolicy } from '../../../../src/model/defaults.ts';
+import { defaultRestartPolicy, defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { Placement, ServiceSpec } from '../../../../src/model/spec.ts';
 import { findCondition } from '../../../../src/model/status/conditions.ts';
@@ -270,5 +270,94 @@ test('random workloads never overcommit a node, and end without a task that shou
           `seed ${seed}`,
         );
     }
+  }
+});
+
+const images = (cluster: FakeCluster, id: string): string[] =>
+  cluster
+    .up(id)
+    .map((task) => task.spec.container.image)
+    .sort();
+
+/** The names of the tasks that would yield to a new service. */
+function forecastVictims(cluster: FakeCluster, top: Partial<ServiceSpec>): string[] {
+  const object = makeService('top', { spec: top });
+  const context = { nowMs: cluster.nowMs, random: seededRandom(7) };
+  const outcome = forecastChange(cluster.store, [{ kind: 'create', table: 'service', object }], context);
+  assert.ok(outcome.kind === 'forecast');
+  return outcome.forecast.moves.flatMap(({ preempted, name }) => (preempted ? name : []));
+}
+
+test('a canary and a stable task yield, are forecast, and come back with their own versions', () => {
+  const cluster = run(clusterOf(1), { web: spec(0, 2, 1, { canary: { replicas: 1 } }) });
+  const [stable] = images(cluster, 'web');
+  cluster.updateImage('new', 'web');
+  cluster.advance(60_000);
+  assert.deepEqual(forecastVictims(cluster, spec(1, 4)), ['web.1', 'web.1 (canary)']);
+  run(cluster, { top: spec(1, 4) });
+  assert.deepEqual([victims(cluster), running(cluster, 'top')], [['web', 'web'], 1]);
+  cluster.remove('top');
+  cluster.advance(60_000);
+  assert.deepEqual(images(cluster, 'web'), [stable, 'new'].sort());
+  assert.equal(cluster.service('web').canaryStatus?.state, 'ready');
+});
+
+test('a task with stable identity keeps its slot, and is replaced only after it has stopped', () => {
+  const cluster = run(clusterOf(1), { db: spec(0, 2, 2, { identity: { start: 'ordered' } }) });
+  addNode(cluster, 'n2');
+  cluster.stopsAtOnce = false;
+  run(cluster, { top: spec(1, 4, 1, on('n1')) });
+  cluster.advance(3_600_000);
+  const started = (): Task[] => cluster.tasks('db').filter(({ status }) => status.state === 'running');
+  assert.deepEqual(
+    started().map(({ nodeId }) => nodeId),
+    ['n1', 'n1'],
+  );
+  cluster.finishStopping();
+  cluster.advance(60_000);
+  assert.deepEqual(
+    started()
+      .map(({ slot, nodeId }) => `${slot} ${nodeId}`)
+      .sort(),
+    ['1 n2', '2 n2'],
+  );
+});
+
+test('a victim with a local volume waits for its node as after any other stop', () => {
+  for (const [volumeAffinity, later] of [
+    ['required', []],
+    ['preferred', ['n2']],
+  ] as const) {
+    const plain = makeTaskSpec();
+    const mounts = [{ type: 'volume', source: 'data', target: '/data', readOnly: false }] as const;
+    const task = { ...plain, container: { ...plain.container, mounts } };
+    const cluster = run(clusterOf(1), { db: spec(0, 4, 1, { task, placement: { volumeAffinity } }) });
+    addNode(cluster, 'n2');
+    run(cluster, { top: spec(1, 4, 1, on('n1')) });
+    assert.match(pending(cluster, 'db').status.error, /for node host-n1, which has volume data/);
+    cluster.advance(3_600_000);
+    assert.deepEqual(
+      cluster.up('db').map(({ nodeId }) => nodeId),
+      later,
+    );
+  }
+});
+
+test('an update whose starting task is preempted takes no further slot meanwhile, and completes later', () => {
+  for (const order of ['stop-first', 'start-first'] as const) {
+    const update = { ...defaultUpdateConfig, order };
+    const cluster = run(clusterOf(1), { web: spec(0, 1, 3, { update }) });
+    cluster.fate = (task) => (task.spec.container.image === 'new' ? 'hang' : 'run');
+    cluster.updateImage('new', 'web');
+    cluster.settle();
+    run(cluster, { top: spec(1, order === 'stop-first' ? 2 : 1) });
+    cluster.advance(60_000);
+    assert.deepEqual(victims(cluster), ['web'], order);
+    assert.equal(running(cluster, 'web'), 2, order);
+    cluster.fate = () => 'run';
+    cluster.remove('top');
+    cluster.advance(3_600_000);
+    assert.deepEqual(images(cluster, 'web'), ['new', 'new', 'new'], order);
+    assert.equal(cluster.service('web').updateStatus?.state, 'completed', order);
   }
 });
