@@ -3,10 +3,11 @@
  * Invariants:
  * 1. Victims have a lower priority than the preemptor, and their highest is as low as the greedy choice can make it.
  * 2. Every victim is needed: without any one of them and its companions, the preemptor would not fit.
- * 3. No disruption budget is exceeded.
+ * 3. No disruption budget is exceeded, and no task leaves data behind unless its service allows that.
  */
 import type { ServiceId, TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
+import { unprotectedVolumes } from '../../model/placement/local-volumes.ts';
 import { spareTasks } from '../orchestrator/budget.ts';
 import { isAvailable } from '../orchestrator/slots.ts';
 import { selects } from '../scheduler/affinity.ts';
@@ -145,16 +146,16 @@ export class VictimSearch {
     return units;
   }
 
-  /** Whether the service does not rank lower, or the preemptor must run beside it. */
+  /** Whether the service does not rank lower, could restart without its data, or the preemptor must run beside it. */
   #isSpared(id: ServiceId): boolean {
     if (this.#residents.priorityOf(id) >= this.#priority) return true;
-    const { affinities } = this.#task.spec.placement;
-    const spec = affinities && this.#view.get('service', id)?.spec;
-    return (
-      spec !== undefined &&
-      (affinities ?? []).some(
-        (term) => term.kind === 'affinity' && term.required && selects(term, spec.name, spec.labels),
-      )
+    const service = this.#view.get('service', id);
+    if (service === undefined) return false;
+    const { spec, launch } = service;
+    // swarmd never restarts a framework's task, and a framework must not be able to keep services out.
+    if (launch === undefined && unprotectedVolumes(spec).length > 0) return true;
+    return (this.#task.spec.placement.affinities ?? []).some(
+      (term) => term.kind === 'affinity' && term.required && selects(term, spec.name, spec.labels),
     );
   }
 

@@ -88,7 +88,7 @@ export function sharesLocalVolume(task: Task, old: Task): boolean {
 }
 
 /** The volumes whose data a rescheduled task could leave behind without the user having opted into that. */
-function unprotectedVolumes({ mode, task }: ServiceSpec): readonly string[] {
+export function unprotectedVolumes({ mode, task }: ServiceSpec): readonly string[] {
   if (mode.kind === 'global' || mode.kind === 'global-job') return NONE;
   if (task.placement.volumeAffinity !== undefined) return NONE;
   const constraints = parseConstraints(task.placement.constraints);

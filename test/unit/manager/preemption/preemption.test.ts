@@ -323,6 +323,15 @@ test('a task with stable identity keeps its slot, and is replaced only after it 
   );
 });
 
+test('a task that could restart on an empty volume does not yield, unless its service chose an affinity', () => {
+  const plain = makeTaskSpec();
+  const mounts = [{ type: 'volume', source: 'data', target: '/data', readOnly: false }] as const;
+  const task = { ...plain, container: { ...plain.container, mounts } };
+  const cluster = run(clusterOf(1), { db: spec(0, 4, 1, { task }) });
+  run(cluster, { top: spec(1, 4, 1) });
+  assert.deepEqual([victims(cluster), running(cluster, 'db'), running(cluster, 'top')], [[], 1, 0]);
+});
+
 test('a victim with a local volume waits for its node as after any other stop', () => {
   for (const [volumeAffinity, later] of [
     ['required', []],
