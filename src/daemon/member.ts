@@ -42,6 +42,7 @@ import { ChangeQueue } from './identity/change-queue.ts';
 import { IdentityStore } from './identity/identity-store.ts';
 import { RootTrust } from './identity/root-trust.ts';
 import { withIdentityCalls } from './identity/duplicates.ts';
+import { toManager } from './identity/client-credentials.ts';
 import { type Credentials, removeIdentity, removeManagerData } from './identity/identity.ts';
 import { logKeysOf, UNLOCKED } from './identity/key-file.ts';
 import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
@@ -127,7 +128,7 @@ export class Member {
       lock: membership.lock ?? UNLOCKED,
     });
     this.#pool = new ConnectionPool({
-      credentials: () => ({ kind: 'node', ...this.#stored.credentials, expectRole: 'manager' }),
+      credentials: () => toManager(this.#stored.credentials),
       // The leader calls back on these connections, to reach nodes whose sessions this manager relays.
       handlers: this.#handlers,
       clock,
@@ -385,7 +386,7 @@ export class Member {
   ): Promise<RpcConnection> {
     const target = parseAddress(address);
     if (!target.ok) throw new SwarmdError('INVALID_ARGUMENT', target.reason);
-    const credentials = { kind: 'node', ...this.#stored.credentials, expectRole: 'manager' } as const;
+    const credentials = toManager(this.#stored.credentials);
     return await connect({ ...target.value, credentials, handlers, clock, log: this.#log, signal, queueing });
   }
 
