@@ -2,10 +2,12 @@
 import type { ClientCredentials } from '../../rpc/types.ts';
 import type { Credentials } from './identity.ts';
 
-const known = new WeakMap<Credentials, ClientCredentials>();
+type NodeCredentials = Extract<ClientCredentials, { kind: 'node' }>;
+
+const known = new WeakMap<Credentials, NodeCredentials>();
 
 /** The same object for the same certificate, so that all dials share one TLS context. */
-export function toManager(credentials: Credentials): ClientCredentials {
+export function toManager(credentials: Credentials): NodeCredentials {
   return known.getOrInsertComputed(credentials, () => ({
     kind: 'node',
     ...credentials,

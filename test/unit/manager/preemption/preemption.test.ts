@@ -298,7 +298,10 @@ test('a canary and a stable task yield, are forecast, and come back with their o
   assert.deepEqual([victims(cluster), running(cluster, 'top')], [['web', 'web'], 1]);
   cluster.remove('top');
   cluster.advance(60_000);
-  assert.deepEqual(images(cluster, 'web'), [stable, 'new'].sort());
+  assert.deepEqual(
+    images(cluster, 'web'),
+    [stable, 'new'].sort((a, b) => a.localeCompare(b)),
+  );
   assert.equal(cluster.service('web').canaryStatus?.state, 'ready');
 });
 
