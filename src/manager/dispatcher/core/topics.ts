@@ -49,7 +49,7 @@ interface Subscriber {
   version: number | null;
 }
 
-/** A record with more scopes than a number has exact bits is projected anew for each subscriber. */
+/** A record with more scopes than a number has exact bits is projected again for each subscriber. */
 const CACHED_SCOPES_MAX = 52;
 /** Fewer records than this are not worth a message of their own. */
 const SHARED_RECORDS_MIN = 16;
