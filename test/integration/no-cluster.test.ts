@@ -4,11 +4,12 @@
  * @needs docker
  */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Daemon } from '../e2e/lib/daemon.ts';
 import type { ExecResult } from '../e2e/lib/processes.ts';
+import { checkoutCommand, swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { addressOf, LocalCluster, NODE_FLAGS } from './lib/cluster.ts';
 
@@ -92,3 +93,24 @@ describe('daemons in no cluster', () => {
     assert.equal(await first.stop(), 0);
   });
 });
+
+for (const command of new Set([swarmdCommand, checkoutCommand])) {
+  const form = command === checkoutCommand ? 'checkout' : 'executable';
+  test(`${form}: the code of LevelDB's own thread stays in memory after the consensus thread has ended`, async (t) => {
+    const cluster = new LocalCluster();
+    t.after(() => cluster.remove());
+    cluster.command = command;
+    const daemon = await cluster.init();
+    await waitFor('the end of init', () => daemon.log().includes('swarmd runs.'));
+    const read = (file: string): string => readFileSync(`/proc/${daemon.pid}/${file}`, 'utf8');
+    const copies = (): string[] => read('maps').match(/^.* r-xp .*classic-level.*$/gm) ?? [];
+    const loaded = copies();
+    const consensus = readdirSync(`/proc/${daemon.pid}/task`).filter(
+      (thread) => read(`task/${thread}/comm`) === 'consensus\n',
+    );
+    assert.ok(consensus.length > 0 && loaded.length > 0);
+    await daemon.call('node.leave', { force: true, stay: true });
+    await waitFor('its end', () => consensus.some((id) => !existsSync(`/proc/${daemon.pid}/task/${id}`)));
+    assert.deepEqual(copies(), loaded);
+  });
+}

@@ -4,9 +4,15 @@ import { projectRoot } from '../../tools/imports/check.ts';
 
 const binary = process.env['SWARMD_TEST_BINARY'] ?? '';
 
-/** The command line that starts the swarmd under test. Without `--`, Node would take `--env-file` for its own flag. */
-export const swarmdCommand: readonly string[] =
-  binary === '' ? [process.execPath, '--', join(projectRoot, 'bin/swarmd.ts')] : [binary];
+/** Without `--`, Node would take `--env-file` for its own flag. */
+export const checkoutCommand: readonly string[] = [
+  process.execPath,
+  '--',
+  join(projectRoot, 'bin/swarmd.ts'),
+];
+
+/** The command line that starts the swarmd under test. */
+export const swarmdCommand: readonly string[] = binary === '' ? checkoutCommand : [binary];
 
 /** Path of the single executable, for tests that need that form. */
 export function builtBinary(): string {

@@ -192,12 +192,13 @@ export class Daemon {
     }
   }
 
-  /** Stops the daemon with SIGTERM and returns its exit code. */
-  async stop(): Promise<number | null> {
+  /** Stops the daemon with SIGTERM and returns its exit code, or the signal that killed it. */
+  async stop(): Promise<number | string | null> {
     const daemon = this.#process;
     if (daemon === null) return null;
     await daemon.stop(20_000);
-    return (await daemon.ended).code;
+    const { code, signal } = await daemon.ended;
+    return code ?? signal;
   }
 
   /** Waits for a daemon that ends by itself and returns its exit code. */

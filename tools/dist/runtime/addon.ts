@@ -5,11 +5,17 @@
  * /proc, so it never lies where another user could replace it, and no directory has to be writable or executable.
  */
 import { writeFileSync } from 'node:fs';
+import { constants } from 'node:os';
 import { getRawAsset } from 'node:sea';
 import { foreignFunctions } from '../../../src/system/libc.ts';
 import { addonAsset } from '../assets.ts';
 
 const MFD_CLOEXEC = 1;
+/**
+ * Node unloads a worker thread's copy of an addon when that thread exits. LevelDB's compaction thread never ends, and
+ * would crash the process if it were still running code of the addon then.
+ */
+const RTLD_NODELETE = 0x1000;
 
 /** The exports of the addon `name`. */
 export function loadAddon(name: string): unknown {
@@ -24,6 +30,6 @@ export function loadAddon(name: string): unknown {
   writeFileSync(fd, code);
   // The descriptor stays open: the linker knows libraries by path, and would return this one for a reused number.
   const module = { exports: {} };
-  process.dlopen(module, `/proc/self/fd/${fd}`);
+  process.dlopen(module, `/proc/self/fd/${fd}`, constants.dlopen.RTLD_LAZY | RTLD_NODELETE);
   return module.exports;
 }
