@@ -192,6 +192,8 @@ export class Member {
       handlers: this.#handlers,
       admit: (peer) => this.#manager?.admit(peer) ?? ok(peer),
       onKeepalive: (token, keepalive) => this.#manager?.acceptKeepalive(token, keepalive) ?? false,
+      // After a failover every node dials every manager.
+      queueMax: () => this.#manager?.stateMachine.store.count('node') ?? 0,
       clock,
       log: this.#log,
       counters: this.#counters,

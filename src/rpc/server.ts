@@ -2,7 +2,8 @@
  * The RPC server: one TCP port for all node-to-node traffic. It owns the listener and every accepted socket.
  *
  * A client presents a certificate issued by this cluster's root, or none, in which case the handlers only let it join.
- * Any other certificate is rejected with a reason. Handshakes are limited in number and duration.
+ * Any other certificate is rejected with a reason. Handshakes are limited in number and duration, and further sockets
+ * may queue for them (ADR 83).
  */
 import { constants } from 'node:crypto';
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
@@ -57,10 +58,15 @@ export interface ListenOptions {
   readonly onKeepalive?: (token: string, keepalive: KeepaliveConnection) => boolean;
   /** Called for each new connection before any of its messages is handled. */
   readonly onConnection?: (connection: RpcConnection) => void;
+  /** How many sockets may wait for a handshake now. If omitted, none. */
+  readonly queueMax?: () => number;
   readonly limits?: Partial<RpcLimits>;
   readonly serverLimits?: Partial<ServerLimits>;
   readonly counters?: RpcCounters;
 }
+
+/** A long queue means a busy server, whose own slowness must not end the handshakes that it has begun. */
+const HANDSHAKE_MS_PER_QUEUED = 10;
 
 /** A socket that is still in its handshake, or whose client has no certificate. */
 interface PendingSocket {
@@ -81,6 +87,8 @@ export class RpcServer {
   readonly #joiners: WebSocketServer;
   /** Unauthenticated sockets, by remote address. */
   readonly #unauthenticated = new Map<string, PendingSocket>();
+  /** Unread sockets that wait for a handshake, oldest first. The newest go first, since the oldest may have given up. */
+  readonly #queue: Socket[] = [];
   readonly #sockets = new Set<Socket>();
   readonly #connections = new Set<PeerConnection>();
   #rootPem: string;
@@ -111,7 +119,7 @@ export class RpcServer {
     });
     this.#members = socketServer(this.#limits.messageBytesMax);
     this.#joiners = socketServer(Math.min(anonymousLimits.messageBytesMax, this.#limits.messageBytesMax));
-    this.#net = createNetServer({ noDelay: true }, (socket) => this.#onSocket(socket));
+    this.#net = createNetServer({ noDelay: true, pauseOnConnect: true }, (socket) => this.#onSocket(socket));
     this.#https.on('upgrade', (request, socket, head) => {
       if (socket instanceof TLSSocket) this.#onUpgrade(request, socket, head);
       else socket.destroy();
@@ -132,7 +140,7 @@ export class RpcServer {
     return new Promise((resolve, reject) => {
       const onError = (error: Error): void => reject(describeListenFailure(error, formatAddress(host, port)));
       this.#net.once('error', onError);
-      // After a failover all nodes connect at once, and wait here. The kernel caps this at net.core.somaxconn.
+      // After a failover all nodes connect at once. The kernel caps this at net.core.somaxconn.
       this.#net.listen({ host, port, backlog: this.#serverLimits.connectionsMax }, () => {
         this.#net.off('error', onError);
         this.#port = (this.#net.address() as AddressInfo).port;
@@ -158,34 +166,50 @@ export class RpcServer {
   }
 
   #onSocket(socket: Socket): void {
-    const { connectionsMax, unauthenticatedMax, handshakeTimeoutMs } = this.#serverLimits;
-    const key = keyOf(socket);
-    if (
-      this.#closing !== null ||
-      this.#sockets.size >= connectionsMax ||
-      this.#unauthenticated.size >= unauthenticatedMax
-    ) {
-      this.#counters.clientsRefused++;
-      socket.destroy();
-      return;
+    socket.on('error', () => {});
+    if (this.#closing !== null || this.#sockets.size >= this.#serverLimits.connectionsMax)
+      return this.#refuse(socket);
+    this.#sockets.add(socket);
+    socket.once('close', () => this.#sockets.delete(socket));
+    this.#queue.push(socket);
+    this.#beginHandshakes();
+    const surplus = this.#queue.length - (this.#options.queueMax?.() ?? 0);
+    for (const oldest of this.#queue.splice(0, surplus)) this.#refuse(oldest);
+  }
+
+  #refuse(socket: Socket): void {
+    this.#counters.clientsRefused++;
+    socket.destroy();
+  }
+
+  #beginHandshakes(): void {
+    while (this.#closing === null && this.#unauthenticated.size < this.#serverLimits.unauthenticatedMax) {
+      const socket = this.#queue.pop();
+      if (socket === undefined) return;
+      // A socket that was reset while it waited has no address.
+      if (socket.remoteAddress === undefined) socket.destroy();
+      else this.#beginHandshake(socket);
     }
+  }
+
+  #beginHandshake(socket: Socket): void {
+    const key = keyOf(socket);
     let isLate = false;
-    const timer = this.#options.clock.setTimer(handshakeTimeoutMs, () => {
+    const timeoutMs = this.#serverLimits.handshakeTimeoutMs + this.#queue.length * HANDSHAKE_MS_PER_QUEUED;
+    const timer = this.#options.clock.setTimer(timeoutMs, () => {
       isLate = true;
       socket.destroy();
     });
     let hasSent = false;
     const pending: PendingSocket = { timer, isOpen: false };
     this.#unauthenticated.set(key, pending);
-    this.#sockets.add(socket);
     socket.once('close', () => {
-      this.#sockets.delete(socket);
       this.#unauthenticated.delete(key);
       timer.cancel();
       // A peer that connects and leaves without a byte has only probed the port.
       if (!pending.isOpen && (hasSent || isLate) && this.#closing === null) this.#counters.clientsRefused++;
+      this.#beginHandshakes();
     });
-    socket.on('error', () => {});
     socket.once('readable', () => {
       hasSent = socket.readableLength > 0;
       this.#onFirstBytes(socket, key);
@@ -212,7 +236,9 @@ export class RpcServer {
     pending?.timer.cancel();
     if (pending !== undefined) pending.isOpen = true;
     // A joining node still counts as unauthenticated, so that such nodes cannot use up the members' connections.
-    if (isMember) this.#unauthenticated.delete(key);
+    if (!isMember) return;
+    this.#unauthenticated.delete(key);
+    this.#beginHandshakes();
   }
 
   #onUpgrade(request: IncomingMessage, socket: TLSSocket, head: Buffer): void {

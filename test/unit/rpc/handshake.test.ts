@@ -280,6 +280,37 @@ describe('handshake', () => {
     await net.connect(server, asNode(worker));
   });
 
+  it('queues the clients beyond that limit, and refuses none while the queue has room', async () => {
+    const counters = createRpcCounters();
+    const serverLimits = { unauthenticatedMax: 2 };
+    const server = await net.listen(manager, { counters, serverLimits, queueMax: () => 30 });
+    await Promise.all(Array.from({ length: 30 }, () => net.connect(server, asNode(worker))));
+    assert.equal([...server.connections()].length, 30);
+    assert.equal(counters.clientsRefused, 0);
+  });
+
+  it('drops the oldest client of a full queue, and serves the newest first', async () => {
+    const served: unknown[] = [];
+    const server = await net.listen(manager, {
+      serverLimits: { unauthenticatedMax: 1 },
+      queueMax: () => 2,
+      onConnection: ({ peer }) => served.push(peer?.nodeId),
+    });
+    const joiner = await net.connect(server, { kind: 'pinned-root', digest: rootDigest(cluster.rootPem) });
+    const outcomes: Promise<unknown>[] = [];
+    for (const name of ['w1', 'w2', 'w3']) {
+      const queued = Promise.withResolvers<void>();
+      const queueing = { waitMs: 20_000, onQueued: queued.resolve };
+      const dial = net.connect(server, asNode(await cluster.issue(name, 'worker')), { queueing });
+      outcomes.push(dial.then(() => 'open').catch(({ code }) => code));
+      await queued.promise;
+    }
+    assert.equal(await outcomes[0], 'UNAVAILABLE');
+    joiner.close('done');
+    assert.deepEqual(await Promise.all(outcomes), ['UNAVAILABLE', 'open', 'open']);
+    assert.deepEqual(served, [undefined, 'w3', 'w2']);
+  });
+
   it('responds to a browser and an unknown version in plain text', async () => {
     const server = await net.listen(manager);
     const ask = async (request: string): Promise<string> => {
