@@ -47,6 +47,8 @@ function changesOnlyAttachments(before: ClusterNode | null, after: ClusterNode |
 
 /** Services planned per iteration, so that the leader can serve requests in between. */
 const SERVICES_PER_ITERATION_MAX = 2_000;
+/** Planners read all tasks of a service, so an iteration takes no further service once it has this many. */
+const TASKS_PER_ITERATION = 20_000;
 
 /** Obtain with `view.derived(dirtySetOf)`. */
 export class DirtySet implements Follower, Scope {
@@ -85,13 +87,23 @@ export class DirtySet implements Follower, Scope {
       return undefined;
     }
     for (const id of Array.from(this.services)) this.#markAffected(this.#view.get('service', id));
-    if (this.services.size > SERVICES_PER_ITERATION_MAX) {
-      this.#deferred = [...this.services].slice(SERVICES_PER_ITERATION_MAX);
-      for (const id of this.#deferred) this.services.delete(id);
-    }
+    this.#deferSurplus();
     this.#wakes.delete('');
     for (const subjects of [this.services, this.nodes]) for (const id of subjects) this.#wakes.delete(id);
     return this;
+  }
+
+  #deferSurplus(): void {
+    if (this.services.size <= 1) return;
+    const ids = [...this.services];
+    let [taken, tasks] = [0, 0];
+    for (const id of ids.slice(0, SERVICES_PER_ITERATION_MAX)) {
+      if (tasks >= TASKS_PER_ITERATION) break;
+      tasks += [...this.#view.tasksOfService(id)].length;
+      taken++;
+    }
+    this.#deferred = ids.slice(taken);
+    for (const id of this.#deferred) this.services.delete(id);
   }
 
   /** Records a planner's deadlines. */

@@ -15,7 +15,7 @@ export const RECONNECT_CAP_MS = 1_000;
 /** Clusters below this size reconnect within the plain timeouts. */
 export const BACKLOG_NODES_MIN = 512;
 /** The time that a busy new leader may need for one node: its handshake and its complete set. */
-const BACKLOG_MS_PER_NODE = 25;
+export const BACKLOG_MS_PER_NODE = 25;
 
 /**
  * How long a node may have to queue behind the others at a new leader (ADR 83). It rises in steps, at powers of two,

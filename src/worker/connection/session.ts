@@ -239,6 +239,7 @@ export class Session {
     this.#isSuspected = true;
     this.#isMachineSilent = silentMs > 0;
     if (this.#sentMs !== null && this.#isMachineSilent) this.#shortenTimeout(this.#sentMs);
+    if (this.#sentMs !== null) this.#scheduleNotice();
     if (this.#heartbeatTimer === null) return;
     this.#heartbeatTimer.cancel();
     this.#scheduleHeartbeat(0);
@@ -291,6 +292,8 @@ export class Session {
   /** Schedules a liveness notice for a late response: the leader's deadline comes before this session's timeouts. */
   #scheduleNotice(): void {
     if (this.#notice !== null) return;
+    // In a large cluster, one stall of the leader would make every node dial every manager (ADR 83).
+    if (this.#backlogMs() > 0 && this.#keepalive.isOpen) return;
     const delayMs = noticeDelayMs(this.#heartbeatMs, this.#pingsLeft > 0 && this.#keepalive.isOpen);
     const notice = this.#dependencies.clock.setTimer(delayMs, () =>
       this.#notices.send(this.id ?? '', () => {

@@ -45,6 +45,7 @@ import {
   expiryOf,
   noticeDeadline,
   graceUntil,
+  holdMs,
   queueMovesUntil,
   RESTART_PERIODS_MAX,
   unreachableManagerMs,
@@ -74,6 +75,8 @@ export class DispatcherCore {
   readonly #lastSeen = new Map<NodeId, number>();
   /** No node expires before this time. */
   #graceUntilMs = 0;
+  /** Set while overdue nodes are not expired yet; see {@link holdMs}. */
+  #hold: { readonly sinceMs: number; readonly untilMs: number } | null = null;
   #heartbeatMs: number;
   #managers: number;
   /** How long nodes may queue at this leader, by the cluster's size at its start. */
@@ -124,11 +127,11 @@ export class DispatcherCore {
     takesPeers = true,
   ): AssignmentMessage[] {
     // Merely renewing a session does not extend the grace period, or one node could postpone expiry forever.
-    if (this.#sessions.get(node.id)?.stalledMs !== 0)
-      this.#graceUntilMs = Math.max(
-        graceUntil(this.#graceUntilMs, nowMs, this.#heartbeatMs),
-        queueMovesUntil(this.#startedMs, nowMs, this.#backlogMs),
-      );
+    if (this.#sessions.get(node.id)?.stalledMs !== 0) {
+      const queueUntilMs = queueMovesUntil(this.#startedMs, nowMs, this.#backlogMs);
+      this.#graceUntilMs = Math.max(graceUntil(this.#graceUntilMs, nowMs, this.#heartbeatMs), queueUntilMs);
+      if (queueUntilMs > 0) this.#hold = null;
+    }
     this.#awaited.delete(node.id);
     const session: Session = {
       id: sessionId,
@@ -301,6 +304,10 @@ export class DispatcherCore {
       if (!this.#awaited.has(session.nodeId) && nowMs >= this.#expiryOf(session)) gone.push(session.nodeId);
     }
     for (const [nodeId, until] of this.#awaited) if (nowMs >= until) gone.push(nodeId);
+    const sinceMs = this.#hold?.sinceMs ?? nowMs;
+    const untilMs = sinceMs + holdMs(gone.length, this.#sessions.size + this.#awaited.size);
+    this.#hold = nowMs < untilMs ? { sinceMs, untilMs } : null;
+    if (this.#hold !== null) return [];
     for (const nodeId of gone) {
       const seenMs = this.#sessions.get(nodeId)?.liveness.lastSeenMs ?? this.#lastSeen.get(nodeId);
       this.forget(nodeId);
@@ -337,7 +344,8 @@ export class DispatcherCore {
     }
     for (const at of this.#awaited.values()) if (next === null || at < next) next = at;
     // Wake up during the grace period too: only a late timer reveals that the leader stalled.
-    const graceMs = Math.min(this.#graceUntilMs, nowMs + this.#heartbeatMs / 4);
+    const untilMs = Math.max(this.#graceUntilMs, this.#hold?.untilMs ?? 0);
+    const graceMs = Math.min(untilMs, nowMs + this.#heartbeatMs / 4);
     return next === null ? null : Math.max(next, graceMs);
   }
 

@@ -6,7 +6,11 @@ import { silentLogger } from '../../../../src/base/log.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
 import { DispatcherServer } from '../../../../src/manager/dispatcher/server.ts';
 import type { SessionMessage } from '../../../../src/model/session/messages.ts';
-import { BACKLOG_NODES_MIN, backlogMsOf } from '../../../../src/model/session/reconnect.ts';
+import {
+  BACKLOG_MS_PER_NODE,
+  BACKLOG_NODES_MIN,
+  backlogMsOf,
+} from '../../../../src/model/session/reconnect.ts';
 import { socketsMax } from '../../../../src/rpc/limits.ts';
 import { aCluster, aNode } from '../../../support/fixtures/builders.ts';
 import {
@@ -96,6 +100,26 @@ it('marks no node down while others keep arriving, however slowly, and the missi
     await pass(3_000);
   }
   assert.equal(stateOf(599), 'ready');
-  await pass(2_000);
+  await pass(2_000 + 600 * BACKLOG_MS_PER_NODE);
   assert.equal(stateOf(599), 'down');
+});
+
+it('waits 25 ms longer for each node that is overdue, and spares those that return meanwhile', async (t) => {
+  const { open, pass, stateOf } = aLeader(t, 1_000);
+  const nodes = [];
+  for (let index = 0; index < 1_000; index++) nodes.push(await open(index));
+  const live = nodes.slice(0, 200);
+  const beatFor = async (seconds: number): Promise<void> => {
+    for (let second = 0; second < seconds; second++) {
+      for (const { beat } of live) beat();
+      await pass(1_000);
+    }
+  };
+  // The arrivals postpone all deadlines by 10 s. Then 800 nodes are overdue, which makes 20 s.
+  await beatFor(20);
+  live.push(...nodes.slice(200, 300));
+  await beatFor(7);
+  assert.equal(stateOf(999), 'ready');
+  await beatFor(1);
+  assert.deepEqual([stateOf(299), stateOf(300), stateOf(999)], ['ready', 'down', 'down']);
 });

@@ -4,6 +4,7 @@ import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { ClusterNode } from '../../../../src/model/objects.ts';
+import { BACKLOG_MS_PER_NODE } from '../../../../src/model/session/reconnect.ts';
 import { aNode, aService } from '../../../support/fixtures/builders.ts';
 import { makeStore } from '../../../support/fixtures/planner.ts';
 
@@ -28,7 +29,9 @@ describe('dispatcher: a reconnect storm at a new leader', () => {
     const dueMs = 999 * 20 + 10_000;
     assert.equal(core.nextExpiryMs(dueMs - 1), dueMs);
     for (let i = 0; i < 1_000; i++) core.heartbeat(`n${i}` as NodeId, 's', dueMs - 1);
-    assert.deepEqual(core.expire(dueMs), ['lost']);
+    assert.deepEqual(core.expire(dueMs), []);
+    assert.equal(core.nextExpiryMs(dueMs), dueMs + BACKLOG_MS_PER_NODE);
+    assert.deepEqual(core.expire(dueMs + BACKLOG_MS_PER_NODE), ['lost']);
   });
 
   it('a leader stall during the grace period does not count against connected nodes', () => {

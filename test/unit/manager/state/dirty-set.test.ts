@@ -251,3 +251,25 @@ test('a node that only joins a network marks none of its services', () => {
     service.id,
   ]);
 });
+
+test('large services are planned in turns, so that the loss of many nodes does not stall the leader', () => {
+  const services = ['a', 'b', 'c'].map((name) => makeService(name));
+  const tasks = services.flatMap((service) =>
+    Array.from({ length: 10_000 }, (_, index) =>
+      makeTask(`${service.id}${index}`, { service: service.id, node: 'n1', slot: index + 1 }),
+    ),
+  );
+  const store = makeStore({ nodes: [makeNode('n1')], services, tasks });
+  const dirty = store.derived(dirtySetOf);
+  dirty.end();
+  const node = store.get('node', 'n1') as ClusterNode;
+  const object: ClusterNode = { ...node, status: { ...node.status, state: 'down' } };
+  applyAll(store, [{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  const turns: ServiceId[][] = [];
+  while (dirty.hasBacklog) {
+    turns.push([...(dirty.begin(NOW_MS)?.services ?? [])]);
+    dirty.end();
+  }
+  const ids = services.map(({ id }) => id);
+  assert.deepEqual(turns, [ids.slice(0, 2), ids.slice(2)]);
+});

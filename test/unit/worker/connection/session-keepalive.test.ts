@@ -3,6 +3,7 @@ import { afterEach, describe, it } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
+import { backlogMsOf } from '../../../../src/model/session/reconnect.ts';
 import type { KeepaliveConnection } from '../../../../src/rpc/types.ts';
 import { ManagerLink } from '../../../../src/worker/connection/manager-link.ts';
 import { KEEPALIVE_RETRY_MS } from '../../../../src/worker/connection/session-keepalive.ts';
@@ -30,9 +31,13 @@ async function aLink(openKeepalive: (token: string) => Promise<KeepaliveConnecti
   Object.assign(manager, { heartbeatMs: HEARTBEAT_MS, nextMs: NEXT_MS, watch: 'secret' });
   const opened: string[] = [];
   const cutOffs: number[] = [];
+  const dialed: string[] = [];
   const link = new ManagerLink(
     {
-      connect: (_address, handlers, signal) => manager.connect(handlers, signal),
+      connect: (address, handlers, signal) => {
+        dialed.push(address);
+        return manager.connect(handlers, signal);
+      },
       openKeepalive: (address, token) => {
         opened.push(`${address} ${token}`);
         return openKeepalive(token);
@@ -60,7 +65,7 @@ async function aLink(openKeepalive: (token: string) => Promise<KeepaliveConnecti
       await settle();
     }
   };
-  return { link, manager, opened, cutOffs, pass };
+  return { link, manager, opened, dialed, cutOffs, pass };
 }
 
 describe('the keepalive connection of a session', () => {
@@ -142,6 +147,22 @@ describe('the keepalive connection of a session', () => {
     await pass(100);
     assert.ok(!link.isResponsive);
   });
+
+  for (const nodes of [100, 10_000]) {
+    it(`among ${nodes} nodes, ${nodes > 100 ? 'delays' : 'does not delay'} a liveness notice until it is lost`, async () => {
+      const watch = aWatch();
+      const { link, manager, dialed, pass } = await aLink(() => Promise.resolve(watch));
+      manager.send({ kind: 'managers', managers: [], backlogMs: backlogMsOf(nodes) });
+      link.setAddresses([manager.address, 'm2:2377']);
+      await pass(2 * HEARTBEAT_MS);
+      manager.silent = true;
+      await pass(NEXT_MS + 700);
+      assert.equal(dialed.includes('m2:2377'), nodes === 100);
+      watch.lose(0);
+      await pass(700);
+      assert.ok(link.connected && dialed.includes('m2:2377'));
+    });
+  }
 
   it('is followed by a heartbeat at once when it is lost, and by a new one', async () => {
     const watches = [aWatch(), aWatch()] as const;
