@@ -10,7 +10,13 @@ import type { Clock } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { ok, type Result, refuse } from '../base/result.ts';
-import { type EncodedRecord, encodeRecord, isMethodName, type RpcRecord, type WireError } from './frame.ts';
+import {
+  type EncodedRecord,
+  encodeRecord,
+  isMethodName,
+  type OutgoingRecord,
+  type WireError,
+} from './frame.ts';
 import type { RpcCallHandler, RpcCallOptions, RpcConnection } from './types.ts';
 import {
   limitReached,
@@ -41,7 +47,7 @@ interface PendingCall {
 
 /** Encodes a record and enforces the size limit; `what` describes it in the error. */
 export function encodeWithin(
-  record: RpcRecord,
+  record: OutgoingRecord,
   what: string,
   bytesMax: number,
 ): Result<EncodedRecord, SwarmdError> {

@@ -53,6 +53,11 @@ const kindsByCode = new Map(
   Object.entries(kindCodes).map(([kind, code]) => [code, kind as RpcRecord['kind']]),
 );
 
+/** A record to send. A stream message may be given in the pieces of its encoding. */
+export type OutgoingRecord =
+  | RpcRecord
+  | { readonly kind: 'message'; readonly id: number; readonly value: readonly Uint8Array[] };
+
 /** A record ready to send. The body stays in pieces, so that it is copied only once, into the frame. */
 export interface EncodedRecord {
   readonly code: number;
@@ -62,11 +67,11 @@ export interface EncodedRecord {
 }
 
 /** Encodes a record. Throws what the encoder throws on values that are not plain data. */
-export function encodeRecord(record: RpcRecord): EncodedRecord {
+export function encodeRecord(record: OutgoingRecord): EncodedRecord {
   return pieces(kindCodes[record.kind], bodyOf(record));
 }
 
-function bodyOf(record: RpcRecord): Uint8Array[] {
+function bodyOf(record: OutgoingRecord): Uint8Array[] {
   switch (record.kind) {
     case 'call':
     case 'open':
@@ -83,7 +88,7 @@ function bodyOf(record: RpcRecord): Uint8Array[] {
     case 'credit':
       return [encodeValue([record.id, record.bytes])];
     case 'message':
-      return [streamHead(record.id), record.value];
+      return [streamHead(record.id)].concat(record.value);
     case 'notify':
       return [methodHead(record.method), record.data];
   }

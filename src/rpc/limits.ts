@@ -22,7 +22,10 @@ export interface RpcLimits {
   readonly streamWindowBytes: number;
   /** Writes waiting for credit per stream. Further ones fail with RESOURCE_EXHAUSTED. */
   readonly streamWritesWaitingMax: number;
-  /** Unsent bytes at which stream writes block, so that they do not delay calls and notifications. */
+  /**
+   * Unsent bytes at which stream writes block, so that they do not delay calls and notifications. It is small because
+   * Node joins all unsent bytes into one TLS buffer, and keeps that for the life of the connection.
+   */
   readonly streamSendBytes: number;
   /**
    * Unsent bytes at which notifications are dropped (and counted), calls fail with RESOURCE_EXHAUSTED and responses are
@@ -53,7 +56,7 @@ export const defaultLimits: RpcLimits = {
   streamsOpenMax: 4096,
   streamWindowBytes: 256 * kib,
   streamWritesWaitingMax: 1024,
-  streamSendBytes: 1 * mib,
+  streamSendBytes: 16 * kib,
   sendBytesMax: 16 * mib,
   sendBytesCut: 32 * mib,
   pingIntervalMs: 1000,
@@ -74,7 +77,7 @@ export const anonymousLimits: Pick<RpcLimits, 'messageBytesMax' | 'callsInFlight
 export interface ServerLimits {
   /** Sockets in any state; a worker may have two. Further ones are closed at once and counted. */
   readonly connectionsMax: number;
-  /** Sockets without a valid certificate (handshakes and joining nodes). Further ones are closed at once. */
+  /** Sockets without a valid certificate (handshakes and joining nodes). Further ones queue or are closed. */
   readonly unauthenticatedMax: number;
   /** Milliseconds from accept to open connection. A slower client is dropped. */
   readonly handshakeTimeoutMs: number;

@@ -13,8 +13,8 @@ const packr = new Packr({ useRecords: false, variableMapSize: true });
 
 /** Cached encodings of lists that many messages contain; null until first encoded. */
 const shared = new WeakMap<object, Uint8Array | null>();
-/** Cached encodings of the items of such lists. */
-const sharedItems = new WeakMap<object, Uint8Array>();
+/** Cached encodings of the items of such lists, in Latin-1: a small Buffer would keep its whole pool alive. */
+const sharedItems = new WeakMap<object, string>();
 
 /**
  * Caches the encoding of a list that is a property of messages, and that of each of its items, which other lists may
@@ -26,12 +26,17 @@ export function encodeOnce(list: readonly object[]): void {
 
 /** Encodes a value of plain data (objects, arrays, strings, numbers, bytes). Throws what the encoder throws. */
 export function encodeValue(value: unknown): Uint8Array {
+  return packr.pack(value);
+}
+
+/** Like {@link encodeValue}, but in pieces, among which are the cached encodings of the message's lists. */
+export function encodeMessage(value: unknown): Uint8Array[] {
   // The entries of a byte array would be one pair for each byte.
   if (typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value)) {
     const members = Object.entries(value);
     if (members.length < 16 && members.some(([, member]) => isShared(member))) return encodeMembers(members);
   }
-  return packr.pack(value);
+  return [packr.pack(value)];
 }
 
 function isShared(value: unknown): value is object {
@@ -39,7 +44,7 @@ function isShared(value: unknown): value is object {
 }
 
 /** Encodes a fixmap (fewer than 16 entries), reusing cached encodings of its values. */
-function encodeMembers(members: readonly (readonly [string, unknown])[]): Uint8Array {
+function encodeMembers(members: readonly (readonly [string, unknown])[]): Uint8Array[] {
   const parts: Uint8Array[] = [Uint8Array.of(0x80 | members.length)];
   for (const [key, member] of members) {
     parts.push(packr.pack(key));
@@ -48,7 +53,7 @@ function encodeMembers(members: readonly (readonly [string, unknown])[]): Uint8A
     if (known === null) shared.set(member as object, bytes);
     parts.push(bytes);
   }
-  return Buffer.concat(parts);
+  return parts;
 }
 
 /** Encodes an array 32 from the cached encodings of its items. */
@@ -57,16 +62,12 @@ function encodeItems(list: readonly object[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(items.reduce((sum, { length }) => sum + length, 5));
   bytes[0] = 0xdd;
   let at = bytes.writeUInt32BE(list.length, 1);
-  for (const item of items) {
-    bytes.set(item, at);
-    at += item.length;
-  }
+  for (const item of items) at += bytes.write(item, at, 'latin1');
   return bytes;
 }
 
-/** A copy, because the encoder's result would keep its whole buffer alive. */
-function encodeItem(item: object): Uint8Array {
-  return Buffer.from(packr.pack(item));
+function encodeItem(item: object): string {
+  return packr.pack(item).toString('latin1');
 }
 
 /** Decodes bytes from a peer, which must be exactly one well-formed value. */

@@ -12,7 +12,7 @@ import { type Result, refuse } from '../base/result.ts';
 import { encodeWithin } from './calls.ts';
 import { type EncodedRecord, encodeRecord, type WireError } from './frame.ts';
 import { streamMessageOverheadBytes } from './limits.ts';
-import { decodeValue, encodeValue } from './message-pack.ts';
+import { decodeValue, encodeMessage } from './message-pack.ts';
 import type { RpcStream } from './types.ts';
 import { limitReached, cancelled, fromWireError, toWireError } from './wire-error.ts';
 
@@ -107,9 +107,9 @@ export class PeerStream implements RpcStream {
 
   #encode(message: unknown): Result<{ record: EncodedRecord; cost: number }, SwarmdError> {
     const what = `a message on ${this.#link.name}`;
-    let value: Uint8Array;
+    let value: Uint8Array[];
     try {
-      value = encodeValue(message);
+      value = encodeMessage(message);
     } catch (cause) {
       return refuse(
         new SwarmdError('INVALID_ARGUMENT', `${what} is not plain data and cannot be sent`, { cause }),
@@ -121,7 +121,8 @@ export class PeerStream implements RpcStream {
       this.#link.sendMessageBytesMax,
     );
     if (!encoded.ok) return encoded;
-    return { ok: true, value: { record: encoded.value, cost: costOf(value.byteLength) } };
+    const bytes = value.reduce((sum, piece) => sum + piece.byteLength, 0);
+    return { ok: true, value: { record: encoded.value, cost: costOf(bytes) } };
   }
 
   #notWritable(): SwarmdError {

@@ -208,11 +208,14 @@ export class StreamTable {
     }
   }
 
-  /** Resumes waiting writes after the send queue has drained. */
+  /** Resumes waiting writes after the send queue has drained. A stream that fills it again goes last next time. */
   pump(): void {
-    for (const stream of this.#streams.values()) {
-      if (this.#link.isBusy()) return;
+    if (this.#link.isBusy()) return;
+    for (const [id, stream] of this.#streams) {
       stream.pump();
+      if (!this.#link.isBusy()) continue;
+      if (this.#streams.delete(id)) this.#streams.set(id, stream);
+      return;
     }
   }
 

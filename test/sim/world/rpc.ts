@@ -7,7 +7,7 @@
 import { SwarmdError, toSwarmdError } from '../../../src/base/errors.ts';
 import { connectTimeoutMs } from '../../../src/rpc/limits.ts';
 import { ACCEPT_TIMEOUT_MS } from '../../../src/rpc/port-probe.ts';
-import { decodeValue, encodeValue } from '../../../src/rpc/message-pack.ts';
+import { decodeValue, encodeMessage } from '../../../src/rpc/message-pack.ts';
 import type {
   PeerIdentity,
   RpcCallOptions,
@@ -67,7 +67,7 @@ export function dropConnections(network: Network<Served>, process: Process): voi
 }
 
 function copied(value: unknown): unknown {
-  const decoded = decodeValue(encodeValue(value));
+  const decoded = decodeValue(Buffer.concat(encodeMessage(value)));
   if (!decoded.ok) throw new Error(`a message does not survive its encoding: ${decoded.reason}`);
   return decoded.value;
 }

@@ -135,6 +135,21 @@ describe('streams', () => {
     await refused;
   });
 
+  it('take turns when each of them could fill the connection', async () => {
+    const order: unknown[] = [];
+    const flood: RpcStreamHandler = async (name, stream) => {
+      for (let count = 0; count < 20; count++) {
+        await stream.write(new Uint8Array(64 * 1024));
+        order.push(name);
+      }
+    };
+    const connection = await serve({ flood }, { streamWindowBytes: 2 ** 24 });
+    await Promise.all(
+      ['a', 'b'].map((name) => collect(connection.openStream('flood', name, { signal: soon() }))),
+    );
+    assert.match(order.join(''), /(b.*){5}a/, 'the second stream moves before the first has ended');
+  });
+
   it('move messages larger than the window', async () => {
     const client = await serve(
       {

@@ -12,7 +12,7 @@ import {
   type RpcRecord,
 } from '../../../src/rpc/frame.ts';
 import { batchBytes, messageDepthMax } from '../../../src/rpc/limits.ts';
-import { decodeValue, encodeOnce, encodeValue } from '../../../src/rpc/message-pack.ts';
+import { decodeValue, encodeMessage, encodeOnce, encodeValue } from '../../../src/rpc/message-pack.ts';
 import { SendQueue } from '../../../src/rpc/send-queue.ts';
 import { fromWireError, toWireError } from '../../../src/rpc/wire-error.ts';
 
@@ -203,12 +203,14 @@ describe('addresses', () => {
   });
 });
 
+const sent = (message: unknown) => decodeValue(Buffer.concat(encodeMessage(message)));
+
 it('a list that many messages carry is encoded once, and reads the same', () => {
-  const list = [{ a: 1 }, ['two'], Uint8Array.of(3)];
+  const list = [{ a: 1 }, ['twö €'], Uint8Array.of(0, 128, 255)];
   encodeOnce(list);
   for (const sequence of [1, 2]) {
     const value = { kind: 'set', sequence, put: list, remove: [], note: undefined };
-    assert.deepEqual(decodeValue(encodeValue(value)), decodeValue(encodeValue({ ...value, put: [...list] })));
+    assert.deepEqual(sent(value), decodeValue(encodeValue(value)));
   }
 });
 
@@ -218,7 +220,7 @@ it('a record that several lists carry is encoded once', () => {
   for (const put of [[record], [{ id: 0 }, record]]) {
     encodeOnce(put);
     const expected = { put: put.map((one) => (one === record ? { id: 1 } : one)) };
-    assert.deepEqual(decodeValue(encodeValue({ put })), { ok: true, value: expected });
+    assert.deepEqual(sent({ put }), { ok: true, value: expected });
   }
   assert.equal(reads, 1);
 });
@@ -228,5 +230,5 @@ it('bytes are encoded without being enumerated', () => {
     enumerable: true,
     get: () => assert.fail(),
   });
-  assert.deepEqual(decodeValue(encodeValue(bytes)), { ok: true, value: Buffer.from('abc') });
+  assert.deepEqual(sent(bytes), { ok: true, value: Buffer.from('abc') });
 });

@@ -6,12 +6,12 @@ type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 /** The content of one message of an assignment set. */
 export type Part = Pick<AssignmentMessage, 'put' | 'remove'>;
 
-/** Approximate bytes of items in one message; the RPC message limit is well above it. */
-const MESSAGE_BYTES_TARGET = 512 * 1024;
+/** Approximate bytes of items in one message. The leader keeps a TLS buffer of its size for each node. */
+const MESSAGE_BYTES_TARGET = 256 * 1024;
 /** Assumed size of an item without a payload. */
 const ITEM_BYTES_ESTIMATE = 2_048;
 /** Removals per message, which makes about as many bytes as a full message of endpoints. */
-const REMOVALS_MAX = 1_024;
+const REMOVALS_MAX = 512;
 
 function weightOf(item: AssignmentItem): number {
   if (item.kind === 'routedService' || item.kind === 'certificate') return JSON.stringify(item.value).length;

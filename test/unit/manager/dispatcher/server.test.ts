@@ -7,7 +7,7 @@ import { DispatcherServer } from '../../../../src/manager/dispatcher/server.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { SessionMessage } from '../../../../src/model/session/messages.ts';
-import { encodeValue } from '../../../../src/rpc/message-pack.ts';
+import { encodeMessage } from '../../../../src/rpc/message-pack.ts';
 import { aCluster, aNode, aTask, aService } from '../../../support/fixtures/builders.ts';
 import {
   aConnection,
@@ -135,7 +135,7 @@ describe('dispatcher server: sessions', () => {
     assert.deepEqual([...told], [0, 64, 100]);
     let reads = 0;
     Object.defineProperty(sets('incremental')[0]?.remove[0], 'id', { get: () => `w${reads++}` });
-    for (const message of sets('incremental')) encodeValue(message);
+    for (const message of sets('incremental')) encodeMessage(message);
     assert.equal(reads, 1);
   });
 
@@ -330,7 +330,8 @@ describe('dispatcher server: slow workers', () => {
     await waitFor('the rest', () => session.messages.length >= taken + 2, quick);
     await settle();
     const rest = session.messages.slice(taken);
-    assert.ok(rest.length <= 5, `${rest.length} messages`);
+    // The 500 tasks take four messages of 128.
+    assert.ok(rest.length <= 6, `${rest.length} messages`);
     const sequences = rest.map((message) => (message.kind === 'assignments' ? message.sequence : 0));
     // One in flight, one queued, and everything after that coalesced into one.
     assert.deepEqual([...new Set(sequences)], [2, 3, 4]);
