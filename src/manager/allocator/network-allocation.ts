@@ -17,9 +17,9 @@ import {
   formatIpv4,
   lowestFreeBlock,
   parseBlock,
-  parseIpv4,
   type Ipv4Block,
 } from './ipv4.ts';
+import { type NodeBlock, nodeBlocks } from './node-blocks.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 
 /** The range of allocatable VNIs. */
@@ -185,18 +185,7 @@ function spareAddresses(pools: readonly Ipv4Block[], { used }: Draft): number {
   return total(pools) / 2 - total(taken);
 }
 
-/**
- * Each node's address as a /32. An overlay subnet that contained one would shadow the route to that node, so the nodes
- * would refuse to create the network.
- */
-function nodeBlocks(view: StateView): readonly { readonly block: Ipv4Block; readonly name: string }[] {
-  return [...view.all('node')].flatMap(({ status, description }) => {
-    const first = parseIpv4(status.address);
-    return first === null ? [] : [{ block: { first, prefixLength: 32 }, name: description.hostname }];
-  });
-}
-
-function explicitBlock(text: string, hosts: ReturnType<typeof nodeBlocks>, draft: Draft): Result<Ipv4Block> {
+function explicitBlock(text: string, hosts: readonly NodeBlock[], draft: Draft): Result<Ipv4Block> {
   const block = parseBlock(text);
   if (!block.ok) return block;
   if (block.value.prefixLength > SUBNET_PREFIX_MAX) {

@@ -1,5 +1,5 @@
 /** The values of many series at one time: rows of numbers, sorted by the keys of their series. NaN is unknown. */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 
 export interface Table {
   readonly keys: Float64Array;
@@ -11,7 +11,7 @@ export const EMPTY_TABLE: Table = { keys: new Float64Array(0), values: new Float
 
 /** The key of a series: 53 bits of a hash, so it is the same on every manager, and nobody can choose another's. */
 export function keyOf(name: string): number {
-  return Number(createHash('sha256').update(name).digest().readBigUInt64BE() >> 11n);
+  return Number(hash('sha256', name, 'buffer').readBigUInt64BE() >> 11n);
 }
 
 export function tableBytes({ keys, values }: Table): number {

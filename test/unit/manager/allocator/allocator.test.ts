@@ -82,6 +82,10 @@ test('networks: no subnet contains the address of a node', () => {
   assert.equal(networkOf(store, 'on-the-lan').subnet, '10.0.0.0/24');
   const [refusal = ''] = creationRefusals(store, [networkOf(store, 'lan')]).values();
   assert.match(refusal, /10\.0\.2\.0\/24 would hide 10\.0\.2\.7, the address of node/);
+  const object = makeNode('n3', { address: '10.0.4.7' });
+  applyAll(store, [{ kind: 'create', table: 'node', object }]);
+  const [later = ''] = creationRefusals(store, [makeNetwork('new', { subnet: '10.0.4.0/24' })]).values();
+  assert.match(later, /would hide 10\.0\.4\.7/);
 });
 
 test('tasks leave addresses for the gateways of the nodes that they may run on', () => {
