@@ -41,6 +41,8 @@ class FleetProcess {
   constructor(observer: URL) {
     this.child = fork(new URL('fleet-process.ts', import.meta.url), [observer.href], {
       serialization: 'advanced',
+      // Thousands of workers decode messages here. With a larger young generation that garbage dies young.
+      execArgv: [...process.execArgv, '--min-semi-space-size=64', '--max-semi-space-size=64'],
     });
     this.child.on('message', ({ id, value, error }: FleetResponse) => {
       if (error === undefined) this.#pending.get(id)?.resolve(value);

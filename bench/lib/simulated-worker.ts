@@ -3,7 +3,6 @@
  * and receives tasks, but runs none.
  */
 import { randomUUID } from 'node:crypto';
-import { setMaxListeners } from 'node:events';
 import { hostname } from 'node:os';
 import { systemClock } from '../../src/base/clock.ts';
 import { SwarmdError } from '../../src/base/errors.ts';
@@ -26,8 +25,8 @@ export type Assignments = Extract<SessionMessage, { kind: 'assignments' }>;
 
 const JOIN_ATTEMPTS_MAX = 5;
 const clock = systemClock();
-const forever = new AbortController();
-setMaxListeners(0, forever.signal);
+/** One for each use, because adding a listener takes as long as the signal has listeners. */
+const forever = (): AbortSignal => new AbortController().signal;
 
 /** Observers of the workers, and how the workers treat their tasks. */
 export interface WorkerOptions {
@@ -77,7 +76,7 @@ async function join(open: () => Promise<RpcConnection>, request: JoinRequest): P
   for (let attempt = 1; ; attempt++) {
     try {
       const connection = await open();
-      const answer = await connection.call('node.join', request, { signal: forever.signal });
+      const answer = await connection.call('node.join', request, { signal: forever() });
       connection.close('joined');
       return answer as JoinResponse;
     } catch (error) {
@@ -114,7 +113,7 @@ export async function startWorker(
       clock,
       log: silentLogger,
       // Many workers share this process, so a dial is late through no fault of the manager's.
-      signal: forever.signal,
+      signal: forever(),
       connectTimeoutMs: 60_000,
       queueing,
     });

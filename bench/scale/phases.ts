@@ -112,6 +112,7 @@ export async function runSize({ nodes, poolNodes, heartbeatMs }: Settings): Prom
   const bed: Bed = { managers: [leader, ...followers], fleets: [kept, doomed] };
   for (const fleet of bed.fleets) await fleet.ask({ kind: 'pools', pools });
   print(`-- ${nodes} nodes in ${pools} pools, ${tasks} tasks, ${services} services, ${networks} networks`);
+  print(`heartbeat period: ${heartbeatMs / 1_000} s`);
 
   const phases: Record<PhaseName, Phase> = {
     join: {

@@ -3,9 +3,10 @@
  * services of 100 with ten services on each network, 1% of the services are updated, 5% of the nodes are lost at once,
  * and the leader is killed.
  *
- * `node bench/scale/run.ts [--nodes 1000,3000,10000] [--pool 100] [--heartbeat 5000]`. Needs root, for a network
+ * `node bench/scale/run.ts [--nodes 1000,3000,10000] [--pool 100] [--heartbeat MS]`. Needs root, for a network
  * namespace. A constraint confines the services of each network to a pool of `--pool` nodes. With 0 they spread over the
  * cluster, so that each task is sent to up to 1,000 nodes, and all of those decode it on this one machine.
+ * The heartbeat period is by default 1 s for every 500 nodes, as docs/SCALE.md advises, and at least 5 s.
  */
 import { parseArgs } from 'node:util';
 import { mebibytes, print, printHeading, printTable } from '../lib/results.ts';
@@ -16,7 +17,7 @@ const { values } = parseArgs({
   options: {
     nodes: { type: 'string', default: '1000,3000,10000' },
     pool: { type: 'string', default: '100' },
-    heartbeat: { type: 'string', default: '5000' },
+    heartbeat: { type: 'string' },
   },
 });
 
@@ -53,10 +54,13 @@ function printGrowth(outcomes: readonly Outcome[]): void {
 async function main(): Promise<void> {
   const sizes = values.nodes.split(',').map((text) => wholeNumber('nodes', text, 20));
   const poolNodes = wholeNumber('pool', values.pool, 0);
-  const heartbeatMs = wholeNumber('heartbeat', values.heartbeat, 100);
-  printHeading(`scale: 3 managers, heartbeat period ${heartbeatMs} ms`);
+  const givenMs = values.heartbeat === undefined ? null : wholeNumber('heartbeat', values.heartbeat, 100);
+  printHeading('scale: 3 managers');
   const outcomes: Outcome[] = [];
-  for (const nodes of sizes) outcomes.push(await runSize({ nodes, poolNodes, heartbeatMs }));
+  for (const nodes of sizes) {
+    const heartbeatMs = givenMs ?? Math.max(5_000, 2 * nodes);
+    outcomes.push(await runSize({ nodes, poolNodes, heartbeatMs }));
+  }
   printGrowth(outcomes);
   print();
   process.exit(outcomes.every(({ costs }) => costs.failover?.isFinished === true) ? 0 : 1);
