@@ -25,8 +25,6 @@ export type Assignments = Extract<SessionMessage, { kind: 'assignments' }>;
 
 const JOIN_ATTEMPTS_MAX = 5;
 const clock = systemClock();
-/** One for each use, because adding a listener takes as long as the signal has listeners. */
-const forever = (): AbortSignal => new AbortController().signal;
 
 /** Observers of the workers, and how the workers treat their tasks. */
 export interface WorkerOptions {
@@ -76,7 +74,7 @@ async function join(open: () => Promise<RpcConnection>, request: JoinRequest): P
   for (let attempt = 1; ; attempt++) {
     try {
       const connection = await open();
-      const answer = await connection.call('node.join', request, { signal: forever() });
+      const answer = await connection.call('node.join', request, { signal: new AbortController().signal });
       connection.close('joined');
       return answer as JoinResponse;
     } catch (error) {
@@ -104,6 +102,8 @@ export async function startWorker(
     hostname: hostname(),
   };
   const handlers = { calls, streams: {}, notifications: {} };
+  // One for each worker, because adding a listener takes as long as the signal has listeners.
+  const forever = new AbortController().signal;
   const open = (credentials: ClientCredentials, at = port, queueing?: Queueing): ReturnType<typeof connect> =>
     connect({
       host,
@@ -113,7 +113,7 @@ export async function startWorker(
       clock,
       log: silentLogger,
       // Many workers share this process, so a dial is late through no fault of the manager's.
-      signal: forever(),
+      signal: forever,
       connectTimeoutMs: 60_000,
       queueing,
     });

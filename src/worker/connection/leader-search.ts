@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - Each address has its own retry loop and at most one connection, so no address delays another.
- * - An address is retried within {@link retryCapMs}.
+ * - An address is retried within {@link retryCapMs}, unless the node waits in the queue of a large cluster's leader.
  * - A manager with several addresses gets one request at a time, since a second session would end the first.
  * - Only the winner's connection stays open.
  */
@@ -48,6 +48,9 @@ const ADDRESSES_MAX = 64;
 /** A search that ends within this time is a normal change of leader, and logs no warning. */
 const QUIET_MS = 3_000;
 
+/** Retries that the other addresses skip in a row while the leader has this node in its queue. */
+const SKIPS_MAX = 7;
+
 /** The delay with jitter before the next attempt; `failures` counts from 0. */
 export function retryDelayMs(failures: number, random: Random, backlogMs = 0): number {
   return withJitter(backoffMs(failures + 1, RECONNECT_BASE_MS, retryCapMs(backlogMs)), random);
@@ -63,6 +66,10 @@ export class LeaderSearch<Opened> {
   readonly #requested = new Set<string>();
   /** Addresses whose last dial failed. */
   readonly #unreachable = new Set<string>();
+  /** Addresses with a dial or a request in flight. */
+  readonly #pending = new Set<string>();
+  /** The leader's address, by the latest redirect. */
+  #leader: string | null = null;
   readonly #warned = new Set<string>();
   readonly #startedMs: number;
 
@@ -110,6 +117,7 @@ export class LeaderSearch<Opened> {
     const { signal } = this.#done;
     let connection: RpcConnection | null = null;
     for (let failures = 0; !signal.aborted; failures++) {
+      this.#pending.add(address);
       try {
         connection ??= await this.#dial(address);
         const isRelayed = leader !== null && leader !== address && this.#unreachable.has(leader);
@@ -119,19 +127,26 @@ export class LeaderSearch<Opened> {
         this.#logFailure(address, error);
         // Keep the connection to a follower: it may soon be the leader, and each retry saves a handshake.
         if (error instanceof SwarmdError && error.code === 'FAILED_PRECONDITION') {
-          leader = redirectOf(error);
+          this.#leader = leader = redirectOf(error);
           if (leader !== null) this.#add(leader, null);
         } else if (connection !== null) {
           this.#close(connection);
           connection = null;
         }
       }
+      this.#pending.delete(address);
       // In a large cluster, quick retries of all nodes would keep a manager from serving any of them.
       const isDialFailure = backlogMs > 0 && connection === null;
       const delayMs = retryDelayMs(isDialFailure ? Infinity : failures, random, backlogMs);
-      await sleep(clock, delayMs, signal).catch(() => {});
+      let skips = 0;
+      do await sleep(clock, delayMs, signal).catch(() => {});
+      while (backlogMs > 0 && this.#isQueuedAtLeader && skips++ < SKIPS_MAX);
     }
     if (connection !== null) this.#close(connection);
+  }
+
+  get #isQueuedAtLeader(): boolean {
+    return this.#leader !== null && this.#pending.has(this.#leader) && !this.#unreachable.has(this.#leader);
   }
 
   async #dial(address: string): Promise<RpcConnection> {
