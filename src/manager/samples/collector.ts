@@ -36,6 +36,8 @@ export const ROUTE_ROWS_MAX = 50_000;
 /** A call costs the leader more than the rows of its answer. With more nodes than this, they take turns. */
 export const CALLS_PER_ROUND = 250;
 export const TURNS_MAX = 4;
+/** A round reads every task. For each this many tasks, one more round only repeats the last, within {@link TURNS_MAX}. */
+export const TASKS_PER_ROUND = 25_000;
 /** Tasks per request to a worker of 0.1.0, which reads them all at once. */
 const STATS_BATCH_SIZE = 16;
 
@@ -49,6 +51,8 @@ export class Collector {
   #served: ServedRoutes = new Map();
   #answers = new Map<NodeId, Answered>();
   #rounds = 0;
+  #last: Round | null = null;
+  #repeats = 0;
   /** The readings of workers that only serve counters. An upgrade brings a new connection. */
   readonly #older = new WeakMap<object, TaskReadings>();
 
@@ -60,13 +64,16 @@ export class Collector {
   async collect(startMs: number, signal: AbortSignal): Promise<Round> {
     const { view, catalog, clock } = this.#dependencies;
     const round = new Round(view, catalog, startMs, this.#served);
+    const stride = Math.min(TURNS_MAX, Math.max(1, Math.ceil(view.count('task') / TASKS_PER_ROUND)));
+    if (this.#last !== null && ++this.#repeats < stride) return round.repeating(this.#last);
+    this.#repeats = 0;
     const hasRoutes = [...view.all('service')].some(({ spec }) => (spec.routes?.length ?? 0) > 0);
     const isRouter = routerCheck(view);
     const busyRouters = [...this.#served.values()].filter((keys) => keys.length > 0).length;
     const routers = this.#served.size === 0 ? view.count('node') : busyRouters;
     const routesMax = Math.min(REPORT_ROWS_MAX, Math.ceil(ROUTE_ROWS_MAX / routers));
     const nodes = [...view.all('node')].filter(({ status }) => status.state !== 'down');
-    const turns = Math.min(TURNS_MAX, Math.ceil(nodes.length / CALLS_PER_ROUND));
+    const turns = Math.min(Math.floor(TURNS_MAX / stride), Math.ceil(nodes.length / CALLS_PER_ROUND));
     const turn = this.#rounds++ % turns;
     const answers = this.#answers;
     this.#answers = new Map();
@@ -79,6 +86,7 @@ export class Collector {
     await Promise.all(asked);
     signal.throwIfAborted();
     this.#served = round.served;
+    this.#last = stride > 1 ? round : null;
     return round;
   }
 

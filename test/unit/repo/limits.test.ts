@@ -57,7 +57,7 @@ import {
   TIMELINE_LINES_MAX,
 } from '../../../src/model/history/event-api.ts';
 import { HISTORY_AGE_MS, HISTORY_BYTES } from '../../../src/model/history/retention.ts';
-import { CALLS_PER_ROUND, ROUTE_ROWS_MAX } from '../../../src/manager/samples/collector.ts';
+import { CALLS_PER_ROUND, ROUTE_ROWS_MAX, TASKS_PER_ROUND } from '../../../src/manager/samples/collector.ts';
 import { CATALOG_MAX } from '../../../src/manager/samples/core/catalog.ts';
 import { ROWS_MAX, TIERS } from '../../../src/manager/samples/core/step.ts';
 import { FREE_BYTES } from '../../../src/manager/samples/step-files.ts';
@@ -373,6 +373,7 @@ it('every row of docs/LIMITS.md states the value that the code uses', () => {
     'tasks, sums or routes in one round of samples': count(ROWS_MAX),
     'tasks, services, nodes or routes that samples name': count(CATALOG_MAX),
     'nodes that are asked in every round of samples': count(CALLS_PER_ROUND),
+    'tasks of a cluster that is sampled in every round': count(TASKS_PER_ROUND),
     'tasks that a node reads in one round': count(READS_PER_ROUND_MAX),
     'tasks or routes that a node reports in one round': count(REPORT_ROWS_MAX),
     'routes that all routers report in one round': count(ROUTE_ROWS_MAX),

@@ -54,12 +54,20 @@ export class Round {
   readonly #series: Series[] = [];
   readonly #cut = new Set<TableName>();
   #hasTraffic = false;
+  /** The step with this round's measurements: its own once it is finished, or the one that it repeats. */
+  #measured: Step | null = null;
 
   constructor(view: StateView, catalog: Catalog, startMs: number, servedBefore: ServedRoutes = new Map()) {
     this.#view = view;
     this.#catalog = catalog;
     this.#startMs = startMs;
     this.#servedBefore = servedBefore;
+  }
+
+  /** Takes the measurements of a finished round instead of reports. Restarts and deployments are still its own. */
+  repeating(last: Round): this {
+    this.#measured = last.#measured;
+    return this;
   }
 
   /** `report` answers the request for `tasks`; null if the node did not answer. */
@@ -111,7 +119,7 @@ export class Round {
         keys.push(this.#key('task', taskId, stack, () => ({ name: `${name}.${slot}`, serviceId, nodeId })));
       for (const key of keys) restarts.add(key, [1]);
     }
-    return {
+    const step: Step = {
       tier: 0,
       startMs: this.#startMs,
       logIndex: this.#view.index,
@@ -121,6 +129,13 @@ export class Round {
       cut: [...this.#cut],
       series: this.#series,
       marks: occurrences.flatMap(({ marks }) => marks).slice(-MARKS_MAX),
+    };
+    const { tables, weights, cut } = (this.#measured ??= step);
+    return {
+      ...step,
+      tables: { ...tables, restarts: step.tables.restarts },
+      weights,
+      cut: [...new Set([...cut, ...step.cut])],
     };
   }
 

@@ -8,7 +8,7 @@ import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger as log } from '../../../../src/base/log.ts';
-import { CALLS_PER_ROUND, Collector } from '../../../../src/manager/samples/collector.ts';
+import { CALLS_PER_ROUND, Collector, TASKS_PER_ROUND } from '../../../../src/manager/samples/collector.ts';
 import { Catalog } from '../../../../src/manager/samples/core/catalog.ts';
 import { sampleCalls } from '../../../../src/manager/samples/copying.ts';
 import { usageSamples } from '../../../../src/manager/samples/core/query.ts';
@@ -97,6 +97,41 @@ it('a node with many tasks reads them in turns, and a failed read affects no oth
   assert.deepEqual(
     report.usage,
     taskIds.flatMap((id) => (id === 't0' ? [null, null, null, null] : [0.5, 100, null, null])),
+  );
+});
+
+it('with very many tasks, every other round repeats the usage but not the restarts', async () => {
+  const state = aState();
+  const ended = Array.from({ length: TASKS_PER_ROUND }, (_, n) => aTask(`old${n}`, 'web', 'shutdown'));
+  for (let from = 0; from < ended.length; from += 5_000)
+    state.apply(ended.slice(from, from + 5_000).map((object) => ({ kind: 'create', table: 'task', object })));
+  let usage = 0;
+  const connectionOf = () => ({
+    call: async (_method: string, { taskIds }) => ({
+      usage: taskIds.flatMap(() => Array(4).fill(usage)),
+      routes: null,
+    }),
+  });
+  const clock = new ManualClock(START_MS);
+  const collector = new Collector({ view: state.store, catalog: new Catalog(), connectionOf, clock, log });
+  const restarts = [{ taskId: 't', serviceId: 'web', nodeId: '', stack: '' }];
+  const steps = [];
+  for (usage = 1; usage <= 4; usage++) {
+    const round = await collector.collect(START_MS + usage, signal);
+    steps.push(round.finish(usage === 1 ? [{ logIndex: 1, atMs: START_MS, restarts, marks: [] }] : []));
+  }
+  assert.deepEqual(
+    steps.map(({ startMs, tables }) => [
+      startMs - START_MS,
+      tables.tasks.values[0],
+      tables.restarts.keys.length > 0,
+    ]),
+    [
+      [1, 1, true],
+      [2, 1, false],
+      [3, 3, false],
+      [4, 3, false],
+    ],
   );
 });
 
