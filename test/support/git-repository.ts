@@ -44,10 +44,13 @@ export class TestRepository {
     return this.git('rev-parse', 'HEAD');
   }
 
-  /** Serves it with `git http-backend`, to clients that send `login` (`USER:PASSWORD`). */
-  async serve(login: string): Promise<{ readonly url: string; close(): Promise<void> }> {
+  /** Serves it with `git http-backend`, to clients that send `login` (`USER:PASSWORD`); with null, to all. */
+  async serve(login: string | null): Promise<{ readonly url: string; close(): Promise<void> }> {
     const server = createServer((request, response) => {
-      if (request.headers.authorization !== `Basic ${Buffer.from(login).toString('base64')}`) {
+      if (
+        login !== null &&
+        request.headers.authorization !== `Basic ${Buffer.from(login).toString('base64')}`
+      ) {
         response.writeHead(401, { 'WWW-Authenticate': 'Basic realm="git"', 'Content-Type': 'text/plain' });
         response.end(`wrong login ${request.headers.authorization}\n`);
         return;

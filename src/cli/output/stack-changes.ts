@@ -2,6 +2,7 @@
 import { escapeValue } from '../../base/control-characters.ts';
 import { routeText } from '../../compose/export/routes.ts';
 import { composeKeyAt, keyOf } from '../../compose/field-names.ts';
+import type { Forecast } from '../../model/forecast.ts';
 import type { ChangedTasks } from '../../model/history/past.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import type { Platform } from '../../model/objects.ts';
@@ -25,6 +26,15 @@ function inDeployOrder(
     return ['secret', 'config', 'network'].indexOf(kind) + (action === 'remove' ? 5 : 0);
   };
   return changes.filter(isShown).toSorted((a, b) => rank(a) - rank(b));
+}
+
+/** One line for each task that a deployment would preempt. */
+export function victimLines({ moves }: Forecast): string[] {
+  return moves.flatMap(({ preempted, name, from, to, reason }) =>
+    preempted === true
+      ? `task ${name} would ${to === '' ? `stop on ${from}` : `move from ${from} to ${to}`}: ${reason}`
+      : [],
+  );
 }
 
 /** The lines that report a deployment. Scripts read them. */

@@ -274,7 +274,11 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
         throw scope.denial('secret', secret.spec.name);
       return params;
     },
-    result: (scope, result) => ({ ...result, changes: shownChanges(scope, result.changes) }),
+    result: (scope, result) => ({
+      ...result,
+      changes: shownChanges(scope, result.changes),
+      ...(result.forecast && { forecast: shownForecast(scope, result.forecast) }),
+    }),
   },
   'source.sync': {
     params: inScope,

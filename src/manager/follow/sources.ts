@@ -25,6 +25,7 @@ import { registryOf } from '../../model/image-reference.ts';
 import { NEW_META } from '../../model/meta.ts';
 import type { StackChanges } from '../../model/stack/api.ts';
 import { parseSourceSpec } from '../../model/validation/source.ts';
+import { hasPriority } from '../../model/workload/priority.ts';
 import { pinServices } from '../../registry/pin-images.ts';
 import { admitSource, admitSync, delegationOf, lapseOf } from '../admission/confinement.ts';
 import { commit } from '../api/commit.ts';
@@ -32,7 +33,7 @@ import type { FollowContext } from '../api/context.ts';
 import { isEmptyAuth } from '../api/credentials.ts';
 import { required } from '../api/services.ts';
 import type { DeploymentRequest } from '../stacks/deployment.ts';
-import { deploy, parseTarget, planStack, requireStacksLevel } from '../stacks/methods.ts';
+import { deploy, forecastStack, parseTarget, planStack, requireStacksLevel } from '../stacks/methods.ts';
 import { revisionsOf } from '../stacks/revisions.ts';
 import { objectsOf } from '../stacks/snapshot.ts';
 import type { StateView } from '../state/view.ts';
@@ -93,7 +94,11 @@ export async function followSource(
     changes: { ...changes, warnings: [...transportWarnings(spec), ...warnings, ...changes.warnings] },
     images: [...new Set(loaded.definition.services.map(({ task }) => task.container.image))],
   });
-  if (dryRun) return result(planStack(context, request));
+  if (dryRun) {
+    const planned = result(planStack(context, request));
+    const specs = [...loaded.definition.services, ...Array.from(view.all('service'), (one) => one.spec)];
+    return specs.some(hasPriority) ? { ...planned, forecast: forecastStack(context, request) } : planned;
+  }
   return await context.withLocks('all', async () => {
     const changes = await deploy(context, parseTarget(view, request), null, signal);
     // A client that goes away now must not leave the stack deployed but not followed.

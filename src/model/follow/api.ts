@@ -1,4 +1,5 @@
 /** The API methods that make a stack follow a git repository. `stack.inspect` and `stack.list` return its state. */
+import type { Forecast } from '../forecast.ts';
 import type { StackChanges } from '../stack/api.ts';
 import type { Commit, SourceSpec } from './source.ts';
 
@@ -7,6 +8,8 @@ export interface SourceResult {
   readonly commit: Commit;
   /** What its deployment changed; null if there was nothing to deploy. */
   readonly changes: StackChanges | null;
+  /** Only of a dry run, and only if priorities are in use. */
+  readonly forecast?: Forecast;
 }
 
 export interface SourceMethods {

@@ -9,6 +9,11 @@ export function priorityOf(service: { readonly spec: { readonly priority?: numbe
   return service?.spec.priority ?? 0;
 }
 
+/** Unless some service has one, no task can be preempted, and a dry run can skip its costly forecast. */
+export function hasPriority({ priority = 0 }: { readonly priority?: number }): boolean {
+  return priority !== 0;
+}
+
 /** The service that a preempted task made room for, as it was then. */
 export interface Preemptor {
   readonly service: string;

@@ -1,8 +1,12 @@
-/** Preemption with a real daemon and process tasks. */
+/**
+ * Preemption with a real daemon and process tasks.
+ * @needs git
+ */
 import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { TestRepository } from '../../support/git-repository.ts';
 import { waitFor } from '../../support/wait.ts';
 import { LocalCluster } from '../lib/cluster.ts';
 
@@ -58,4 +62,16 @@ test('a preemptor starts only when its victim has stopped, and the victim return
   assert.match(conditions?.[0].cause ?? '', cause);
   await manager.run('service', 'rm', 'top');
   await waitFor('low to run again', runs('low'));
+
+  const repository = new TestRepository(join(cluster.place.directory, 'shop'));
+  const server = await repository.serve(null);
+  after(() => server.close());
+  const deploy = `{ x-priority: 10, resources: { reservations: { cpus: '${whole.at(-1)}' } } }`;
+  repository.commit('Start', {
+    'compose.yaml': `services:\n  top: { runtime: process, command: sleep 600, deploy: ${deploy} }\n`,
+  });
+  assert.match(
+    await manager.run('stack', 'deploy', '--follow', server.url, '--dry-run', 'shop'),
+    /task low\.1 would stop on \S+: preempted by service shop_top \(priority 10\)/,
+  );
 });

@@ -10,11 +10,12 @@ import type { StackPlan } from '../../../compose/load-stack.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
+import { hasPriority } from '../../../model/workload/priority.ts';
 import { CONFLICT_RETRIES_MAX } from '../../connection/conflict-retry.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
 import { printError, printLine } from '../../output/format.ts';
-import { appliedLines, dryRunLines, printDiff } from '../../output/stack-changes.ts';
+import { appliedLines, dryRunLines, printDiff, victimLines } from '../../output/stack-changes.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { warningText } from './compose-files.ts';
@@ -128,7 +129,7 @@ export async function applyTarget(
   };
 }
 
-/** The tasks that would yield. A forecast is costly, so there is none unless priorities differ. */
+/** The tasks that would yield. */
 async function preemptionLines(
   cli: CliEnv,
   api: ApiConnection,
@@ -136,17 +137,11 @@ async function preemptionLines(
   services: readonly ServiceSpec[],
 ): Promise<string[]> {
   const options = { signal: cli.interrupt };
-  const hasPriority = ({ priority = 0 }: ServiceSpec): boolean => priority !== 0;
   if (!services.some(hasPriority)) {
     const others = await api.call('service.list', { stack: null }, options);
     if (!others.some(({ spec }) => hasPriority(spec))) return [];
   }
-  const { moves } = await api.call('stack.forecast', target, options);
-  return moves.flatMap(({ preempted, name, from, to, reason }) =>
-    preempted === true
-      ? `task ${name} would ${to === '' ? `stop on ${from}` : `move from ${from} to ${to}`}: ${reason}`
-      : [],
-  );
+  return victimLines(await api.call('stack.forecast', target, options));
 }
 
 export function warnOfPlan(cli: CliEnv, { warnings }: StackChanges): void {

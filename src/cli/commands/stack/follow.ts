@@ -12,7 +12,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { unwrap } from '../../flags/values.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { sourceNotes } from '../../output/source.ts';
-import { appliedLines, dryRunLines } from '../../output/stack-changes.ts';
+import { appliedLines, dryRunLines, victimLines } from '../../output/stack-changes.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import type { StackFiles } from './compose-files.ts';
 import { type DeployOptions, deployOptionsOf } from './deploy-options.ts';
@@ -117,7 +117,7 @@ async function registryAuthOf(
 function report(
   cli: CliEnv,
   stack: string,
-  { commit, changes }: SourceResult,
+  { commit, changes, forecast }: SourceResult,
   { quiet, dryRun }: DeployOptions,
 ): void {
   for (const warning of changes?.warnings ?? []) printError(cli, `warning: ${warning}`);
@@ -126,7 +126,8 @@ function report(
     changes === null
       ? [`Nothing new to deploy to stack ${stack}`]
       : (dryRun ? dryRunLines : appliedLines)(changes.changes);
-  for (const line of [`Commit ${shortCommit(commit.id)}: ${commit.subject}`, ...lines])
+  const victims = forecast === undefined ? [] : victimLines(forecast);
+  for (const line of [`Commit ${shortCommit(commit.id)}: ${commit.subject}`, ...victims, ...lines])
     printLine(cli, escapeValue(line));
 }
 
