@@ -61,6 +61,7 @@ export class ClusterChecks {
     rollbacks: 0,
     scheduledRuns: 0,
     scaledByUse: 0,
+    preempted: 0,
   };
 
   constructor(violation: (what: string) => void) {
@@ -202,6 +203,7 @@ export class ClusterChecks {
     if (rank < past.rank) this.#violation(`task ${task.id}: its state went back to ${task.status.state}`);
     if (desired < past.desired)
       this.#violation(`task ${task.id}: its desired state went back to ${task.desiredState}`);
+    if (desired > past.desired && task.preemptedBy !== undefined) this.seen.preempted += 1;
     Object.assign(past, { nodeId: task.nodeId, rank, desired });
     if (isUp(task) && !past.wasUp) this.seen.up += 1;
     past.wasUp ||= isUp(task);

@@ -331,10 +331,11 @@ export class Workload {
     const { dice } = this.#world;
     const bad = dice.chance(120);
     if (spec.schedule !== undefined) return withCommand(spec, ['exit', bad ? '1' : '0']);
+    const version = dice.below(1_000_000);
     const container = {
       ...spec.task.container,
       command: bad ? ['exit', '1'] : ['run'],
-      env: [`VERSION=${dice.below(1_000_000)}`],
+      env: [`VERSION=${version}`],
       stopGraceMs: 1_000,
       ...(dice.chance(300) ? { healthCheck: { test: ['CMD', 'true'] } } : {}),
     };
@@ -353,7 +354,8 @@ export class Workload {
     };
     const nanoCpus = dice.oneOf(0, 0, 500_000_000, 1_500_000_000);
     const resources = nanoCpus === 0 ? {} : { reservations: { nanoCpus } };
-    return { ...spec, update, rollback: update, task: { ...spec.task, container, restart, resources } };
+    const task = { ...spec.task, container, restart, resources };
+    return { ...spec, update, rollback: update, priority: version % 3, task };
   }
 
   /** Reads a replica's local state after a ReadIndex. */
