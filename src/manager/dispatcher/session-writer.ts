@@ -2,6 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { Semaphore } from '../../base/semaphore.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { SessionMessage } from '../../model/session/messages.ts';
 import { encodeOnce } from '../../rpc/message-pack.ts';
@@ -31,6 +32,13 @@ const SESSION_STALL_MS = 30_000;
 /** Large messages written per event loop iteration: about 20 ms of work, where writing to all nodes takes seconds. */
 const LARGE_MESSAGES_PER_ITERATION = 64;
 
+/** Complete sets of several messages that are written at a time. After a failover, all at once would all arrive last. */
+export const COMPLETE_SETS_MAX = 128;
+
+function continuesCompleteSet(message: SessionMessage): boolean {
+  return message.kind === 'assignments' && message.type === 'complete' && message.more;
+}
+
 function isLarge(message: SessionMessage): boolean {
   return message.kind === 'assignments' && message.put.length + message.remove.length > 32;
 }
@@ -47,6 +55,7 @@ export interface SessionWriterDependencies {
 export class SessionWriter {
   readonly #dependencies: SessionWriterDependencies;
   readonly #largeMessages = new Throttle(LARGE_MESSAGES_PER_ITERATION);
+  readonly #completeSets = new Semaphore(COMPLETE_SETS_MAX);
 
   constructor(dependencies: SessionWriterDependencies) {
     this.#dependencies = dependencies;
@@ -55,7 +64,6 @@ export class SessionWriter {
   /** Writes queued messages as fast as the worker reads them. Throws the error that ended the session, if any. */
   async pump(session: OpenSession, stream: RpcStream): Promise<void> {
     const { signal } = session.over;
-    const { clock } = this.#dependencies;
     while (!signal.aborted) {
       const message = session.queue.shift();
       if (message === undefined) {
@@ -63,17 +71,29 @@ export class SessionWriter {
         await new Promise<void>((resolve) => (session.wake = resolve));
         continue;
       }
-      if (isLarge(message)) await this.#largeMessages.pass();
-      const stall = clock.setTimer(SESSION_STALL_MS, () => this.#endSlow(session));
+      const write = (): Promise<void> => this.#write(session, stream, message);
       try {
-        await stream.write(message, signal);
+        await (continuesCompleteSet(message) ? this.#completeSets.run(signal, write) : write());
       } catch (error) {
         if (!signal.aborted) throw error;
-      } finally {
-        stall.cancel();
       }
     }
     if (signal.reason instanceof SwarmdError) throw signal.reason;
+  }
+
+  /** Writes the message and, if it begins a complete set, the rest of that. */
+  async #write(session: OpenSession, stream: RpcStream, first: SessionMessage): Promise<void> {
+    let message: SessionMessage | undefined = first;
+    while (message !== undefined) {
+      if (isLarge(message)) await this.#largeMessages.pass();
+      const stall = this.#dependencies.clock.setTimer(SESSION_STALL_MS, () => this.#endSlow(session));
+      try {
+        await stream.write(message, session.over.signal);
+      } finally {
+        stall.cancel();
+      }
+      message = continuesCompleteSet(message) ? session.queue.shift() : undefined;
+    }
   }
 
   /** Items shared between nodes are encoded once, and so are parts shared between tasks. */

@@ -7,6 +7,7 @@ import { DispatcherServer } from '../../../../src/manager/dispatcher/server.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { SessionMessage } from '../../../../src/model/session/messages.ts';
+import { COMPLETE_SETS_MAX } from '../../../../src/manager/dispatcher/session-writer.ts';
 import { encodeMessage } from '../../../../src/rpc/message-pack.ts';
 import { aCluster, aNode, aTask, aService } from '../../../support/fixtures/builders.ts';
 import {
@@ -137,6 +138,25 @@ describe('dispatcher server: sessions', () => {
     Object.defineProperty(sets('incremental')[0]?.remove[0], 'id', { get: () => `w${reads++}` });
     for (const message of sets('incremental')) encodeMessage(message);
     assert.equal(reads, 1);
+  });
+
+  it('finishes the complete sets that it has begun before it begins more', async () => {
+    const it = setUp();
+    const ids = Array.from({ length: COMPLETE_SETS_MAX + 50 }, (_, index) => `w${index}`);
+    it.log.apply(ids.map((id) => ({ kind: 'create', table: 'node', object: aNode(id) })));
+    const services = Array.from({ length: 600 }, (_, index) => aService(`s${index}`));
+    it.log.apply(services.map((object) => ({ kind: 'create', table: 'service', object })));
+    const sessions = ids.map((id) => openSession(it, id));
+    const having = (more: boolean): number =>
+      sessions.filter(({ messages }) =>
+        messages.some((one) => one.kind === 'assignments' && one.more === more),
+      ).length;
+    let mostAtOnce = 0;
+    for (let turn = 0; turn < 1_000 && having(false) < ids.length; turn++) {
+      await new Promise((resolve) => setImmediate(resolve));
+      mostAtOnce = Math.max(mostAtOnce, having(true) - having(false));
+    }
+    assert.deepEqual([mostAtOnce, having(false)], [COMPLETE_SETS_MAX, ids.length]);
   });
 
   it('answers heartbeats of the current session only', async () => {
