@@ -83,6 +83,8 @@ async function follow(
     const nowMs = performance.now();
     if (counts[key] !== before[key]) endMs = progressMs = nowMs;
     if (counts.records !== before.records) endMs = nowMs;
+    // A new leader opens sessions before it sends much else. Sessions that are opened over and over are no progress.
+    if (counts.sessions !== before.sessions && counts.sessions <= goal) progressMs = nowMs;
     if (isStarted && counts[key] >= goal && nowMs - endMs >= quietMs) break;
     if (nowMs - progressMs > STUCK_MS) problem = `no progress for ${STUCK_MS / 1_000} s`;
     const ended = bed.managers.find(({ running }) => !running);

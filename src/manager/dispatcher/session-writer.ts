@@ -32,7 +32,7 @@ const SESSION_STALL_MS = 30_000;
 /** Large messages written per event loop iteration: about 20 ms of work, where writing to all nodes takes seconds. */
 const LARGE_MESSAGES_PER_ITERATION = 64;
 
-/** Complete sets of several messages that are written at a time. After a failover, all at once would all arrive last. */
+/** Complete sets of several messages that are written at a time. It bounds the data in flight after a failover. */
 export const COMPLETE_SETS_MAX = 128;
 
 function continuesCompleteSet(message: SessionMessage): boolean {
