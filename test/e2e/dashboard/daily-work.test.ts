@@ -398,6 +398,16 @@ step('a package is installed by its form', async () => {
   assert.match(await daemon.run('package', 'ls'), /banner .*1\.0\.0/);
 });
 
+step('a built-in package opens as a form, and its review shows what it would create', async () => {
+  await ann.visit('#/deploy');
+  await follow(ann, 'Install a package');
+  await button(ann.page.getByRole('group', { name: 'Built-in packages' }), 'redis').click();
+  await ann.page.getByLabel('Stack name').fill('cache');
+  await ann.page.getByLabel('EVICTION').selectOption('allkeys-lru');
+  await review(ann);
+  await shows(card(ann, 'Changes'), /cache_password.*cache_server|cache_server.*cache_password/s);
+});
+
 step('no page had a fault or left its origin', () => ann.close());
 
 step('`swarmd dashboard` opens at its printed address, and at the addresses of 0.1.0', async () => {
