@@ -63,7 +63,7 @@ export class DirtySet implements Follower, Scope {
   readonly #global = new Set<ServiceId>();
   /** Services whose tasks may move to wherever there is room. */
   readonly #rebalanced = new Set<ServiceId>();
-  /** Dirty services deferred to the next iteration. */
+  /** Dirty services that go first in the next iteration. Those that they affect are marked already. */
   #deferred: ServiceId[] = [];
   /** Deadlines by service or node id; '' is for deadlines without a subject. */
   readonly #wakes = new Map<string, number>();
@@ -84,6 +84,7 @@ export class DirtySet implements Follower, Scope {
     }
     if (this.#everything) {
       this.#wakes.clear();
+      this.#deferred = [];
       return undefined;
     }
     for (const id of Array.from(this.services)) this.#markAffected(this.#view.get('service', id));
@@ -94,16 +95,16 @@ export class DirtySet implements Follower, Scope {
   }
 
   #deferSurplus(): void {
-    if (this.services.size <= 1) return;
-    const ids = [...this.services];
-    let [taken, tasks] = [0, 0];
+    if (this.services.size <= 1 && this.#deferred.length === 0) return;
+    const ids = [...new Set([...this.#deferred, ...this.services])];
+    this.services.clear();
+    let tasks = 0;
     for (const id of ids.slice(0, SERVICES_PER_ITERATION_MAX)) {
       if (tasks >= TASKS_PER_ITERATION) break;
       tasks += [...this.#view.tasksOfService(id)].length;
-      taken++;
+      this.services.add(id);
     }
-    this.#deferred = ids.slice(taken);
-    for (const id of this.#deferred) this.services.delete(id);
+    this.#deferred = ids.slice(this.services.size);
   }
 
   /** Records a planner's deadlines. */
@@ -122,14 +123,12 @@ export class DirtySet implements Follower, Scope {
 
   /** Whether dirty services remain for another iteration. */
   get hasBacklog(): boolean {
-    return this.services.size > 0;
+    return this.services.size + this.#deferred.length > 0;
   }
 
   /** Ends the iteration, clearing the marks in its scope. */
   end(): void {
     this.services.clear();
-    for (const id of this.#deferred) this.services.add(id);
-    this.#deferred = [];
     this.nodes.clear();
     this.allocation = this.attachments = this.#everything = false;
   }

@@ -253,7 +253,8 @@ test('a node that only joins a network marks none of its services', () => {
 });
 
 test('large services are planned in turns, so that the loss of many nodes does not stall the leader', () => {
-  const services = ['a', 'b', 'c'].map((name) => makeService(name));
+  const spec = { disruptionBudget: { group: 'all' } };
+  const services = ['a', 'b', 'c'].map((name) => makeService(name, { spec }));
   const tasks = services.flatMap((service) =>
     Array.from({ length: 10_000 }, (_, index) =>
       makeTask(`${service.id}${index}`, { service: service.id, node: 'n1', slot: index + 1 }),
@@ -266,7 +267,8 @@ test('large services are planned in turns, so that the loss of many nodes does n
   const object: ClusterNode = { ...node, status: { ...node.status, state: 'down' } };
   applyAll(store, [{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
   const turns: ServiceId[][] = [];
-  while (dirty.hasBacklog) {
+  // Each of them affects the others, which must not keep them dirty for ever.
+  while (dirty.hasBacklog && turns.length < 5) {
     turns.push([...(dirty.begin(NOW_MS)?.services ?? [])]);
     dirty.end();
   }
