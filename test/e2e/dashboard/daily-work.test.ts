@@ -405,7 +405,8 @@ step('a built-in package opens as a form, and its review shows what it would cre
   await ann.page.getByLabel('Stack name').fill('cache');
   await ann.page.getByLabel('EVICTION').selectOption('allkeys-lru');
   await review(ann);
-  await shows(card(ann, 'Changes'), /cache_password.*cache_server|cache_server.*cache_password/s);
+  await rows(ann, 'cache_server.1', 'starts').waitFor();
+  await ann.sees('swarmd package install redis cache --set EVICTION=allkeys-lru');
 });
 
 step('no page had a fault or left its origin', () => ann.close());
