@@ -36,6 +36,7 @@ const replicas = tasks / networkCount;
 if (!Number.isInteger(replicas)) throw new Error('--tasks must be a multiple of --networks');
 /** Time for the effects of a change to settle, such as the daemon's write to its disk. */
 const AFTERMATH_MS = 2_000;
+const HEARTBEAT_MS = 60_000;
 const WAIT = { timeoutMs: 180_000, everyMs: 25 };
 const count = (value: number): string => Math.round(value).toLocaleString('en');
 
@@ -52,12 +53,14 @@ const daemon = await cluster.join(
   dnsAddress,
 );
 // A stall of a process that holds hundreds of workers must not count as the loss of their nodes.
-await setHeartbeat(leader, 60_000);
+await setHeartbeat(leader, HEARTBEAT_MS);
 const fleet = new ProcessFleet<Question, Totals>(
   new URL('observer.ts', import.meta.url),
   Number(values.processes),
 );
 await fleet.join(leader, nodes);
+// The workers that joined a small cluster are pinged until their next heartbeat.
+await sleep(HEARTBEAT_MS);
 
 const networks: NetworkId[] = [];
 // A network has an address for each task and each of their nodes.

@@ -229,6 +229,7 @@ export class DispatcherServer {
     };
     this.#sendPeers();
     this.#sessions.set(nodeId, session);
+    if (this.#directions.backlogMs !== undefined) this.#allowSilence(session.connection, 0);
     this.#writer.send(session, {
       kind: 'welcome',
       sessionId: session.id,

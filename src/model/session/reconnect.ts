@@ -40,7 +40,7 @@ export function heartbeatTimeoutMs(heartbeatMs: number, isSuspected: boolean): n
  * each node would cost the leader more than they do, and one stall of 3 s would end every session.
  */
 export function unpingedMs(heartbeatMs: number, backlogMs: number): number {
-  return Math.min(backlogMs, heartbeatMs + heartbeatTimeoutMs(heartbeatMs, false));
+  return backlogMs === 0 ? 0 : heartbeatMs + heartbeatTimeoutMs(heartbeatMs, false);
 }
 
 /** Time for the response to a keepalive byte. The leader reads them once a period. */

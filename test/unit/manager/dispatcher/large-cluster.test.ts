@@ -45,13 +45,17 @@ function aLeader(t: TestContext, nodes: number, sockets = Infinity) {
   t.after(() => server.stop());
   const open = async (index: number) => {
     const stream = new FakeStream();
-    const context = aContext(aConnection(peerOf(`n${index}`)));
+    const silences: number[] = [];
+    const connection = Object.assign(aConnection(peerOf(`n${index}`)), {
+      allowSilence: (ms: number) => void silences.push(ms),
+    });
+    const context = aContext(connection);
     server.session({ description, address: '', previousSession: '' }, stream, context).catch(() => {});
     const messages = stream.written as SessionMessage[];
     while (messages.length === 0) await settle();
     const [welcome] = messages;
     assert.ok(welcome?.kind === 'welcome');
-    return { messages, beat: () => server.heartbeat({ sessionId: welcome.sessionId }, context) };
+    return { messages, silences, beat: () => server.heartbeat({ sessionId: welcome.sessionId }, context) };
   };
   const pass = async (ms: number): Promise<void> => {
     for (let left = ms; left > 0; left -= 100) {
@@ -73,6 +77,11 @@ it('tells all nodes once when the cluster has grown so that they must expect a q
     messages.flatMap((one) => ('managers' in one ? [one.backlogMs] : []));
   assert.deepEqual(told(early), [undefined, backlogMsOf(BACKLOG_NODES_MIN)]);
   assert.deepEqual(told(late), [backlogMsOf(BACKLOG_NODES_MIN)]);
+});
+
+it('stops pinging a node when its session opens, unless the cluster is small', async (t) => {
+  assert.deepEqual((await aLeader(t, BACKLOG_NODES_MIN).open(0)).silences, [3_000]);
+  assert.deepEqual((await aLeader(t, BACKLOG_NODES_MIN - 1).open(0)).silences, []);
 });
 
 it('offers keepalive connections only while every node can still have a session', async (t) => {

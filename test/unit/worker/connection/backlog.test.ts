@@ -5,7 +5,12 @@ import { ManualClock } from '../../../../src/base/clock.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { backlogMsOf, CONNECT_TIMEOUT_MS, retryCapMs } from '../../../../src/model/session/reconnect.ts';
+import {
+  backlogMsOf,
+  CONNECT_TIMEOUT_MS,
+  retryCapMs,
+  unpingedMs,
+} from '../../../../src/model/session/reconnect.ts';
 import { ManagerLink } from '../../../../src/worker/connection/manager-link.ts';
 import { FakeManager } from '../../../support/fakes/manager.ts';
 import { plainDescription } from '../../../support/fixtures/worker.ts';
@@ -80,4 +85,11 @@ it('does not wait longer for a machine that accepts no connection', async (t) =>
 it('redials a dead manager at most every four seconds', async (t) => {
   const { redials } = await failOver(t, 10_000, 'refusing');
   assert.ok(redials > 1 && redials <= BUSY_MS / 4_000, String(redials));
+});
+
+it('is not pinged between heartbeats, however far apart, unless the cluster is small', () => {
+  assert.deepEqual(
+    [unpingedMs(60_000, backlogMsOf(600)), unpingedMs(60_000, backlogMsOf(500))],
+    [180_000, 0],
+  );
 });
