@@ -8,13 +8,15 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { TestRepository } from '../../support/git-repository.ts';
 import { waitFor } from '../../support/wait.ts';
-import { LocalCluster } from '../lib/cluster.ts';
+import { LocalCluster, waitUntilReady } from '../lib/cluster.ts';
 
 const cluster = new LocalCluster();
 after(() => cluster.remove());
 
 test('a preemptor starts only when its victim has stopped, and the victim returns after it', async () => {
   const manager = await cluster.init();
+  // Until its first session, the node has no resources.
+  await waitUntilReady(manager, manager);
   const [node] = await manager.call('node.list', {});
   const whole = [
     '--runtime',
