@@ -26,8 +26,18 @@ export function includes(outer: Span, inner: Span): boolean {
   return outer.after <= inner.after && outer.firstMs <= inner.firstMs && outer.lastIndex >= inner.lastIndex;
 }
 
+/** Without the spans that end inside an earlier one, whose end is no gap. The last stays, since it may be growing. */
+function outermost<T extends Span>(spans: readonly T[]): T[] {
+  let reached = 0;
+  return spans.filter(({ lastIndex }, at) => {
+    reached = Math.max(reached, lastIndex);
+    return lastIndex === reached || at === spans.length - 1;
+  });
+}
+
 /** The gaps between the spans, and the one up to `nowMs` unless the last span is being recorded. */
-export function gapsOf(spans: readonly Span[], isRecording: boolean, nowMs: number): Gap[] {
+export function gapsOf(all: readonly Span[], isRecording: boolean, nowMs: number): Gap[] {
+  const spans = outermost(all);
   return spans.flatMap(({ lastIndex: after, lastMs: fromMs }, at) => {
     const next = spans[at + 1];
     if (next === undefined)
@@ -37,7 +47,8 @@ export function gapsOf(spans: readonly Span[], isRecording: boolean, nowMs: numb
 }
 
 /** The span from which the state at a time can be rebuilt; null if there is none. */
-export function spanAt<T extends Span>(spans: readonly T[], isRecording: boolean, atMs: number): T | null {
+export function spanAt<T extends Span>(all: readonly T[], isRecording: boolean, atMs: number): T | null {
+  const spans = outermost(all);
   const position = spans.findLastIndex(({ firstMs }) => firstMs <= atMs);
   const [span, next] = [spans[position], spans[position + 1]];
   if (span === undefined) return null;

@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } 
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { zstdDecompressSync } from 'node:zlib';
+import { gapsOf, spanAt } from '../../../../src/manager/history/coverage.ts';
 import type { EventQuery } from '../../../../src/manager/history/event-log.ts';
 import { decodeFrames } from '../../../../src/manager/history/frames.ts';
 import { PAST_CALLS_MAX } from '../../../../src/manager/history/past-views.ts';
@@ -69,6 +70,17 @@ describe('times without an answer', () => {
     world.advance(HOUR_MS);
     await host.start();
     assert.deepEqual(await host.stateAt(atMs + 1), world.stateAt(atMs));
+  });
+
+  test('a segment that ends inside a copied one leaves no gap', () => {
+    const copied = { after: 3, lastIndex: 9, firstMs: 200, lastMs: 400 };
+    const spans = [
+      copied,
+      { after: 5, lastIndex: 5, firstMs: 100, lastMs: 100 },
+      { after: 9, lastIndex: 12, firstMs: 500, lastMs: 600 },
+    ];
+    assert.deepEqual(gapsOf(spans, true, 700), []);
+    assert.equal(spanAt(spans, true, 300), copied);
   });
 
   test('a question about a gap copies it from a manager that has come back', async () => {
@@ -305,6 +317,19 @@ describe('limits', () => {
     );
     await assert.rejects(history.viewAt(START_MS + 500, signal), { code: 'RESOURCE_EXHAUSTED' });
     await Promise.all(calls);
+  });
+
+  test('a new manager dates the changes of a slow leader no earlier than its own start', async () => {
+    await using world = new World();
+    const old = await world.join();
+    world.advance(2_000);
+    const young = await world.join(world.store.index);
+    world.commit([{ kind: 'create', table: 'service', object: aService('a') }], START_MS + 1_000);
+    const createdAt = async (host: Host) =>
+      (await host.events()).filter(({ kind }) => kind === 'service').map(({ atMs }) => atMs - START_MS);
+    assert.deepEqual([await createdAt(old), await createdAt(young)], [[1_000], [2_000]]);
+    const servicesAt = async (atMs: number) => (await young.history.viewAt(atMs, signal)).count('service');
+    assert.deepEqual([await servicesAt(world.nowMs - 1), await servicesAt(world.nowMs)], [0, 1]);
   });
 
   test('the history recovers from a leader whose clock was a year ahead', async () => {

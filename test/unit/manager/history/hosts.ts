@@ -88,6 +88,14 @@ export class World {
     return this.entries.findLast((entry) => entry.atMs <= atMs)?.state;
   }
 
+  /** The states that were current at some time within `toleranceMs` of a moment. */
+  statesNear(atMs: number, toleranceMs: number): unknown[] {
+    return this.entries
+      .filter((entry) => entry.atMs <= atMs + toleranceMs)
+      .filter((_, at) => (this.entries[at + 1]?.atMs ?? Infinity) > atMs - toleranceMs)
+      .map(({ state }) => state);
+  }
+
   get events(): HistoryEvent[] {
     return this.entries.flatMap(({ events }) => events);
   }

@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { statSync, truncateSync } from 'node:fs';
 import { test } from 'node:test';
+import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
+import type { HistoryEvent } from '../../../../src/model/history/event.ts';
 import type { NodeId, ServiceId } from '../../../../src/model/ids.ts';
 import { aService, aTask } from '../../../support/fixtures/builders.ts';
 import { type Host, START_MS, signal, World } from './hosts.ts';
@@ -55,6 +57,11 @@ function stepsOf(faults: readonly Step['kind'][]): fc.Arbitrary<Step[]> {
   return fc.array(fc.record({ kind, choice: fc.noBias(fc.nat(9_999)) }), { minLength: 20, maxLength: 60 });
 }
 
+/** How far the clock of the leader that a step elects is behind. */
+function skewOf({ kind, choice }: Step): number {
+  return kind === 'election' && choice % 2 === 1 ? choice : 0;
+}
+
 /** Runs the steps on two managers. Only the second is ever replaced, torn or left behind. */
 async function play(world: World, steps: readonly Step[], isConnected: boolean): Promise<Host[]> {
   const first = await world.join();
@@ -68,7 +75,7 @@ async function play(world: World, steps: readonly Step[], isConnected: boolean):
   for (const { kind, choice } of steps) {
     const host = choice % 2 === 0 ? first : second;
     if (kind === 'commit') commit(choice);
-    else if (kind === 'election') skewMs = choice % 2 === 0 ? 0 : choice;
+    else if (kind === 'election') skewMs = skewOf({ kind, choice });
     else if (kind === 'compact') host.compact();
     else if (kind === 'ask') await host.written();
     else if (kind === 'restart' || kind === 'kill') {
@@ -90,8 +97,6 @@ async function play(world: World, steps: readonly Step[], isConnected: boolean):
       await second.stop();
       second = await world.join(world.store.index);
     }
-    // A manager that starts between entries dates its keyframe by its own clock.
-    if (['tear', 'replace'].includes(kind)) skewMs = 0;
   }
   world.advance(10_000);
   return [first, second];
@@ -102,8 +107,17 @@ function momentsOf(world: World): number[] {
   return [...new Set([...times, world.nowMs])].filter((atMs) => atMs >= START_MS);
 }
 
+/** The events, each with the world's time for it if its own is within the tolerance. */
+function aligned(world: World, events: readonly HistoryEvent[], toleranceMs: number): HistoryEvent[] {
+  const times = new Map(world.events.map(({ id, atMs }) => [id, atMs]));
+  return events.map((event) => {
+    const atMs = times.get(event.id) ?? Infinity;
+    return Math.abs(atMs - event.atMs) <= toleranceMs ? { ...event, atMs } : event;
+  });
+}
+
 /** Checks every answer, and returns the moments that have none. Each must lie in a gap that the manager reports. */
-async function unanswered(world: World, host: Host): Promise<number[]> {
+async function unanswered(world: World, host: Host, toleranceMs = 0): Promise<number[]> {
   const missing: number[] = [];
   for (const atMs of momentsOf(world)) {
     const state = await host.stateAt(atMs).catch((error: unknown) => {
@@ -111,7 +125,8 @@ async function unanswered(world: World, host: Host): Promise<number[]> {
       throw error;
     });
     if (state === null) missing.push(atMs);
-    else assert.deepEqual(state, world.stateAt(atMs), `at ${atMs - START_MS} ms`);
+    else if (!world.statesNear(atMs, toleranceMs).some((near) => isDeepStrictEqual(near, state)))
+      assert.deepEqual(state, world.stateAt(atMs), `at ${atMs - START_MS} ms`);
   }
   const { events, gaps, beginsAtMs } = await host.history.read({ limit: 100_000 }, signal);
   const isInGap = (atMs: number): boolean =>
@@ -122,7 +137,7 @@ async function unanswered(world: World, host: Host): Promise<number[]> {
   );
   const ids = new Set(events.map(({ id }) => id));
   assert.deepEqual(
-    events,
+    aligned(world, events, toleranceMs),
     world.events.filter(({ id, atMs }) => ids.has(id) || !isInGap(atMs)),
   );
   return missing;
@@ -157,8 +172,10 @@ test('a manager copies what it lacks, and then needs no other', async () => {
     const [first, second] = (await play(world, steps, true)) as [Host, Host];
     await second.history.startWhen(Promise.resolve(true));
     await first.stop();
-    assert.deepEqual(await unanswered(world, second), []);
-    assert.deepEqual(await second.events(), world.events);
+    // After a gap, a manager does not know the time of the entry before, to which a slow leader's stamp is raised.
+    const toleranceMs = Math.max(...steps.map(skewOf));
+    assert.deepEqual(await unanswered(world, second, toleranceMs), []);
+    assert.deepEqual(aligned(world, await second.events(), toleranceMs), world.events);
   });
   await fc.assert(property, { numRuns: RUNS });
 });
