@@ -2,8 +2,8 @@
  * Verifies the checksums of LevelDB's table files. LevelDB does not verify them on reads, and a damaged index aborts
  * the process without an explanation.
  *
- * A table is a sequence of blocks, each followed by its type and a masked CRC-32C. The footer locates the index block,
- * whose values locate the other blocks.
+ * A table is a sequence of blocks, each followed by its type and a masked CRC-32C. The footer locates two index blocks,
+ * whose values locate the data blocks and the Bloom filter. A damaged filter can hide keys.
  * @see https://github.com/google/leveldb/blob/main/doc/table_format.md
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
@@ -125,10 +125,9 @@ export function tableDamage(table: Buffer): string | null {
   if (table.length < FOOTER_BYTES || table.readBigUInt64LE(table.length - 8) !== MAGIC)
     return 'its end is missing';
   const footer = new Varints(table, table.length - FOOTER_BYTES);
-  const meta = footer.block();
-  const index = footer.block();
-  if (!isIntact(table, index)) return 'its index fails its checksum';
-  for (const block of [...indexed(table, index), meta])
+  const indexes = [footer.block(), footer.block()];
+  if (!indexes.every((index) => isIntact(table, index))) return 'its index fails its checksum';
+  for (const block of indexes.flatMap((index) => indexed(table, index)))
     if (!isIntact(table, block)) return `the block at byte ${block.offset} fails its checksum`;
   return null;
 }

@@ -107,7 +107,8 @@ describe('a damaged file', () => {
       rmSync(directory, { recursive: true });
     }
   }
-  const position = fc.double({ min: 0, max: 0.999999, noNaN: true });
+  // Uniform, unlike `fc.double`, nearly all of whose values are close to 0.
+  const position = fc.noBias(fc.nat(999_999)).map((millionths) => millionths / 1e6);
   const named = (file: number): string => files[file % files.length] ?? '';
 
   test('with a bit flipped is noticed, or did not matter', async () => {
@@ -163,13 +164,16 @@ describe('a damaged file', () => {
     const [name = ''] = files.filter((file) => file.endsWith('.ldb'));
     const table = readFileSync(join(whole, name));
     assert.equal(tableDamage(table), null);
-    const property = fc.property(position, fc.nat(7), (at, bit) => {
-      // Before the padding of the footer, which holds nothing.
-      const offset = Math.floor(at * (table.length - 48));
+    const flip = (offset: number, bit: number): void => {
       const copy = Buffer.from(table);
       copy[offset] = (copy[offset] ?? 0) ^ (1 << bit);
       assert.notEqual(tableDamage(copy), null, `byte ${offset}`);
-    });
+    };
+    // Before the padding of the footer, which holds nothing.
+    const end = table.length - 48;
+    // The Bloom filter and the two indexes are the last blocks.
+    for (let offset = end - 1_000; offset < end; offset++) flip(offset, offset % 8);
+    const property = fc.property(position, fc.nat(7), (at, bit) => flip(Math.floor(at * end), bit));
     fc.assert(property, { numRuns: CASES });
   });
 
