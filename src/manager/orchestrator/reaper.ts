@@ -14,6 +14,7 @@ import { runsOnce } from '../state/dependency-index.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { surelyDueAt } from './deadline.ts';
+import { isLost } from './node-fit.ts';
 import {
   finishPlan,
   newPlanBuilder,
@@ -54,11 +55,12 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   const ended: Task[] = [];
   let left = 0;
   for (const task of view.tasksOfService(id)) {
-    left++;
     if (isDisposable(view, task, service)) {
       drop(builder, task);
-      left--;
-    } else if (service === undefined) raiseDesired(builder, task, 'remove');
+      continue;
+    }
+    if (!isStranded(view, task)) left++;
+    if (service === undefined) raiseDesired(builder, task, 'remove');
     else if (isHistory(task)) ended.push(task);
   }
   if (service === undefined) return;
@@ -69,6 +71,11 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   if (view.get('credential', id) !== undefined) {
     builder.actions.push({ kind: 'delete', table: 'credential', id, expect: null });
   }
+}
+
+/** Whether a removed task waits for a lost node. It outlives its service, whose ports would otherwise stay taken for a day. */
+function isStranded(view: StateView, task: Task): boolean {
+  return task.desiredState === 'remove' && isLost(view.get('node', task.nodeId));
 }
 
 /** Whether the service holds the end of a task that its framework has yet to learn of. */

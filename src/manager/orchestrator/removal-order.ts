@@ -1,15 +1,13 @@
 /**
  * Orders the removal of services that are removed together: dependants and sharers stop first.
- * Invariant: the wait is bounded, and a task on a lost node does not count.
+ * Invariant: the wait is bounded. Tasks on a lost node do not count, because they do not keep their service from being deleted.
  */
 import type { Service } from '../../model/objects.ts';
 import { REMOVAL_WAIT_MS } from '../../model/stack/dependencies.ts';
 import { dependencyIndex } from '../state/dependency-index.ts';
 import type { StateView } from '../state/view.ts';
 import { isDue } from './deadline.ts';
-import { isLost } from './node-fit.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
-import { isStopped } from './slots.ts';
 import { drainingOf } from '../../model/routes/task-ports.ts';
 
 /** Whether a removed service must keep its tasks for now. */
@@ -18,7 +16,7 @@ export function awaitsDependants(builder: PlanBuilder, view: StateView, { spec, 
   if (view.byName('service', spec.name) !== undefined) return false;
   for (const id of view.derived(dependencyIndex).removedDependants.get(spec.name)) {
     const dependant = view.get('service', id);
-    if (dependant === undefined || isStranded(view, dependant)) continue;
+    if (dependant === undefined) continue;
     const waitMs =
       REMOVAL_WAIT_MS +
       (drainingOf(dependant.spec)?.drainMs ?? 0) +
@@ -28,18 +26,4 @@ export function awaitsDependants(builder: PlanBuilder, view: StateView, { spec, 
     return true;
   }
   return false;
-}
-
-/**
- * Whether only a lost node keeps the removed service from being deleted. One without tasks still exists because it waits
- * for dependants of its own.
- */
-function isStranded(view: StateView, { id }: Service): boolean {
-  let hasTasks = false;
-  for (const task of view.tasksOfService(id)) {
-    if (task.desiredState !== 'remove' || isStopped(task) || !isLost(view.get('node', task.nodeId)))
-      return false;
-    hasTasks = true;
-  }
-  return hasTasks;
 }

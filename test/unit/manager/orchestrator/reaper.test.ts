@@ -108,6 +108,22 @@ test('a removed service is deleted once its last task is gone', () => {
   assert.equal(store.count('service'), 0);
 });
 
+test('a removed service does not wait for tasks on a node that is down, which stay until it reports', () => {
+  const leaving = (id: string, node: string) =>
+    makeTask(id, { desiredState: 'remove', node, status: { state: 'running' } });
+  const store = makeStore({
+    nodes,
+    services: [{ ...makeService('svc'), pendingDelete: true }],
+    tasks: [leaving('stopping', 'up'), leaving('lost', 'down')],
+  });
+  assert.deepEqual(planReaping(store, planContext()).actions, []);
+  applyAll(store, [{ kind: 'delete', table: 'task', id: 'stopping', expect: null }]);
+  applyAll(store, planReaping(store, planContext()).actions);
+  assert.equal(store.count('service'), 0);
+  assert.deepEqual(planReaping(store, planContext()).actions, []);
+  assert.equal(store.get('task', 'lost')?.desiredState, 'remove');
+});
+
 test('tasks without a service are marked for removal, and deleted once terminated', () => {
   const store = makeStore({
     nodes,
