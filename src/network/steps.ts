@@ -99,7 +99,7 @@ async function removeNetwork(
     throw new SwarmdError(
       'FAILED_PRECONDITION',
       `the engine network ${name} is still used by a container; remove the container to free it`,
-      { details: { network: name } },
+      { details: { network: name, inUse: true } },
     );
   }
   deps.logger.info('task network removed', { network: name });

@@ -96,6 +96,7 @@ export class Agent {
       hostname: options.hostname,
       platform: () => this.#description?.platform ?? { os: '', architecture: '' },
       assignments: () => this.#assignments.tables,
+      localTasks: () => this.#state.tasks.values(),
       applyProbes: (runtime, taskId, seen) => this.#probes.apply(runtime, taskId, seen),
       dispatch: (event) => this.#dispatch(event),
     });

@@ -11,9 +11,10 @@ import { registryOf } from '../model/image-reference.ts';
 import type { Platform, Task } from '../model/objects.ts';
 import { stopTimeMs } from '../model/pod.ts';
 import type { RuntimeKind } from '../model/spec.ts';
+import { isTerminalState } from '../model/task-state.ts';
 import { taskTemplateData } from '../model/task-template.ts';
 import type { AssignmentTables } from './core/assignments.ts';
-import type { Observation, Operation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
+import type { LocalTask, Observation, Operation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { splitPod } from './core/pod.ts';
 import { failureCode } from './core/rebuild.ts';
 import { expandHostname, expandTask, taskFiles } from './core/task-expansion.ts';
@@ -46,6 +47,8 @@ export interface OperationDependencies {
   readonly drain?: RequestDrain | undefined;
   /** The current assignments. */
   assignments(): AssignmentTables;
+  /** The tasks on this node, also those that are no longer assigned. */
+  localTasks(): Iterable<LocalTask>;
   /** Adds the results of the worker's probes to the runtime's observation. */
   applyProbes(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null;
   /** Receives progress and results. */
@@ -299,9 +302,20 @@ export class OperationRunner {
     return Object.hasOwn(auths, registry) ? auths[registry] : undefined;
   }
 
-  #prepareNetworks(task: Task, signal: AbortSignal): Promise<TaskNetworking> {
-    const { networks, assignments } = this.#dependencies;
-    return networks.prepare(task, assignments().network, signal);
+  /** A new network may get the subnet of a removed one, which stays in the engine until its tasks have stopped. */
+  async #prepareNetworks(task: Task, signal: AbortSignal): Promise<TaskNetworking> {
+    const { networks, assignments, localTasks } = this.#dependencies;
+    try {
+      return await networks.prepare(task, assignments().network, signal);
+    } catch (error) {
+      if (!(error instanceof SwarmdError) || error.details['inUse'] !== true) throw error;
+      if (Array.from(localTasks()).some((local) => isOnRemovedNetwork(local, assignments()))) {
+        const message = 'the tasks of a removed network are still stopping';
+        throw new SwarmdError('UNAVAILABLE', message, { cause: error, details: { waits: true } });
+      }
+      // The last of them may have stopped since the engine refused.
+      return await networks.prepare(task, assignments().network, signal);
+    }
   }
 
   #runtime(kind: RuntimeKind): Runtime {
@@ -319,6 +333,11 @@ export class OperationRunner {
     this.#semaphores.set(key, semaphore);
     return semaphore;
   }
+}
+
+function isOnRemovedNetwork({ task, status }: LocalTask, { network }: AssignmentTables): boolean {
+  if (task === null || isTerminalState(status.state)) return false;
+  return task.networks.some(({ networkId }) => !network.has(networkId));
 }
 
 function required(task: Task | null): Task {

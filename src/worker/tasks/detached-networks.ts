@@ -41,12 +41,12 @@ export async function reattachNetworks(
     return seen;
   } catch (error) {
     const { code, message, details } = toSwarmdError(error, 'RUNTIME');
+    // A transient error says nothing about the task. Every stopping task of a removed network has one.
+    if (details['waits'] === true || code === 'UNAVAILABLE' || code === 'CANCELLED') return seen;
     log.warn('cannot reconnect a task that was disconnected from its network', {
       task: task.id,
       error: message,
     });
-    // A transient error says nothing about the task.
-    const isTransient = details['waits'] === true || code === 'UNAVAILABLE' || code === 'CANCELLED';
-    return isTransient ? seen : { ...seen, health: 'unhealthy', reason: `taken off its network: ${message}` };
+    return { ...seen, health: 'unhealthy', reason: `taken off its network: ${message}` };
   }
 }

@@ -7,12 +7,12 @@ import { systemClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import type { NodeId, SecretId, ServiceId, TaskId } from '../../../src/model/ids.ts';
+import type { NetworkId, NodeId, SecretId, ServiceId, TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
 import type { ManagerPeer, ServiceRecord } from '../../../src/model/session/messages.ts';
 import type { LogRecord } from '../../../src/model/task-io.ts';
 import { Agent } from '../../../src/worker/agent.ts';
-import type { RoutingState } from '../../../src/worker/types.ts';
+import type { RoutingState, TaskNetworkProvider } from '../../../src/worker/types.ts';
 import { FakeManager } from '../../support/fakes/manager.ts';
 import { FakeRuntime, noTaskNetworks } from '../../support/fakes/runtime.ts';
 import { aConnection, aContext, FakeStream, peerOf } from '../../support/fixtures/manager.ts';
@@ -28,6 +28,7 @@ interface World {
   /** Resolves when this node has applied the routing state. */
   follows: Promise<void>;
   description: NodeDescription;
+  networks: TaskNetworkProvider;
   agent: Agent;
   /** A new worker process on the same disk and runtime. */
   restart(): Promise<void>;
@@ -53,7 +54,7 @@ async function makeWorld(
       },
       {
         runtimes: [runtime],
-        networks: noTaskNetworks,
+        networks: { prepare: (...args) => world.networks.prepare(...args) },
         connect: (address, handlers, signal) => {
           const manager = managers.find((candidate) => candidate.address === address);
           if (manager === undefined) return Promise.reject(new SwarmdError('UNAVAILABLE', `no ${address}`));
@@ -78,6 +79,7 @@ async function makeWorld(
     follows: Promise.resolve(),
     learned: [],
     description: plainDescription,
+    networks: noTaskNetworks,
     agent: makeAgent(),
     restart: async () => {
       await world.agent.stop();
@@ -402,6 +404,43 @@ test('a hung runtime call does not block other tasks', async (t) => {
   await waitFor('the call', () => world.runtime.calls.some(({ call }) => call === 'stop'));
   leader.assign('incremental', [{ kind: 'task', id: free.id, value: free }]);
   await waitFor('running', () => leader.status(free.id)?.state === 'running');
+});
+
+/** Networks that cannot be created while `isBlocked`, because an engine network that they replace is in use. */
+function blockedNetworks(isBlocked: () => boolean): TaskNetworkProvider {
+  const inUse = new SwarmdError('FAILED_PRECONDITION', 'sw-old is still used', { details: { inUse: true } });
+  return { prepare: () => (isBlocked() ? Promise.reject(inUse) : noTaskNetworks.prepare()) };
+}
+
+test('a task waits while its subnet is held by a stopping task of a removed network', async (t) => {
+  const networks = [{ networkId: 'removed' as NetworkId, address: '10.128.1.2/24', aliases: [] }];
+  const [old, next] = [makeTask({ networks }), makeTask({ slot: 2 })];
+  const world = await makeWorld(t, { prepare: (w) => (leaderOf(w).onSession = assigning(old)) });
+  const leader = leaderOf(world);
+  await waitFor('running', () => leader.status(old.id)?.state === 'running');
+  world.networks = blockedNetworks(() => world.runtime.held('running').includes(old.id));
+  leader.assign('incremental', [{ kind: 'task', id: next.id, value: next }]);
+  const waiting = await waitFor('a reason', () =>
+    leader.status(next.id)?.error ? leader.status(next.id) : false,
+  );
+  assert.deepEqual(
+    [waiting.state, waiting.error],
+    ['preparing', 'the tasks of a removed network are still stopping'],
+  );
+  leader.assign('incremental', [{ kind: 'task', id: old.id, value: { ...old, desiredState: 'remove' } }]);
+  await waitFor('running', () => leader.status(next.id)?.state === 'running');
+});
+
+test('a task is rejected if its subnet is held by a container that is no task', async (t) => {
+  const task = makeTask();
+  const world = await makeWorld(t, {
+    prepare: (w) => {
+      w.networks = blockedNetworks(() => true);
+      leaderOf(w).onSession = assigning(task);
+    },
+  });
+  await waitFor('the rejection', () => leaderOf(world).status(task.id)?.state === 'rejected');
+  assert.equal(leaderOf(world).status(task.id)?.error, 'sw-old is still used');
 });
 
 test('tasks are reached by managers only', async (t) => {
