@@ -3,7 +3,7 @@
  * @needs hosts
  */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, before, type TestContext, test } from 'node:test';
 import { buildVotingImages } from '../../examples/voting/build-images.ts';
 import type { Task } from '../../src/model/objects.ts';
 import { projectRoot } from '../../tools/imports/check.ts';
@@ -286,10 +286,26 @@ const CUT = `table inet cut {
   chain f { type filter hook forward priority -300; iifname "eth0" drop; oifname "eth0" drop; }
 }`;
 
-test('a partitioned host: its tasks are replaced and leave DNS, and nothing is duplicated when it returns', async () => {
+/** Cuts a host off, at most until the test ends. Resolves with a function that reconnects it. */
+async function partition(t: TestContext, { host }: Node): Promise<() => Promise<unknown>> {
+  await host.run(['nft', '-f', '-'], { input: CUT });
+  const heal = () => host.run(['nft', 'add table inet cut; delete table inet cut']);
+  t.after(heal);
+  return heal;
+}
+
+async function untilNodeIs(state: string, nodeId: string): Promise<void> {
+  await waitFor(
+    `the node to be ${state}`,
+    async () => (await manager.call('node.inspect', { ref: nodeId })).status.state === state,
+    { timeoutMs: 20_000 },
+  );
+}
+
+test('a partitioned host: its tasks are replaced and leave DNS, and nothing is duplicated when it returns', async (t) => {
   const [one, two] = nodes;
   const { nodeId } = await two.daemon.call('info', {});
-  await two.host.run(['nft', '-f', '-'], { input: CUT });
+  const heal = await partition(t, two);
   const cutMs = performance.now();
   // The lost node cannot report, so only tasks elsewhere count.
   const elsewhere = await waitFor(
@@ -321,22 +337,20 @@ test('a partitioned host: its tasks are replaced and leave DNS, and nothing is d
   for (let i = 0; i < 8; i++) await page(one.host, 5000, '/whoami');
   await castOn(one);
 
-  await two.host.run(['nft', 'delete', 'table', 'inet', 'cut']);
-  await waitFor(
-    'the node to be back',
-    async () => {
-      const back = await manager.call('node.inspect', { ref: nodeId });
-      return back.status.state === 'ready';
-    },
-    { timeoutMs: 20_000 },
-  );
+  await heal();
+  await untilNodeIs('ready', nodeId);
   await converged({ ...STACK, voting_vote: 4 });
   for (const { host } of nodes) await waitFor(`an answer on ${host.name}`, () => page(host, 5000, '/whoami'));
 });
 
+/** Casts a vote for every worker that the queue may know, also a lost one, and expects all to be counted. */
 async function castOn({ host }: Node): Promise<void> {
-  await waitFor('a vote', () => page(host, 5000, '/', ['-d', 'vote=b']), { timeoutMs: 20_000 });
-  await waitFor('its count', async () => ((await votes(host))['b'] ?? 0) > 0, { timeoutMs: 20_000 });
+  const voters = ['x', 'y', 'z'];
+  for (const voter of voters) {
+    const form = ['-d', 'vote=b', '-b', `voter=${voter}`];
+    await waitFor(`the vote of ${voter}`, () => page(host, 5000, '/', form), { timeoutMs: 20_000 });
+  }
+  await waitFor('their count', async () => (await votes(host))['b'] === voters.length, { timeoutMs: 20_000 });
 }
 
 test('an unavailable image is reported as the reason', async () => {
@@ -406,6 +420,46 @@ test('a stack that is removed and immediately redeployed runs without conflicts 
   await manager.run('stack', 'deploy', '-c', COMPOSE, 'voting');
   await converged(STACK);
   for (const { host } of nodes) await waitFor(`an answer on ${host.name}`, () => page(host, 5000, '/whoami'));
+  await onlyRunningTasks();
+});
+
+/** Waits until the stack has no task besides its running ones: none is left over, and none has failed. */
+async function onlyRunningTasks(): Promise<void> {
+  await waitFor(
+    'running tasks only',
+    async () => {
+      const tasks = await manager.call('task.list', { service: null, node: null, stack: 'voting' });
+      const others = tasks.filter(
+        (task) => task.status.state !== 'running' || task.desiredState !== 'running',
+      );
+      assert.deepEqual(others.map(describeTask), []);
+      return true;
+    },
+    { timeoutMs: 20_000 },
+  );
+}
+
+test('a stack that is removed while a host is down gives its ports to the next, and stops there when the host returns', async (t) => {
+  const [one, two] = nodes;
+  const { nodeId } = await two.daemon.call('info', {});
+  const old = new Set((await containersOf(two)).map(({ Id }) => Id));
+  assert.ok(old.size > 0);
+  const heal = await partition(t, two);
+  await untilNodeIs('down', nodeId);
+  await manager.run('stack', 'rm', 'voting');
+  await manager.run('stack', 'deploy', '-c', COMPOSE, 'voting');
+  for (const [service, count] of Object.entries(STACK)) await manager.waitForRunning(service, count, 40_000);
+  await waitFor('an answer', () => page(one.host, 5000, '/whoami'));
+
+  await heal();
+  await untilNodeIs('ready', nodeId);
+  await converged(STACK);
+  await waitFor(
+    'the old containers to go',
+    async () => !(await containersOf(two, true)).some(({ Id }) => old.has(Id)),
+  );
+  await waitFor('an answer on the host that returned', () => page(two.host, 5000, '/whoami'));
+  await onlyRunningTasks();
 });
 
 test('stack rm leaves no container, network or device', async () => {

@@ -3,13 +3,15 @@
  *
  * Each attempt asks for the service's name anew, because the service may have moved. Attempts are spaced 0.1 s to 2 s.
  * Requests are answered in order, one at a time; a request in flight when the connection breaks is refused, and the
- * caller decides whether to repeat it.
+ * caller decides whether to repeat it. A peer on a lost host closes nothing, so a missing answer counts as a break.
  */
 import { connect, type Socket } from 'node:net';
 import { log } from './service.ts';
 
 const DELAY_MIN_MS = 100;
 const DELAY_MAX_MS = 2_000;
+/** How long a connection or an answer may take. */
+export const ANSWER_TIMEOUT_MS = 5_000;
 
 /** Takes one whole answer from the start of `data`, or null when it is not all there. */
 export type AnswerParser<T> = (data: string) => { readonly answer: T; readonly rest: string } | null;
@@ -45,10 +47,11 @@ export class Link<T> {
     if (socket === null || !this.#open) {
       return Promise.reject(new Error(`${this.#host}:${this.#port} cannot be reached now`));
     }
-    return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => socket.destroy(new Error('no answer to a request')), ANSWER_TIMEOUT_MS);
+    return new Promise<T>((resolve, reject) => {
       this.#waiting.push({ resolve, reject });
       socket.write(text);
-    });
+    }).finally(() => clearTimeout(timer));
   }
 
   close(): void {
@@ -61,8 +64,8 @@ export class Link<T> {
     const socket = connect({ host: this.#host, port: this.#port });
     this.#socket = socket;
     socket.setEncoding('utf8').setNoDelay(true);
-    socket.setTimeout(5_000, () => {
-      // Only the making of a connection is bounded: an answer may be long in coming.
+    socket.setTimeout(ANSWER_TIMEOUT_MS, () => {
+      // An open connection may be idle for long.
       if (!this.#open) socket.destroy(new Error('no answer to the connection'));
     });
     socket.on('connect', () => {

@@ -1,10 +1,15 @@
-/** Moves votes from the queue in redis to the database. A vote in hand is stored before the worker stops. */
+/**
+ * Moves votes from the queue in redis to the database. A vote in hand is stored before the worker stops; it is lost only
+ * with the worker's host.
+ */
 import { Link, untilDone } from './link.ts';
 import { parseLine } from './line.ts';
 import { encodeCommand, parseValue } from './resp.ts';
 import { log, onStop, setting, version } from './service.ts';
 
 const STOP_GRACE_MS = 3_000;
+/** Short, because the queue hands votes to a worker on a lost host until its wait ends. */
+const WAIT_SECONDS = '1';
 const redis = new Link(setting('REDIS_HOST', 'redis'), Number(setting('REDIS_PORT', '6379')), parseValue);
 const db = new Link(setting('DB_HOST', 'db'), Number(setting('DB_PORT', '5432')), parseLine);
 let stopping = false;
@@ -26,7 +31,7 @@ async function store(item: string): Promise<void> {
 async function work(): Promise<void> {
   while (!stopping) {
     const popped = await untilDone(
-      () => redis.request(encodeCommand('BLPOP', 'votes', '0')),
+      () => redis.request(encodeCommand('BLPOP', 'votes', WAIT_SECONDS)),
       () => stopping,
     );
     if (Array.isArray(popped)) await store(String(popped[1]));

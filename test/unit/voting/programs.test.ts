@@ -1,11 +1,14 @@
 /** The programs of examples/voting work together and survive the loss of one another, as plain processes. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { connect } from 'node:net';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { after, before, describe, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { parseLine } from '../../../examples/voting/images/line.ts';
+import { ANSWER_TIMEOUT_MS, Link } from '../../../examples/voting/images/link.ts';
 import { encodeCommand, encodeValue, parseValue } from '../../../examples/voting/images/resp.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
@@ -125,9 +128,43 @@ describe('the voting programs', () => {
     await expectVotes(programs.result.port, { a: 2, b: 2 });
   });
 
+  test('a worker that has gone silent is not handed later votes', async () => {
+    const silent = programs.worker;
+    silent.child.kill('SIGSTOP');
+    const since = delay(2_000);
+    programs.worker = await start('worker', links, /connected to localhost[\s\S]*connected to localhost/);
+    await since;
+    await castVote(programs.vote.port, 'b');
+    await expectVotes(programs.result.port, { a: 2, b: 3 });
+    await stop(silent, 'SIGKILL');
+  });
+
   test('each program ends with code 0 soon after SIGTERM', async () => {
     for (const program of Object.values(programs)) assert.equal(await stop(program, 'SIGTERM'), 0);
   });
+});
+
+test('a link gives up a connection that has gone silent, and makes a new one', async (t) => {
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => {
+    sockets.push(socket);
+    socket.once('data', () => socket.write('PONG\n'));
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const link = new Link('127.0.0.1', (server.address() as AddressInfo).port, parseLine);
+  t.after(() => {
+    link.close();
+    for (const socket of sockets) socket.destroy();
+    server.close();
+  });
+  await waitFor('the first answer', () => link.request('PING\n'));
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const unanswered = link.request('PING\n');
+  t.mock.timers.tick(ANSWER_TIMEOUT_MS);
+  t.mock.timers.reset();
+  await assert.rejects(unanswered, /the connection to 127.0.0.1 was lost/);
+  assert.equal(await waitFor('an answer', () => link.request('PING\n')), 'PONG');
+  assert.equal(sockets.length, 2);
 });
 
 describe('the stand-in for redis', () => {
