@@ -195,8 +195,7 @@ export class RpcServer {
   #beginHandshake(socket: Socket): void {
     const key = keyOf(socket);
     let isLate = false;
-    const timeoutMs = this.#serverLimits.handshakeTimeoutMs + this.#queue.length * HANDSHAKE_MS_PER_QUEUED;
-    const timer = this.#options.clock.setTimer(timeoutMs, () => {
+    const timer = this.#setHandshakeTimer(() => {
       isLate = true;
       socket.destroy();
     });
@@ -214,6 +213,20 @@ export class RpcServer {
       hasSent = socket.readableLength > 0;
       this.#onFirstBytes(socket, key);
     });
+  }
+
+  /** The queue is measured again when the time is up: the first handshakes of a failover begin before it has grown. */
+  #setHandshakeTimer(onLate: () => void): Timer {
+    let grantedMs = 0;
+    let timer: Timer | undefined;
+    const extend = (): void => {
+      const allowedMs = this.#serverLimits.handshakeTimeoutMs + this.#queue.length * HANDSHAKE_MS_PER_QUEUED;
+      if (allowedMs <= grantedMs) return onLate();
+      timer = this.#options.clock.setTimer(allowedMs - grantedMs, extend);
+      grantedMs = allowedMs;
+    };
+    extend();
+    return { cancel: () => timer?.cancel() };
   }
 
   /** Hands the socket to TLS, unless it starts with the greeting of a keepalive connection. */

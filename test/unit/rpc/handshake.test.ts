@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { createServer, type Server, type Socket, connect as connectTcp } from 'node:net';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
@@ -287,6 +288,26 @@ describe('handshake', () => {
     await Promise.all(Array.from({ length: 30 }, () => net.connect(server, asNode(worker))));
     assert.equal([...server.connections()].length, 30);
     assert.equal(counters.clientsRefused, 0);
+  });
+
+  it('gives a handshake 10 ms more for each client that queues after it has begun', async (t) => {
+    const clock = new ManualClock(Date.now());
+    const queueMax = t.mock.fn(() => 3);
+    const server = await net.listen(manager, { clock, serverLimits: { unauthenticatedMax: 1 }, queueMax });
+    const accepted = async (count: number): Promise<Socket> => {
+      const socket = connectTcp(server.address.port, '127.0.0.1').on('error', () => {});
+      t.after(() => socket.destroy());
+      await until(() => queueMax.mock.callCount() === count, 'the socket is accepted');
+      return socket;
+    };
+    const first = await accepted(1);
+    for (const count of [2, 3, 4]) await accepted(count);
+
+    clock.advance(defaultServerLimits.handshakeTimeoutMs + 29);
+    const tls = connectTls({ socket: first, rejectUnauthorized: false });
+    await once(tls, 'secureConnect');
+    clock.advance(1);
+    await gone(tls);
   });
 
   it('drops the oldest client of a full queue, and serves the newest first', async () => {
