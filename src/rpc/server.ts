@@ -67,6 +67,7 @@ export interface ListenOptions {
 
 /** A long queue means a busy server, whose own slowness must not end the handshakes that it has begun. */
 const HANDSHAKE_MS_PER_QUEUED = 10;
+const HANDSHAKE_STEP_MS = 1_000;
 
 /** A socket that is still in its handshake, or whose client has no certificate. */
 interface PendingSocket {
@@ -215,17 +216,23 @@ export class RpcServer {
     });
   }
 
-  /** The queue is measured again when the time is up: the first handshakes of a failover begin before it has grown. */
+  /**
+   * Counts the time in steps, so that a stall of this process counts as one. The queue is measured at each step, since
+   * the first handshakes of a failover begin before it has grown.
+   */
   #setHandshakeTimer(onLate: () => void): Timer {
-    let grantedMs = 0;
+    let queuedMax = 0;
+    let countedMs = 0;
     let timer: Timer | undefined;
-    const extend = (): void => {
-      const allowedMs = this.#serverLimits.handshakeTimeoutMs + this.#queue.length * HANDSHAKE_MS_PER_QUEUED;
-      if (allowedMs <= grantedMs) return onLate();
-      timer = this.#options.clock.setTimer(allowedMs - grantedMs, extend);
-      grantedMs = allowedMs;
+    const step = (): void => {
+      queuedMax = Math.max(queuedMax, this.#queue.length);
+      const allowedMs = this.#serverLimits.handshakeTimeoutMs + queuedMax * HANDSHAKE_MS_PER_QUEUED;
+      if (countedMs >= allowedMs) return onLate();
+      const stepMs = Math.min(HANDSHAKE_STEP_MS, allowedMs - countedMs);
+      countedMs += stepMs;
+      timer = this.#options.clock.setTimer(stepMs, step);
     };
-    extend();
+    step();
     return { cancel: () => timer?.cancel() };
   }
 

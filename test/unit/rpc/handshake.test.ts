@@ -310,6 +310,27 @@ describe('handshake', () => {
     await gone(tls);
   });
 
+  it('counts a stall of the server as one second of a handshake', async (t) => {
+    const time = new ManualClock();
+    const stallMs = 25_000;
+    const clock = {
+      ...systemClock(),
+      setTimer: (delayMs: number, callback: () => void) =>
+        time.setTimer(Math.max(delayMs, stallMs - time.nowMs()), callback),
+    };
+    const queueMax = t.mock.fn(() => 0);
+    const server = await net.listen(manager, { clock, queueMax });
+    const socket = connectTcp(server.address.port, '127.0.0.1').on('error', () => {});
+    t.after(() => socket.destroy());
+    await until(() => queueMax.mock.callCount() === 1, 'the socket is accepted');
+
+    time.advance(stallMs + defaultServerLimits.handshakeTimeoutMs - 1_001);
+    const tls = connectTls({ socket, rejectUnauthorized: false });
+    await once(tls, 'secureConnect');
+    time.advance(1);
+    await gone(tls);
+  });
+
   it('drops the oldest client of a full queue, and serves the newest first', async () => {
     const served: unknown[] = [];
     const server = await net.listen(manager, {
