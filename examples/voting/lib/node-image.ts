@@ -22,7 +22,6 @@ function changes(settings: ImageSettings): string {
       ([name, value]) => `ENV ${name}=${JSON.stringify(value)}`,
     ),
     ...(settings.workingFolder === undefined ? [] : [`WORKDIR ${settings.workingFolder}`]),
-    ...(settings.stopSignal === undefined ? [] : [`STOPSIGNAL ${settings.stopSignal}`]),
   ];
   return lines.map((line) => `changes=${encodeURIComponent(line)}`).join('&');
 }
@@ -48,6 +47,8 @@ export async function importImage(
     tar: tarOf(entries),
   });
   if (answer.includes('"error"')) throw new Error(`image ${image} could not be made: ${answer.trim()}`);
+  // Engine 20.10 refuses STOPSIGNAL among the changes. It takes the signal only in the body of a commit.
+  if (settings.stopSignal !== undefined) await deriveImages(socketPath, image, [], [{ image, settings }]);
 }
 
 /** Makes images from `base` that all have `entries` at their root and differ in their settings. */
@@ -71,7 +72,8 @@ export async function deriveImages(
     for (const { image, settings } of images) {
       const { name, tag } = splitTag(image);
       const query = `container=${id}&repo=${encodeURIComponent(name)}&tag=${tag}&${changes(settings)}`;
-      await callEngine(socketPath, { method: 'POST', path: `/commit?${query}`, json: {} });
+      const json = { StopSignal: settings.stopSignal };
+      await callEngine(socketPath, { method: 'POST', path: `/commit?${query}`, json });
     }
   } finally {
     await callEngine(socketPath, { method: 'DELETE', path: `/containers/${id}?force=1` });
