@@ -24,7 +24,7 @@ const NEW_FEATURE = `{ name: 'the label "next"', level: ${NEXT}, isUsedBy: (acti
 const released = commandOf(releaseTree());
 const next = commandOf(
   editedCopy(projectRoot, join(cluster.place.directory, 'next'), [
-    [`SUPPORTED_FEATURE_LEVEL: number = ${CURRENT}`, `SUPPORTED_FEATURE_LEVEL: number = ${NEXT}`],
+    ['SUPPORTED_FEATURE_LEVEL: number =', 'SUPPORTED_FEATURE_LEVEL: number = 1 +'],
     ['] as const satisfies TableName[]', "'novelty'] as const"],
     ['    volume: 1,', `volume: 1, novelty: ${NEXT},`],
     ['readonly Feature[] = [', `readonly Feature[] = [${NEW_FEATURE},`],

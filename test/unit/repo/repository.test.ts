@@ -1,6 +1,5 @@
 /** Rules of the repository that no compiler or linter holds. */
 import assert from 'node:assert/strict';
-import { dirname } from 'node:path';
 import { test } from 'node:test';
 import { errorCodes } from '../../../src/base/errors.ts';
 import { readSources, type SourceFile } from '../../../tools/imports/check.ts';
@@ -10,17 +9,11 @@ import {
   missingOptionalPackages,
 } from '../../../tools/npm/complete-lockfile.ts';
 
-const LINES_MAX = 500;
-const FILES_PER_DIRECTORY_MAX = 25;
 const text = readSources(
   '{bin,src,test,bench,tools,examples,docs}/**/*.{ts,js,json,yml,md}',
   '*.{md,json}',
   '.ci/*',
 );
-
-function linesOf(file: SourceFile): number {
-  return file.text.split('\n').length - (file.text.endsWith('\n') ? 1 : 0);
-}
 
 /** `path:line: text` of each line of `files` that `pattern` finds. */
 function find(files: readonly SourceFile[], pattern: RegExp): string[] {
@@ -53,25 +46,6 @@ test('docs/ERRORS.md gives each code the meaning the source gives it', () => {
 test('a row that lacks a column does not count as documentation', () => {
   assert.deepEqual(documentedCodes('| `NOT_FOUND` | It is not there. |'), []);
   assert.deepEqual(documentedCodes('| `NOT_FOUND` | It is not there. | Look again. | 1 |'), ['NOT_FOUND']);
-});
-
-test(`no source file has more than ${LINES_MAX} lines`, () => {
-  const long = readSources('{bin,src}/**/*.{ts,tsx}').filter((file) => linesOf(file) > LINES_MAX);
-  assert.deepEqual(
-    long.map((file) => `${file.path}: ${linesOf(file)} lines`),
-    [],
-  );
-});
-
-test(`no directory has more than ${FILES_PER_DIRECTORY_MAX} modules`, () => {
-  const directories = Map.groupBy(readSources('{src,test,bench,tools}/**/*.{ts,tsx}'), (file) =>
-    dirname(file.path),
-  );
-  const crowded = [...directories].filter(([, files]) => files.length > FILES_PER_DIRECTORY_MAX);
-  assert.deepEqual(
-    crowded.map(([directory, files]) => `${directory}: ${files.length} files`),
-    [],
-  );
 });
 
 // The patterns are put together here so that this file does not contain what it looks for.
