@@ -53,25 +53,27 @@ export function nodeDescriber(
     });
     const hasEngine = runtimes.some((runtime) => runtime.kind === 'docker');
     const kinds = present.map((runtime) => runtime.kind);
-    const isEngineLost = runtimes.some(
+    const lostEngine = runtimes.find(
       (runtime) => runtime.kind === 'docker' && known.has(runtime) && !present.includes(runtime),
     );
-    const isEnginePending = timeout.signal.aborted && hasEngine && !kinds.includes('docker') && !isEngineLost;
+    const awaitsEngine = hasEngine && !kinds.includes('docker') && lostEngine === undefined;
+    const isEnginePending = timeout.signal.aborted && awaitsEngine;
     const base: NodeDescription = {
       hostname: hostname(),
       platform: { os: platform(), architecture: architectures[arch()] ?? arch() },
       resources: { nanoCpus: availableParallelism() * 1e9, memoryBytes: totalmem(), generic: {} },
       runtimes: kinds,
       engineVersion: '',
-      engineLabels: {},
+      // Constraints on them must keep holding for the tasks that outlast their engine.
+      engineLabels: (lostEngine && known.get(lostEngine)?.facts.engineLabels) ?? {},
       plugins: [],
       swarmdVersion: version,
       featureLevel: SUPPORTED_FEATURE_LEVEL,
       runsPods: true,
       runsEarlySidecars: true,
       ...(isEnginePending ? { isEnginePending } : {}),
-      // While its engine is unavailable a node has no task networks, whatever its kernel supports.
-      networkRung: hasEngine && !kinds.includes('docker') ? 'host-ports' : capabilities.mode,
+      // The engine creates the bridges of task networks, which then work without it.
+      networkRung: awaitsEngine ? 'host-ports' : capabilities.mode,
       serviceRung: serviceRung(capabilities),
       ...(capabilities.wireguard === null ? {} : { wireguardKey: capabilities.wireguard.publicKey }),
     };
@@ -87,7 +89,7 @@ export function nodeDescriber(
       ...(reports.length > 1 ? { volumes: mergedVolumes(reports) } : {}),
       resources: { ...resources, generic, ...named },
       runtimes: kinds,
-      warnings: isEngineLost ? [ENGINE_LOST, ...warnings()] : warnings(),
+      warnings: lostEngine === undefined ? warnings() : [ENGINE_LOST, ...warnings()],
     };
   };
 }

@@ -106,6 +106,12 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'manager/state/**', 'manager/scheduler/**'],
     pure: true,
   },
+  // A task without its engine stays unless the scheduler has a place for it and its companions.
+  {
+    files: ['manager/orchestrator/lost-runtime.ts'],
+    mayImport: [...LEAVES, 'manager/state/**', 'manager/scheduler/**', 'manager/preemption/companions.ts'],
+    pure: true,
+  },
   // The updater uses the orchestrators' slots and task factory.
   {
     files: ['manager/update/**'],

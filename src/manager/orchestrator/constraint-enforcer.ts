@@ -22,7 +22,8 @@ import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { requiredConstraints } from '../../model/placement/requirements.ts';
 import { evictingTaint, taintText } from '../../model/workload/taints.ts';
-import { newPlanBuilder } from './plan-builder.ts';
+import { irreplaceableTasks } from './lost-runtime.ts';
+import { finishPlan, newPlanBuilder } from './plan-builder.ts';
 import { evictMember } from './restart.ts';
 
 /** Status message of a task that the enforcer rejected. */
@@ -35,8 +36,10 @@ export function planEnforcement(view: StateView, context: PlanContext): Plan {
   for (const node of nodesOf(view, context)) {
     const { availability, taints } = node.spec;
     if (availability === 'drain' || (availability === 'pause' && taints === undefined)) continue;
+    builder.subject = node.id;
+    const staying = irreplaceableTasks(builder, view, node);
     for (const { task, error } of unsuited(node, view.tasksOfNode(node.id))) {
-      if (evictMember(builder, view, task, error)) continue;
+      if (staying.has(task) || evictMember(builder, view, task, error)) continue;
       const status = {
         ...task.status,
         state: 'rejected',
@@ -47,7 +50,7 @@ export function planEnforcement(view: StateView, context: PlanContext): Plan {
       actions.push({ kind: 'patch-task', id: task.id, expect: task.meta.version, patch: { status } });
     }
   }
-  return { actions, wakeAt: null, notes: [] };
+  return finishPlan(builder);
 }
 
 /** The node's tasks that must be rejected, each with its error. */

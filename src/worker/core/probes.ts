@@ -5,6 +5,7 @@
  * - No other probe runs until the startup probe has passed.
  * - A probe's verdict changes only after its threshold of consecutive results.
  * - Startup and liveness probes can fail a task; a readiness probe cannot.
+ * - A run that the runtime could not carry out neither ends a started task nor takes its traffic.
  */
 import type { Probe, ProbeAction, Probes } from '../../model/spec.ts';
 
@@ -90,7 +91,8 @@ export function afterProbe(
   const [probe, before] = [state.probes[kind], state.states[kind]];
   if (probe === undefined || before === undefined) return state;
   const nextAtMs = Math.max(times.nowMs, times.startedAtMs + (probe.intervalMs ?? PROBE_INTERVAL_MS));
-  const next = { ...withResult(probe, before, result), nextAtMs };
+  const isVoid = result.isOutage === true && (kind === 'liveness' || before.verdict === true);
+  const next = { ...(isVoid ? before : withResult(probe, before, result)), nextAtMs };
   if (kind === 'startup' && next.verdict === true) {
     // The startup probe never runs again.
     return { ...state, states: begin(state.probes, ['readiness', 'liveness'], times.nowMs) };

@@ -61,12 +61,23 @@ export async function runAction(
   const ended = new Promise<never>((_, reject) => {
     inner.signal.addEventListener('abort', () => reject(inner.signal.reason as Error), { once: true });
   });
+  // A hung engine gives no error: the time runs out before the action has reached the task.
+  let hasResponded = false;
+  const responded = (): void => {
+    hasResponded = !inner.signal.aborted;
+  };
+  const watched: Probed = {
+    open: (...args) => runtime.open(...args).finally(responded),
+    addressOf: (...args) => runtime.addressOf(...args).finally(responded),
+  };
   try {
-    const failure = await Promise.race([act(runtime, taskId, action, inner.signal), ended]);
+    const failure = await Promise.race([act(watched, taskId, action, inner.signal), ended]);
     return failure === '' ? { passed: true, output: '' } : { passed: false, output: named(action, failure) };
   } catch (error) {
     const reason = inner.signal.aborted ? inner.signal.reason : error;
-    const isOutage = reason instanceof SwarmdError && reason.details['waits'] === true;
+    const isOutage =
+      (inner.signal.aborted && !hasResponded) ||
+      (reason instanceof SwarmdError && reason.details['waits'] === true);
     return { passed: false, output: named(action, errorMessage(reason)), ...(isOutage && { isOutage }) };
   } finally {
     timer?.cancel();

@@ -48,11 +48,13 @@ test('an engine that stops responding is reported after a grace period; one that
   let isUp = false;
   const engine = {
     kind: 'docker',
-    describe: () => (isUp ? Promise.resolve({}) : Promise.reject(new Error('no answer'))),
+    describe: () =>
+      isUp ? Promise.resolve({ engineLabels: { disk: 'ssd' } }) : Promise.reject(new Error('no answer')),
   } as unknown as Runtime;
   const clock = new ManualClock();
   const describe = nodeDescriber([engine], capabilities, clock, () => ['another']);
   assert.deepEqual((await describe()).warnings, ['another']);
+  assert.equal((await describe()).networkRung, 'host-ports');
   isUp = true;
   await describe();
   isUp = false;
@@ -60,7 +62,7 @@ test('an engine that stops responding is reported after a grace period; one that
   clock.advance(RUNTIME_GRACE_MS);
   const lost = await describe();
   assert.deepEqual(lost.warnings, [ENGINE_LOST, 'another']);
-  assert.equal(lost.networkRung, 'host-ports');
+  assert.deepEqual([lost.runtimes, lost.networkRung, lost.engineLabels], [[], 'overlay', { disk: 'ssd' }]);
 });
 
 test('the time in which the daemon was stalled does not count against its engine', async () => {

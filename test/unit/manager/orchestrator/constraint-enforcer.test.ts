@@ -74,7 +74,9 @@ test('where resources shrank the oldest tasks stay', () => {
 test('generic resources and runtimes that went away', () => {
   const gpu = running('gpu', { genericResources: { gpu: 1 } });
   assert.deepEqual(rejectedIn(enforce({}, [gpu, running('plain')])), ['gpu']);
-  const store = enforce({ description: { runtimes: ['process'] } }, [running('t')]);
+  const store = enforce({ description: { runtimes: ['process'] } }, [
+    running('t', { status: { healthy: false } }),
+  ]);
   assert.equal(
     (store.get('task', 't') as Task).status.error,
     'assigned node no longer offers runtime docker',

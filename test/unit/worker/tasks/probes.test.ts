@@ -131,7 +131,20 @@ test('http, tcp and exec probes; one that hangs is aborted and reported', async 
     await run({ kind: 'exec', command: ['pg_isready', '-q'] }, 50),
     'pg_isready -q: no answer in 50 ms',
   );
+  const isOutage = async (action: ProbeAction): Promise<boolean | undefined> =>
+    (await runProbe(runtime, taskId, { action, timeoutMs: 50 }, systemClock(), t.signal)).isOutage;
+  assert.equal(await isOutage({ kind: 'exec', command: ['true'] }), true);
+  assert.equal(await isOutage({ kind: 'http', port, path: '/hang' }), undefined);
   runtime.unhang();
+});
+
+test('probes that a hung engine cannot run leave a ready task as it is', () => {
+  let state = after(initialProbes({ readiness: tcp, liveness: tcp }, 0), 'readiness', true);
+  const result = { passed: false, output: 'no answer', isOutage: true };
+  for (let nowMs = 0; nowMs <= PROBE_FAILURES; nowMs++)
+    for (const kind of ['readiness', 'liveness'] as const)
+      state = afterProbe(state, kind, result, { startedAtMs: nowMs, nowMs });
+  assert.equal(healthOf(state), 'healthy');
 });
 
 test('the worker merges probe results into observations, and stops the probes with the task', async (t) => {
