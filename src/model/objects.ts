@@ -68,6 +68,8 @@ export interface Cluster {
   };
   /** The key with which managers encrypt their own keys. Absent if `autolock` is off. */
   readonly unlockKey?: string;
+  /** A longer heartbeat period that applied before, and the wall time until which leases may be based on it. */
+  readonly formerHeartbeat?: { readonly heartbeatMs: number; readonly until: number };
   /** The secret part of each join token. */
   readonly joinSecrets: { readonly manager: string; readonly worker: string };
   /** Removed nodes, whose certificates are rejected until they would have expired. */
@@ -133,6 +135,8 @@ export interface NodeDescription {
   readonly runsPods?: true;
   /** Whether it supports init containers that keep running as sidecars. */
   readonly runsEarlySidecars?: true;
+  /** The runtimes whose fenced tasks it ends even without its daemon and its engine. Absent before 0.3.0. */
+  readonly fencedRuntimes?: readonly RuntimeKind[];
   /** Whether it mounts the subpaths of plain local volumes for an engine that cannot. */
   readonly mountsSubpaths?: true;
   /** Whether it dials all managers at once. Absent: it dials one at a time, and a new leader waits longer for it. */

@@ -78,6 +78,7 @@ function compact<T extends object>(value: T): T {
   return Object.fromEntries(Object.entries(value).filter(([, member]) => member !== undefined)) as T;
 }
 
+const runtimes = validItems(z.enum(['docker', 'process']));
 const capability = ifValid(z.literal(true));
 
 const description = openObject<NodeDescription>({
@@ -89,7 +90,7 @@ const description = openObject<NodeDescription>({
     generic: record(amount),
     genericNames: record(list(text)).optional(),
   }).overwrite(compact),
-  runtimes: validItems(z.enum(['docker', 'process'])),
+  runtimes,
   engineVersion: text,
   engineRuntimes: list(text).optional(),
   engineLabels: record(text),
@@ -101,6 +102,7 @@ const description = openObject<NodeDescription>({
   featureLevel: ifValid(z.int().min(BASE_FEATURE_LEVEL)),
   networkRung: z.enum(['overlay', 'host-ports']).catch('host-ports'),
   wireguardKey: ifValid(truncated(TEXT_MAX)),
+  fencedRuntimes: ifValid(runtimes),
   runsPods: capability,
   runsEarlySidecars: capability,
   mountsSubpaths: capability,

@@ -15,7 +15,8 @@ export function statusOf(
 ): NodeStatus {
   const { status, meta } = node;
   const since = status.state === state ? (status.since ?? meta.updatedAt) : nowMs;
-  return { state, since, message, address };
+  const restartedAt = state === 'disconnected' ? since : status.restartedAt;
+  return { state, since, message, address, ...(restartedAt === undefined ? {} : { restartedAt }) };
 }
 
 /** The node's role message. A manager that is being demoted stays one until it has left the Raft cluster. */

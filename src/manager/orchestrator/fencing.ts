@@ -1,24 +1,50 @@
 /**
- * Computes when a fenced task on an unreachable node has certainly stopped.
+ * Computes when a fenced task on an unreachable node has certainly stopped (ADR 90).
  *
- * A worker that has had no contact with a leader for PARTITIONED_HEARTBEATS stops such tasks itself. Its timer starts
- * before the leader marks it down, so the leader need only wait that long, plus the time to stop the task.
+ * A node runs such tasks under a lease that only a leader renews, and its watchdogs end them when the lease does. No
+ * leader renews the lease of a node that is down or removed, so it suffices to wait for the longest lease that the node
+ * may hold, plus the time to stop the task.
  */
-import { PARTITIONED_HEARTBEATS, defaultClusterSpec, FENCE_MARGIN_MS } from '../../model/defaults.ts';
+import { defaultClusterSpec, FENCE_MARGIN_MS } from '../../model/defaults.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { stopTimeMs } from '../../model/pod.ts';
+import { LEASE_PERIODS_MAX, leasePeriodMs, RESTART_PERIODS_MAX } from '../../model/session/lease.ts';
+import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
+import { surelyDueAt } from './deadline.ts';
 
 /** Whether the task must never run alongside its replacement, however long that delays the replacement. */
 export function isFenced(task: Task): boolean {
   return task.spec.whenCutOff === 'stop';
 }
 
-/** Time from when a node is marked down until its fenced task has stopped. */
-export function fenceMs(view: StateView, task: Task): number {
+/** Whether the node ends this fenced task in time even without its daemon and its engine. */
+export function enforcesFence(node: ClusterNode, task: Task): boolean {
+  return node.description.fencedRuntimes?.includes(task.spec.runtime) === true;
+}
+
+/**
+ * The longest time from `sinceMs`, after which the node had no contact, until its fenced task has stopped. It holds only
+ * where {@link enforcesFence} does. For an omitted argument, the worst is assumed.
+ */
+export function fenceMs(view: StateView, task: Task, sinceMs = 0, node?: ClusterNode): number {
   const [cluster] = view.all('cluster');
-  const heartbeatMs = cluster?.spec.heartbeatMs ?? defaultClusterSpec.heartbeatMs;
-  return PARTITIONED_HEARTBEATS * heartbeatMs + stopTimeMs(task.spec) + FENCE_MARGIN_MS;
+  const periodMs = cluster === undefined ? defaultClusterSpec.heartbeatMs : leasePeriodMs(cluster, sinceMs);
+  const restartedAt = node === undefined ? sinceMs : (node.status.restartedAt ?? Number.NEGATIVE_INFINITY);
+  const restartLeftMs = RESTART_PERIODS_MAX * periodMs - Math.max(0, sinceMs - restartedAt);
+  return Math.max(LEASE_PERIODS_MAX * periodMs, restartLeftMs) + stopTimeMs(task.spec) + FENCE_MARGIN_MS;
+}
+
+/** The wall time from which a fenced task on a node that is down has certainly stopped; null if nothing proves that. */
+export function fenceEndsAt(
+  view: StateView,
+  node: ClusterNode,
+  task: Task,
+  context: PlanContext,
+): number | null {
+  if (!enforcesFence(node, task)) return null;
+  const sinceMs = lostSince(node);
+  return surelyDueAt(sinceMs, fenceMs(view, task, sinceMs, node), context);
 }
 
 /** When the node was marked down. */

@@ -21,6 +21,8 @@ export interface NodeStatus extends DownReason {
   readonly state: NodeState;
   /** When the node entered this state, by the leader's clock. If absent, use `meta.updatedAt`. */
   readonly since?: number;
+  /** When it last became `disconnected`. The lease for a restart outlasts that state if a new session breaks at once. */
+  readonly restartedAt?: number;
   readonly message: string;
   /** Address of the node as other nodes reach it (no port). */
   readonly address: string;

@@ -88,13 +88,9 @@ import {
   POLL_INTERVAL_MS_MIN,
   REJECTED_DIGESTS_MAX,
 } from '../../../src/model/follow/auto-update.ts';
-import {
-  RESTART_PERIODS_MAX,
-  unreachableManagerMs,
-} from '../../../src/manager/dispatcher/core/grace-period.ts';
+import { unreachableManagerMs } from '../../../src/manager/dispatcher/core/grace-period.ts';
 import {
   HEARTBEATS_PER_SECOND,
-  HEARTBEAT_PERIODS_MAX,
   keepaliveExtraSilenceMs,
 } from '../../../src/manager/dispatcher/core/heartbeat-period.ts';
 import { IMAGES_MAX, UNUSED_NAMED_MS, UNUSED_UNNAMED_MS } from '../../../src/manager/images/plan.ts';
@@ -206,6 +202,7 @@ import { ALIASES_MAX } from '../../../src/dns/resolve.ts';
 import { TAINTS_MAX } from '../../../src/model/workload/taints.ts';
 import { PLACEMENT_LIMITS_MAX } from '../../../src/model/workload/spread.ts';
 import { GANG_SIZE_MAX } from '../../../src/model/workload/jobs.ts';
+import { RESTART_PERIODS_MAX, HEARTBEAT_PERIODS_MAX } from '../../../src/model/session/lease.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>

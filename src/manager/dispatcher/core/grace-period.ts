@@ -24,9 +24,6 @@ export interface Silence {
 /** Grace period of a new leader for a manager whose port accepts no connection, in heartbeat periods. */
 const UNREACHABLE_MANAGER_PERIODS = 5;
 
-/** How long a node keeps its tasks after announcing a daemon restart, in heartbeat periods. */
-export const RESTART_PERIODS_MAX = 30;
-
 /** How long a new leader waits for a manager that it cannot connect to, such as a predecessor whose machine is lost. */
 export function unreachableManagerMs(heartbeatMs: number): number {
   return Math.max(heartbeatMs * UNREACHABLE_MANAGER_PERIODS, CONNECT_TIMEOUT_MS);

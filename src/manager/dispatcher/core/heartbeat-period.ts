@@ -3,6 +3,7 @@
  * it has a budget per second. In clusters that exceed the budget, nodes with a keepalive connection send less often
  * (ADR 16).
  */
+import { HEARTBEAT_PERIODS_MAX } from '../../../model/session/lease.ts';
 
 /** The leader's instructions to a node in response to a heartbeat. */
 export interface NextHeartbeat {
@@ -18,8 +19,6 @@ export interface NextHeartbeat {
 
 /** The leader's default heartbeat budget. */
 export const HEARTBEATS_PER_SECOND = 100;
-/** Most periods between heartbeats. Only heartbeats reveal a hung daemon on a machine that answers TCP keepalives. */
-export const HEARTBEAT_PERIODS_MAX = 8;
 /** Shortest period with keepalive connections. Their loss shows after 2 s, so faster heartbeats detect more. */
 export const KEEPALIVE_HEARTBEAT_MS_MIN = 1_000;
 /** Number of points per interval to which heartbeats are aligned. */

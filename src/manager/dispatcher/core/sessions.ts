@@ -29,7 +29,6 @@ import type { SessionMessage } from '../../../model/session/messages.ts';
 import type { Change } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import {
-  HEARTBEAT_PERIODS_MAX,
   heartbeatPeriods,
   type NextHeartbeat,
   nextHeartbeat,
@@ -47,12 +46,12 @@ import {
   graceUntil,
   holdMs,
   queueMovesUntil,
-  RESTART_PERIODS_MAX,
   unreachableManagerMs,
 } from './grace-period.ts';
 import { sentFiles } from './assignments.ts';
 import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';
+import { HEARTBEAT_PERIODS_MAX, RESTART_PERIODS_MAX } from '../../../model/session/lease.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 

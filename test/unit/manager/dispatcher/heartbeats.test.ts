@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
-  HEARTBEAT_PERIODS_MAX,
   HEARTBEATS_PER_SECOND,
   heartbeatPeriods,
   nextHeartbeat,
@@ -15,6 +14,7 @@ import { type Liveness, aliveUntil, withoutKeepalive } from '../../../../src/mod
 import { PARTITIONED_HEARTBEATS } from '../../../../src/model/defaults.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';
+import { HEARTBEAT_PERIODS_MAX } from '../../../../src/model/session/lease.ts';
 
 const HEARTBEAT_MS = 1_000;
 

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { RESTART_PERIODS_MAX } from '../../../../src/manager/dispatcher/core/grace-period.ts';
 import { DispatcherServer } from '../../../../src/manager/dispatcher/server.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
@@ -21,6 +20,7 @@ import {
   recordingLogger,
 } from '../../../support/fixtures/manager.ts';
 import { waitFor } from '../../../support/wait.ts';
+import { RESTART_PERIODS_MAX } from '../../../../src/model/session/lease.ts';
 
 const quick = { timeoutMs: 2_000, everyMs: 1 };
 const patient = { timeoutMs: 30_000, everyMs: 1 };

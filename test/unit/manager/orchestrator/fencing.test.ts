@@ -1,12 +1,13 @@
 /** Tasks that must never run twice: their replacement waits until a node that lost all managers has ended them. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { PARTITIONED_HEARTBEATS, FENCE_MARGIN_MS } from '../../../../src/model/defaults.ts';
+import { FENCE_MARGIN_MS } from '../../../../src/model/defaults.ts';
 import type { TaskSpec } from '../../../../src/model/spec.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
+import { RESTART_PERIODS_MAX } from '../../../../src/model/session/lease.ts';
 
-const FENCE_MS = PARTITIONED_HEARTBEATS * 1_000 + 10_000 + FENCE_MARGIN_MS;
+const FENCE_MS = RESTART_PERIODS_MAX * 1_000 + 10_000 + FENCE_MARGIN_MS;
 
 function clusterWith(whenCutOff: TaskSpec['whenCutOff']): FakeCluster {
   const cluster = new FakeCluster({ nodes: 2 });
