@@ -34,6 +34,7 @@ import { registerUp } from './commands/project/up.ts';
 import { registerQuota } from './commands/access/quota.ts';
 import { registerQuickstart } from './commands/quickstart.ts';
 import { registerRoute } from './commands/route.ts';
+import { registerVolume } from './commands/volume.ts';
 import { registerFileObjects } from './commands/secret-config.ts';
 import { registerServiceCreate } from './commands/service/create.ts';
 import { registerServiceLogs } from './commands/service/logs.ts';
@@ -116,6 +117,7 @@ export function createProgram(run: Run): SwarmdCommand {
   registerDown(program, run);
   registerService(program, run);
   registerTask(program, run);
+  registerVolume(program, run);
   registerRoute(program, run);
   registerStack(program, run);
   registerPackage(program, run);

@@ -203,10 +203,15 @@ export interface TaskStatsView {
   }[];
 }
 
-/** The data abandoned with a node. `node.remove` returns null if there was none. */
+/** The data that leaves with a node. `node.remove` returns null if there was none. */
 export interface RemovedNode {
   /** Local volumes that stay on its machine, each with the services that used it there. */
-  readonly volumes: readonly { readonly name: string; readonly services: readonly string[] }[];
+  readonly volumes: readonly {
+    readonly name: string;
+    readonly services: readonly string[];
+    /** Its tasks wait until the machine joins again or the volume is abandoned. */
+    readonly required?: true;
+  }[];
 }
 
 /** A user-visible change in the cluster. */

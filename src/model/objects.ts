@@ -367,7 +367,7 @@ export interface Credential {
  * The location of a local volume's data for one slot of a service. Records of 0.1.0 have none of the optional fields.
  */
 export interface VolumeLocation {
-  /** `NAME/SERVICE/SLOT`, or the name alone where it contains the slot. Prefixed with `removed/` once its node was removed. */
+  /** `NAME/SERVICE/SLOT`, or the name alone where it contains the slot. Prefixed with `removed/` once its node was removed or its data abandoned. */
   readonly id: VolumeId;
   readonly meta: Meta;
   readonly nodeId: NodeId;
@@ -391,8 +391,16 @@ export interface VolumeLocation {
     readonly nodeId: NodeId;
     readonly warning: string;
   };
-  /** Host name of the node, once it was removed from the cluster. */
+  /** Whether no task may start without this data. Absent: only if the name contains the slot. */
+  readonly required?: boolean;
+  /** A version of the service's spec that says `preferred` without a person having chosen that, as after a rollback. */
+  readonly keptAtSpecVersion?: number;
+  /** Host name of the node, once it was removed from the cluster or the data was abandoned. */
   readonly removedFrom?: string;
+  /** Identifies the removed node's machine if it joins again, which it can only after `lostAt`. */
+  readonly machine?: { readonly engineId: string; readonly lostAt?: number };
+  /** A person gave the data up. */
+  readonly abandoned?: true;
 }
 
 /** Table name to object type. */

@@ -252,6 +252,15 @@ function engineTests(): void {
       await assert.rejects(restarted.start(lost.id, signal()), /were lost before it started/);
     });
 
+    test('a volume that must exist is waited for, not created', async () => {
+      const mounts = [{ type: 'volume', source: 'rows', target: '/v', readOnly: false }] as const;
+      const task = { ...shell('true', { mounts }), existingVolumes: ['rows'] };
+      await assert.rejects(runtime.create(task, plainSetup, signal()), { details: { waits: true } });
+      await assert.rejects(engine.call({ method: 'GET', path: '/volumes/rows' }), /no such volume/);
+      await engine.call({ method: 'POST', path: '/volumes/create', json: { Name: 'rows' } });
+      await runtime.create(task, plainSetup, signal());
+    });
+
     test('a volume that has other options gives a warning, and volumes are reported', async () => {
       await runtime.describe(signal());
       const warningsWith = async (o: string): Promise<string[]> => {

@@ -1,5 +1,5 @@
 /**
- * A database with a local volume on two hosts with an engine each: a lost cable, a rejoin, and the removal of its node.
+ * A database with a local volume on two hosts with an engine each: a lost cable, a rejoin, a deleted volume, and the removal of its node.
  * @needs hosts
  */
 import assert from 'node:assert/strict';
@@ -117,6 +117,28 @@ test('a machine that leaves and joins again gets its database back', async () =>
   await joinWorker();
   await expectLog('start', 'stop', 'start', 'stop', 'start');
   assert.deepEqual(await manager.call('node.remove', { ref: nodeId, force: false }), null);
+});
+
+test('a required volume that was deleted on its node is created anew only after it was abandoned', async () => {
+  await deploy('{ x-volume-affinity: required, replicas: 0 }');
+  await manager.waitForRunning('s_db', 0, slow.timeoutMs);
+  const path = '/volumes/s_data';
+  await waitFor(
+    'the deletion',
+    async () => {
+      await worker.engine.removeContainers();
+      return (await worker.engine.call({ method: 'DELETE', path })) === '';
+    },
+    slow,
+  );
+  await deploy('{ placement: { x-preferred-constraints: [node.role==worker] } }');
+  await expectPs(/waiting for volume s_data, which was deleted .*swarmd volume abandon s_data/);
+  await assert.rejects(worker.engine.call({ method: 'GET', path }), /no such volume/);
+  await manager.run('volume', 'abandon', 's_data');
+  await expectLog('start');
+  await deploy(
+    '{ placement: { x-volume-affinity: preferred, x-preferred-constraints: [node.role==worker] } }',
+  );
 });
 
 test('node rm names the affected data, and a start without that data is reported', async () => {

@@ -28,7 +28,7 @@ async function workerWithEngine(name: string, manager: Daemon, token: string): P
 
 const slow = { timeoutMs: 60_000 };
 
-test('a slot stays on the node with its data, waits while that node is away, and starts fresh once it is removed', async () => {
+test('a slot stays on the node with its data, waits while that node is away, and starts fresh once its volume is abandoned', async () => {
   const manager = await cluster.init('m1');
   const { worker: token } = await manager.call('cluster.tokens', { rotate: null });
   const workers = [
@@ -60,7 +60,18 @@ test('a slot stays on the node with its data, waits while that node is away, and
   assert.equal(waiting.status.state, 'pending');
   assert.match(waiting.status.error, /no data of volume data-1 on 1 node/);
 
-  await manager.run('node', 'rm', '--force', home);
+  const { stderr } = await manager.cli(['node', 'rm', '--force', home]);
+  assert.match(stderr, /tasks keep waiting for it: .*"swarmd volume abandon data-1"/);
+  await waitFor(
+    'the advice',
+    () => first(({ status }) => /was removed.*abandon data-1/.test(status.error)),
+    slow,
+  );
+  assert.doesNotMatch(await manager.run('service', 'inspect', 'db'), /"Available"/);
+  await assert.rejects(manager.run('volume', 'abandon', 'data-2'), /is in use by db/);
+  await assert.rejects(manager.run('volume', 'abandon', 'data'), /no data of volume data is recorded/);
+  assert.equal(await manager.run('volume', 'abandon', 'data-1'), 'data-1\n');
+  assert.match(await manager.run('audit'), /volume\.abandon.*data-1/);
   const anew = await waitFor(
     'a new beginning',
     () => first(({ status }) => status.state === 'running'),

@@ -301,6 +301,7 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
 
   'reference.list': SELF_FILTERED,
   'volume.list': SELF_FILTERED,
+  'volume.abandon': CLOSED,
 
   'secret.list': { params: inScope, result: listOf((scope, one) => scope.sees('secret', one), shownPayload) },
   'secret.inspect': { params: seen('secret'), result: shownPayload },

@@ -67,6 +67,7 @@ import { createdWebhook, webhookMethods } from '../webhooks/methods.ts';
 import { sampleMethods } from '../samples/methods.ts';
 import { taskStats } from './stats.ts';
 import { listRoutes } from '../routes/list.ts';
+import { abandonVolume } from './volumes.ts';
 
 /** Methods that the daemon serves itself instead of the leader. */
 export type LocalMethod =
@@ -148,6 +149,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'network.disconnect': disconnectContainer,
   'reference.list': ({ view, caller }, { kind }) => listReferences(view, caller, kind),
   'volume.list': ({ view, caller }, { name }) => listVolumes(view, caller, name),
+  'volume.abandon': abandonVolume,
   'audit.list': listAudit,
   'image.list': ({ view }) => listImages(view),
   'image.inspect': ({ view }, { ref }) => inspectImage(view, ref),
@@ -192,6 +194,7 @@ const traits: { readonly [M in LeaderMethod]?: Traits } = {
   'stack.revision': { isRead: true },
   'certificate.root': { isRead: true },
   'certificate.retry': { repeated: () => null },
+  'volume.abandon': { repeated: () => null },
   // A change that is in flight when the first quota is set has reserved no room.
   'quota.set': { claims: 'all' },
   'service.remove': { claims: [] },

@@ -20,7 +20,7 @@ import { findNode } from './lookup.ts';
 import { nodeView } from './node-view.ts';
 import { demoteNode, promoteNode, requireQuorumWithout } from './roles.ts';
 import { required } from './services.ts';
-import { abandonedData } from './volume-views.ts';
+import { dataLeftOn } from './volume-views.ts';
 import type { NodeSpec } from '../../model/spec.ts';
 
 export function listNodes(context: NodeApiContext): NodeView[] {
@@ -78,13 +78,13 @@ export async function removeNode(
   }
   const raftId = node.manager?.raftId ?? 0;
   if (node.manager !== undefined) requireRemovable(context, node, params.force);
-  const givenUp = abandonedData(view, node, removeNodeVolumes(view, node).abandoned);
+  const left = dataLeftOn(view, node, removeNodeVolumes(view, node).left);
   await context.leaving.during(raftId, async () => {
     if (node.manager !== undefined) await context.removeMember(raftId, signal);
     // Not cancellable: the member would be added back although its node is gone.
     await forgetNode(context, node.id, new AbortController().signal);
   });
-  return givenUp;
+  return left;
 }
 
 /** Deletes the node and blocks its certificate. */

@@ -1,9 +1,9 @@
 /** The API's view of volume location records. */
 import type { RemovedNode } from '../../model/api.ts';
-import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
+import { isRequiredData, localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../../model/objects.ts';
 import { warningNote } from '../../model/status/texts.ts';
-import { currentHolder, reportsVolume } from '../scheduler/volume-index.ts';
+import { currentHolder, reportsVolume } from '../state/volume-index.ts';
 import { volumeWarnings } from '../scheduler/volume-records.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -19,9 +19,9 @@ export function withVolumeWarnings(view: StateView, task: Task): Task {
 }
 
 /**
- * The volumes abandoned with a node: those it has records for, and those of tasks without records, such as global ones.
+ * The volumes that leave with a node: those it has records for, and those of tasks without records, such as global ones.
  */
-export function abandonedData(
+export function dataLeftOn(
   view: StateView,
   node: ClusterNode,
   records: readonly VolumeLocation[],
@@ -38,8 +38,13 @@ export function abandonedData(
         add(name, task.serviceAnnotations.name);
     }
   }
+  const required = new Set(records.filter(isRequiredData).map(volumeName));
   const volumes = [...users.keys()]
     .toSorted()
-    .map((name) => ({ name, services: [...(users.get(name) ?? [])].toSorted() }));
+    .map((name) => ({
+      name,
+      services: [...(users.get(name) ?? [])].toSorted(),
+      ...(required.has(name) && { required: true as const }),
+    }));
   return volumes.length === 0 ? null : { volumes };
 }

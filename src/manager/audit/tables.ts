@@ -5,6 +5,7 @@
 import { defaultServiceSpec } from '../../model/defaults.ts';
 import { STACK_LABEL, type TableName, type Tables } from '../../model/objects.ts';
 import type { Annotations } from '../../model/spec.ts';
+import { volumeName } from '../../model/placement/local-volumes.ts';
 
 export interface TableRule<T> {
   /** Default: the object's id. */
@@ -61,7 +62,12 @@ export const tableRules: { readonly [T in TableName]: TableRule<Tables[T]> | nul
   secret: annotated,
   config: annotated,
   credential: { shown: [], reader: 'deployer' },
-  volume: null,
+  volume: {
+    name: volumeName,
+    compared: ['removedFrom', 'abandoned'],
+    shown: ['removedFrom', 'abandoned'],
+    reader: 'operator',
+  },
   volumeOrigin: null,
   image: { name: ({ pushedAs }) => pushedAs, compared: ['names'], shown: ['names'], reader: 'operator' },
   stack: { ...namedByStack, compared: ['revision'], shown: ['revision'] },

@@ -269,7 +269,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo, reason = ''): Deta
         reason: `has no data of volume ${localVolumes(task)
           .map(({ name }) => name)
           .join(', ')}`,
-        help: 'bring back the node that has it; removing that node gives the data up',
+        help: 'bring back the node that has it, or give the data up with "swarmd volume abandon"',
       };
     case 'max-replicas':
       return {

@@ -75,6 +75,7 @@ export function listVolumes(
   for (const record of view.all('volume')) {
     const [name, service] = [volumeName(record), view.byName('service', record.user?.service ?? '')];
     if (!isOwn(service) || record.unused === true || view.get('node', record.nodeId) === undefined) continue;
+    if (record.abandoned === true) continue;
     const isPerSlot =
       record.id === name && localVolumeSources(service.spec.task).some((one) => one.includes('{{'));
     const found = isPerSlot ? entry(name) : all.get(name);

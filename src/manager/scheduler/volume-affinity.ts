@@ -7,21 +7,25 @@
  */
 import { constraintsHold } from '../../model/placement/constraint.ts';
 import {
+  abandonAdvice,
+  deletedVolumeText,
   type LocalVolume,
   localVolumes,
   locationId,
+  removedId,
   sharesLocalVolume,
   VOLUME_WAIT_MS,
+  volumeName,
 } from '../../model/placement/local-volumes.ts';
-import type { Task, VolumeLocation } from '../../model/objects.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { isNodeUp, type Task, type VolumeLocation } from '../../model/objects.ts';
 import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { constraintsOf, requiredOf } from './filters.ts';
 import { preparePipeline } from './pipeline.ts';
 import { countsAsLoad, type NodeInfo, tasksOf } from './node-info.ts';
 import { clusterUsage, holdsPlace } from './usage.ts';
-import { currentHolder, volumeIndex } from './volume-index.ts';
+import { holderOf, isDeleted, placedAt, requiredData } from './volume-data.ts';
+import { volumeIndex } from '../state/volume-index.ts';
 
 type Time = Pick<PlanContext, 'nowMs' | 'steadySinceMs'>;
 
@@ -31,10 +35,12 @@ export interface VolumeBinding {
   readonly names: readonly string[];
   /** The nodes that hold their data. */
   readonly holders: readonly NodeInfo[];
-  /** The holders that have all the data. Empty if required volumes are on different nodes. */
+  /** The holders that have all the data. Empty if required volumes are on different nodes, or on none. */
   readonly nodes: ReadonlySet<NodeInfo>;
   /** When the task stops waiting; null: never. */
   readonly untilMs: number | null;
+  /** For required data: what the task waits for, and how to go on. */
+  readonly reason?: string;
 }
 
 /** A volume, its location record and the node that holds it now. */
@@ -44,34 +50,18 @@ interface Home {
   readonly info: NodeInfo;
 }
 
-/** Whether a record points to data, or to a live task that may be creating it. */
-export function isInForce(view: StateView, record: VolumeLocation): boolean {
-  if (record.unused !== true) return true;
-  const user = view.get('task', record.user?.taskId ?? '');
-  return user !== undefined && !isTerminalState(user.status.state);
-}
-
-/** The node that holds a record's data; undefined if there is none or the volume turned out not to be local. */
-export function holderOf(view: StateView, record: VolumeLocation, name: string): NodeInfo | undefined {
-  const node = view.get('node', record.nodeId);
-  if (node === undefined || !isInForce(view, record)) return undefined;
-  if (node.description.volumes?.other.includes(name) === true) return undefined;
-  return view.derived(clusterUsage).get(currentHolder(view, node, name).id);
+function holderInfo(view: StateView, record: VolumeLocation): NodeInfo | undefined {
+  return view.derived(clusterUsage).get(holderOf(view, record)?.id ?? '');
 }
 
 /** The task's own recorded volumes, the most recently placed first. */
 export function homesOf(view: StateView, task: Task): readonly Home[] {
   const homes = localVolumes(task).flatMap((volume): Home[] => {
     const record = view.get('volume', volume.id);
-    const info = record && holderOf(view, record, volume.name);
+    const info = record && holderInfo(view, record);
     return record === undefined || info === undefined ? [] : [{ volume, record, info }];
   });
   return homes.sort((a, b) => placedAt(b.record) - placedAt(a.record));
-}
-
-/** When the volume's data came onto the recorded node. */
-export function placedAt(record: VolumeLocation): number {
-  return record.user?.createdAt ?? record.meta.createdAt;
 }
 
 /** Whether the placement of the task may differ from that of the other tasks of its service. */
@@ -84,29 +74,20 @@ export function volumeBinding(view: StateView, task: Task, time: Time): VolumeBi
   if (!hasKnownVolumes(view, task)) return null;
   const { mode, task: spec = task.spec } = view.get('service', task.serviceId)?.spec ?? {};
   if (mode?.kind === 'global' || mode?.kind === 'global-job') return null;
-  const affinity = spec.placement.volumeAffinity;
-  const homes = homesOf(view, task);
-  const search = { view, task, time, isRequired: affinity === 'required' };
-  const required = homes.filter(({ volume }) =>
-    affinity === undefined ? volume.isPerSlot : search.isRequired,
-  );
+  const volumes = localVolumes(task);
+  const search = { view, task, time, isRequired: spec.placement.volumeAffinity === 'required' };
+  const required = volumes.flatMap((volume) => requiredData(view, task, volume) ?? []);
+  if (required.length > 0) return bindRequired(search, required);
   // A job, such as a backup, follows the data of the service it works on.
-  const followed = mode?.kind === 'replicated-job' && !required.some(({ volume }) => volume.isPerSlot);
-  const shared = followed ? bindToOtherServices(search, true) : null;
+  const shared = mode?.kind === 'replicated-job' ? bindToOtherServices(search, true) : null;
   if (shared !== null) return shared;
-  if (required.length > 0) return bindRequired(required);
+  const homes = homesOf(view, task);
   const [home] = homes;
   if (home !== undefined) return bindPreferred(search, home, homes) ?? bindToOtherServices(search, false);
-  // Further replicas that share a volume name are expected to get their own copies. A removed node is not waited for.
-  const volumes = localVolumes(task);
+  // Further replicas that share a volume name are expected to get their own copies.
   const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
   const mayWait = !isGivenUp && (task.slot <= 1 || volumes.some(({ isPerSlot }) => isPerSlot));
   return bindToOtherServices(search, mayWait) ?? bindToReporters(search, mayWait);
-}
-
-/** The id of a record after its node was removed. Managers of 0.1.0 would wait for that node under the former id. */
-export function removedId(id: VolumeLocation['id']): VolumeLocation['id'] {
-  return `removed/${id}` as VolumeLocation['id'];
 }
 
 interface Search {
@@ -116,10 +97,26 @@ interface Search {
   readonly isRequired: boolean;
 }
 
-function bindRequired(homes: readonly Home[]): VolumeBinding {
-  const holders = [...new Set(homes.map(({ info }) => info))];
-  const names = homes.map(({ volume }) => volume.name);
-  return { names, holders, nodes: new Set(holders.length === 1 ? holders : []), untilMs: null };
+function bindRequired(search: Search, records: readonly VolumeLocation[]): VolumeBinding {
+  const holders = [...new Set(records.flatMap((record) => holderInfo(search.view, record) ?? []))];
+  const [loss] = records.flatMap((record) => lossOf(search, record) ?? []);
+  const nodes = new Set(holders.length === 1 && loss === undefined ? holders : []);
+  const binding = { names: records.map(volumeName), holders, nodes, untilMs: null };
+  // Giving up data is no advice for a node that is merely full.
+  if (loss === undefined && [...nodes].some(({ takesTasks }) => takesTasks)) return binding;
+  return { ...binding, reason: loss ?? `${describeWait(binding)}; ${abandonAdvice(binding.names)}` };
+}
+
+/** Why no node of the cluster has the record's data; null if one has. */
+function lossOf({ view, task, time }: Search, record: VolumeLocation): string | null {
+  const [name, node] = [volumeName(record), holderOf(view, record)];
+  if (node === undefined)
+    return `waiting for node ${record.removedFrom ?? record.nodeId}, which has volume ${name} and was removed: join it again or, ${abandonAdvice([name])}`;
+  // The report of a node that is down may be older than the volume, and an engine that is away is missing from it.
+  const isReported = isNodeUp(node) && node.description.runtimes.includes(task.spec.runtime);
+  return isReported && isDeleted(record, node, time.nowMs)
+    ? deletedVolumeText(name, `node ${node.description.hostname}`)
+    : null;
 }
 
 function bindPreferred(search: Search, { info, record }: Home, homes: readonly Home[]): VolumeBinding | null {
@@ -146,7 +143,7 @@ function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | 
       .flatMap((record) => {
         const { user } = record;
         if (user === undefined || user.service === task.serviceAnnotations.name) return [];
-        const info = destinationOf(view, record) ?? holderOf(view, record, name);
+        const info = destinationOf(view, record) ?? holderInfo(view, record);
         if (info === undefined || !isCandidate(task, info)) return [];
         const mode = view.byName('service', user.service)?.spec.mode.kind;
         const sameSlot = view.get('volume', locationId(name, user.service, Math.max(1, task.slot)));
@@ -237,7 +234,8 @@ export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except
 }
 
 /** Describes what a restricted task is waiting for. */
-export function describeWait({ names, holders, nodes, untilMs }: VolumeBinding): string {
+export function describeWait({ names, holders, nodes, untilMs, reason }: VolumeBinding): string {
+  if (reason !== undefined) return reason;
   const hosts = holders.map(({ node }) => node.description.hostname).toSorted();
   const volumes = `volume ${names.join(', ')}`;
   if (nodes.size === 0) return `${volumes} must be on one node, but are on ${hosts.join(' and ')}`;

@@ -5,24 +5,39 @@
  * - Only a task newer than the recorded one moves it.
  * - A task that is placed away from its data is recorded together with that placement.
  */
+import { deepEqual } from '../../base/deep-equal.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
 import {
+  isRequiredData,
   type LocalVolume,
   localVolumes,
   localVolumeSources,
-  REPORTED_VOLUMES_MAX,
+  removedId,
   volumeName,
 } from '../../model/placement/local-volumes.ts';
-import type { ClusterNode, Service, Task, VolumeLocation } from '../../model/objects.ts';
+import {
+  type ClusterNode,
+  isNodeUp,
+  type Service,
+  type Task,
+  type VolumeLocation,
+} from '../../model/objects.ts';
+import { isLive } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import { type Plan, type PlanContext, servicesOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { holderOf, isInForce, placedAt, removedId } from './volume-affinity.ts';
-import { currentHolder, reportsVolume, volumeIndex } from './volume-index.ts';
-
-/** After this long, a node has certainly reported a volume that a task created. */
-const REPORTED_MS = 30_000;
+import {
+  holderOf,
+  isDeleted,
+  isInForce,
+  isRequiredBy,
+  locatesData,
+  ownerOf,
+  placedAt,
+  requiredData,
+} from './volume-data.ts';
+import { currentHolder, existingVolumes, reportsVolume, volumeIndex } from '../state/volume-index.ts';
 
 function write(before: VolumeLocation | undefined, object: VolumeLocation): Action {
   return before === undefined
@@ -30,15 +45,50 @@ function write(before: VolumeLocation | undefined, object: VolumeLocation): Acti
     : { kind: 'update', table: 'volume', object, expect: before.meta.version };
 }
 
-function recordOf({ id, name }: LocalVolume, task: Task, nodeId: NodeId): VolumeLocation {
-  const user = {
+function userOf(task: Task): NonNullable<VolumeLocation['user']> {
+  return {
     taskId: task.id,
     service: task.serviceAnnotations.name,
     slot: task.slot,
     createdAt: task.meta.createdAt,
     constraints: task.spec.placement.constraints,
   };
-  return { id, meta: NEW_META, nodeId, name, user };
+}
+
+function recordOf(view: StateView, volume: LocalVolume, task: Task, nodeId: NodeId): VolumeLocation {
+  const record = { id: volume.id, meta: NEW_META, nodeId, name: volume.name, user: userOf(task) };
+  const service = view.get('service', task.serviceId);
+  if (service === undefined) return record;
+  if (isRequiredBy(view, service, record)) return { ...record, required: true };
+  // The data stays required if this record takes over from the slot's earlier one, or from a service that is gone.
+  const former = requiredData(view, task, volume);
+  return {
+    ...record,
+    required: former !== undefined && (ownerOf(view, former) ?? service).id === service.id,
+  };
+}
+
+function displacement(task: Task, nodeId: NodeId, warning: string): NonNullable<VolumeLocation['displaced']> {
+  return {
+    taskId: task.id,
+    serviceId: task.serviceId,
+    service: task.serviceAnnotations.name,
+    nodeId,
+    warning,
+  };
+}
+
+/** Lets a task that is already on the record's node create the volume anew. */
+export function recordEmptyStart(record: VolumeLocation, task: Task): Action {
+  const nodeId = task.nodeId as NodeId;
+  const warning = `starts on an empty volume ${volumeName(record)}; its data was abandoned`;
+  return write(record, {
+    ...record,
+    nodeId,
+    user: userOf(task),
+    unused: true,
+    displaced: displacement(task, nodeId, warning),
+  });
 }
 
 /** The record changes for placing a task on a node. */
@@ -49,18 +99,17 @@ export function recordPlacement(view: StateView, task: Task, node: ClusterNode, 
     const hasData = before === undefined && reportsVolume(node, volume.name);
     const record = isKept
       ? before
-      : { ...recordOf(volume, task, node.id), ...(hasData ? {} : { unused: true as const }) };
-    const warning = missingData(view, volume, node, nowMs);
+      : { ...recordOf(view, volume, task, node.id), ...(hasData ? {} : { unused: true as const }) };
+    const warning = missingData(view, task, volume, node, nowMs);
     if (warning === null) return isKept ? [] : [write(before, record)];
-    const { id: taskId, serviceId, serviceAnnotations } = task;
-    const displaced = { taskId, serviceId, service: serviceAnnotations.name, nodeId: node.id, warning };
-    return [write(before, { ...record, displaced })];
+    return [write(before, { ...record, displaced: displacement(task, node.id, warning) })];
   });
 }
 
 /** A warning if a task on `node` will not see the volume's existing data; otherwise null. */
 function missingData(
   view: StateView,
+  task: Task,
   { id, name }: LocalVolume,
   node: ClusterNode,
   nowMs: number,
@@ -70,22 +119,24 @@ function missingData(
   const lead = `starts on ${isHere ? 'another copy of' : 'an empty'} volume ${name}`;
   const own = view.get('volume', id);
   if (own !== undefined && own.unused !== true) {
-    const holder = holderOf(view, own, name)?.node;
+    const holder = holderOf(view, own);
     if (holder === undefined) return null;
     if (holder.id !== node.id) return `${lead}; its data is on node ${holder.description.hostname}`;
-    const isReportWhole = (node.description.volumes?.local.length ?? Infinity) < REPORTED_VOLUMES_MAX;
-    const isGone = !isHere && isReportWhole && nowMs - own.meta.updatedAt > REPORTED_MS;
-    return isGone ? `${lead}; the volume was removed from this node` : null;
+    const mayCreate = !existingVolumes(view, { ...task, nodeId: node.id }).includes(name);
+    return mayCreate && isDeleted(own, node, nowMs) ? `${lead}; the volume was removed from this node` : null;
   }
-  const removedFrom = view.get('volume', removedId(id))?.removedFrom;
-  if (removedFrom !== undefined) {
-    const isBack = isHere && removedFrom === node.description.hostname;
-    return isBack ? null : `${lead}; its data is on ${removedFrom}, which was removed from the cluster`;
+  const former = view.get('volume', removedId(id));
+  if (former !== undefined) {
+    if (isHere && (former.removedFrom === node.description.hostname || holderOf(view, former) === node))
+      return null;
+    return former.abandoned === true
+      ? `${lead}; its data on ${former.removedFrom} was abandoned`
+      : `${lead}; its data is on ${former.removedFrom}, which was removed from the cluster`;
   }
   if (isHere) return null;
   const index = view.derived(volumeIndex);
   const used = index.records(name).filter(({ unused }) => unused !== true);
-  const holders = used.flatMap((record) => holderOf(view, record, name)?.node ?? []);
+  const holders = used.flatMap((record) => holderOf(view, record) ?? []);
   if (holders.some((holder) => holder.id === node.id)) return null;
   const others = own === undefined ? [...holders, ...index.reporters.get(name)] : holders;
   const [other] = others.map(({ description }) => description.hostname).toSorted();
@@ -100,10 +151,17 @@ export function volumeWarnings(view: StateView, task: Task): string[] {
   });
 }
 
-/** Records the volumes of tasks that have started, including tasks that an older manager placed. */
+/** Records which data is required, and the volumes of tasks that have started, also if an older manager placed them. */
 export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
   const actions = new Map<string, Action>();
   for (const service of servicesOf(view, context)) {
+    for (const record of mountedRecords(view, service)) {
+      const required = isRequiredBy(view, service, record);
+      const isKept = required && service.spec.task.placement.volumeAffinity === 'preferred';
+      const { keptAtSpecVersion: _earlier, ...rest } = record;
+      const next = { ...rest, required, ...(isKept && { keptAtSpecVersion: service.specVersion }) };
+      if (!deepEqual(record, next) && !actions.has(record.id)) actions.set(record.id, write(record, next));
+    }
     for (const task of lastStarted(view, service)) {
       for (const volume of localVolumes(task)) {
         const action = recordStart(view, volume, task);
@@ -116,6 +174,17 @@ export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
     }
   }
   return { actions: [...actions.values()], wakeAt: null, notes: [] };
+}
+
+/** The service's records, of any slot, whose volumes its spec may still mount. */
+function mountedRecords(view: StateView, { spec, pendingDelete }: Service): VolumeLocation[] {
+  const sources = localVolumeSources(spec.task);
+  if (sources.length === 0 || pendingDelete) return [];
+  const hasTemplate = sources.some((source) => source.includes('{{'));
+  const records = view.derived(volumeIndex).ofService.get(spec.name);
+  return records.filter(
+    (one) => one.abandoned !== true && (hasTemplate || sources.includes(volumeName(one))),
+  );
 }
 
 function hasStarted({ status }: Task): boolean {
@@ -141,45 +210,68 @@ function lastStarted(view: StateView, { id, spec }: Service): Iterable<Task> {
 
 function recordStart(view: StateView, volume: LocalVolume, task: Task): Action | null {
   const before = view.get('volume', volume.id);
-  const known = before ?? view.get('volume', removedId(volume.id));
-  if (known !== undefined) {
-    const isThere = known.nodeId === task.nodeId;
-    // An old task may stay in the history longer than the task that moved the volume.
-    if (!isThere && task.meta.createdAt <= placedAt(known)) return null;
-    if (isThere && known.unused !== true && known.user !== undefined) return null;
-  }
+  const former = view.get('volume', removedId(volume.id));
+  const known = before ?? former;
+  if (known !== undefined && !isNews(view, task, known, former !== undefined)) return null;
   const { displaced } = before ?? {};
-  const record = recordOf(volume, task, task.nodeId as NodeId);
+  const record = recordOf(view, volume, task, task.nodeId as NodeId);
   return write(before, displaced === undefined ? record : { ...record, displaced });
+}
+
+/** Whether the start of the task adds to what `known` says. Old tasks stay in the history, and must not undo it. */
+function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: boolean): boolean {
+  const ageMs = placedAt(known) - task.meta.createdAt;
+  if (known.nodeId !== task.nodeId) return ageMs < 0;
+  if (known.abandoned === true) {
+    const node = view.get('node', task.nodeId);
+    return isLive(task) && node !== undefined && isNodeUp(node);
+  }
+  if (known.user === undefined) return true;
+  if (known.unused === true || hasFormer) return ageMs < 0 || known.user.taskId === task.id;
+  // A renamed service takes over the volumes of its slots.
+  return (
+    ageMs < 0 && known.user.service !== task.serviceAnnotations.name && ownerOf(view, known) === undefined
+  );
+}
+
+/** Moves a record to its {@link removedId}, unless it is there already. */
+export function retireRecord(
+  view: StateView,
+  record: VolumeLocation,
+  end: Pick<VolumeLocation, 'removedFrom' | 'machine' | 'abandoned'>,
+): Action[] {
+  if (record.removedFrom !== undefined) return [write(record, { ...record, ...end })];
+  const { displaced: _last, unused: _unknown, ...rest } = record;
+  const id = removedId(record.id);
+  return [
+    { kind: 'delete', table: 'volume', id: record.id, expect: record.meta.version },
+    write(view.get('volume', id), { ...rest, id, name: volumeName(record), ...end }),
+  ];
 }
 
 /** The effect of removing a node on its volume records. */
 export interface VolumeRemoval {
   readonly actions: readonly Action[];
-  /** Records of the data that the cluster abandons. */
-  readonly abandoned: readonly VolumeLocation[];
+  /** Records of the data that leaves the cluster with the node. */
+  readonly left: readonly VolumeLocation[];
 }
 
-/** Transfers the node's records to its machine if that has rejoined, and abandons the rest. */
+/** Transfers the node's records to its machine if that has rejoined, and retires the rest. */
 export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRemoval {
   const actions: Action[] = [];
-  const givenUp: VolumeLocation[] = [];
+  const left: VolumeLocation[] = [];
+  const { hostname, volumes } = node.description;
+  const lost = isNodeUp(node) ? {} : { lostAt: node.status.since ?? node.meta.updatedAt };
+  const machine = { engineId: volumes?.engineId ?? '', ...lost };
   for (const record of view.all('volume')) {
-    if (record.nodeId !== node.id) continue;
-    const name = volumeName(record);
-    const holder = currentHolder(view, node, name);
-    if (holder !== node) {
-      actions.push(write(record, { ...record, nodeId: holder.id }));
-      continue;
-    }
-    actions.push({ kind: 'delete', table: 'volume', id: record.id, expect: null });
-    if (record.unused === true || node.description.volumes?.other.includes(name) === true) continue;
-    givenUp.push(record);
-    const id = removedId(record.id);
-    const { displaced: _last, ...rest } = record;
-    actions.push(
-      write(view.get('volume', id), { ...rest, id, name, removedFrom: node.description.hostname }),
-    );
+    if (record.nodeId !== node.id || record.removedFrom !== undefined) continue;
+    const holder = currentHolder(view, node, volumeName(record));
+    if (holder !== node) actions.push(write(record, { ...record, nodeId: holder.id }));
+    // A task that was sent to the node may have started without reporting it.
+    else if (locatesData(view, record) && (record.unused !== true || isRequiredData(record))) {
+      left.push(record);
+      actions.push(...retireRecord(view, record, { removedFrom: hostname, machine }));
+    } else actions.push({ kind: 'delete', table: 'volume', id: record.id, expect: null });
   }
-  return { actions, abandoned: givenUp };
+  return { actions, left };
 }

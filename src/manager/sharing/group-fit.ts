@@ -34,6 +34,8 @@ export interface Candidate {
   /** The task that it would have on another node than `home`. */
   readonly task: Task;
   readonly pipeline: Pipeline;
+  /** Why the data of its required volumes is out of reach. */
+  readonly awaitedData: string | undefined;
   /** The node on which its current task may stay. */
   readonly home: NodeInfo | undefined;
 }
@@ -77,7 +79,13 @@ export function withGroupFit<T>(
       const binding = isPinned ? null : volumeBinding(view, task, time);
       untilMs = earlier(untilMs, (binding?.untilMs ?? 0) > time.nowMs ? (binding?.untilMs ?? null) : null);
       const holders = isPinned ? new Set([home]) : binding?.nodes;
-      return { member, task, home, pipeline: preparePipeline(task, usage, undefined, holders) };
+      return {
+        member,
+        task,
+        home,
+        awaitedData: binding?.reason,
+        pipeline: preparePipeline(task, usage, undefined, holders),
+      };
     });
     return use({ candidates, untilMs, obstacleOn: (info) => obstacleOn(view, groups, candidates, info) });
   });
@@ -174,5 +182,6 @@ export function explainFit({ candidates, obstacleOn: check }: GroupFit, nodes: r
     });
   const names = candidates.slice(0, NAMED_MAX).map(({ member }) => memberName(member));
   const more = candidates.length > NAMED_MAX ? ` and ${candidates.length - NAMED_MAX} more` : '';
-  return unschedulableText([`${filterPhrases.group} ${names.join(', ')}${more}`, ...reasons]);
+  const awaited = candidates.flatMap(({ awaitedData }) => awaitedData ?? []).slice(0, 1);
+  return unschedulableText([...awaited, `${filterPhrases.group} ${names.join(', ')}${more}`, ...reasons]);
 }

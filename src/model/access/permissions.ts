@@ -57,6 +57,7 @@ const methodPermissions: Readonly<Record<ApiMethod, Permission>> = {
   'route.list': ['viewer', 'read'],
   'reference.list': ['viewer', 'read'],
   'volume.list': ['viewer', 'read'],
+  'volume.abandon': ['operator', 'change'],
 
   'service.list': ['viewer', 'read'],
   'service.inspect': ['viewer', 'read'],

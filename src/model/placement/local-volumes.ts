@@ -81,6 +81,35 @@ export function volumeName(location: VolumeLocation): string {
   return location.name ?? location.id;
 }
 
+/** The id of a record after its node was removed. Managers of 0.1.0 would wait for that node under the former id. */
+export function removedId(id: VolumeId): VolumeId {
+  return `removed/${id}` as VolumeId;
+}
+
+/** Whether the name of the record's volume contains the slot. */
+export function isPerSlotRecord(record: VolumeLocation): boolean {
+  const name = volumeName(record) as VolumeId;
+  return record.id === name || record.id === removedId(name);
+}
+
+/** Whether no task may start without the record's data. */
+export function isRequiredData(record: VolumeLocation): boolean {
+  return record.abandoned !== true && (record.required ?? isPerSlotRecord(record));
+}
+
+/** A task as its node gets it. The node must not create the volumes in `existingVolumes`: they have had data. */
+export type TaskWithVolumes = Task & { readonly existingVolumes?: readonly string[] };
+
+/** How to go on without the data of required volumes. */
+export function abandonAdvice(names: readonly string[]): string {
+  return `to start without the data, run "swarmd volume abandon ${names.join(' ')}"`;
+}
+
+/** The reason of a task whose required volume no longer exists on `place`. */
+export function deletedVolumeText(name: string, place: string): string {
+  return `waiting for volume ${name}, which was deleted from ${place}: restore it or, ${abandonAdvice([name])}`;
+}
+
 /** Whether two tasks of one slot use the same volume when they run on the same node. */
 export function sharesLocalVolume(task: Task, old: Task): boolean {
   const sources = localVolumeSources(old.spec);

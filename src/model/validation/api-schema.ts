@@ -341,7 +341,7 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>
   },
   'network.list': { summary: 'Lists networks.', parameters: { stack, at }, returns: ['NetworkSpec'] },
   'network.inspect': { summary: 'Returns a network.', parameters: { ref, at }, returns: 'NetworkSpec' },
-  ...resourceShapes,
+  ...resourceShapes(once),
   'network.remove': { summary: 'Removes an unused network.', parameters: { ref, once } },
   'network.connect': {
     summary: 'Connects a standalone container to an attachable network.',

@@ -1,4 +1,4 @@
-/** The API methods that tell what uses a network, secret, config or volume, without the specs of the services. */
+/** The API methods that tell what uses a network, secret, config or volume, and that give up a volume's data. */
 import type { AtTime } from '../history/at-time.ts';
 
 /** The most volumes in one result. */
@@ -34,4 +34,5 @@ export interface ResourceMethods {
   'reference.list': { params: { kind: ReferenceKind } & AtTime; result: References[] };
   /** Those that services mount come first. `total` counts those beyond the limit too. */
   'volume.list': { params: { name: string | null }; result: { volumes: VolumeView[]; total: number } };
+  'volume.abandon': { params: { name: string; node: string | null; once?: string }; result: null };
 }

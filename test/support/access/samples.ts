@@ -148,6 +148,7 @@ function methodParams({
 
     'reference.list': { kind: 'network' },
     'volume.list': { name: null },
+    'volume.abandon': { name: 'missing', node: null },
     'network.list': { stack: null },
     'network.inspect': { ref: `${stack}_net` },
     'network.create': { spec: {} },

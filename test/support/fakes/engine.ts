@@ -52,6 +52,7 @@ export class FakeEngine {
   #hanging: { promise: Promise<void>; resolve: () => void } | null = null;
   #server: Server | null = null;
   #port = 0;
+  readonly #volumes = new Set<string>();
   #made = 0;
   readonly #listeners = new Set<ServerResponse>();
 
@@ -185,7 +186,13 @@ export class FakeEngine {
       case what === 'GET /networks':
         return [200, []];
       case what === 'GET /volumes':
-        return [200, { Volumes: [] }];
+        return [200, { Volumes: [...this.#volumes].map((Name) => ({ Name, Driver: 'local' })) }];
+      case what.startsWith('GET /volumes/'): {
+        const Name = what.slice('GET /volumes/'.length);
+        return this.#volumes.has(Name)
+          ? [200, { Name, Driver: 'local' }]
+          : [404, { message: 'no such volume' }];
+      }
       case what === 'GET /containers/json':
         return [200, this.#list(query)];
       case what === 'POST /containers/create':
@@ -232,9 +239,11 @@ export class FakeEngine {
     }
   }
 
-  #create(name: string, { Labels }: CreateBody): [number, unknown] {
+  #create(name: string, { Labels, HostConfig }: CreateBody): [number, unknown] {
     const taken = [...this.containers.values()].some((container) => container.name === name);
     if (taken) return [409, { message: `The container name "/${name}" is already in use` }];
+    for (const { Type, Source } of HostConfig?.Mounts ?? [])
+      if (Type === 'volume' && Source) this.#volumes.add(Source);
     const id = `c${String(++this.#made).padStart(63, '0')}`;
     const container = { id, name, labels: Labels, exitCode: 0, finishedAt: '0001-01-01T00:00:00Z' };
     this.containers.set(id, { ...container, status: 'created' });
@@ -265,6 +274,7 @@ export class FakeEngine {
 }
 
 interface CreateBody {
+  readonly HostConfig?: { readonly Mounts?: readonly { readonly Type: string; readonly Source?: string }[] };
   readonly Labels: Record<string, string>;
 }
 

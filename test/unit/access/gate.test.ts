@@ -74,7 +74,7 @@ describe('the table of permissions', () => {
     const ofOperators = rows.filter(([, [least, effect]]) => least === 'operator' && effect !== 'read');
     assert.deepEqual(
       ofOperators.map(([name]) => name),
-      ['node.update', 'framework.set-weight'],
+      ['node.update', 'volume.abandon', 'framework.set-weight'],
     );
   });
 

@@ -17,6 +17,7 @@ import { nodeColumns, nodeRow } from '../../output/rows.ts';
 import { printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { drainHolds, followDrain } from './drain.ts';
 import { changeTaints } from '../../flags/placement-rules.ts';
+import { abandonAdvice } from '../../../model/placement/local-volumes.ts';
 
 export function registerNode(program: SwarmdCommand, run: Run): void {
   const node = program.sub(
@@ -301,11 +302,13 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
           const node = await inspectNode(cli, api, ref);
           const removed = await api.call('node.remove', { ref: node.id, force }, { signal: cli.interrupt });
           printLine(cli, ref);
-          for (const { name, services } of removed?.volumes ?? []) {
+          for (const { name, services, required } of removed?.volumes ?? []) {
             const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
             printError(
               cli,
-              `warning: abandoned volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
+              required === true
+                ? `warning: the data of volume ${name}${users} stays on ${node.description.hostname}, and tasks keep waiting for it: join that machine again or, ${abandonAdvice([name])}`
+                : `warning: abandoned volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
             );
           }
         },

@@ -38,6 +38,8 @@ import { UNREADY } from '../../../model/network/selected-endpoints.ts';
 import { includingSelectors, selectionsOf, selectorRecordOf } from './selections.ts';
 import { withSelectorDraining } from '../../state/selected-ports.ts';
 import { managerNodes } from './manager-nodes.ts';
+import type { TaskWithVolumes } from '../../../model/placement/local-volumes.ts';
+import { existingVolumes } from '../../state/volume-index.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -347,8 +349,10 @@ export function sharingParts(message: AssignmentMessage): AssignmentMessage {
 }
 
 /** The task as its node gets it. */
-export function assignedTask(view: StateView, task: Task): Task {
-  return withSelectorDraining(view, withDefaultUser(view, task));
+export function assignedTask(view: StateView, task: Task): TaskWithVolumes {
+  const assigned = withSelectorDraining(view, withDefaultUser(view, task));
+  const names = existingVolumes(view, task);
+  return names.length === 0 ? assigned : { ...assigned, existingVolumes: names };
 }
 
 /**

@@ -14,6 +14,7 @@ import type { SharedRecords } from './shared-records.ts';
 import { changedMembers } from './members.ts';
 import { canaryWeightOf, isCanary } from '../../../model/canary/status.ts';
 import { selectedTasks, selectorsOfTask } from '../../state/selector-index.ts';
+import { isRequiredData, localVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
 
 /** Receives the effects of changes. A null item is a removal. */
 export interface ChangeSink {
@@ -30,6 +31,7 @@ export interface ChangeSink {
 export function routeChanges(view: StateView, changes: readonly Change[], sink: ChangeSink): Set<NetworkId> {
   const networks = new Set<NetworkId>();
   const selections = new Set<Task>();
+  const volumes = new Map<NodeId, Set<string>>();
   for (const change of changes) {
     switch (change.table) {
       case 'task':
@@ -52,10 +54,15 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
         for (const task of view.tasksOfService(change.id as ServiceId))
           if (compareTaskStates(task.status.state, 'ready') < 0) taskChanged(sink, view, null, task);
         break;
+      case 'volume':
+        for (const record of [change.before, change.after]) {
+          if (record !== null && record.unused !== true && isRequiredData(record))
+            volumes.getOrInsertComputed(record.nodeId, () => new Set()).add(volumeName(record));
+        }
+        break;
       case 'cluster':
       case 'secret':
       case 'config':
-      case 'volume':
       case 'stack':
       case 'revision':
       case 'part':
@@ -77,6 +84,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
         break;
     }
   }
+  for (const [nodeId, names] of volumes) volumesChanged(sink, view, nodeId, names);
   for (const task of selections) selectionChanged(sink, view, task);
   for (const { id } of changedMembers(view, changes)) sink.records.refreshTask(view, id);
   return networks;
@@ -99,6 +107,14 @@ function reselected(view: StateView, before: Service | null, after: Service | nu
   ];
   if (earlier.every((one) => one === undefined || deepEqual(one.exposed, exposed))) return [];
   return tasks.filter((task) => selectorsOfTask(view, task).length > 0);
+}
+
+/** Tasks are sent with the volumes that their node must not create. */
+function volumesChanged(sink: ChangeSink, view: StateView, nodeId: NodeId, names: ReadonlySet<string>): void {
+  for (const task of view.tasksOfNode(nodeId)) {
+    if (isDispatchable(view, task) && localVolumes(task).some(({ name }) => names.has(name)))
+      sink.mark(nodeId, 'task', task.id, { kind: 'task', id: task.id, value: assignedTask(view, task) });
+  }
 }
 
 function selectionChanged(sink: ChangeSink, view: StateView, task: Task): void {

@@ -47,6 +47,7 @@ import type {
   TaskSetup,
 } from '../../types.ts';
 import { networkOwner } from './shared.ts';
+import { requireExistingVolumes } from '../existing-volumes.ts';
 
 export interface DockerRuntimeOptions {
   /** `unix:///var/run/docker.sock` or `tcp://host:port`. */
@@ -206,6 +207,7 @@ export class DockerRuntime implements Runtime {
     this.#requireVersion(task);
     const found = await this.#containers.find(task.id, signal);
     if (found !== null && !found.partial) return;
+    await requireExistingVolumes(task, async (name) => (await this.#volumes.find(name, signal)) !== null);
     // A remapped user cannot access the data directory, which holds the socket for tasks.
     const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
     const runnable = await this.#images.withClearedArgs(redirected ?? task, signal);

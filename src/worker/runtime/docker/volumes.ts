@@ -85,18 +85,23 @@ export class DockerVolumes {
     return this.#report;
   }
 
+  /** Asks the engine, not the cached list. */
+  async find(name: string, signal: AbortSignal): Promise<EngineVolume | null> {
+    return await this.#engine.call(`inspect volume ${name}`, signal, (abortSignal) =>
+      this.#engine.reads
+        .getVolume(name)
+        .inspect({ abortSignal } as object)
+        .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error))),
+    );
+  }
+
   /** Warnings about mounts whose volume exists with other options. */
   async warnings(mounts: readonly Mount[], signal: AbortSignal): Promise<string[]> {
     const warnings = new Set<string>();
     for (const mount of mounts) {
       const { type, source = '', volume } = mount;
       if (type !== 'volume' || source === '' || volume === undefined || volume.scope === 'task') continue;
-      const existing = await this.#engine.call(`inspect volume ${source}`, signal, (abortSignal) =>
-        this.#engine.reads
-          .getVolume(source)
-          .inspect({ abortSignal } as object)
-          .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error))),
-      );
+      const existing = await this.find(source, signal);
       const warning = existing && staleOptionsWarning(mount, existing);
       if (warning !== null) warnings.add(warning);
     }

@@ -28,7 +28,7 @@ import { healthPlan } from '../../core/health.ts';
 import { apiHostOf } from './sandbox/api-socket.ts';
 import { downloadsOf } from '../artifacts/downloads.ts';
 import { unpackArtifacts } from './artifacts.ts';
-import { asBind, isLinkable, placeMount, type VolumeContext } from './volumes.ts';
+import { asBind, hasVolume, isLinkable, placeMount, type VolumeContext } from './volumes.ts';
 import { pathBelow, SECRETS_PATH, writeConfigs, writeSecrets } from './files.ts';
 import {
   holderId,
@@ -44,6 +44,7 @@ import { logBytesOf } from './log-options.ts';
 import { storeConcealed, VARIABLES_SUFFIX } from './variables.ts';
 import { signalName } from '../signal-name.ts';
 import type { TaskSetup } from '../../types.ts';
+import { requireExistingVolumes } from '../existing-volumes.ts';
 
 export interface ProcessCreateOptions {
   readonly nodeId: string;
@@ -105,6 +106,7 @@ export async function createTaskDirectory(
 ): Promise<void> {
   const { container, resources, logDriver } = task.spec;
   refuseUnsupported(task, options.isolate);
+  await requireExistingVolumes(task, (name) => hasVolume(dirname(root), name));
   if (setup.networking.namespace !== undefined) refuseNodePorts(task);
   const user = await userOf(container.user);
   const groups = await groupIds(container.groups ?? []);

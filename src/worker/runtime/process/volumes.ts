@@ -45,6 +45,10 @@ export async function asBind(mount: Mount, { dataDir, owner, user, isolate }: Vo
   return { type: 'bind', source, target, readOnly };
 }
 
+export async function hasVolume(dataDir: string, name: string): Promise<boolean> {
+  return (await stat(join(dataDir, 'volumes', name)).catch(() => null)) !== null;
+}
+
 /** Whether a task without a mount namespace can have the mount, as a link in its working directory. */
 export function isLinkable({ type, target, readOnly }: Mount): boolean {
   return type !== 'tmpfs' && !readOnly && !isAbsolute(target);

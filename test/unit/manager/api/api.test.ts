@@ -963,7 +963,7 @@ describe('credentials for registries', () => {
   });
 });
 
-it('who removes a node gives up the volumes of slots on it', async () => {
+it('removing a node names the volumes of slots on it, and keeps their records', async () => {
   const api = setUp();
   const meta = { version: 0, createdAt: 0, updatedAt: 0 };
   const volume = (id: string, nodeId: string): Action => ({
@@ -978,7 +978,7 @@ it('who removes a node gives up the volumes of slots on it', async () => {
     soon,
   );
   assert.deepEqual(await api.call('node.remove', { ref: 'n1', force: true }), {
-    volumes: [{ name: 'data-1', services: [] }],
+    volumes: [{ name: 'data-1', services: [], required: true }],
   });
   assert.deepEqual(
     [...api.context.view.all('volume')].map(({ id }) => id),

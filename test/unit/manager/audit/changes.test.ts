@@ -198,6 +198,9 @@ it('every method leaves a record, and none has a secret that was sent or made', 
         called.add(method);
         return result;
       };
+      const lost = { id: 'data-1', meta: stored.meta, nodeId: 'gone' };
+      cluster.log.apply([{ kind: 'create', table: 'volume', object: lost }]);
+      await call('volume.abandon', { name: 'data-1' });
       const version = (table, name) =>
         (cluster.store.byName(table, name) ?? cluster.store.get(table, name)).meta.version;
       const secretive = (suffix: string) => {

@@ -3,80 +3,28 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
 import { eventsOf } from '../../../../src/manager/api/events.ts';
-import { abandonedData } from '../../../../src/manager/api/volume-views.ts';
 import { explainService } from '../../../../src/manager/forecast/explain.ts';
 import { forecastNodes } from '../../../../src/manager/forecast/forecast.ts';
 import { planRebalancing } from '../../../../src/manager/orchestrator/rebalance.ts';
-import { removeNodeVolumes, volumeWarnings } from '../../../../src/manager/scheduler/volume-records.ts';
+import { volumeWarnings } from '../../../../src/manager/scheduler/volume-records.ts';
 import { defaultServiceSpec } from '../../../../src/model/defaults.ts';
 import { VOLUME_WAIT_MS } from '../../../../src/model/placement/local-volumes.ts';
-import type { NodeVolumes, Task } from '../../../../src/model/objects.ts';
-import type { Mount, Placement, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
+import type { Task } from '../../../../src/model/objects.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
-import { makeTaskSpec, planContext } from '../../../support/fixtures/planner.ts';
-
-const DAY_MS = 24 * 3_600_000;
-
-interface Options extends Partial<Omit<ServiceSpec, 'task'>> {
-  readonly source?: string;
-  readonly volume?: Mount['volume'];
-  readonly placement?: Partial<Placement>;
-  readonly resources?: TaskSpec['resources'];
-}
-
-function specWith({
-  source = 'data',
-  volume = {},
-  placement = {},
-  resources = {},
-  ...rest
-}: Options): Partial<ServiceSpec> {
-  const mounts = [{ type: 'volume', source, target: '/data', readOnly: false, volume } as const];
-  return { task: makeTaskSpec({ container: { mounts }, placement, resources }), ...rest };
-}
-
-/** Three nodes, and a service that first ran on n3, which the scheduler would choose last. */
-function database(options: Options = {}): FakeCluster {
-  const cluster = new FakeCluster();
-  for (const id of ['n1', 'n2']) cluster.setNode(id, 'ready', 'pause');
-  cluster.create(specWith(options));
-  cluster.advance(1_000);
-  for (const id of ['n1', 'n2']) cluster.setNode(id, 'ready', 'active');
-  cluster.advance(60_000);
-  return cluster;
-}
-
-function places(cluster: FakeCluster, id = 'svc'): string[] {
-  return cluster
-    .up(id)
-    .toSorted((a, b) => a.slot - b.slot)
-    .map(({ nodeId }) => nodeId);
-}
-
-const current = (cluster: FakeCluster): Task => cluster.active()[0] as Task;
-const warnings = (cluster: FakeCluster): string[] => volumeWarnings(cluster.store, current(cluster));
-const listing = (local: string[], engineId = ''): NodeVolumes => ({ engineId, local, other: [] });
-
-function report(cluster: FakeCluster, id: string, volumes: NodeVolumes): void {
-  const node = cluster.node(id);
-  const object = { ...node, description: { ...node.description, volumes } };
-  cluster.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
-}
-
-function place(cluster: FakeCluster, change: Partial<Placement>): void {
-  cluster.update((spec) => ({
-    ...spec,
-    task: { ...spec.task, placement: { ...spec.task.placement, ...change } },
-  }));
-}
-
-/** Returns what `node rm` names. */
-function removeNode(cluster: FakeCluster, id: string): unknown {
-  const { actions, abandoned: givenUp } = removeNodeVolumes(cluster.store, cluster.node(id));
-  const result = abandonedData(cluster.store, cluster.node(id), givenUp);
-  cluster.apply([{ kind: 'delete', table: 'node', id, expect: null }, ...actions]);
-  return result;
-}
+import { planContext } from '../../../support/fixtures/planner.ts';
+import {
+  current,
+  DAY_MS,
+  database,
+  listing,
+  type Options,
+  place,
+  places,
+  removeNode,
+  report,
+  specWith,
+  warnings,
+} from '../../../support/fixtures/volumes.ts';
 
 describe('a task returns to its data', () => {
   const reservations = { nanoCpus: 3e9 };
@@ -452,8 +400,9 @@ describe('a machine that joins again', () => {
     assert.deepEqual([places(cluster), warnings(cluster)], [['n4'], []]);
   });
 
-  it('is not waited for once the node is removed, which names the data', () => {
-    const cluster = afterLeaving();
+  it('is not waited for once the node of a preferred volume is removed, which names the data', () => {
+    const cluster = database();
+    cluster.setNode('n3', 'down');
     assert.deepEqual(removeNode(cluster, 'n3'), { volumes: [{ name: 'data', services: ['svc'] }] });
     cluster.settle();
     assert.deepEqual(places(cluster), ['n1']);

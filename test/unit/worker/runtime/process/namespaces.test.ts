@@ -70,6 +70,11 @@ describe('a process task', () => {
     assert.deepEqual((await linesOf(script, { mounts })).lines, ['1', '1']);
     assert.deepEqual((await linesOf(script, { mounts })).lines, ['2', '1']);
     assert.deepEqual((await runtime.describe(signal()))?.volumes?.local, ['kept']);
+    const task = {
+      ...makeTask({ container: { command: ['true'], mounts } }),
+      existingVolumes: ['kept', 'gone'],
+    };
+    await assert.rejects(runtime.create(task, plainSetup, signal()), /waiting for volume gone/);
   });
 
   test('that was created before its data directory moved starts in the new place', async () => {

@@ -4,10 +4,10 @@
  * It is maintained incrementally and always equals what would be computed from the view.
  */
 import type { NodeId } from '../../model/ids.ts';
-import { volumeName } from '../../model/placement/local-volumes.ts';
-import { type ClusterNode, isNodeUp, type VolumeLocation } from '../../model/objects.ts';
-import type { Change } from '../state/actions.ts';
-import type { Follower, StateView } from '../state/view.ts';
+import { isRequiredData, localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
+import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../model/objects.ts';
+import type { Change } from './actions.ts';
+import type { Follower, StateView } from './view.ts';
 
 /** Values by volume name and key. */
 class ByName<K, V> {
@@ -40,6 +40,10 @@ class ByName<K, V> {
 export class VolumeIndex implements Follower {
   /** Records by id, grouped so that the records of a group imply the same location. */
   readonly #groups = new ByName<string, Map<string, VolumeLocation>>();
+  /** Records of required data by id, under `NAME NODE`. */
+  readonly #required = new ByName<string, VolumeLocation>();
+  /** Records by id, under the name of their service. */
+  readonly ofService = new ByName<string, VolumeLocation>();
   /** Nodes that report a local volume of the name. */
   readonly reporters = new ByName<NodeId, ClusterNode>();
 
@@ -58,6 +62,11 @@ export class VolumeIndex implements Follower {
     return this.#groups.get(name).flatMap((group) => group.values().next().value ?? []);
   }
 
+  /** The records that make the volume on this node a required one. */
+  requiredOn(name: string, nodeId: string): VolumeLocation[] {
+    return this.#required.get(`${name} ${nodeId}`);
+  }
+
   changed(change: Change): void {
     if (change.table === 'volume') this.#recordChanged(change.before, change.after);
     else if (change.table === 'node') this.#nodeChanged(change.before, change.after);
@@ -67,9 +76,13 @@ export class VolumeIndex implements Follower {
     if (before !== null) {
       const group = this.#groups.find(volumeName(before), groupOf(before));
       group?.delete(before.id);
+      this.#required.delete(`${volumeName(before)} ${before.nodeId}`, before.id);
+      this.ofService.delete(before.user?.service ?? '', before.id);
       if (group?.size === 0) this.#groups.delete(volumeName(before), groupOf(before));
     }
     if (after === null) return;
+    if (isRequiredData(after)) this.#required.set(`${volumeName(after)} ${after.nodeId}`, after.id, after);
+    this.ofService.set(after.user?.service ?? '', after.id, after);
     const group = this.#groups.find(volumeName(after), groupOf(after)) ?? new Map<string, VolumeLocation>();
     this.#groups.set(volumeName(after), groupOf(after), group.set(after.id, after));
   }
@@ -85,9 +98,9 @@ export function volumeIndex(view: StateView): VolumeIndex {
 }
 
 /** A record whose task has not started yet is its own group, because its meaning depends on that task. */
-function groupOf({ id, nodeId, user, unused, displaced }: VolumeLocation): string {
+function groupOf({ id, nodeId, user, unused, displaced, required, abandoned }: VolumeLocation): string {
   const isSettled = unused !== true && (displaced?.nodeId ?? nodeId) === nodeId;
-  return isSettled ? `${nodeId} ${user?.service}` : id;
+  return isSettled ? `${nodeId} ${user?.service} ${required} ${abandoned}` : id;
 }
 
 function localNames(node: ClusterNode): readonly string[] {
@@ -97,6 +110,17 @@ function localNames(node: ClusterNode): readonly string[] {
 /** Whether the node last reported a local volume of this name. */
 export function reportsVolume(node: ClusterNode, name: string): boolean {
   return localNames(node).includes(name);
+}
+
+/**
+ * The volumes that the task's node must not create. That goes for every task, whatever its affinity: the one that
+ * requires the data would take the new volume for it.
+ */
+export function existingVolumes(view: StateView, task: Task): string[] {
+  return localVolumes(task).flatMap(({ name }) => {
+    const records = view.derived(volumeIndex).requiredOn(name, task.nodeId);
+    return records.some(({ unused }) => unused !== true) ? name : [];
+  });
 }
 
 /** The node that now has `node`'s volume: the same machine after it rejoined, or else `node` itself. */
@@ -109,15 +133,27 @@ export function currentHolder(view: StateView, node: ClusterNode, name: string):
   return successors.toSorted((a, b) => b.meta.createdAt - a.meta.createdAt)[0] ?? node;
 }
 
+/** The machine of a removed node, if it has joined again with the record's volume. */
+export function rejoinedHolder(view: StateView, record: VolumeLocation): ClusterNode | undefined {
+  const { engineId = '', lostAt = record.meta.createdAt } = record.machine ?? {};
+  return view
+    .derived(volumeIndex)
+    .reporters.get(volumeName(record))
+    .filter((node) => node.meta.createdAt >= lostAt && isKnownAs(node, record.removedFrom, engineId))
+    .toSorted((a, b) => b.meta.createdAt - a.meta.createdAt)[0];
+}
+
+function isKnownAs({ description }: ClusterNode, hostname: string | undefined, engineId = ''): boolean {
+  return description.hostname === hostname || (engineId !== '' && engineId === description.volumes?.engineId);
+}
+
 /**
  * Whether `later` is the machine of `former` after a rejoin. Clones share a host name or engine id and may have a
  * volume of the same name, so the two must also not have been members at the same time.
  */
 function isSameMachine(former: ClusterNode, later: ClusterNode): boolean {
   if (later.meta.createdAt <= former.meta.createdAt) return false;
-  const [was, is] = [former.description, later.description];
-  const engineId = was.volumes?.engineId ?? '';
-  if (was.hostname !== is.hostname && (engineId === '' || engineId !== is.volumes?.engineId)) return false;
+  if (!isKnownAs(later, former.description.hostname, former.description.volumes?.engineId)) return false;
   // A machine can join again before the leader notices that it left.
   const lostAt = former.status.since ?? former.meta.updatedAt;
   return later.status.address === former.status.address || later.meta.createdAt >= lostAt;

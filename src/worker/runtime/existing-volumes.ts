@@ -1,0 +1,16 @@
+/** Keeps a runtime from creating a volume anew whose data a task requires. */
+import { SwarmdError } from '../../base/errors.ts';
+import { deletedVolumeText, type TaskWithVolumes } from '../../model/placement/local-volumes.ts';
+
+/** Throws an error that makes the task wait, without using up its restarts, while such a volume is missing. */
+export async function requireExistingVolumes(
+  { existingVolumes = [] }: TaskWithVolumes,
+  exists: (name: string) => Promise<boolean>,
+): Promise<void> {
+  for (const name of existingVolumes) {
+    if (!(await exists(name)))
+      throw new SwarmdError('UNAVAILABLE', deletedVolumeText(name, 'this node'), {
+        details: { waits: true },
+      });
+  }
+}

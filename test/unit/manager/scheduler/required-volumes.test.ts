@@ -1,0 +1,205 @@
+/** A required volume that has had data starts empty only after a person said so. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { assignedTask } from '../../../../src/manager/dispatcher/core/assignments.ts';
+import { planAbandonment } from '../../../../src/manager/scheduler/volume-abandon.ts';
+import { FakeCluster } from '../../../support/fakes/cluster.ts';
+import {
+  current,
+  DAY_MS,
+  database,
+  listing,
+  type Options,
+  place,
+  places,
+  removeNode,
+  report,
+  specWith,
+  warnings,
+} from '../../../support/fixtures/volumes.ts';
+
+const required = { placement: { volumeAffinity: 'required' } } as const;
+const job = { mode: { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 } } as const;
+
+/** Returns the reason if it is refused. */
+function abandon(cluster: FakeCluster, name: string, node: string | null = null): string {
+  const plan = planAbandonment(cluster.store, name, node);
+  if (!plan.ok) return plan.reason;
+  if (plan.value.length === 0) return 'unknown';
+  cluster.apply(plan.value);
+  cluster.advance(60_000);
+  return '';
+}
+
+function expectWait(cluster: FakeCluster, name: string, id = 'svc'): void {
+  cluster.advance(DAY_MS / 2);
+  const waiting = cluster.tasks(id).filter(({ status }) => status.state === 'pending');
+  assert.deepEqual([places(cluster, id), waiting.length], [[], 1]);
+  assert.match(waiting[0]?.status.error ?? '', new RegExp(`"swarmd volume abandon ${name}"`));
+}
+
+function recreate(cluster: FakeCluster, options: Options, id: string): string {
+  cluster.remove();
+  cluster.advance(60_000);
+  cluster.create(specWith(options), id);
+  return id;
+}
+
+const losses: Record<string, (cluster: FakeCluster) => unknown> = {
+  'its node is down': (cluster) => cluster.setNode('n3', 'down'),
+  'its node is drained': (cluster) => cluster.setNode('n3', 'ready', 'drain'),
+  'its node is removed': (cluster) => removeNode(cluster, 'n3'),
+  'its machine returns wiped': (cluster) => {
+    removeNode(cluster, 'n3');
+    cluster.addNode('n4', { description: { hostname: 'host-n3', volumes: listing([]) } });
+  },
+  'it is deleted on its node': (cluster) => {
+    report(cluster, 'n3', listing([]));
+    cluster.report(current(cluster), 'failed');
+  },
+};
+
+/** Each returns the service that mounts the volume afterwards. */
+const sequels: Record<string, (cluster: FakeCluster, source: string) => string> = {
+  'the leader changes': (cluster) => {
+    cluster.failOver();
+    return 'svc';
+  },
+  'an update drops the setting': (cluster, source) => {
+    cluster.update((spec) => ({ ...spec, ...specWith({ source }) }));
+    return 'svc';
+  },
+  'the service is created again without it': (cluster, source) => recreate(cluster, { source }, 'svc'),
+  'the service is renamed and constrained elsewhere': (cluster, source) =>
+    recreate(cluster, { source, placement: { constraints: ['node.hostname==host-n2'] } }, 'renamed'),
+};
+
+for (const [name, options] of [
+  ['data', { source: 'data', ...required }],
+  ['data-1', { source: 'data-{{.Task.Slot}}' }],
+] as const) {
+  describe(`a task waits until ${options.source} is abandoned`, () => {
+    for (const [loss, lose] of Object.entries(losses)) {
+      for (const [sequel, goOn] of Object.entries(sequels)) {
+        it(`if ${loss} and ${sequel}`, () => {
+          const cluster = database(options);
+          lose(cluster);
+          cluster.advance(60_000);
+          const id = goOn(cluster, options.source);
+          expectWait(cluster, name, id);
+          assert.equal(abandon(cluster, name), '');
+          assert.equal(places(cluster, id).length, 1);
+        });
+      }
+    }
+
+    it('and then again, for the new data', () => {
+      const cluster = database(options);
+      assert.deepEqual(removeNode(cluster, 'n3'), { volumes: [{ name, services: ['svc'], required: true }] });
+      abandon(cluster, name);
+      assert.deepEqual(warnings(cluster), [
+        `starts on an empty volume ${name}; its data on host-n3 was abandoned`,
+      ]);
+      removeNode(cluster, 'n1');
+      expectWait(cluster, name);
+    });
+
+    it('or its machine joins again, unlike a clone that was a member beside it', () => {
+      const cluster = database(options);
+      report(cluster, 'n3', listing([name], 'engine'));
+      report(cluster, 'n2', listing([name], 'engine'));
+      removeNode(cluster, 'n3');
+      expectWait(cluster, name);
+      cluster.addNode('n4', { description: { volumes: listing([name], 'engine') } });
+      cluster.advance(60_000);
+      assert.deepEqual([places(cluster), warnings(cluster), cluster.store.count('volume')], [['n4'], [], 1]);
+    });
+
+    it('if an earlier release wrote the record', () => {
+      const cluster = database(options);
+      cluster.scale(0);
+      cluster.advance(DAY_MS);
+      for (const { required: _new, ...record } of Array.from(cluster.store.all('volume'))) {
+        const { id, meta, nodeId } = record;
+        const object = id === name ? { id, meta, nodeId } : record;
+        cluster.apply([{ kind: 'update', table: 'volume', object, expect: meta.version }]);
+      }
+      removeNode(cluster, 'n3');
+      cluster.scale(1);
+      expectWait(cluster, name);
+    });
+
+    it('if the node was lost before it could report the first start', () => {
+      const cluster = new FakeCluster();
+      cluster.fate = ({ nodeId }) => (nodeId === 'n1' ? 'hang' : 'run');
+      cluster.create(specWith(options));
+      cluster.settle();
+      cluster.setNode('n1', 'down');
+      cluster.advance(2 * DAY_MS);
+      expectWait(cluster, name);
+      removeNode(cluster, 'n1');
+      expectWait(cluster, name);
+    });
+  });
+}
+
+it('a rollback does not end the protection, nor does the update after it', () => {
+  for (const placement of [{}, { volumeAffinity: 'preferred' }] as const) {
+    const cluster = database({ placement });
+    place(cluster, required.placement);
+    cluster.advance(60_000);
+    cluster.rollback();
+    cluster.advance(60_000);
+    cluster.updateImage('app:2');
+    cluster.advance(60_000);
+    cluster.setNode('n3', 'down');
+    expectWait(cluster, 'data');
+  }
+});
+
+it('other services and jobs that mount the volume wait too', () => {
+  const cluster = database(required);
+  cluster.create(specWith({}), 'reader');
+  cluster.advance(60_000);
+  removeNode(cluster, 'n3');
+  cluster.create(specWith(job), 'dump');
+  for (const id of ['svc', 'reader', 'dump']) expectWait(cluster, 'data', id);
+  abandon(cluster, 'data');
+  assert.deepEqual([places(cluster), places(cluster, 'reader')], [['n1'], ['n1']]);
+});
+
+it('a node may create the volume only for its first task, and once after it was abandoned', () => {
+  const cluster = new FakeCluster();
+  const existing = (): unknown => assignedTask(cluster.store, current(cluster)).existingVolumes;
+  cluster.fate = () => 'hang';
+  cluster.create(specWith(required));
+  cluster.settle();
+  for (let round = 0; round < 2; round++) {
+    assert.equal(existing(), undefined);
+    cluster.report(current(cluster), 'running');
+    cluster.advance(60_000);
+    assert.deepEqual(existing(), ['data']);
+    cluster.report(current(cluster), 'complete');
+    cluster.advance(60_000);
+    assert.deepEqual(existing(), ['data']);
+    assert.equal(abandon(cluster, 'data'), '');
+  }
+});
+
+it('abandoning gives up one copy, and never one that is in use', () => {
+  const cluster = database(required);
+  cluster.scale(3);
+  cluster.advance(60_000);
+  assert.match(abandon(cluster, 'data', 'n1'), /in use by svc on node host-n1/);
+  assert.equal(abandon(cluster, 'data', 'n9'), 'unknown');
+  for (const id of ['n2', 'n3']) cluster.setNode(id, 'down');
+  assert.match(abandon(cluster, 'data'), /choose one with --node: host-n2 \(n2\), host-n3 \(n3\)$/);
+  assert.equal(abandon(cluster, 'data', 'host-n2'), '');
+  assert.deepEqual(
+    cluster
+      .up()
+      .map(({ slot }) => slot)
+      .toSorted((a, b) => a - b),
+    [2, 3],
+  );
+});
