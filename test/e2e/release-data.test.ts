@@ -1,193 +1,265 @@
 /**
- * What the release stored opens whole: a data directory, a locked one, a saved snapshot and worker records. And back:
+ * What each release stored opens whole: a data directory, a locked one, a saved snapshot and worker records. And back:
  * the release reads this version's worker records, and refuses a manager's log without harming it.
  * @needs hosts release
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { cpSync, globSync, rmSync } from 'node:fs';
+import { cpSync, globSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, before, describe, test } from 'node:test';
 import { silentLogger } from '../../src/base/log.ts';
 import { decodeCheckpoint } from '../../src/manager/state/codec.ts';
 import type { StoreContents } from '../../src/manager/state/store.ts';
 import { readState } from '../../src/daemon/identity/expired-certificate.ts';
 import { readIdentity } from '../../src/daemon/identity/identity.ts';
 import { WorkerStore } from '../../src/worker/store.ts';
-import { commandOf, importFrom, releaseTree } from '../support/release.ts';
+import { commandOf, importFrom, type Release, releases, releaseTree } from '../support/release.ts';
 import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon } from './lib/daemon.ts';
-import { makeTestBed } from './lib/hosts.ts';
-import { restartWith, startRichRelease, stopForRestart } from './lib/rich-state.ts';
-
-const tree = releaseTree();
-const releaseCodec = await importFrom<{ decodeCheckpoint: typeof decodeCheckpoint }>(
-  tree,
-  'src/manager/state/codec.ts',
-);
-const releaseWorker = await importFrom<{ WorkerStore: typeof WorkerStore }>(
-  tree,
-  'src/worker/worker-store.ts',
-);
-
-const bed = await makeTestBed({ hosts: 1 });
-after(() => bed.remove());
-const { manager, engine } = await startRichRelease(bed);
-const snapshot = join(bed.directory, 'saved');
-const [raftDirectory, releaseLog] = [join(manager.dataDir, 'raft'), join(bed.directory, 'release-log')];
+import type { Engine } from './lib/engine.ts';
+import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
+import { API_ADDRESS, restartWith, startRichRelease, stopForRestart } from './lib/rich-state.ts';
 
 /** Every object by `TABLE ID`. */
 type Objects = Readonly<Record<string, object>>;
 
-/** The state as the daemon's own version reads it. */
-async function objectsOf(daemon: Daemon): Promise<Objects> {
-  const decode = daemon.command === swarmdCommand ? decodeCheckpoint : releaseCodec.decodeCheckpoint;
-  const contents = decode(Buffer.from((await daemon.call('cluster.snapshot', {})).state, 'base64'));
-  assert.ok(contents.ok);
-  return flatten(contents.value);
-}
-
 /** Omits what a node reports again at each start, and what an upgrade adds: the feature level, and the users of volumes. */
-function flatten({ tables, outcomes = [] }: StoreContents): Objects {
+function flatten({ tables, outcomes = [] }: StoreContents, release: Release): Objects {
   const node = tables.node.map(
     ({ meta: _meta, status: _status, description: _description, ...rest }) => rest,
   );
   const cluster = tables.cluster.map(({ meta: _meta, featureLevel: _level, ...rest }) => rest);
-  const volume = tables.volume.map(({ meta, name: _name, user: _user, ...rest }) => ({
+  const volume = tables.volume.map(({ meta, name, user, ...rest }) => ({
     ...rest,
+    ...(release === '0.1.0' ? {} : { name, user }),
     createdAt: meta.createdAt,
   }));
-  // Reading the state is itself recorded, and so is unlocking it. The release has no such table.
-  const audit = (tables.audit ?? []).filter(({ packed }) => !/"(cluster.snapshot|node.unlock)"/.test(packed));
+  // Each leader gives a framework its whole failover timeout.
+  const framework = (tables.framework ?? []).map(({ meta: _meta, expiresAt: _expiresAt, ...rest }) => rest);
+  // Reading the state is itself recorded, and so are unlocking and restoring it. 0.1.0 has no such table.
+  const audit = (tables.audit ?? []).filter(
+    ({ packed }) => !/"(cluster.snapshot|node.unlock|snapshot.restore)"/.test(packed),
+  );
   return Object.fromEntries(
-    Object.entries({ ...tables, audit, cluster, volume, node, outcome: outcomes }).flatMap(
+    Object.entries({ ...tables, audit, cluster, framework, volume, node, outcome: outcomes }).flatMap(
       ([table, objects]) => objects.map((object) => [`${table} ${object.id}`, object]),
     ),
   );
 }
 
-async function runningNow(): Promise<unknown> {
-  const containers = await engine.callJson<{ Id: string }[]>({ method: 'GET', path: '/containers/json' });
-  return [manager.taskProcesses(), containers.map(({ Id }) => Id)];
-}
+for (const release of releases) describe(release, () => dataTests(release));
 
-/** Rewrites a large config until the log is long enough for a snapshot and a compaction. */
-async function fillLog(): Promise<void> {
-  const data = randomBytes(900_000).toString('base64');
-  await manager.call('config.create', { spec: { name: 'large', labels: {}, data } });
-  for (let round = 0; !manager.log().includes('raft snapshot saved'); round++) {
-    assert.ok(round < 200, 'the release took no snapshot');
-    const { meta } = await manager.call('config.inspect', { ref: 'large' });
-    await manager.call('config.update', {
-      ref: 'large',
-      version: meta.version,
-      data: null,
-      labels: { round: `${round}` },
+async function dataTests(release: Release): Promise<void> {
+  const isFirst = release === '0.1.0';
+  const tree = releaseTree(release);
+  const releaseCodec = await importFrom<{ decodeCheckpoint: typeof decodeCheckpoint }>(
+    tree,
+    'src/manager/state/codec.ts',
+  );
+  const releaseWorker = await importFrom<{ WorkerStore: typeof WorkerStore }>(
+    tree,
+    isFirst ? 'src/worker/worker-store.ts' : 'src/worker/store.ts',
+  );
+
+  let bed: TestBed;
+  let manager: Daemon;
+  let engine: Engine;
+  let token: string | null;
+  let snapshot: string;
+  let raftDirectory: string;
+  let releaseLog: string;
+  after(() => bed.remove());
+
+  /** The state as the daemon's own version reads it. */
+  async function objectsOf(daemon: Daemon): Promise<Objects> {
+    const decode = daemon.command === swarmdCommand ? decodeCheckpoint : releaseCodec.decodeCheckpoint;
+    const contents = decode(Buffer.from((await daemon.call('cluster.snapshot', {})).state, 'base64'));
+    assert.ok(contents.ok);
+    return flatten(contents.value, release);
+  }
+
+  async function runningNow(): Promise<unknown> {
+    const containers = await engine.callJson<{ Id: string }[]>({ method: 'GET', path: '/containers/json' });
+    return [manager.taskProcesses(), containers.map(({ Id }) => Id)];
+  }
+
+  /** Rewrites a large config until the log is long enough for a snapshot and a compaction. */
+  async function fillLog(): Promise<void> {
+    const data = randomBytes(900_000).toString('base64');
+    await manager.call('config.create', { spec: { name: 'large', labels: {}, data } });
+    for (let round = 0; !manager.log().includes('raft snapshot saved'); round++) {
+      assert.ok(round < 200, 'the release took no snapshot');
+      const { meta } = await manager.call('config.inspect', { ref: 'large' });
+      await manager.call('config.update', {
+        ref: 'large',
+        version: meta.version,
+        data: null,
+        labels: { round: `${round}` },
+      });
+    }
+  }
+
+  let written: Objects;
+  let processes: unknown;
+  /** A time before the log was compacted, and what the release reported of it. */
+  let thenMs: number;
+  let past: unknown;
+
+  function readPast(): Promise<unknown> {
+    return Promise.all([
+      manager.call('task.list', { service: 'shop_web', node: null, stack: null, at: thenMs }),
+      manager.call('event.list', { sinceMs: 1, untilMs: thenMs }).then(({ events }) => events),
+      manager.call('stack.history', { stack: 'blog' }),
+    ]);
+  }
+
+  before(async () => {
+    bed = await makeTestBed({ hosts: 1 });
+    ({ manager, engine, token } = await startRichRelease(bed, release));
+    snapshot = join(bed.directory, 'saved');
+    raftDirectory = join(manager.dataDir, 'raft');
+    releaseLog = join(bed.directory, 'release-log');
+    thenMs = Date.now();
+    await fillLog();
+    // Tasks and a secret in entries after the snapshot.
+    await manager.run('service', 'scale', '-d', 'shop_web=4');
+    await manager.waitForRunning('shop_web', 4);
+    await manager.call('secret.create', { spec: { name: 'late', labels: {}, data: 'eA==' } });
+    if (!isFirst) past = await readPast();
+    written = await objectsOf(manager);
+    processes = await runningNow();
+    await manager.run('snapshot', 'save', snapshot);
+    await stopForRestart(manager);
+    cpSync(raftDirectory, releaseLog, { recursive: true });
+  });
+
+  test('the release wrote every kind of object, and a compacted log with entries after its snapshot', async () => {
+    const { tableNames } = await importFrom<{ tableNames: string[] }>(tree, 'src/model/objects.ts');
+    assert.deepEqual(
+      new Set(Object.keys(written).map((key) => key.split(' ')[0])),
+      // Chunks exist only during a large deploy.
+      new Set([...tableNames.filter((name) => name !== 'chunk'), 'outcome']),
+    );
+    const { stdout } = await manager.attempt('log', 'inspect', '--format', 'json');
+    const log = [JSON.parse(stdout)].flat()[0] as {
+      firstIndex: number;
+      lastIndex: number;
+      snapshot: { index: number };
+    };
+    assert.ok(log.firstIndex > 1 && log.lastIndex > log.snapshot.index, stdout);
+  });
+
+  test('worker records of the release read the same', async () => {
+    const expected = await new releaseWorker.WorkerStore(manager.dataDir, silentLogger).load();
+    assert.equal(expected.tasks.length, isFirst ? 5 : 6);
+    assert.deepEqual(await new WorkerStore(manager.dataDir, silentLogger).load(), expected);
+  });
+
+  test('the data directory of the release opens intact, and its tasks are adopted', async () => {
+    await restartWith(manager, swarmdCommand);
+    assert.deepEqual(await objectsOf(manager), written);
+    assert.deepEqual(await runningNow(), processes);
+    assert.match(await manager.run('service', 'logs', 'shop_web'), /hello/);
+  });
+
+  if (!isFirst) {
+    test('its history, events and revisions read the same', async () => {
+      assert.match(JSON.stringify(past), /shop_web.*blog_site.*Second edition/);
+      assert.partialDeepStrictEqual(await readPast(), past);
+    });
+
+    test('its token signs in, its route serves, and its first revision can be deployed again', async () => {
+      const host = manager.place as Host;
+      const args = ['-k', '-H', `Authorization: Bearer ${token}`, '--json', '{}'];
+      const { body } = await host.fetch(`https://${API_ADDRESS}/swarmd/v1/whoami`, {
+        args,
+        timeoutMs: 20_000,
+      });
+      assert.partialDeepStrictEqual(JSON.parse(body), { name: 'ci', role: 'deployer', stacks: ['blog'] });
+      const root = join(bed.directory, 'routes.pem');
+      writeFileSync(root, await manager.run('route', 'ca'));
+      const route = {
+        args: ['--cacert', root, '--noproxy', '*', '--resolve', `blog.test:443:${host.address}`],
+      };
+      await waitFor(
+        'the route',
+        async () => (await bed.client.fetch('https://blog.test/', route)).body === 'news\n',
+      );
+      await manager.run('stack', 'rollback', '-d', 'blog');
+      assert.equal((await manager.call('service.inspect', { ref: 'blog_site' })).spec.labels['edition'], '1');
     });
   }
-}
 
-let written: Objects;
-let processes: unknown;
-
-before(async () => {
-  await fillLog();
-  // Tasks and a secret in entries after the snapshot.
-  await manager.run('service', 'scale', '-d', 'shop_web=4');
-  await manager.waitForRunning('shop_web', 4);
-  await manager.call('secret.create', { spec: { name: 'late', labels: {}, data: 'eA==' } });
-  written = await objectsOf(manager);
-  processes = await runningNow();
-  await manager.run('snapshot', 'save', snapshot);
-  await stopForRestart(manager);
-  cpSync(raftDirectory, releaseLog, { recursive: true });
-});
-
-test('the release wrote every kind of object, and a compacted log with entries after its snapshot', async () => {
-  assert.deepEqual(
-    [...new Set(Object.keys(written).map((key) => key.split(' ')[0]))],
-    'cluster node service task network secret config credential volume outcome'.split(' '),
-  );
-  const { stdout } = await manager.attempt('log', 'inspect', '--format', 'json');
-  const log = [JSON.parse(stdout)].flat()[0] as {
-    firstIndex: number;
-    lastIndex: number;
-    snapshot: { index: number };
-  };
-  assert.ok(log.firstIndex > 1 && log.lastIndex > log.snapshot.index, stdout);
-});
-
-test('worker records of the release read the same', async () => {
-  const expected = await new releaseWorker.WorkerStore(manager.dataDir, silentLogger).load();
-  assert.equal(expected.tasks.length, 5);
-  assert.deepEqual(await new WorkerStore(manager.dataDir, silentLogger).load(), expected);
-});
-
-test('the data directory of the release opens intact, and its tasks are adopted', async () => {
-  await restartWith(manager, swarmdCommand);
-  assert.deepEqual(await objectsOf(manager), written);
-  assert.deepEqual(await runningNow(), processes);
-  assert.match(await manager.run('service', 'logs', 'shop_web'), /hello/);
-});
-
-test('a change of one label fails the comparison', async () => {
-  const { id, meta } = await manager.call('secret.inspect', { ref: 'late' });
-  await manager.call('secret.update', {
-    ref: id,
-    version: meta.version,
-    labels: { other: 'label' },
-    data: null,
+  test('a change of one label fails the comparison', async () => {
+    const { id, meta } = await manager.call('secret.inspect', { ref: 'late' });
+    await manager.call('secret.update', {
+      ref: id,
+      version: meta.version,
+      labels: { other: 'label' },
+      data: null,
+    });
+    assert.notDeepEqual((await objectsOf(manager))[`secret ${id}`], written[`secret ${id}`]);
   });
-  assert.notDeepEqual((await objectsOf(manager))[`secret ${id}`], written[`secret ${id}`]);
-});
 
-test("the release reads this version's worker records, and refuses its log and leaves it intact", async () => {
-  await manager.run('service', 'scale', '-d', 'shop_web=5');
-  await manager.waitForRunning('shop_web', 5);
-  const [objects, running] = [await objectsOf(manager), manager.taskProcesses()];
-  await stopForRestart(manager);
-  const [ofRelease, ofToday] = [releaseWorker.WorkerStore, WorkerStore].map(async (Store) =>
-    (await new Store(manager.dataDir, silentLogger).load()).tasks.map(({ task, status }) => ({
-      task,
-      status,
-    })),
-  );
-  assert.deepEqual(await ofRelease, await ofToday);
-  manager.command = commandOf(tree);
-  assert.match((await manager.attempt('daemon')).stderr, /has format 4, this swarmd reads 3/);
-  await restartWith(manager, swarmdCommand);
-  assert.deepEqual(await objectsOf(manager), objects);
-  assert.deepEqual(manager.taskProcesses(), running);
-  assert.deepEqual(globSync('**/*.corrupt', { cwd: manager.dataDir }), []);
-});
+  test("the release reads this version's worker records, and refuses its log and leaves it intact", async () => {
+    await manager.run('service', 'scale', '-d', 'shop_web=5');
+    await manager.waitForRunning('shop_web', 5);
+    const [objects, running] = [await objectsOf(manager), manager.taskProcesses()];
+    await stopForRestart(manager);
+    const [ofRelease, ofToday] = [releaseWorker.WorkerStore, WorkerStore].map(async (Store) =>
+      (await new Store(manager.dataDir, silentLogger).load()).tasks.map(({ task, status }) => ({
+        task,
+        status,
+      })),
+    );
+    assert.deepEqual(await ofRelease, await ofToday);
+    manager.command = commandOf(tree);
+    assert.match(
+      (await manager.attempt('daemon')).stderr,
+      isFirst ? /has format 4, this swarmd reads 3/ : /written by a newer swarmd \(feature level/,
+    );
+    await restartWith(manager, swarmdCommand);
+    assert.deepEqual(await objectsOf(manager), objects);
+    assert.deepEqual(manager.taskProcesses(), running);
+    assert.deepEqual(globSync('**/*.corrupt', { cwd: manager.dataDir }), []);
+  });
 
-test('a data directory that the release locked opens intact with its key', async () => {
-  await stopForRestart(manager);
-  rmSync(raftDirectory, { recursive: true });
-  cpSync(releaseLog, raftDirectory, { recursive: true });
-  await restartWith(manager, commandOf(tree));
-  await manager.run('swarm', 'update', '--autolock');
-  await waitFor('the log to be encrypted', () => manager.log().includes('log is encrypted'));
-  const { unlockKey } = await manager.call('cluster.unlock-key', { rotate: false });
-  const objects = await objectsOf(manager);
-  await restartWith(manager, swarmdCommand, unlockKey ?? '');
-  assert.deepEqual(await objectsOf(manager), objects);
-  await manager.stop();
-});
+  test('a data directory that the release locked opens intact with its key', async () => {
+    await stopForRestart(manager);
+    rmSync(raftDirectory, { recursive: true });
+    cpSync(releaseLog, raftDirectory, { recursive: true });
+    await restartWith(manager, commandOf(tree));
+    await manager.run('swarm', 'update', '--autolock');
+    await waitFor('the log to be encrypted', () => manager.log().includes('log is encrypted'));
+    const { unlockKey } = await manager.call('cluster.unlock-key', { rotate: false });
+    const objects = await objectsOf(manager);
+    await restartWith(manager, swarmdCommand, unlockKey ?? '');
+    assert.deepEqual(await objectsOf(manager), objects);
+    await manager.stop();
+  });
 
-test('a snapshot that the release saved is restored intact', async () => {
-  const restored = new Daemon(manager.place, 'restored');
-  const flags = ['--listen-addr', '127.0.0.1:0', '--advertise-addr', '127.0.0.1', '--availability', 'drain'];
-  const { code, stderr } = await restored.attempt('snapshot', 'restore', snapshot, ...flags);
-  assert.equal(code, 0, stderr);
-  // Read from the disk: once a daemon runs, it replaces the tasks of the old manager, which is lost to this cluster.
-  const known = await readIdentity(restored.dataDir);
-  assert.ok(known !== null);
-  const objects = flatten((await readState(restored.dataDir, known, silentLogger)).contents());
-  const withoutNodes = (all: Objects): unknown[] =>
-    Object.entries(all).filter(([key]) => !key.startsWith('node '));
-  assert.deepEqual(withoutNodes(objects), withoutNodes(written));
-  await restored.start('daemon', '--engine-host', 'none', '--dns-addr', '127.0.0.1:0');
-  assert.equal((await restored.call('node.list', {})).length, 2);
-});
+  test('a snapshot that the release saved is restored intact', async () => {
+    const restored = new Daemon(manager.place, 'restored');
+    const flags = [
+      '--listen-addr',
+      '127.0.0.1:0',
+      '--advertise-addr',
+      '127.0.0.1',
+      '--availability',
+      'drain',
+    ];
+    const { code, stderr } = await restored.attempt('snapshot', 'restore', snapshot, ...flags);
+    assert.equal(code, 0, stderr);
+    // Read from the disk: once a daemon runs, it replaces the tasks of the old manager, which is lost to this cluster.
+    const known = await readIdentity(restored.dataDir);
+    assert.ok(known !== null);
+    const objects = flatten((await readState(restored.dataDir, known, silentLogger)).contents(), release);
+    const withoutNodes = (all: Objects): Objects =>
+      Object.fromEntries(Object.entries(all).filter(([key]) => !key.startsWith('node ')));
+    assert.deepEqual(withoutNodes(objects), withoutNodes(written));
+    await restored.start('daemon', '--engine-host', 'none', '--dns-addr', '127.0.0.1:0');
+    assert.equal((await restored.call('node.list', {})).length, 2);
+  });
+}

@@ -1,117 +1,175 @@
 /**
- * Nothing of the release's interface is missing, and its command line and typed client work with this daemon.
+ * Nothing of a release's interface is missing, and its command line and typed client work with this daemon.
  * @needs hosts release
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, before, describe, test } from 'node:test';
 import type { connectApi } from '../../src/http/client.ts';
-import { commandOf, editedCopy, importFrom, releaseTree } from '../support/release.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
+import {
+  commandOf,
+  editedCopy,
+  importFrom,
+  type Release,
+  releases,
+  releaseTree,
+} from '../support/release.ts';
 import { swarmdCommand } from '../support/swarmd-command.ts';
-import { currentInterface, type Facts, missingFacts, releasedInterface } from './lib/declared-interface.ts';
-import { makeTestBed } from './lib/hosts.ts';
-import { restartWith, startRichRelease } from './lib/rich-state.ts';
+import type { Daemon } from './lib/daemon.ts';
+import {
+  currentInterface,
+  type Facts,
+  loadedFiles,
+  missingFacts,
+  releasedInterface,
+} from './lib/declared-interface.ts';
+import { makeTestBed, type TestBed } from './lib/hosts.ts';
+import { restartWith, startRichRelease, subscribeFramework } from './lib/rich-state.ts';
 import { dockerRoutes, servedInterface } from './lib/served-interface.ts';
 
-const bed = await makeTestBed({ hosts: 1 });
-after(() => bed.remove());
-const { manager } = await startRichRelease(bed);
+const current = await currentInterface();
 
-const released = releaseTree();
 /** A release that had one more of everything: the comparisons must find each of these missing today. */
-const richer = editedCopy(released, join(bed.directory, 'richer'), [
-  [
-    '  registerCompletion(program, run);',
-    "program.sub('lost', '').value('--gone <x>', process.env.SWARMD_GONE ?? '');",
-  ],
-  ['export const metricDefinitions = {', "export const metricDefinitions = { swarmd_gone: gauge(''),"],
-  ["known: ['max_moves',", "known: ['gone', 'max_moves',"],
-  ['{ Mode: text, Ports:', '{ Gone: list(text), Mode: text, Ports:'],
-  ['"scripts": {', '"scripts": { "gone": "",'],
-  ['export function connectApi', 'export const gone = 1;\nexport function connectApi'],
-  ["  'cluster.inspect': { about:", "  'cluster.gone': { parameters: {} },\n  'cluster.inspect': { about:"],
-  ["    nodes: view.count('node'),", "nodes: view.count('node'), gone: 1,"],
-  ["  ['GET', '/swarm', inspectSwarm],", "['GET', '/swarm', inspectSwarm], ['GET', '/gone', inspectSwarm],"],
-  ['    RootRotationInProgress:', 'Gone: true, RootRotationInProgress:'],
-]);
-const routes = await dockerRoutes(richer);
-const releasedRoutes = routes.filter(([, path]) => path !== '/gone');
+function richerCopy(release: Release, target: string): string {
+  const shape = `'cluster.inspect': { ${release === '0.1.0' ? 'about' : 'summary'}:`;
+  return editedCopy(releaseTree(release), target, [
+    [
+      '  registerCompletion(program, run);',
+      "program.sub('lost', '').value('--gone <x>', process.env.SWARMD_GONE ?? '');",
+    ],
+    ['export const metricDefinitions = {', "export const metricDefinitions = { swarmd_gone: gauge(''),"],
+    ["known: ['max_moves',", "known: ['gone', 'max_moves',"],
+    ['{ Mode: text, Ports:', '{ Gone: list(text), Mode: text, Ports:'],
+    ['"scripts": {', '"scripts": { "gone": "",'],
+    ['export function connectApi', 'export const gone = 1;\nexport function connectApi'],
+    // From 0.2.0 on, every operation is in the table of permissions.
+    ...(release === '0.1.0'
+      ? []
+      : [
+          [
+            "'cluster.inspect': ['viewer',",
+            "'cluster.gone': ['viewer', 'read'], 'cluster.inspect': ['viewer',",
+          ] as const,
+          ["'GET /swarm':", "'GET /gone': 'cluster.inspect', 'GET /swarm':"] as const,
+        ]),
+    [shape, `'cluster.gone': { summary: '', parameters: {} }, ${shape}`],
+    ["    nodes: view.count('node'),", "nodes: view.count('node'), gone: 1,"],
+    [
+      "  ['GET', '/swarm', inspectSwarm],",
+      "['GET', '/swarm', inspectSwarm], ['GET', '/gone', inspectSwarm],",
+    ],
+    ['    RootRotationInProgress:', 'Gone: true, RootRotationInProgress:'],
+  ]);
+}
 
-let served: Record<'released' | 'richer' | 'current', Facts>;
+for (const release of releases) describe(release, () => interfaceTests(release));
 
-before(async () => {
-  const ofRelease = await servedInterface(manager, releasedRoutes);
-  await restartWith(manager, commandOf(richer));
-  const ofRicher = await servedInterface(manager, routes);
-  await restartWith(manager, swarmdCommand);
-  served = { released: ofRelease, richer: ofRicher, current: await servedInterface(manager, routes) };
-});
+function interfaceTests(release: Release): void {
+  const released = releaseTree(release);
+  let bed: TestBed;
+  let manager: Daemon;
+  let richer: string;
+  let served: Record<'released' | 'richer' | 'current', Facts>;
 
-test('commands, flags, variables, metrics, compose keys, request fields, scripts and client exports are kept', async () => {
-  assert.deepEqual(missingFacts(await releasedInterface(released), await currentInterface()), []);
-});
+  after(() => bed.remove());
+  before(async () => {
+    bed = await makeTestBed({ hosts: 1 });
+    ({ manager } = await startRichRelease(bed, release));
+    richer = richerCopy(release, join(bed.directory, 'richer'));
+    const routes = await dockerRoutes(richer, release);
+    const releasedRoutes = routes.filter(([, path]) => path !== '/gone');
+    const ofRelease = await servedInterface(manager, releasedRoutes);
+    await restartWith(manager, commandOf(richer));
+    const ofRicher = await servedInterface(manager, routes);
+    await restartWith(manager, swarmdCommand);
+    served = { released: ofRelease, richer: ofRicher, current: await servedInterface(manager, routes) };
+  });
 
-test('routes, methods, parameters and the fields of responses are kept, in both APIs', () => {
-  // The one bound that has changed allows more: a service may scale to zero.
-  const least = '.components.schemas.ServiceSpec.properties.autoscale.properties.min.minimum';
-  assert.deepEqual(missingFacts(served.released, served.current), [`description: ${least} 1`]);
-  assert.ok(served.current['description']?.includes(`${least} 0`));
-});
+  test('commands, flags, variables, metrics, compose keys, request fields, scripts and client exports are kept', async () => {
+    assert.deepEqual(missingFacts(await releasedInterface(released, release), current), []);
+  });
 
-test('each comparison finds what is missing', async () => {
-  const missing = [
-    ...missingFacts(await releasedInterface(richer), await currentInterface()),
-    ...missingFacts(served.richer, served.current),
-  ];
-  const expected = [
-    'commands: swarmd lost takes 0 arguments',
-    'commands: swarmd lost --gone VALUE',
-    'environment: SWARMD_GONE',
-    'metrics: gauge swarmd_gone{}',
-    'compose: rebalanceKeys reads gone',
-    'docker requests: swarm.ServiceSpec.EndpointSpec.Gone[] string',
-    'package: scripts gone',
-    'client: gone',
-    'description: .paths./swarmd/v1/cluster.gone.post.operationId cluster.gone',
-    'responses: /swarmd/v1/cluster.inspect .gone number',
-    'docker: GET /gone returns 200',
-    'docker: GET /swarm .Gone boolean',
-  ];
-  assert.deepEqual(
-    expected.filter((fact) => !missing.includes(fact)),
-    [],
-  );
-});
+  test('routes, methods, parameters and the fields of responses are kept, in both APIs', () => {
+    // The one bound that has changed allows more: a service may scale to zero.
+    const least = '.components.schemas.ServiceSpec.properties.autoscale.properties.min.minimum';
+    assert.deepEqual(
+      missingFacts(served.released, served.current),
+      release === '0.1.0' ? [`description: ${least} 1`] : [],
+    );
+    assert.ok(served.current['description']?.includes(`${least} 0`));
+  });
 
-test('lists print the same with the command line of the release', async () => {
-  for (const list of ['node', 'service', 'stack', 'network']) {
-    const outputs: string[] = [];
-    for (const command of [swarmdCommand, commandOf(released)]) {
-      manager.command = command;
-      outputs.push(await manager.run(list, 'ls'));
+  test('each comparison finds what is missing', async () => {
+    const missing = [
+      ...missingFacts(await releasedInterface(richer, release), current),
+      ...missingFacts(served.richer, served.current),
+    ];
+    const expected = [
+      'commands: swarmd lost takes 0 arguments',
+      'commands: swarmd lost --gone VALUE',
+      'environment: SWARMD_GONE',
+      'metrics: gauge swarmd_gone{}',
+      'compose: rebalanceKeys reads gone',
+      'docker requests: swarm.ServiceSpec.EndpointSpec.Gone[] string',
+      'package: scripts gone',
+      'client: gone',
+      'description: .paths./swarmd/v1/cluster.gone.post.operationId cluster.gone',
+      'responses: /swarmd/v1/cluster.inspect .gone number',
+      'docker: GET /gone returns 200',
+      'docker: GET /swarm .Gone boolean',
+    ];
+    assert.deepEqual(
+      expected.filter((fact) => !missing.includes(fact)),
+      [],
+    );
+  });
+
+  test('lists print the same with the command line of the release', async () => {
+    const later = release === '0.1.0' ? [] : ['grant', 'quota'];
+    for (const list of ['node', 'service', 'stack', 'network', ...later]) {
+      const outputs: string[] = [];
+      for (const command of [swarmdCommand, commandOf(released)]) {
+        manager.command = command;
+        outputs.push(await manager.run(list, 'ls'));
+      }
+      assert.equal(outputs[0], outputs[1]);
     }
-    assert.equal(outputs[0], outputs[1]);
-  }
-});
+  });
 
-test('the command line of the release drives this daemon', async () => {
-  manager.command = commandOf(released);
-  await manager.run('service', 'create', '-d', '--runtime', 'process', '--name', 'old', 'sleep', '600');
-  await manager.run('service', 'update', '-d', '--replicas', '2', 'old');
-  await manager.waitForRunning('old', 2);
-  assert.equal(await manager.run('exec', 'old.1', 'echo', 'inside'), 'inside\n');
-  assert.match(await manager.run('service', 'logs', 'shop_web'), /hello/);
-  await manager.run('service', 'rm', 'old');
-  assert.partialDeepStrictEqual(await manager.cli(['service', 'inspect', 'absent']), { code: 1 });
-});
+  test('the command line of the release drives this daemon', async () => {
+    manager.command = commandOf(released);
+    await manager.run('service', 'create', '-d', '--runtime', 'process', '--name', 'old', 'sleep', '600');
+    await manager.run('service', 'update', '-d', '--replicas', '2', 'old');
+    await manager.waitForRunning('old', 2);
+    assert.equal(await manager.run('exec', 'old.1', 'echo', 'inside'), 'inside\n');
+    assert.match(await manager.run('service', 'logs', 'shop_web'), /hello/);
+    await manager.run('service', 'rm', 'old');
+    assert.partialDeepStrictEqual(await manager.cli(['service', 'inspect', 'absent']), { code: 1 });
+  });
 
-test('the typed client of the release drives this daemon', async () => {
-  const client = await importFrom<{ connectApi: typeof connectApi }>(released, 'src/http/client.ts');
-  const api = client.connectApi(`unix://${manager.socketPath}`);
-  after(() => api.close());
-  const options = { signal: AbortSignal.timeout(20_000) };
-  const spec = { name: 'typed', labels: {}, data: 'eA==' };
-  const { id } = await api.call('config.create', { spec }, options);
-  assert.partialDeepStrictEqual(await api.call('config.inspect', { ref: id }, options), { spec });
-  await assert.rejects(api.call('config.create', { spec }, options), { code: 'ALREADY_EXISTS' });
-});
+  test('the typed client of the release drives this daemon', async () => {
+    const client = await importFrom<{ connectApi: typeof connectApi }>(released, 'src/http/client.ts');
+    const api = client.connectApi(`unix://${manager.socketPath}`);
+    after(() => api.close());
+    const options = { signal: AbortSignal.timeout(20_000) };
+    const spec = { name: 'typed', labels: {}, data: 'eA==' };
+    const { id } = await api.call('config.create', { spec }, options);
+    assert.partialDeepStrictEqual(await api.call('config.inspect', { ref: id }, options), { spec });
+    await assert.rejects(api.call('config.create', { spec }, options), { code: 'ALREADY_EXISTS' });
+  });
+
+  if (release === '0.1.0') return;
+
+  test('the framework client of the release resumes its framework', async () => {
+    const { id } = await manager.call('framework.inspect', { ref: 'batch' });
+    assert.equal(await subscribeFramework(manager, release), id);
+  });
+
+  test("the release's compose, Kubernetes and Marathon files mean the same", async () => {
+    assert.partialDeepStrictEqual(
+      await loadedFiles(projectRoot, released),
+      await loadedFiles(released, released),
+    );
+  });
+}

@@ -1,13 +1,14 @@
 /**
- * A running cluster of the release is upgraded node by node, as docs/UPGRADES.md says, under writes and requests.
+ * A running cluster of each release is upgraded node by node, as docs/UPGRADES.md says, under writes and requests.
  * @needs hosts release
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { afterEach, test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
+import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { version } from '../../src/system/program.ts';
-import { commandOf, releaseTree } from '../support/release.ts';
+import { commandOf, type Release, releases, releaseTree } from '../support/release.ts';
 import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon } from './lib/daemon.ts';
@@ -45,7 +46,7 @@ async function waitForNodes(accept: (versions: readonly string[]) => boolean): P
   });
 }
 
-before(async () => {
+async function startCluster(release: Release): Promise<void> {
   bed = await makeTestBed({ hosts: 4 });
   hosts = bed.hosts as typeof hosts;
   engines = new Map([hosts[0], hosts[3]].map((host) => [host, new Engine(host)]));
@@ -61,20 +62,22 @@ before(async () => {
   ];
   managers = [first, others[0], others[1]];
   worker = others[2];
-  for (const daemon of [first, ...others]) daemon.command = commandOf(releaseTree());
+  for (const daemon of [first, ...others]) daemon.command = commandOf(releaseTree(release));
   await first.start('init', ...flagsOf(first));
   const tokens = await first.call('cluster.tokens', { rotate: null });
   for (const daemon of others) {
     const token = daemon === worker ? tokens.worker : tokens.manager;
     await daemon.start('join', ...flagsOf(daemon), '--token', token, `${hosts[0].address}:2377`);
   }
-  await waitForNodes((versions) => versions.every((one) => one === '0.1.0'));
+  await waitForNodes((versions) => versions.every((one) => one === release));
   const create = ['service', 'create', '-d', '--no-resolve-image', '--replicas', '4', '--name'];
-  await first.run(...create, 'web', '--publish', '8080:80', BUSYBOX_IMAGE);
+  const route = release === '0.1.0' ? [] : ['--route', 'http://*=80'];
+  await first.run(...create, 'web', '--publish', '8080:80', ...route, BUSYBOX_IMAGE);
   await first.run(...create, 'sleeper', '--runtime', 'process', 'sleep', '600');
   for (const [name, count] of Object.entries(SERVICES)) await first.waitForRunning(name, count, 60_000);
-});
-after(() => bed.remove());
+}
+
+afterEach(() => bed.remove());
 
 /** Every task that ever existed, and every process and container: a move or a restart changes it. */
 async function placement(): Promise<unknown> {
@@ -115,9 +118,13 @@ async function write(acknowledged: string[], signal: AbortSignal): Promise<void>
   }
 }
 
-test('no task is moved or restarted, no request fails and no acknowledged write is lost', async (t) => {
-  const urls = [hosts[0], hosts[3]].map(({ address }) => `http://${address}:8080/`);
-  for (const url of urls) await waitFor(url, () => bed.client.fetch(url));
+async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void> {
+  await startCluster(release);
+  const ports = release === '0.1.0' ? [8080] : [8080, 80];
+  const urls = [hosts[0], hosts[3]].flatMap(({ address }) =>
+    ports.map((port) => `http://${address}:${port}/`),
+  );
+  for (const url of urls) await waitFor(url, async () => (await bed.client.fetch(url)).status === 200);
   const placed = await placement();
   const loadScript = join(import.meta.dirname, 'lib/steady-load.ts');
   const load = bed.client.spawn([process.execPath, loadScript, ...urls.map((url) => `new=${url}`)], 'load');
@@ -142,6 +149,10 @@ test('no task is moved or restarted, no request fails and no acknowledged write 
     const wanted = acknowledged.length + WRITES_BETWEEN_STEPS;
     await waitFor('writes in the mixed cluster', () => acknowledged.length >= wanted);
   }
+  await waitFor(
+    'the feature level to rise',
+    async () => (await managers[0].call('cluster.inspect', {})).featureLevel === SUPPORTED_FEATURE_LEVEL,
+  );
   writing.abort();
   await writer;
   await load.stop(30_000);
@@ -163,4 +174,8 @@ test('no task is moved or restarted, no request fails and no acknowledged write 
   // The comparison notices a restart, and the upgraded cluster still replaces tasks.
   await managers[0].run('service', 'update', '-d', '--force', 'sleeper');
   await waitFor('a replaced task', async () => !isDeepStrictEqual(await placement(), placed));
-});
+}
+
+for (const release of releases)
+  test(`from ${release}, no task is moved or restarted, no request fails and no acknowledged write is lost`, (t) =>
+    upgradeUnderLoad(t, release));

@@ -21,7 +21,7 @@ after(() => cluster.remove());
 const CURRENT = SUPPORTED_FEATURE_LEVEL;
 const NEXT = CURRENT + 1;
 const NEW_FEATURE = `{ name: 'the label "next"', level: ${NEXT}, isUsedBy: (action) => action.object?.spec?.labels?.next !== undefined }`;
-const released = commandOf(releaseTree());
+const released = commandOf(releaseTree('0.1.0'));
 const next = commandOf(
   editedCopy(projectRoot, join(cluster.place.directory, 'next'), [
     ['SUPPORTED_FEATURE_LEVEL: number =', 'SUPPORTED_FEATURE_LEVEL: number = 1 +'],

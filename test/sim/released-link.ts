@@ -17,8 +17,8 @@ export async function releasedLink(): Promise<typeof ManagerLink> {
     'src/system',
     'src/worker',
   ])
-    cpSync(join(releaseTree(), name), join(copy.path, name), { recursive: true });
-  symlinkSync(join(releaseTree(), 'node_modules'), join(copy.path, 'node_modules'));
+    cpSync(join(releaseTree('0.1.0'), name), join(copy.path, name), { recursive: true });
+  symlinkSync(join(releaseTree('0.1.0'), 'node_modules'), join(copy.path, 'node_modules'));
   const errors = new URL('../../src/base/errors.ts', import.meta.url).href;
   writeFileSync(join(copy.path, 'src/base/errors.ts'), `export * from '${errors}';`);
   const { ManagerLink: Released } = await importFrom<{ ManagerLink: ReleasedClass }>(

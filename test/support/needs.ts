@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { projectRoot } from '../../tools/imports/check.ts';
 
-/** The commit of the last release, which the compatibility tests run. */
-export const RELEASE_COMMIT = 'f07da4c';
+/** The commit of each release, which the compatibility tests run. */
+export const RELEASE_COMMITS = { '0.1.0': 'f07da4c', '0.2.0': '2b86942b' } as const;
 
 /** Where Debian 12's package puts PostgreSQL. */
 export const POSTGRES_HOME = '/usr/lib/postgresql/15';
@@ -101,6 +101,8 @@ export interface Machine {
   readonly hasFile: (path: string) => boolean;
   readonly hasCommit: (commit: string) => boolean;
   readonly canMakeNamespaces: () => boolean;
+  readonly canRunContainers: () => boolean;
+  readonly hasCurrentCompose: () => boolean;
   readonly canReachRegistry: () => boolean;
 }
 
@@ -113,6 +115,28 @@ function canReachRegistry(): boolean {
   } finally {
     rmSync(cache, { recursive: true, force: true });
   }
+}
+
+/** Whether a test that this machine cannot run is a failure, as in CI. */
+export function isEverythingRequired(): boolean {
+  return process.env['SWARMD_TEST_REQUIRE'] === 'all';
+}
+
+const ENGINE_PROBE = 'test/support/engine-probe.ts';
+let runsContainers: boolean | undefined;
+
+/** Where every test must run there is nothing to decide, and the tests' own failures say more. */
+function canRunContainers(): boolean {
+  runsContainers ??=
+    isEverythingRequired() ||
+    spawnSync(process.execPath, [ENGINE_PROBE], { cwd: projectRoot, timeout: 120_000 }).status === 0;
+  return runsContainers;
+}
+
+/** conda-forge's build does not know its version, so only one that is known to be older is rejected. */
+function hasCurrentCompose(): boolean {
+  const { status, stdout } = spawnSync('docker-compose', ['version'], { encoding: 'utf8' });
+  return status === 0 && !/compose version v?[1-4]\./i.test(stdout);
 }
 
 /** The machine this runs on. */
@@ -132,6 +156,8 @@ export const thisMachine: Machine = {
   hasCommit: (commit) =>
     spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: projectRoot }).status === 0,
   canMakeNamespaces: () => spawnSync('unshare', ['--net', '--mount', 'true']).status === 0,
+  canRunContainers,
+  hasCurrentCompose,
   canReachRegistry,
 };
 
@@ -160,6 +186,10 @@ const namespaces = condition(
   (machine) => machine.canMakeNamespaces(),
   'the right to make namespaces and mounts: run it on a machine of its own or in a privileged container',
 );
+const containers = condition(
+  (machine) => machine.canRunContainers(),
+  `an engine that can run containers: \`node ${ENGINE_PROBE}\` shows why this one cannot`,
+);
 const arm64Libraries: Check = (machine) =>
   installAdvice(Object.entries(ARM64_LIBRARIES).filter(([path]) => !machine.hasFile(path)));
 
@@ -179,13 +209,14 @@ const checks = {
     ]),
   ],
   root: [root],
-  engine: [root, commands(ENGINE), namespaces],
-  hosts: [root, commands(HOSTS), namespaces],
-  tunnel: [root, commands(TUNNEL), namespaces],
-  dns: [root, commands(DNS), namespaces],
-  images: [root, commands(IMAGES), namespaces],
-  firewalls: [root, commands(FIREWALLS), namespaces],
-  ssh: [root, commands(SSH), namespaces],
+  mounts: [root, namespaces],
+  engine: [root, commands(ENGINE), namespaces, containers],
+  hosts: [root, commands(HOSTS), namespaces, containers],
+  tunnel: [root, commands(TUNNEL), namespaces, containers],
+  dns: [root, commands(DNS), namespaces, containers],
+  images: [root, commands(IMAGES), namespaces, containers],
+  firewalls: [root, commands(FIREWALLS), namespaces, containers],
+  ssh: [root, commands(SSH), namespaces, containers],
   ansible: [
     commands([{ command: 'ansible-playbook', from: 'ansible' }]),
     condition(
@@ -201,8 +232,8 @@ const checks = {
   ],
   compose: [
     condition(
-      (machine) => machine.hasCommand('docker-compose'),
-      'docker-compose: export PATH="$(.ci/fetch-conda docker-compose 5):$PATH"',
+      (machine) => machine.hasCurrentCompose(),
+      'docker-compose 5: export PATH="$(.ci/fetch-conda docker-compose 5):$PATH"',
     ),
   ],
   postgres: [
@@ -214,9 +245,11 @@ const checks = {
   arm64: [commands([{ command: 'qemu-aarch64-static', from: 'qemu-user-static' }]), arm64Libraries],
   release: [
     commands([{ command: 'git', from: 'git' }]),
-    condition(
-      (machine) => machine.hasCommit(RELEASE_COMMIT),
-      `commit ${RELEASE_COMMIT} in the git history: use a full clone, or git fetch --unshallow`,
+    ...Object.values(RELEASE_COMMITS).map((commit) =>
+      condition(
+        (machine) => machine.hasCommit(commit),
+        `commit ${commit} in the git history: use a full clone, or git fetch --unshallow`,
+      ),
     ),
   ],
   registry: [
@@ -237,6 +270,12 @@ export function missingFor(need: Need, machine: Machine): string[] {
     if (missing.length > 0) return missing;
   }
   return [];
+}
+
+/** The `skip` option of a single test with this need. */
+export function skipWithout(need: Need): string | false {
+  const [missing] = isEverythingRequired() ? [] : missingFor(need, thisMachine);
+  return missing !== undefined && `needs ${missing}`;
 }
 
 /** The needs that the header of a test file lists, sorted. Throws on an unknown word. */

@@ -1,4 +1,4 @@
-/** Other versions of swarmd for compatibility tests: the last release from the git history, and edited copies of a tree. */
+/** Other versions of swarmd for compatibility tests: the releases from the git history, and edited copies of a tree. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
@@ -17,23 +17,27 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { projectRoot } from '../../tools/imports/check.ts';
-import { RELEASE_COMMIT } from './needs.ts';
+import { RELEASE_COMMITS } from './needs.ts';
+
+export type Release = keyof typeof RELEASE_COMMITS;
+export const releases = Object.keys(RELEASE_COMMITS) as readonly Release[];
 
 interface Lockfile {
   readonly packages: Readonly<Record<string, { version?: string; dev?: boolean; optional?: boolean }>>;
 }
 
 /** The release's source tree with its dependencies, unpacked once and shared by all test files. */
-export function releaseTree(): string {
+export function releaseTree(release: Release): string {
+  const commit = RELEASE_COMMITS[release];
   const key = hash(
     'sha256',
     `${projectRoot} ${readFileSync(join(projectRoot, 'package-lock.json'), 'utf8')}`,
   );
-  const tree = join(tmpdir(), `swarmd-release-${process.getuid?.()}-${RELEASE_COMMIT}-${key.slice(0, 12)}`);
+  const tree = join(tmpdir(), `swarmd-release-${process.getuid?.()}-${commit}-${key.slice(0, 12)}`);
   if (existsSync(tree)) return tree;
   const partial = mkdtempSync(`${tree}.`);
   try {
-    const input = execFileSync('git', ['archive', RELEASE_COMMIT], {
+    const input = execFileSync('git', ['archive', commit], {
       cwd: projectRoot,
       maxBuffer: 2 ** 28,
     });

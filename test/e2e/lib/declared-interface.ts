@@ -1,9 +1,9 @@
 /**
  * The interface that a version declares in its source, as lists of facts. A later version must keep every fact.
  *
- * The imports here are the only place where the comparison depends on today's layout.
+ * The paths here are the only place where the comparison depends on today's layout.
  */
-import { globSync, mkdtempDisposableSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, mkdtempDisposableSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { SwarmdCommand } from '../../../src/cli/command.ts';
@@ -15,7 +15,7 @@ import { metricDefinitions } from '../../../src/model/metrics.ts';
 import * as composeKeys from '../../../src/compose/service/keys.ts';
 import { TestCli } from '../../support/cli.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
-import { importFrom } from '../../support/release.ts';
+import { importFrom, type Release } from '../../support/release.ts';
 
 /** Facts by the part of the interface that they describe. */
 export type Facts = Readonly<Record<string, readonly string[]>>;
@@ -24,8 +24,9 @@ const program = createProgram({ cli: new TestCli().cliEnv(), exitCode: 0 });
 const current = { program, TestCli, client, dockerSchema, metricDefinitions, composeKeys };
 type Modules = typeof current;
 
-/** The release's CLI, in which the `CliEnv` is called `outside`. */
+/** A release's CLI. 0.1.0 has `makeProgram`, and calls the `CliEnv` `outside`. */
 interface ReleasedCli {
+  createProgram: typeof createProgram;
   makeProgram(run: { outside: unknown; exitCode: number }): SwarmdCommand;
   TestCli: new () => TestCli & { outside(): unknown };
 }
@@ -36,16 +37,22 @@ export function currentInterface(): Promise<Facts> {
 }
 
 /** The facts of a tree with the release's layout. */
-export async function releasedInterface(tree: string): Promise<Facts> {
+export async function releasedInterface(tree: string, release: Release): Promise<Facts> {
+  const isFirst = release === '0.1.0';
   const released = await importFrom<ReleasedCli>(tree, 'src/cli/program.ts');
   const ReleasedTestCli = (await importFrom<ReleasedCli>(tree, 'test/support/cli.ts')).TestCli;
   return factsOf(tree, {
-    program: released.makeProgram({ outside: new ReleasedTestCli().outside(), exitCode: 0 }),
+    program: isFirst
+      ? released.makeProgram({ outside: new ReleasedTestCli().outside(), exitCode: 0 })
+      : released.createProgram({ cli: new ReleasedTestCli().cliEnv(), exitCode: 0 }),
     TestCli: ReleasedTestCli,
     metricDefinitions: (await importFrom<Modules>(tree, 'src/model/metrics.ts')).metricDefinitions,
     client: await importFrom(tree, 'src/http/client.ts'),
     dockerSchema: await importFrom(tree, 'src/http/docker/schema.ts'),
-    composeKeys: await importFrom(tree, 'src/stack/service-keys.ts'),
+    composeKeys: await importFrom(
+      tree,
+      isFirst ? 'src/stack/service-keys.ts' : 'src/compose/service/keys.ts',
+    ),
   });
 }
 
@@ -73,11 +80,49 @@ async function factsOf(tree: string, modules: Modules): Promise<Facts> {
     'docker requests': Object.values<Decoder<unknown>>(modules.dockerSchema).flatMap((decoder) =>
       requestFacts(decoder.type, (value) => decoder.read(value, { struct: '', path: [] }), fieldNames),
     ),
-    package: ['scripts', 'bin'].flatMap((key) =>
+    package: ['scripts', 'bin', 'exports'].flatMap((key) =>
       Object.keys(manifest[key] ?? {}).map((name) => `${key} ${name}`),
+    ),
+    'package exports': await exportFacts(tree),
+    'error codes': Object.keys(
+      (await importFrom<{ errorCodes: object }>(tree, 'src/base/errors.ts')).errorCodes,
     ),
     client: [...Object.keys(modules.client), ...Object.keys(modules.client.connectApi('unix:///unused'))],
   };
+}
+
+/** The values and types that the npm package exports, and the members of its classes. 0.1.0 exported nothing. */
+async function exportFacts(tree: string): Promise<string[]> {
+  const path = 'src/client/index.ts';
+  if (!existsSync(join(tree, path))) return [];
+  const values = await importFrom<Record<string, { prototype?: object }>>(tree, path);
+  return [
+    ...(readFileSync(join(tree, path), 'utf8').match(/(?<=^export[^;]*)\b\w+(?=,| \})/gm) ?? []),
+    ...Object.entries(values).flatMap(([name, { prototype = {} }]) =>
+      Object.getOwnPropertyNames(prototype).map((member) => `${name}.${member}`),
+    ),
+  ];
+}
+
+/** The stacks that the loaders of `tree` make of sample files of `released`, one of which has every compose key. */
+export async function loadedFiles(tree: string, released: string): Promise<unknown[]> {
+  type Module = Record<string, (...args: unknown[]) => Record<string, unknown>>;
+  const { load } = await importFrom<Module>(tree, 'test/support/fixtures/stack-files.ts');
+  const { translateText } = await importFrom<Module>(tree, 'test/support/fixtures/formats.ts');
+  const { readKubernetes } = await importFrom<Module>(tree, 'src/formats/kubernetes/front-end.ts');
+  const { readMarathon } = await importFrom<Module>(tree, 'src/formats/marathon/front-end.ts');
+  const text = (path: string): string => readFileSync(join(released, 'test', path), 'utf8');
+  return [
+    load(text('support/fixtures/every-key.yml')),
+    translateText(readKubernetes, text('programs/guestbook.yaml')),
+    translateText(readKubernetes, text('programs/etcd.yaml')),
+    translateText(readMarathon, text('programs/notes.json')),
+  ].map(({ services, networks, secrets, configs }) => [
+    [...(services as unknown[])],
+    networks,
+    secrets,
+    configs,
+  ]);
 }
 
 /** The variables that `init` reads before it would start a daemon: some names are computed, and appear in no source file. */

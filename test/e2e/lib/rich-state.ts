@@ -1,8 +1,10 @@
-/** A one-node cluster of the release that holds every kind of object. */
+/** A one-node cluster of a release that holds every kind of object. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { commandOf, releaseTree } from '../../support/release.ts';
+import type { Framework } from '../../../src/client/index.ts';
+import { TestRepository } from '../../support/git-repository.ts';
+import { commandOf, importFrom, type Release, releaseTree } from '../../support/release.ts';
 import { waitFor } from '../../support/wait.ts';
 import { Daemon } from './daemon.ts';
 import { Engine } from './engine.ts';
@@ -45,18 +47,98 @@ secrets:
   password: {external: true}
 `;
 
+/** The volume's name could be of two stacks, so its origin is stored. */
+const blogCompose = (edition: number): string => `
+services:
+  site:
+    image: ${BUSYBOX_IMAGE}
+    command: [sh, -c, "echo news > /pages/index.html; exec httpd -f -p 80 -h /pages"]
+    volumes: ["all_pages:/pages"]
+    x-routes: ["blog.test=80,issuer=cluster", "ordered.example.com=80"]
+    deploy:
+      labels: {edition: "${edition}"}
+      x-priority: 5
+volumes:
+  all_pages:
+`;
+
+/** An identity provider that serves only its metadata, on the host's loopback. */
+const ISSUER = 'http://127.0.0.1:9000';
+const PROVIDER = `
+const issuer = '${ISSUER}';
+const metadata = { issuer, authorization_endpoint: issuer, token_endpoint: issuer, jwks_uri: issuer };
+require('node:http')
+  .createServer((_, response) => response.setHeader('content-type', 'application/json').end(JSON.stringify(metadata)))
+  .listen(9000, '127.0.0.1');
+`;
+
+/** Where the manager accepts tokens, on its host. */
+export const API_ADDRESS = '127.0.0.1:2376';
+
+export interface RichCluster {
+  readonly manager: Daemon;
+  readonly engine: Engine;
+  /** Of the deployer `ci`; 0.1.0 has no tokens. */
+  readonly token: string | null;
+}
+
+/** Subscribes the framework `batch` with the release's client, and leaves it without a stream. Returns its id. */
+export async function subscribeFramework(manager: Daemon, release: Release): Promise<string | undefined> {
+  const client = await importFrom<{ Framework: typeof Framework }>(
+    releaseTree(release),
+    'src/client/index.ts',
+  );
+  const hosts = [`unix://${manager.socketPath}`];
+  const framework = new client.Framework({ name: 'batch', hosts, failoverTimeoutMs: 3_600_000 });
+  for await (const { kind } of framework.events()) if (kind === 'subscribed') framework.close();
+  return framework.id;
+}
+
+/** Adds the kinds of objects that came with 0.2.0. Returns a token. */
+async function addLaterObjects(manager: Daemon, release: Release): Promise<string> {
+  const host = manager.place as Host;
+  const provider = host.spawn([process.execPath, '--input-type=commonjs', '-e', PROVIDER], 'provider');
+  await waitFor('the identity provider', () => host.fetch(ISSUER));
+  for (const line of [
+    `oidc set --issuer ${ISSUER} --client-id swarmd --group staff=viewer`,
+    'join-token create --name rack --uses 3 --label rack=1 worker',
+    'grant add blog privileged',
+    'quota set --tasks 20 blog',
+    `webhook create --alert update-failed chat ${ISSUER}/hook`,
+    'framework weight batch 2',
+    `image push -d ${BUSYBOX_IMAGE}`,
+    // Nothing listens there: the account is stored, and the order fails.
+    'swarm update --acme-email ops@example.com --acme-accept-terms --acme-directory https://127.0.0.1:9001/dir',
+  ])
+    await manager.run(...line.split(' '));
+  await provider.stop();
+  await subscribeFramework(manager, release);
+  const repository = new TestRepository(join(host.directory, 'blog'));
+  repository.commit('First edition', { 'compose.yml': blogCompose(1) });
+  const follow = ['--follow', repository.path, '--interval', '1h', '--resolve-image', 'never'];
+  await manager.run('stack', 'deploy', ...follow, '-c', 'compose.yml', 'blog');
+  await manager.waitForRunning('blog_site', 1, 60_000);
+  repository.commit('Second edition', { 'compose.yml': blogCompose(2) });
+  await manager.call('source.sync', { stack: 'blog', force: false });
+  await waitFor('the order to fail', async () =>
+    JSON.stringify(await manager.call('route.list', { stack: null, service: null })).includes('"retryAt"'),
+  );
+  return (await manager.call('identity.create', { name: 'ci', role: 'deployer', stacks: ['blog'] })).token;
+}
+
 /** Starts the release on the bed's first host, deploys the stack `shop`, and waits until nothing changes any more. */
-export async function startRichRelease(bed: TestBed): Promise<{ manager: Daemon; engine: Engine }> {
+export async function startRichRelease(bed: TestBed, release: Release): Promise<RichCluster> {
   const host = bed.hosts[0] as Host;
   const engine = new Engine(host);
   await engine.start();
   await makeBusyboxImage(engine);
   const manager = new Daemon(host, 'node');
-  manager.command = commandOf(releaseTree());
+  manager.command = commandOf(releaseTree(release));
   await manager.start(
     'init',
     '--advertise-addr',
     host.address,
+    ...(release === '0.1.0' ? [] : ['--api-addr', API_ADDRESS]),
     '--engine-host',
     `unix://${engine.socketPath}`,
   );
@@ -78,7 +160,8 @@ export async function startRichRelease(bed: TestBed): Promise<{ manager: Daemon;
     const { updateStatus } = await manager.call('service.inspect', { ref: 'shop_db' });
     return updateStatus?.state !== 'updating';
   });
-  return { manager, engine };
+  if (release === '0.1.0') return { manager, engine, token: null };
+  return { manager, engine, token: await addLaterObjects(manager, release) };
 }
 
 /** Stops a daemon as an upgrade does, so that its tasks are not replaced while it starts again. */

@@ -3,8 +3,9 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import type { Daemon } from './daemon.ts';
-import { importFrom } from '../../support/release.ts';
+import { importFrom, type Release } from '../../support/release.ts';
 import type { Facts } from './declared-interface.ts';
+import { BUSYBOX_IMAGE } from './images.ts';
 
 /** Method and path; `:id` stands for an object. */
 export type Route = readonly [method: string, path: string];
@@ -17,12 +18,30 @@ const OBJECTS: Readonly<Record<string, string>> = {
   networks: 'shop_back',
 };
 
+/** The parameters of methods that only read, where the method's name does not determine them. */
+const READS: Readonly<Record<string, object>> = {
+  'certificate.root': {},
+  'cluster.summary': { nodes: true, services: true, tasks: { ended: true } },
+  'event.list': { sinceMs: 1 },
+  'event.timeline': { ref: 'shop_db' },
+  'framework.inspect': { ref: 'batch' },
+  'framework.roles': {},
+  'image.inspect': { ref: BUSYBOX_IMAGE },
+  'oidc.status': {},
+  'reference.list': { kind: 'network' },
+  'service.autoscaling': {},
+  'stack.history': { stack: 'blog' },
+  'stack.inspect': { stack: 'blog' },
+  'stack.plan': { stack: 'blog', definition: null, revision: 1, prune: false },
+  'stack.revision': { stack: 'blog', revision: 1 },
+};
+
 /** The Docker routes that a tree with the release's layout registers. */
-export async function dockerRoutes(tree: string): Promise<Route[]> {
+export async function dockerRoutes(tree: string, release: Release): Promise<Route[]> {
   type Register = (app: object, options: object) => void;
   const { addDockerRoutes } = await importFrom<{ addDockerRoutes: Register }>(
     tree,
-    'src/http/docker/routes.ts',
+    release === '0.1.0' ? 'src/http/docker/routes.ts' : 'src/http/docker/router.ts',
   );
   const routes: Route[] = [];
   const record = (name: string) => (first: string & { method: string | string[]; url: string }) => {
@@ -88,10 +107,11 @@ async function dockerFacts(daemon: Daemon, routes: readonly Route[], ids: typeof
 async function ownFacts(daemon: Daemon, paths: readonly string[], ids: typeof OBJECTS): Promise<string[]> {
   const facts: string[] = [];
   for (const path of paths) {
-    const [, kind, verb] = /\/(\w+)(?:\.(list|inspect|explain|tokens|snapshot))?$/.exec(path) ?? [];
-    if (kind === undefined) continue;
+    const [, kind, verb] = /\/([\w-]+)(?:\.(list|inspect|explain|tokens|snapshot))?$/.exec(path) ?? [];
+    const params = READS[path.slice(path.lastIndexOf('/') + 1)];
+    if (kind === undefined && params === undefined) continue;
     const ref = verb === 'list' ? undefined : ids[`${kind}s`];
-    const { status, body } = await send(daemon, 'POST', path, JSON.stringify({ ref }));
+    const { status, body } = await send(daemon, 'POST', path, JSON.stringify(params ?? { ref }));
     facts.push(`${path} returns ${status}`, ...fieldsOf(`${path} `, body));
   }
   return facts;

@@ -1,5 +1,5 @@
 /**
- * Tokens and certificates on three managers, the first of which starts as the last release.
+ * Tokens and certificates on three managers, the first of which starts as 0.1.0.
  *
  * @needs docker release
  */
@@ -71,7 +71,7 @@ before(async () => {
     managers.push({ daemon, host: `tcp://${address}` });
     if (name === 'm1') {
       first = daemon;
-      daemon.command = commandOf(releaseTree());
+      daemon.command = commandOf(releaseTree('0.1.0'));
       await daemon.start('init', ...NODE_FLAGS);
       for (const old of ['old1', 'old2']) await daemon.run('api-cert', '--name', old, directoryOf(old));
       await daemon.stop();
@@ -169,7 +169,7 @@ test('docker sees its own stacks with a scoped certificate, until that is revoke
   assert.match((await docker('dev', host, 'service', 'ls')).stderr, /does not know this certificate/);
 });
 
-test('certificates of the last release stay admin, and are revoked singly or all at once', async () => {
+test('certificates of 0.1.0 stay admin, and are revoked singly or all at once', async () => {
   const [{ host }] = await followers();
   const tokensWith = (name: string) => {
     const [ca, cert, key] = ['ca', 'cert', 'key'].map((file) =>

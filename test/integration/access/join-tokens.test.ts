@@ -37,7 +37,7 @@ before(async () => {
   manager = await cluster.init('m1');
   address = await addressOf(manager);
   token = await create('--name', 'rack7', '--uses', '2', '--expires', '7d', '--label', 'rack=7');
-  old.command = commandOf(releaseTree());
+  old.command = commandOf(releaseTree('0.1.0'));
   for (const daemon of [worker, old]) {
     await daemon.start('join', ...NODE_FLAGS, '--token', token, address);
     await waitUntilReady(daemon, manager);
@@ -45,7 +45,7 @@ before(async () => {
 });
 after(() => cluster.remove());
 
-test('workers of this and the last release get the labels, and their joins name the token', async () => {
+test('workers of this and 0.1.0 get the labels, and their joins name the token', async () => {
   const workers = (await manager.call('node.list', {})).filter(({ spec }) => spec.role === 'worker');
   assert.deepEqual(
     workers.map(({ spec }) => spec.labels),

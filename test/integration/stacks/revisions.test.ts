@@ -56,7 +56,7 @@ const PACKAGE = fileOf({
 });
 
 before(async () => {
-  manager.command = commandOf(releaseTree());
+  manager.command = commandOf(releaseTree('0.1.0'));
   await manager.start('init', ...NODE_FLAGS);
   await manager.run(...deploy('old', { web: sleeps(1), db: sleeps(1) }));
   await manager.run('package', 'install', PACKAGE);

@@ -11,6 +11,8 @@ const complete: Machine = {
   hasFile: () => true,
   hasCommit: () => true,
   canMakeNamespaces: () => true,
+  canRunContainers: () => true,
+  hasCurrentCompose: () => true,
   canReachRegistry: () => true,
 };
 
@@ -35,7 +37,11 @@ test('without root nothing but plain tests run', () => {
   assert.match(missingFor('root', machine)[0] ?? '', /root/);
 });
 
-test('a machine that forbids namespaces is told apart', () => {
+test('a machine that forbids namespaces or containers is told apart', () => {
+  assert.match(
+    missingFor('engine', { ...complete, canRunContainers: () => false }).join(),
+    /can run containers/,
+  );
   assert.match(missingFor('hosts', { ...complete, canMakeNamespaces: () => false })[0] ?? '', /namespaces/);
 });
 
