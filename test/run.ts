@@ -1,5 +1,6 @@
 /**
- * Runs the tests: `node test/run.ts [SUITE...] [PATH-PART...] [--name PATTERN]`, all suites without a suite.
+ * Runs the tests: `node test/run.ts [SUITE...] [PATH-PART...] [--name PATTERN] [--all | --rest]`. Without arguments it runs the
+ * quick set (runner/files.ts); `--rest` runs all the others, and `--all` both.
  *
  * Test files that need what this machine lacks are left out with a notice that says what to install; with
  * SWARMD_TEST_REQUIRE=all such a lack is a failure, and with SWARMD_TEST_REQUIRE_DATA=1 so is a test of the shared data
@@ -10,96 +11,17 @@
  * SWARMD_TEST_BINARY names an executable for all of them instead.
  */
 import { spawnSync } from 'node:child_process';
-import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { availableParallelism, tmpdir } from 'node:os';
+import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Transform } from 'node:stream';
 import { run } from 'node:test';
-import { spec as SpecReporter } from 'node:test/reporters';
 import { parseArgs } from 'node:util';
-import { isDataRequired, type TestResult, unexecutedDataTests } from './support/data-audit.ts';
 import { projectRoot } from '../tools/imports/check.ts';
-import { missingFor, type Need, needsOf, thisMachine } from './support/needs.ts';
-
-interface Suite {
-  readonly name: string;
-  /** Test files that run at a time. */
-  readonly concurrency: number;
-  /** A file that looks at what tests leave on the machine, and so runs by itself. */
-  readonly alone?: string;
-  /** What every file of the suite needs. */
-  readonly needs?: readonly Need[];
-  /** Its daemons are the executable whenever the run has one. */
-  readonly prefersBinary?: true;
-  /** The longest a test file may take. */
-  readonly fileTimeoutMs: number;
-}
-
-const suites: readonly Suite[] = [
-  { name: 'unit', concurrency: Math.min(2, availableParallelism()), fileTimeoutMs: 120_000 },
-  { name: 'raft', concurrency: Math.min(2, availableParallelism()), fileTimeoutMs: 120_000 },
-  { name: 'sim', concurrency: Math.min(2, availableParallelism()), fileTimeoutMs: 120_000 },
-  { name: 'compliance', concurrency: Math.min(2, availableParallelism()), fileTimeoutMs: 180_000 },
-  { name: 'integration', concurrency: 2, prefersBinary: true, fileTimeoutMs: 300_000 },
-  {
-    name: 'e2e',
-    concurrency: 2,
-    needs: ['binary'],
-    alone: 'test/e2e/test-bed.test.ts',
-    fileTimeoutMs: 600_000,
-  },
-];
-
-interface TestEvent {
-  readonly type: string;
-  readonly data: unknown;
-}
-
-const TOTAL = /^(tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) ([\d.]+)$/;
-
-/** The runner's summary counts, summed over suites. */
-class Totals {
-  readonly #sums = new Map<string, number>();
-
-  /** Whether `event` is a summary count; if so, it is added. */
-  take(event: TestEvent): boolean {
-    if (event.type !== 'test:diagnostic') return false;
-    const { message, nesting } = event.data as { message: string; nesting: number };
-    const match = nesting === 0 ? TOTAL.exec(message) : null;
-    if (match === null) return false;
-    const name = match[1] as string;
-    this.#sums.set(name, (this.#sums.get(name) ?? 0) + Number(match[2]));
-    return true;
-  }
-
-  get(name: string): number {
-    return this.#sums.get(name) ?? 0;
-  }
-
-  /** The totals, as the events that the runner itself would end with. */
-  events(): TestEvent[] {
-    return [...this.#sums].map(([name, sum]) => ({
-      type: 'test:diagnostic',
-      data: { nesting: 0, message: `${name} ${Math.round(sum)}`, level: 'info' },
-    }));
-  }
-}
-
-interface TestFile {
-  readonly path: string;
-  readonly needs: readonly Need[];
-}
-
-/** The files of a suite that the filters name. */
-function filesOf(suite: Suite, filters: readonly string[]): TestFile[] {
-  return globSync(`test/${suite.name}/**/*.test.ts`, { cwd: projectRoot })
-    .toSorted()
-    .filter((path) => filters.length === 0 || filters.some((part) => path.includes(part)))
-    .map((path) => ({
-      path,
-      needs: [...needsOf(path, readFileSync(join(projectRoot, path), 'utf8')), ...(suite.needs ?? [])],
-    }));
-}
+import { ALONE, filesOf, isQuick, suites, type TestFile } from './runner/files.ts';
+import { runPool } from './runner/pool.ts';
+import { Report, type TestEvent } from './runner/report.ts';
+import { isDataRequired, unexecutedDataTests } from './support/data-audit.ts';
+import { isEverythingRequired, missingFor, type Need, thisMachine } from './support/needs.ts';
 
 const missingByNeed = new Map<Need, readonly string[]>();
 
@@ -112,16 +34,13 @@ function missingLines({ needs }: TestFile): string {
 }
 
 /** The files that can run here, and notices about the others. */
-function runnable(
-  suite: Suite,
-  files: readonly TestFile[],
-): { readonly files: TestFile[]; readonly notices: string[] } {
+function runnable(files: readonly TestFile[]): { readonly files: TestFile[]; readonly notices: string[] } {
   const byMissing = Map.groupBy(files, missingLines);
   const notices = [...byMissing]
     .filter(([missing]) => missing !== '')
     .map(
       ([missing, group]) =>
-        `NOTICE: suite ${suite.name}: ${group.length} test file(s) cannot run on this machine. They need\n` +
+        `NOTICE: ${group.length} test file(s) cannot run on this machine. They need\n` +
         missing +
         group.map(({ path }) => `    left out: ${path}`).join('\n'),
     );
@@ -148,44 +67,15 @@ function runsBinary({ needs }: TestFile): boolean {
   return needs.includes('binary');
 }
 
-/** Splits files into batches that run one after another: by the form of swarmd they test, and the one that runs alone. */
-function batchesOf(suite: Suite, files: readonly TestFile[]): TestFile[][] {
-  const batchOf = (file: TestFile): string => {
-    if (file.path === suite.alone) return 'alone';
-    return runsBinary(file) ? 'binary' : 'checkout';
-  };
-  return [...Map.groupBy(files, batchOf).values()];
-}
-
-/** The reporter keeps reasons for its summary, which a run that is cut off never reaches. */
-function reasonOf({ data }: TestEvent): TestEvent {
-  const { nesting, details } = data as { nesting: number; details: { error: Error } };
-  return { type: 'test:diagnostic', data: { nesting, message: details.error.message, level: 'error' } };
-}
-
-async function runSuite(
-  suite: Suite,
-  files: readonly TestFile[],
-  name: string | undefined,
-  output: Transform,
-  totals: Totals,
-): Promise<TestResult[]> {
-  const results: TestResult[] = [];
-  const needsBinary = files.some(runsBinary) || (suite.prefersBinary === true && binaryPath !== undefined);
-  const events = run({
+function runFile(file: TestFile, name: string | undefined): AsyncIterable<TestEvent> {
+  const needsBinary = runsBinary(file) || (file.suite.prefersBinary === true && binaryPath !== undefined);
+  return run({
     env: { ...process.env, ...(needsBinary ? { SWARMD_TEST_BINARY: binary() } : {}) },
-    files: files.map(({ path }) => `${projectRoot}/${path}`),
+    files: [join(projectRoot, file.path)],
     cwd: projectRoot,
-    concurrency: suite.concurrency,
-    timeout: suite.fileTimeoutMs,
+    timeout: file.suite.timeoutMs,
     ...(name === undefined ? {} : { testNamePatterns: [name] }),
   });
-  for await (const event of events as AsyncIterable<TestEvent>) {
-    if (event.type !== 'test:summary' && !totals.take(event)) output.write(event);
-    if (event.type === 'test:fail') output.write(reasonOf(event));
-    if (event.type === 'test:pass' || event.type === 'test:fail') results.push(event.data as TestResult);
-  }
-  return results;
 }
 
 async function main(argv: readonly string[]): Promise<number> {
@@ -194,45 +84,51 @@ async function main(argv: readonly string[]): Promise<number> {
   const { positionals, values } = parseArgs({
     args: [...argv],
     allowPositionals: true,
-    options: { name: { type: 'string' } },
+    options: { name: { type: 'string' }, all: { type: 'boolean' }, rest: { type: 'boolean' } },
   });
   const names = suites.map((suite) => suite.name);
   const chosen = positionals.filter((word) => names.includes(word));
   const filters = positionals.filter((word) => !names.includes(word));
-  const selected = suites.filter((one) => chosen.length === 0 || chosen.includes(one.name));
-  const unmatched = filters.filter((part) => selected.every((suite) => filesOf(suite, [part]).length === 0));
+  const selected = suites.filter((one) => chosen.length === 0 || chosen.includes(one.name)).flatMap(filesOf);
+  const unmatched = filters.filter((part) => !selected.some(({ path }) => path.includes(part)));
   if (unmatched.length > 0) {
     process.stderr.write(`no test file matches ${unmatched.join(', ')}; suites: ${names.join(', ')}\n`);
     return 1;
   }
-  const totals = new Totals();
-  const output = new SpecReporter();
-  output.pipe(process.stdout);
-  const results: TestResult[] = [];
-  const plan = selected.map((suite) => ({ suite, ...runnable(suite, filesOf(suite, filters)) }));
-  const notices = plan.flatMap((part) => part.notices);
-  if (plan.some(({ files }) => files.some(runsBinary))) binary();
-  for (const { suite, files: all } of plan) {
-    for (const files of batchesOf(suite, all))
-      results.push(...(await runSuite(suite, files, values.name, output, totals)));
-  }
-  for (const event of totals.events()) output.write(event);
-  await new Promise<void>((resolve) => output.on('end', resolve).end());
-  for (const notice of notices) process.stdout.write(`\n${notice}\n`);
-  if (notices.length > 0 && process.env['SWARMD_TEST_REQUIRE'] === 'all') {
+  const otherPart = selected
+    .filter((file) => (isQuick(file) ? values.rest === true : argv.length === 0))
+    .map(({ path }) => path);
+  const report = new Report();
+  const { files, notices } = runnable(
+    selected.filter(
+      ({ path }) =>
+        !otherPart.includes(path) && (filters.length === 0 || filters.some((part) => path.includes(part))),
+    ),
+  );
+  if (files.some(runsBinary)) binary();
+  for (const batch of [
+    files.filter(({ path }) => path === ALONE),
+    files.filter(({ path }) => path !== ALONE),
+  ])
+    await runPool(
+      batch.map((file) => () => report.add(file, runFile(file, values.name), batch.length === 1)),
+    );
+  await report.end();
+  for (const notice of [...report.skipNotices(), ...notices]) process.stdout.write(`\n${notice}\n`);
+  if (notices.length > 0 && isEverythingRequired()) {
     process.stderr.write(
       'SWARMD_TEST_REQUIRE=all: test files could not run; the notices above say what they need\n',
     );
     return 1;
   }
-  const unexecuted = isDataRequired() ? unexecutedDataTests(results, values.name) : [];
+  const unexecuted = isDataRequired() ? unexecutedDataTests(report.results, values.name, otherPart) : [];
   if (unexecuted.length > 0) {
     process.stderr.write(
       `SWARMD_TEST_REQUIRE_DATA=1: tests of the shared data did not run:\n  ${unexecuted.join('\n  ')}\n`,
     );
     return 1;
   }
-  return totals.get('fail') + totals.get('cancelled') === 0 ? 0 : 1;
+  return report.hasFailures ? 1 : 0;
 }
 
 process.exitCode = await main(process.argv.slice(2));

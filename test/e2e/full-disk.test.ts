@@ -1,6 +1,6 @@
 /**
  * A data directory on a disk that fills up: the daemon says so and ends, and nothing acknowledged is lost.
- * @needs root
+ * @needs mounts
  */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';

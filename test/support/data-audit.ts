@@ -41,10 +41,11 @@ function problemsOf(path: string, results: readonly TestResult[]): string[] {
   return own.some(({ details }) => details.type !== 'suite') ? [] : [`${path}: none of its tests ran`];
 }
 
-/** Describes each test of the shared data that did not run, one line each. */
+/** Describes each test of the shared data that did not run, one line each. `otherPart` has the files that the other part of a full run executes. */
 export function unexecutedDataTests(
   results: readonly TestResult[],
   namePattern: string | undefined,
+  otherPart: readonly string[],
 ): string[] {
   // The runner does not report tests that a name filter excludes.
   const isFiltered =
@@ -52,6 +53,8 @@ export function unexecutedDataTests(
     /--test-(name-pattern|skip-pattern|only)/.test(process.env['NODE_OPTIONS'] ?? '');
   return [
     ...(isFiltered ? ['a filter on test names may exclude any of them'] : []),
-    ...dataTestFiles().flatMap((path) => problemsOf(path, results)),
+    ...dataTestFiles()
+      .filter((path) => !otherPart.includes(path))
+      .flatMap((path) => problemsOf(path, results)),
   ];
 }

@@ -1,6 +1,8 @@
 /** Waiting for a condition with a bound, for tests that watch real processes. */
 import { setTimeout as delay } from 'node:timers/promises';
 
+const BACKOFF_MAX_MS = 500;
+
 /** How long and how often to look. */
 export interface WaitOptions {
   readonly timeoutMs?: number;
@@ -16,9 +18,11 @@ export async function waitFor<T>(
   probe: () => Promise<T | undefined | false> | T | undefined | false,
   { timeoutMs = 60_000, everyMs = 25 }: WaitOptions = {},
 ): Promise<T> {
-  const deadlineMs = performance.now() + timeoutMs;
+  const startMs = performance.now();
+  const deadlineMs = startMs + timeoutMs;
   let failure: unknown = 'the condition did not hold';
   for (;;) {
+    const probedMs = performance.now();
     try {
       const value = await probe();
       if (value !== undefined && value !== false) return value;
@@ -29,6 +33,8 @@ export async function waitFor<T>(
       const reason = failure instanceof Error ? failure.message : String(failure);
       throw new Error(`waited ${timeoutMs} ms for ${what}: ${reason}`, { cause: failure });
     }
-    await delay(everyMs);
+    // A probe that starts a program would keep a processor busy, so in a long wait it gets a fifth of the time.
+    const nowMs = performance.now();
+    await delay(Math.max(everyMs, Math.min(4 * (nowMs - probedMs), (nowMs - startMs) / 5, BACKOFF_MAX_MS)));
   }
 }

@@ -8,7 +8,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 
 const DIRECTORY = /^swarmd-bed-(\d+)-(\d+)$/;
 const BRIDGE = /^sbr(\d+)$/;
@@ -59,12 +59,22 @@ function isTaskOf(directory: string, { pid }: Process): boolean {
   return readOr(() => readFileSync(`/proc/${pid}/environ`, 'utf8'), '').includes(`=${directory}/`);
 }
 
+/** The kernel reuses the id of a mount namespace that has ended, so the namespace must also have the bed's mounts. */
+function isInside(ids: ReadonlySet<string>, directory: string, { pid, namespaces }: Process): boolean {
+  const [network = '', mounts = ''] = namespaces;
+  if (ids.has(network)) return true;
+  return (
+    ids.has(mounts) &&
+    readOr(() => readFileSync(`/proc/${pid}/mountinfo`, 'utf8'), '').includes(`/${basename(directory)}/`)
+  );
+}
+
 /** The processes in one of `namespaces` (as `net:[4026532000]`), the tasks of the bed, and all that they started. */
 function processesWithin(namespaces: ReadonlySet<string>, directory: string): number[] {
   const all = processes().filter((one) => one.pid !== process.pid);
   const found = new Set(
     all
-      .filter((one) => one.namespaces.some((id) => namespaces.has(id)) || isTaskOf(directory, one))
+      .filter((one) => isInside(namespaces, directory, one) || isTaskOf(directory, one))
       .map((one) => one.pid),
   );
   for (let before = -1; before !== found.size; ) {

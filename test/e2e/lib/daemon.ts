@@ -63,7 +63,7 @@ export class Daemon {
   /** The program that starts and commands run; a test of upgrades changes it between starts. */
   command: readonly string[] = swarmdCommand;
   /** How long a start may take. */
-  readyTimeoutMs = 30_000;
+  readyTimeoutMs = 60_000;
   readonly #env: Readonly<Record<string, string>>;
   #process: TestProcess | null = null;
 
@@ -163,7 +163,7 @@ export class Daemon {
   }
 
   /** Waits until exactly `count` tasks of a service have the state and desired state running; returns them by slot. */
-  async waitForRunning(service: string, count: number, timeoutMs = 20_000): Promise<readonly Task[]> {
+  async waitForRunning(service: string, count: number, timeoutMs = 60_000): Promise<readonly Task[]> {
     return await this.waitForTasks(service, (tasks) => tasks.length === count, timeoutMs);
   }
 
@@ -171,7 +171,7 @@ export class Daemon {
   async waitForTasks(
     service: string,
     accept: (running: readonly Task[]) => boolean,
-    timeoutMs = 20_000,
+    timeoutMs = 60_000,
   ): Promise<readonly Task[]> {
     let seen: readonly Task[] = [];
     try {

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { isEverythingRequired } from '../../support/needs.ts';
 import { waitFor } from '../../support/wait.ts';
 import { BUSYBOX_IMAGE } from '../lib/images.ts';
 import { type OneHost, startOneHost } from '../lib/one-host.ts';
@@ -59,7 +60,6 @@ test('settings reach the container', async () => {
     text: { ...echo, entrypoint: '', command: ['echo', 'own'] },
     bare: { ...echo, command: [] },
     braces: printing('echo "$$A $$B"', { environment: { A: '{{ year }}', B: '{{.Task.Slot}}' } }),
-    privileged: printing('mount -t tmpfs none /tmp && echo mounted', { privileged: true, runtime: 'runc' }),
     bind: printing('touch /data/made && echo written', { volumes: ['./data:/data'], pull_policy: 'never' }),
     absent: { ...echo, image: 'swarmd-test/absent:1', pull_policy: 'never' },
     sandboxed: { ...echo, runtime: 'runsc' },
@@ -70,13 +70,29 @@ test('settings reach the container', async () => {
     text: 'own',
     bare: 'ENTRYPOINT',
     braces: '{{ year }} 1',
-    privileged: 'mounted',
     bind: 'written',
   };
   for (const [key, output] of Object.entries(expected)) assert.equal(await outputOf(`s_${key}`), output, key);
   assert.ok(existsSync(join(one.host.directory, 'data/made')));
   assert.match(await failureOf('s_absent'), /is not on this node, and its pull policy is never/);
   assert.equal(await failureOf('s_sandboxed'), 'no suitable node (engine has no runtime runsc on 1 node)');
+});
+
+test('a privileged container can mount', async (t) => {
+  // Engine 20.10 asks for every capability, and so fails where root lacks one.
+  const probe = { Image: BUSYBOX_IMAGE, Cmd: ['true'], HostConfig: { Privileged: true } };
+  try {
+    await one.engine.runContainer(probe);
+  } catch (error) {
+    if (isEverythingRequired()) throw error;
+    return t.skip(`the engine cannot start privileged containers on this machine: ${String(error).trim()}`);
+  }
+  const privileged = printing('mount -t tmpfs none /tmp && echo mounted', {
+    privileged: true,
+    runtime: 'runc',
+  });
+  await deploy('p', JSON.stringify({ services: { privileged } }));
+  assert.equal(await outputOf('p_privileged'), 'mounted');
 });
 
 test('names resolve, and deploying the export changes nothing', async () => {

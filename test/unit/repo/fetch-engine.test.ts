@@ -27,10 +27,11 @@ function writeEngine(directory: string, version: string): void {
     writeScript(directory, name, `echo 'Docker version ${version}, build 1'`);
 }
 
-/** Requests Engine 28 from a mirror whose package has version `offered` and holds a dockerd of version `actual`. */
+/** Requests an engine from a mirror whose packages have the versions `offered` and hold a dockerd of version `actual`. */
 function fetchEngine(
   offered: string,
   actual = offered,
+  wanted = '28',
 ): { status: number | null; stdout: string; stderr: string } {
   writeEngine('package', actual);
   writeScript(
@@ -38,14 +39,14 @@ function fetchEngine(
     'apt-get',
     'case "$*" in indextargets*) echo file:/mirror ;; *" download "*) touch docker.deb ;; esac',
   );
-  writeScript('bin', 'apt-cache', `echo ' docker.io | ${offered} | file:/mirror'`);
+  writeScript('bin', 'apt-cache', `printf ' docker.io | %s | file:/mirror\\n' ${offered}`);
   writeScript('bin', 'dpkg-deb', 'cp -r "$PACKAGE" "$3"');
   const env = {
     PATH: `${join(root, 'bin')}:${process.env['PATH']}`,
     PACKAGE: join(root, 'package'),
     SWARMD_CI_CACHE: join(root, 'cache'),
   };
-  return spawnSync('bash', [join(projectRoot, '.ci/fetch-engine'), '28'], { env, encoding: 'utf8' });
+  return spawnSync('bash', [join(projectRoot, '.ci/fetch-engine'), wanted], { env, encoding: 'utf8' });
 }
 
 function cachedVersion(): string {
@@ -59,6 +60,16 @@ test('prints the directory of the engine, and keeps it when the mirror moves on'
     assert.equal(stdout, `${join(root, 'cache/engine-28')}\n`);
     assert.match(cachedVersion(), /28\.5\.2/);
   }
+});
+
+test('28+ is the newest engine that runs here, and never an older one than 28', () => {
+  assert.equal(fetchEngine('27.5.1', '27.5.1', '28+').status, 1);
+  for (const [offered, actual, major] of [
+    ['28.5.2 30.1.0', '28.5.2', 28],
+    ['28.5.2 1:30.1.0 29.0.0', '30.1.0', 30],
+    ['27.5.1', '27.5.1', 30],
+  ] as const)
+    assert.equal(fetchEngine(offered, actual, '28+').stdout, `${join(root, 'cache')}/engine-${major}\n`);
 });
 
 test('replaces a cached engine of another version', () => {

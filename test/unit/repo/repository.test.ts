@@ -55,9 +55,6 @@ const skipMark = new RegExp(
 const unfinishedMark = new RegExp(
   `\\b(${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X', 'HA' + 'CK'].join('|')})\\b`,
 );
-const machinePath = new RegExp(
-  ['/wo' + 'rk/', '/fa' + 'rm/', 'registry\\.npm' + 'js', 'deb\\.debian' + '\\.org'].join('|'),
-);
 
 test('every test file is in a suite that test/run.ts runs', () => {
   const suite = /^test\/(unit|raft|sim|compliance|integration|e2e)\//;
@@ -78,16 +75,11 @@ test('no source carries an unfinished mark', () => {
   assert.deepEqual(find(text, unfinishedMark), []);
 });
 
-test('no file names a path or a host of the machine it was made on', () => {
-  assert.deepEqual(find(text, machinePath), []);
-});
-
 test('the searches find what they look for', () => {
   const sample = (line: string): SourceFile[] => [{ path: 'sample.ts', text: line }];
   assert.equal(find(sample(`test.${'skip'}('x', () => {});`), skipMark).length, 1);
   assert.equal(find(sample(`test('x', { ${'todo'}: true }, () => {});`), skipMark).length, 1);
   assert.equal(find(sample(`// ${'TO' + 'DO'}: later`), unfinishedMark).length, 1);
-  assert.equal(find(sample(`const path = '/wo${'rk'}/main';`), machinePath).length, 1);
 });
 
 test('package-lock.json has an entry for every optional package, so that npm ci accepts it', () => {

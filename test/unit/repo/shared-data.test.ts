@@ -10,6 +10,7 @@ import { projectRoot, readSources } from '../../../tools/imports/check.ts';
 const RUNNER_FILES = [
   'package.json',
   'test/run.ts',
+  'test/runner',
   ...['shared-data', 'data-audit', 'needs'].map((name) => `test/support/${name}.ts`),
   'tools/imports/check.ts',
   'tools/imports/rules.ts',
@@ -45,7 +46,8 @@ interface Scenario {
 function runProject({ files, args = ['unit'], env }: Scenario): { status: number | null; output: string } {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'swarmd-shared-data-')));
   try {
-    for (const path of RUNNER_FILES) cpSync(join(projectRoot, path), join(root, 'project', path));
+    for (const path of RUNNER_FILES)
+      cpSync(join(projectRoot, path), join(root, 'project', path), { recursive: true });
     for (const [path, text] of Object.entries({ ...complete, ...files })) {
       if (text === null) continue;
       mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -69,6 +71,20 @@ test('passes when every test of the data ran', () => {
   const { status, output } = runProject({});
   assert.equal(status, 0, output);
   assert.match(output, /pass 2\b/);
+});
+
+test('the quick set and the rest are everything, and each is audited for its own files', () => {
+  const files = { 'project/test/raft/other.test.ts': dataTest("test('a', (t) => t.skip('no luck'));") };
+  for (const [args, expected, summary] of [
+    [[], 0, /tests 2\b/],
+    [['--rest'], 1, /tests 1\b.*NOTICE.*other.test.ts: no luck/s],
+    [['--all'], 1, /tests 3\b/],
+  ] as const) {
+    const { status, output } = runProject({ files, args });
+    assert.equal(status, expected, output);
+    assert.match(output, summary);
+    assert.doesNotMatch(output, /none of its tests ran/);
+  }
 });
 
 test('passes with a notice when the data is absent and not required', () => {

@@ -17,6 +17,7 @@ import {
 } from '../../../../../src/worker/runtime/process/runtime.ts';
 import { waitFor } from '../../../../support/wait.ts';
 import { eachRecord, makeTask, plainSetup } from '../../../../support/fixtures/worker.ts';
+import { skipWithout } from '../../../../support/needs.ts';
 
 const signal = (): AbortSignal => AbortSignal.timeout(60_000);
 const secretId = 's'.repeat(25) as SecretId;
@@ -24,7 +25,7 @@ const secretId = 's'.repeat(25) as SecretId;
 /** A shell command that prints the API's answer, or `closed`. */
 const ping = (socket: string): string => `curl -sf --unix-socket ${socket} http://x/ || echo closed`;
 
-describe('the files of the daemon', { skip: process.getuid?.() !== 0 && 'needs root' }, () => {
+describe('the files of the daemon', { skip: skipWithout('mounts') }, () => {
   let root: string;
   let dataDir: string;
   let runtime: ProcessRuntime;

@@ -16,9 +16,11 @@ import type { Artifact, ContainerSpec, TaskSpec } from '../../../../../src/model
 import { parseServiceSpec } from '../../../../../src/model/validation/service.ts';
 import { ProcessRuntime } from '../../../../../src/worker/runtime/process/runtime.ts';
 import { eachRecord, makeTask, plainSetup } from '../../../../support/fixtures/worker.ts';
+import { skipWithout } from '../../../../support/needs.ts';
 
 const signal = (): AbortSignal => AbortSignal.timeout(60_000);
 const isRoot = process.getuid?.() === 0;
+const canIsolate = skipWithout('mounts') === false;
 const [secretId, configId] = ['s'.repeat(25) as SecretId, 'c'.repeat(25) as ConfigId];
 const file = { uid: '0', gid: '0', mode: 0o400 };
 
@@ -82,7 +84,7 @@ describe('a process task', () => {
     const [old, moved] = [join(directory, 'old'), join(directory, 'moved')];
     const source = join(directory, 'show');
     await writeFile(source, '#!/bin/sh\necho "$0 $PWD $HOME $TMPDIR"; touch "$TMPDIR/x"\n', { mode: 0o755 });
-    const isolated = isRoot ? { readOnly: true, hostname: 'own' } : {};
+    const isolated = canIsolate ? { readOnly: true, hostname: 'own' } : {};
     const task = makeTask({ container: { command: ['./show'], artifacts: [{ source }], ...isolated } });
     const first = new ProcessRuntime({ dataDir: old, nodeId: 'n1' }, dependencies);
     await first.create(task, plainSetup, signal());
@@ -115,7 +117,7 @@ describe('a process task', () => {
   });
 
   test('has processes, temporary files, names and secrets of its own', {
-    skip: !isRoot && 'needs root',
+    skip: skipWithout('mounts'),
   }, async () => {
     await mkdir(join(directory, 'data-of-node'));
     await writeFile(join(directory, 'data-of-node/file'), 'bound');
@@ -175,7 +177,7 @@ describe('a process task', () => {
         return true;
       });
     };
-    if (isRoot) {
+    if (canIsolate) {
       const mount = { type: 'bind', readOnly: false } as const;
       await refused(
         { mounts: [{ ...mount, source: '/no-such', target: '/mnt' }] },

@@ -1,0 +1,58 @@
+/** The test files: their suites, which of them `npm test` runs, and the order in which they start. */
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { projectRoot } from '../../tools/imports/check.ts';
+import { type Need, needsOf } from '../support/needs.ts';
+
+export interface Suite {
+  readonly name: string;
+  /** What every file of the suite needs. */
+  readonly needs?: readonly Need[];
+  /** Its daemons are the executable whenever the run has one. */
+  readonly prefersBinary?: true;
+  /** The longest a test may take. */
+  readonly timeoutMs: number;
+}
+
+/** Long files start first, so that the short ones keep the processors busy until the end. */
+export const suites: readonly Suite[] = [
+  { name: 'e2e', needs: ['binary'], timeoutMs: 600_000 },
+  { name: 'integration', prefersBinary: true, timeoutMs: 300_000 },
+  { name: 'sim', timeoutMs: 300_000 },
+  { name: 'compliance', timeoutMs: 300_000 },
+  { name: 'raft', timeoutMs: 180_000 },
+  { name: 'unit', timeoutMs: 180_000 },
+];
+
+/** The beginnings of the paths that run without arguments. The integration tests among them need no root and no engine. */
+export const QUICK: readonly string[] = [
+  'test/unit/',
+  'test/raft/paper/',
+  'test/integration/managers.test.ts',
+  'test/integration/stacks/stack.test.ts',
+  'test/e2e/distribution/executable.test.ts',
+  'test/e2e/stacks/container-settings.test.ts',
+];
+
+/** It looks at what tests leave on the machine, and so runs by itself. */
+export const ALONE = 'test/e2e/test-bed.test.ts';
+
+export interface TestFile {
+  readonly path: string;
+  readonly suite: Suite;
+  readonly needs: readonly Need[];
+}
+
+export function isQuick({ path }: TestFile): boolean {
+  return QUICK.some((start) => path.startsWith(start));
+}
+
+export function filesOf(suite: Suite): TestFile[] {
+  return globSync(`test/${suite.name}/**/*.test.ts`, { cwd: projectRoot })
+    .toSorted()
+    .map((path) => ({
+      path,
+      suite,
+      needs: [...needsOf(path, readFileSync(join(projectRoot, path), 'utf8')), ...(suite.needs ?? [])],
+    }));
+}
