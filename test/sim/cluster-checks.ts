@@ -16,6 +16,8 @@ import {
   resourceClaim,
   takeClaim,
 } from '../../src/model/placement/resource-claims.ts';
+import { isUnready } from '../../src/model/network/selected-endpoints.ts';
+import type { EndpointRecord } from '../../src/model/session/messages.ts';
 import { taskStateRank } from '../../src/model/task-state.ts';
 import { isCreatedByUpdate, isUp, slotKey } from '../../src/manager/orchestrator/slots.ts';
 import type { Change } from '../../src/manager/state/actions.ts';
@@ -224,12 +226,15 @@ export class ClusterChecks {
     }
   }
 
-  /** A slot has at most one running task, unless its service has ever used start-first. */
+  /** A slot has at most one running task, unless its service has ever had a setting that starts the next one first. */
   #slots(store: Store, id: string): void {
     const service = store.get('service', id);
     if (service === undefined) return;
-    const { update, rollback, mode } = service.spec;
-    if (update.order === 'start-first' || rollback.order === 'start-first') this.#startFirst.add(id);
+    const { update, rollback, mode, rebalance, disruptionBudget } = service.spec;
+    const startsFirst = [update, rollback].some(
+      (one) => one.order === 'start-first' || one.maxSurge !== undefined,
+    );
+    if (startsFirst || (rebalance ?? disruptionBudget) !== undefined) this.#startFirst.add(id);
     if (mode.kind !== 'replicated' || this.#startFirst.has(id)) return;
     const taken = new Set<string>();
     for (const task of store.tasksOfService(service.id)) {
@@ -245,8 +250,9 @@ export class ClusterChecks {
     const state = service?.updateStatus?.state;
     if (service === undefined || service.spec.mode.kind !== 'replicated') return;
     if (state !== 'updating' && state !== 'rollback_started') return;
-    const { parallelism } =
+    const { parallelism, maxSurge, maxUnavailable } =
       state === 'updating' ? service.spec.update : (service.previousSpec ?? service.spec).rollback;
+    if ((maxSurge ?? maxUnavailable ?? service.spec.identity) !== undefined) return;
     const { updateStatus } = service;
     // A resumed update counts as a new one; tasks that were in progress before the pause do not count.
     const created = [...store.tasksOfService(service.id)].filter(
@@ -280,10 +286,12 @@ export class ClusterChecks {
   }
 
   /** A worker received these endpoints. */
-  endpoints(host: string, ids: Iterable<string>): void {
-    for (const id of ids) {
+  endpoints(host: string, records: Iterable<EndpointRecord>): void {
+    for (const record of records) {
+      if (isUnready(record)) continue;
+      const id = record.taskId;
       this.seen.endpoints += 1;
-      if (this.#tasks.get(id as TaskId)?.wasUp !== true && !this.#wereUp.has(id))
+      if (this.#tasks.get(id)?.wasUp !== true && !this.#wereUp.has(id))
         this.#violation(`${host} received the endpoint of task ${id}, which never ran healthy`);
     }
   }

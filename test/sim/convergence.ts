@@ -18,13 +18,15 @@ export interface Expected {
   readonly kept: ReadonlyMap<string, number>;
   /** The leader's index at the previous check, which all replicas must have reached by now. */
   readonly index: number;
+  /** The caller judges the services itself. */
+  readonly skipsServices: boolean;
 }
 
 /** Returns one line per problem. */
 export function convergenceProblems(
   managers: readonly ManagerHost[],
   workers: readonly WorkerHost[],
-  { kept, index }: Expected,
+  { kept, index, skipsServices }: Expected,
 ): string[] {
   const leaders = managers.filter((host) => host.raft?.status().role === 'leader' && host.live !== null);
   const [leader] = leaders;
@@ -55,7 +57,8 @@ export function convergenceProblems(
   for (const id of kept.keys())
     if (store.get('service', id) === undefined) problems.push(`acknowledged service ${id} is lost`);
   const nowMs = leader.clock?.nowMs() ?? 0;
-  for (const service of store.all('service')) problems.push(...serviceProblems(store, service, nowMs));
+  for (const service of skipsServices ? [] : store.all('service'))
+    problems.push(...serviceProblems(store, service, nowMs));
   for (const worker of workers) problems.push(...workerProblems(store, worker));
   return problems;
 }
@@ -127,7 +130,7 @@ function workerProblems(store: Store, worker: WorkerHost): string[] {
       return [`${name}: ${describe(task)}`];
   }
   const problems: string[] = [];
-  const running = new Set<string>(engine.fake.held('running'));
+  const running = new Set<string>(engine.running().map(({ taskId }) => taskId));
   for (const id of desired) if (!running.has(id)) problems.push(`${name} does not run task ${id}`);
   for (const id of running) {
     if (desired.has(id)) continue;

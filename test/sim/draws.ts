@@ -203,6 +203,32 @@ export function drawWith(seed: number, chosen: Partial<Draws> = {}): Draws {
   return { ...draws, managersWork };
 }
 
+/**
+ * The overrides for a run of the mix. Its promises take tens of seconds to break, so faults last longer, and fewer events
+ * go to consensus.
+ */
+export function mixDraws(seed: number): Partial<Draws> {
+  const dice = new Dice(seed ^ 0x2545f491);
+  const { raft, network } = draw(seed);
+  return {
+    managers: dice.oneOf(1, 1, 1, 3, 3),
+    workers: dice.between(2, 3),
+    raft: {
+      ...raft,
+      tickMs: 200,
+      electionTicks: 8,
+      snapshotEntries: dice.oneOf(100, 1_000),
+      maxMessageBytes: 1024 * 1024,
+      maxInflightMessages: 256,
+      maxUncommittedBytes: 64 * 1024 * 1024,
+    },
+    network: { ...network, loss: Math.min(network.loss, 100), reset: Math.min(network.reset, 3) },
+    ballastBytes: 0,
+    workloadEveryMs: dice.oneOf(1_000, 2_500, 5_000),
+    faultEveryMs: dice.oneOf(2_000, 6_000, 15_000),
+  };
+}
+
 /** Swarm testing: each run enables only a few kinds of fault, which finds bugs that all of them at once would mask. */
 function draw(seed: number): Draws {
   const dice = new Dice(seed);

@@ -9,6 +9,7 @@ export function describeFailure(
   const { events, broken = null, faults = null, managers = null, workers = null } = options;
   const variant = broken === null ? '' : ` --broken ${broken}`;
   const given = [
+    options.mix === true ? ' --mix' : '',
     faults === null ? '' : ` --faults ${faults.join(',')}`,
     managers === null ? '' : ` --managers ${managers}`,
     workers === null ? '' : ` --workers ${workers}`,

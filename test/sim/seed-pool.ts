@@ -11,6 +11,7 @@ import { simulate, type SimulationOptions, type SimulationResult } from './simul
 /** The settings common to all seeds. Null leaves a choice to the seed. */
 export interface SeedJob {
   readonly events: number;
+  readonly mix: boolean;
   readonly broken: BrokenVariant | null;
   readonly faults: readonly FaultKind[] | null;
   readonly managers: number | null;
@@ -19,14 +20,14 @@ export interface SeedJob {
 
 export function optionsOf(
   seed: number,
-  { events, broken, faults, managers, workers }: SeedJob,
+  { events, mix, broken, faults, managers, workers }: SeedJob,
 ): SimulationOptions {
   const draws = {
     ...(faults === null ? {} : { faults: new Set(faults) }),
     ...(managers === null ? {} : { managers }),
     ...(workers === null ? {} : { workers }),
   };
-  return { seed, events, broken, draws };
+  return { seed, events, mix, broken, draws };
 }
 
 /**

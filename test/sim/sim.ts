@@ -1,6 +1,6 @@
 /**
  * `npm run sim -- [--from N | --seed N] [--seeds K] [--events M] [--jobs J] [--broken VARIANT] [--faults A,B]
- * [--managers N] [--workers N] [--keep-going] [--verbose] [--trace]`
+ * [--mix] [--managers N] [--workers N] [--keep-going] [--verbose] [--trace]`
  *
  * Simulates K seeds, starting at N, in J processes. A failure is printed with the command that reproduces it, and ends
  * the run with status 1 (with `--keep-going`, after all seeds). The summary gives the clean seeds, the speed and the
@@ -11,6 +11,7 @@ import { parseArgs } from 'node:util';
 import { systemRandom } from '../../src/base/random.ts';
 import { brokenVariants } from './broken.ts';
 import { faultKinds } from './draws.ts';
+import { MIX_EVENTS } from './mix/mix.ts';
 import { describeFailure } from './report.ts';
 import { optionsOf, runSeeds, type SeedJob } from './seed-pool.ts';
 import { freshSeed, simulate, type SimulationResult } from './simulation.ts';
@@ -20,7 +21,8 @@ const { values } = parseArgs({
   options: {
     seed: { type: 'string' },
     from: { type: 'string' },
-    events: { type: 'string', default: '20000' },
+    events: { type: 'string' },
+    mix: { type: 'boolean', default: false },
     seeds: { type: 'string', default: '1' },
     jobs: { type: 'string' },
     broken: { type: 'string' },
@@ -54,7 +56,8 @@ const named = values.faults?.split(',');
 const unknown = named?.find((name) => !faultKinds.some((kind) => kind === name));
 if (unknown !== undefined) usage(`there is no fault ${unknown}; --faults takes ${faultKinds.join(', ')}`);
 const job: SeedJob = {
-  events: count('events', values.events),
+  events: count('events', values.events ?? String(values.mix ? MIX_EVENTS : 20_000)),
+  mix: values.mix,
   broken,
   faults: named === undefined ? null : faultKinds.filter((kind) => named.includes(kind)),
   managers: values.managers === undefined ? null : count('managers', values.managers),

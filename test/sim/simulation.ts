@@ -12,9 +12,10 @@ import { type BrokenVariant, breakCode } from './broken.ts';
 import { ClusterChecks } from './cluster-checks.ts';
 import { ClusterMachines } from './cluster-machines.ts';
 import { convergenceProblems, isFull } from './convergence.ts';
-import { Dice, type Draws, drawWith } from './draws.ts';
+import { Dice, type Draws, drawWith, mixDraws } from './draws.ts';
 import { Faults } from './faults/faults.ts';
 import { Frameworks } from './frameworks/models.ts';
+import { Mix } from './mix/mix.ts';
 import type { World } from './world/manager-host.ts';
 import { Network } from './world/network.ts';
 import { RaftChecks } from './raft-checks.ts';
@@ -32,6 +33,8 @@ export interface SimulationOptions {
   readonly draws?: Partial<Pick<Draws, 'managers' | 'workers' | 'faults'>>;
   /** Users release one application with dependencies, instead of changing services at random. */
   readonly releases?: boolean;
+  /** An operator uses a random subset of all settings and actions, and the promises are checked at the engines. */
+  readonly mix?: boolean;
   /** Frameworks run beside the services. They expect faults that lose no committed entry. */
   readonly frameworks?: boolean;
   /** Prints every event and log line. */
@@ -53,6 +56,7 @@ export interface SimulationResult {
 }
 
 const HISTORY_EVENTS = 50;
+const SETUP_MS = 30_000;
 /** Virtual time for the healed cluster to converge. */
 const CONVERGENCE_MS = 240_000;
 const CONVERGENCE_EVERY_MS = 1_000;
@@ -73,6 +77,7 @@ class Simulation {
   readonly #workload: Workload;
   readonly #releases: Releases | null;
   readonly #frameworks: Frameworks | null;
+  readonly #mix: Mix | null;
   readonly #faults: Faults;
   readonly #world: World;
   #trail = 0;
@@ -81,7 +86,10 @@ class Simulation {
 
   constructor(options: SimulationOptions) {
     this.#options = options;
-    this.draws = drawWith(options.seed, options.draws);
+    this.draws = drawWith(options.seed, {
+      ...(options.mix === true && mixDraws(options.seed)),
+      ...options.draws,
+    });
     const dice = new Dice(options.seed ^ 0x5bd1e995);
     const violation = (what: string): void => this.#fail(what);
     this.#raftChecks = new RaftChecks({
@@ -92,14 +100,20 @@ class Simulation {
     });
     this.#clusterChecks = new ClusterChecks(violation);
     this.#releases = options.releases === true ? new Releases(violation) : null;
+    const note = (what: string): void => this.#remember(what);
+    this.#mix =
+      options.mix === true
+        ? new Mix({ time: this.time, dice: dice.fork(), violation, note }, () => this.machines)
+        : null;
     this.#world = {
+      ...this.#mix?.hooks,
       time: this.time,
       network: new Network<Served>(this.time, dice.fork()),
       dice,
       draws: this.draws,
       broken: options.broken ?? null,
       violation,
-      note: (what) => this.#remember(what),
+      note,
       bounded: (limitMs, work) => this.#bounded(limitMs, work),
       logger: (host) => this.#logger(host),
       onFrame: (host, bytes) => {
@@ -110,6 +124,7 @@ class Simulation {
         state.subscribe((changes) => {
           this.#releases?.applied(state.store, changes);
           this.#frameworks?.applied(changes);
+          if (!host.isRetired) this.#mix?.ledger.applied(state.store, changes);
           if (host.isRetired) this.#clusterChecks.leftBehind(changes);
           else this.#clusterChecks.applied(state.store, changes);
         });
@@ -126,6 +141,7 @@ class Simulation {
         const index = this.#raftChecks.agreedTo(survivor);
         this.#raftChecks.rewind(index, committed);
         this.#clusterChecks.rewind(index);
+        this.#mix?.ledger.rewind(index);
         this.#workload.rewind(index, committed);
       },
     });
@@ -139,21 +155,31 @@ class Simulation {
 
   async run(): Promise<void> {
     const { draws, time, machines } = this;
-    const first = machines.build(this.#workload.firstActions());
+    const first = machines.build(this.#mix === null ? this.#workload.firstActions() : []);
     for (const host of machines.managers) host.start(host === machines.managers[0] ? { first } : null);
     for (const host of machines.workers) host.start();
     await time.settle();
     const began = await this.#until(() => machines.leader() !== null, 10_000);
     if (!began) this.#fail('the first manager does not lead');
+    if (this.#mix !== null) await this.#setUp(this.#mix);
     this.#faults.begin();
-    this.#every(draws.workloadEveryMs, 'user', () => this.#workload.act(this.#releases));
-    this.#every(draws.registerEveryMs, 'client', () => this.#workload.register());
+    this.#every(draws.workloadEveryMs, 'user', () =>
+      this.#workload.act(this.#mix?.operator ?? this.#releases),
+    );
+    if (this.#mix === null) this.#every(draws.registerEveryMs, 'client', () => this.#workload.register());
     if (this.#frameworks !== null) this.#every(1_000, 'frameworks', () => this.#frameworks?.act());
     this.#every(draws.faultEveryMs, 'fault', () => this.#faults.strike());
     while (time.events < this.#options.events && this.failedAt === null) await this.#step();
     if (this.failedAt === null) await this.#heal();
     if (this.failedAt === null) this.#unjudged = this.#workload.checkHistories();
     if (time.leaks.length > 0) this.#fail(`not repeatable: ${time.leaks.join('; ')}`);
+  }
+
+  async #setUp({ operator }: Mix): Promise<void> {
+    await this.#until(() => this.machines.workers.every(({ agent }) => agent?.connected), SETUP_MS);
+    let isDone = false;
+    void operator.setUp(this.#workload.client()).then(() => (isDone = true));
+    if (!(await this.#until(() => isDone, SETUP_MS))) this.#fail('the first objects were not created');
   }
 
   result(): SimulationResult {
@@ -179,6 +205,7 @@ class Simulation {
         ...this.#clusterChecks.seen,
         ...this.#releases?.seen,
         ...this.#frameworks?.seen,
+        ...this.#mix?.ledger.seen,
         convergedMs: this.#convergedMs,
         unjudged: this.#unjudged,
         faults: Object.fromEntries(this.#faults.counts),
@@ -210,7 +237,7 @@ class Simulation {
     for (const host of workers) {
       if (!host.hasUpdates) continue;
       host.hasUpdates = false;
-      this.#clusterChecks.endpoints(host.name, host.endpoints);
+      this.#clusterChecks.endpoints(host.name, host.routing?.endpoints.values() ?? []);
     }
   }
 
@@ -268,10 +295,13 @@ class Simulation {
       const { managers, workers } = this.machines;
       const { kept } = this.#workload;
       problems =
-        index === 0 ? ['checked only once'] : convergenceProblems(managers, workers, { kept, index });
+        index === 0
+          ? ['checked only once']
+          : convergenceProblems(managers, workers, { kept, index, skipsServices: this.#mix !== null });
       const leader = this.machines.leader();
       if (problems.length === 0 && leader?.state)
         problems = this.#releases?.problems(leader.state.store, leader.clock?.nowMs() ?? 0) ?? [];
+      if (problems.length === 0 && this.#mix !== null) problems = this.#mix.problems();
       if (this.#frameworks !== null && leader?.state)
         problems = [...problems, ...this.#frameworks.problems(!isFull(leader.state.store))];
       index = leader?.state?.store.index ?? index;

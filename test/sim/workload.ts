@@ -24,7 +24,6 @@ import {
   type RegisterOutput,
 } from '../support/linearizability.ts';
 import { type Client, createAgain, createOnce } from './keyed-changes.ts';
-import type { Releases } from './releases.ts';
 import type { ManagerHost, World } from './world/manager-host.ts';
 
 type RegisterOperation = {
@@ -144,10 +143,10 @@ export class Workload {
     });
   }
 
-  /** Performs one random user action, or the next step of `releases`. */
-  act(releases: Releases | null): void {
+  /** Performs one random user action, or the next step of `user`. */
+  act(user: { act(client: Client): Promise<void> } | null): void {
     if (this.#busy > 8 || this.isSuspended) return;
-    if (releases !== null) return this.#run(() => releases.act(this.#client()));
+    if (user !== null) return this.#run(() => user.act(this.client()));
     const { dice } = this.#world;
     const roll = dice.below(100);
     if (roll < 18) this.#run(() => this.#create());
@@ -245,7 +244,7 @@ export class Workload {
     if (!this.#removed.has(id)) this.kept.set(id, meta.version);
   }
 
-  #client(): Client {
+  client(): Client {
     const { dice, time } = this.#world;
     return {
       dice,
@@ -257,7 +256,7 @@ export class Workload {
   /** Retries an idempotent create until it is acknowledged, and sometimes again after removing the service. */
   async #createOnce(): Promise<void> {
     const { dice } = this.#world;
-    const client = this.#client();
+    const client = this.client();
     const spec = {
       ...serviceSpec(`once-${this.#name++}`),
       mode: { kind: 'replicated', replicas: 0 },

@@ -144,7 +144,7 @@ export class Faults {
         worker?.crash();
         return;
       case 'restart-worker':
-        worker?.stopForRestart();
+        worker?.stop(true);
         return;
       case 'reboot-worker':
         worker?.reboot();

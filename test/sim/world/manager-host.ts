@@ -8,6 +8,7 @@ import { AssertionError } from '../../../src/base/assert.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../src/base/errors.ts';
 import type { Logger } from '../../../src/base/log.ts';
+import type { Repositories } from '../../../src/manager/follow/repositories.ts';
 import { Manager } from '../../../src/manager/manager.ts';
 import type { ManagerOptions, OpenRaft } from '../../../src/manager/options.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
@@ -21,7 +22,15 @@ import type { BrokenVariant } from '../broken.ts';
 import type { Dice, Draws } from '../draws.ts';
 import type { Network } from './network.ts';
 import { connect, dropConnections, isListening, type Served } from './rpc.ts';
+import type { Engine, EngineObserver } from './runtime.ts';
 import { driftingClock, type Drift, Process, type VirtualTime } from './virtual-time.ts';
+
+/** What can be seen of a machine that runs tasks. */
+export interface Machine {
+  readonly name: string;
+  readonly nodeId: string;
+  readonly engine: Engine;
+}
 
 /** The environment shared by all hosts. */
 export interface World {
@@ -34,6 +43,9 @@ export interface World {
   readonly Link?: typeof ManagerLink;
   /** A new leader gives every manager five periods, as 0.1.0 did. */
   readonly skipsProbes?: boolean;
+  /** If present, machines run containers and pods too, and report to it. */
+  readonly observe?: (machine: Machine) => EngineObserver;
+  readonly repositories?: Repositories;
   /** A check failed. */
   violation(what: string): void;
   note(what: string): void;
@@ -166,6 +178,7 @@ export class ManagerHost {
           world.skipsProbes === true
             ? Promise.resolve(false)
             : isListening(network, { host: this.name, process }, address),
+        ...(world.repositories && { repositories: world.repositories }),
         onFatal: (error) => this.#onFatal(process, error),
       },
     );

@@ -1,8 +1,9 @@
-/** A simulated machine's container engine: the fake runtime, with delays, failures and hangs. */
+/** A simulated machine's container engine: the fake runtime, with volumes, delays, failures and hangs. */
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
-import type { Runtime, RuntimeTaskState, TaskSetup } from '../../../src/worker/types.ts';
+import type { Mount, RuntimeKind } from '../../../src/model/spec.ts';
+import type { PodPlace, Runtime, RuntimeTaskState, TaskSetup } from '../../../src/worker/types.ts';
 import { type FakeCall, FakeRuntime } from '../../support/fakes/runtime.ts';
 import type { Dice } from '../draws.ts';
 import { driftingClock, Process, type VirtualTime } from './virtual-time.ts';
@@ -14,6 +15,38 @@ export interface EngineState {
   failure: number;
 }
 
+/** A task, or one member of a pod. The command `['work', MS]` succeeds after that time. */
+export interface Container {
+  readonly taskId: TaskId;
+  /** With this container alone, its own id, and expanded templates. */
+  readonly member: Task;
+  readonly pod: PodPlace | undefined;
+  /** It has started, and passed its health check if it has one. */
+  isHealthy: boolean;
+  /** Set at the stop signal; resolves when it exits. */
+  stopped?: Promise<void>;
+}
+
+/** Sees what an engine does. The containers of an observed engine take up to their grace period to stop. */
+export interface EngineObserver {
+  /** Called before the container writes to its volumes. */
+  started(container: Container): void;
+  stopping(container: Container): void;
+}
+
+export interface Volume {
+  readonly isLocal: boolean;
+  /** Its contents: the tasks that have written to it on this machine. */
+  readonly writers: Set<TaskId>;
+}
+
+/** The mounts of volumes that outlive the container. */
+export function namedVolumes({ member }: Container): (Mount & { readonly source: string })[] {
+  return member.spec.container.mounts.flatMap(({ source = '', ...mount }) =>
+    mount.type === 'volume' && source !== '' && mount.volume?.scope !== 'task' ? { ...mount, source } : [],
+  );
+}
+
 const hangable: readonly FakeCall[] = ['prepare', 'create', 'start', 'stop', 'remove', 'inspect', 'list'];
 
 /** An engine; it outlives the workers that use it. */
@@ -23,8 +56,9 @@ export class Engine {
   readonly #time: VirtualTime;
   readonly #dice: Dice;
   readonly #onStart: (taskId: TaskId) => void;
-  /** Tasks that have a health check. */
-  readonly #checked = new Set<TaskId>();
+  readonly #containers = new Map<TaskId, Container>();
+  readonly volumes = new Map<string, Volume>();
+  observer: EngineObserver | null = null;
   /** The chance, per 1,000, that a task started from now on is unhealthy. */
   sickness = 0;
 
@@ -36,7 +70,13 @@ export class Engine {
     this.fake = new FakeRuntime({
       clock: driftingClock(time, new Process('engine'), drift, () => 0),
       onStart: (taskId) => this.#started(taskId),
+      onStop: (taskId) => this.#stopping(taskId),
     });
+  }
+
+  /** The containers that have started and not yet exited. */
+  running(): Container[] {
+    return this.fake.held('running').flatMap((id) => this.#containers.get(id) ?? []);
   }
 
   /** Makes one kind of call hang. */
@@ -57,8 +97,14 @@ export class Engine {
   }
 
   /** The engine as one worker process uses it. */
-  runtime(owner: Process): Runtime {
+  runtime(owner: Process, kind: RuntimeKind = 'process'): Runtime {
     const { fake } = this;
+    const isOwn = (id: TaskId): boolean => (this.#containers.get(id)?.member.spec.runtime ?? kind) === kind;
+    const shown = (state: RuntimeTaskState | null): RuntimeTaskState | null => {
+      if (state === null || !isOwn(state.taskId)) return null;
+      const shape = this.#containers.get(state.taskId)?.pod?.shape;
+      return shape === undefined ? state : { ...state, pod: { shape, volumes: new Map() } };
+    };
     const around = async <T>(call: FakeCall, run: () => Promise<T>): Promise<T> => {
       fake.calls.length = 0;
       await this.#pause(owner, call);
@@ -68,7 +114,7 @@ export class Engine {
       return result;
     };
     return {
-      kind: fake.kind,
+      kind,
       prepare: (task: Task, signal) => around('prepare', () => fake.prepare(task, signal)),
       create: (task: Task, setup: TaskSetup, signal) =>
         around('create', () => this.#create(task, setup, signal)),
@@ -76,9 +122,10 @@ export class Engine {
       stop: (taskId, signal) => around('stop', () => fake.stop(taskId, signal)),
       remove: (taskId, signal) => around('remove', () => fake.remove(taskId, signal)),
       inspect: (taskId, signal): Promise<RuntimeTaskState | null> =>
-        around('inspect', () => fake.inspect(taskId, signal)),
-      list: (signal): Promise<RuntimeTaskState[]> => around('list', () => fake.list(signal)),
-      onEvent: (listener) => fake.onEvent((taskId) => owner.alive && listener(taskId)),
+        around('inspect', () => fake.inspect(taskId, signal).then(shown)),
+      list: (signal): Promise<RuntimeTaskState[]> =>
+        around('list', async () => (await fake.list(signal)).flatMap((state) => shown(state) ?? [])),
+      onEvent: (listener) => fake.onEvent((taskId) => owner.alive && isOwn(taskId) && listener(taskId)),
       logs: (request, signal) => fake.logs(request, signal),
       open: (taskId, purpose, signal) => fake.open(taskId, purpose, signal),
       addressOf: (taskId, port) => fake.addressOf(taskId, port),
@@ -88,13 +135,46 @@ export class Engine {
     };
   }
 
-  #create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
-    if (task.spec.container.healthCheck !== undefined) this.#checked.add(task.id);
-    return this.fake.create(task, setup, signal);
+  async #create(member: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    await this.fake.create(member, setup, signal);
+    if (this.fake.starts(member.id) > 0) return;
+    const { pod } = setup;
+    const container = { taskId: pod?.shape.taskId ?? member.id, member, pod, isHealthy: false };
+    this.#containers.set(member.id, container);
+    for (const { source, volume } of namedVolumes(container)) {
+      const isLocal = (volume?.driver ?? volume?.driverOptions) === undefined;
+      this.volumes.getOrInsert(source, { isLocal, writers: new Set() });
+    }
+  }
+
+  #run(container: Container): void {
+    const { id, spec } = container.member;
+    const { healthCheck, command: [verb, workMs] = [] } = spec.container;
+    container.isHealthy = healthCheck === undefined;
+    this.observer?.started(container);
+    for (const { source, readOnly } of namedVolumes(container))
+      if (!readOnly) this.volumes.get(source)?.writers.add(container.taskId);
+    if (verb !== 'work') return;
+    this.#time.after(Number(workMs), null, `done ${id.slice(0, 5)}`, () => {
+      if (this.fake.held('running').includes(id)) this.fake.exit(id, 0);
+    });
+  }
+
+  #stopping(id: TaskId): Promise<void> | undefined {
+    const container = this.#containers.get(id);
+    if (this.observer === null || container === undefined) return undefined;
+    if (container.stopped !== undefined) return container.stopped;
+    this.observer.stopping(container);
+    const { stopGraceMs } = container.member.spec.container;
+    const stopMs = this.#dice.oneOf(0, this.#dice.below(stopGraceMs), stopGraceMs);
+    container.stopped = this.#time.sleep(stopMs, null, `exit ${id.slice(0, 5)}`);
+    return container.stopped;
   }
 
   #started(taskId: TaskId): void {
-    this.#onStart(taskId);
+    const container = this.#containers.get(taskId);
+    if ((container?.taskId ?? taskId) === taskId) this.#onStart(taskId);
+    if (container !== undefined) this.#run(container);
     const sick = this.sickness > 0 && this.#dice.chance(this.sickness);
     this.#time.after(this.#dice.between(50, 1_500), null, `health ${taskId.slice(0, 5)}`, () => {
       if (sick) this.#setHealth(taskId, 'unhealthy');
@@ -107,8 +187,10 @@ export class Engine {
   }
 
   #setHealth(taskId: TaskId, health: 'healthy' | 'unhealthy'): void {
-    if (this.#checked.has(taskId) && this.fake.held('running').includes(taskId))
-      this.fake.setHealth(taskId, health);
+    const container = this.running().find(({ member }) => member.id === taskId);
+    if (container?.member.spec.container.healthCheck === undefined) return;
+    container.isHealthy = health === 'healthy';
+    this.fake.setHealth(taskId, health);
   }
 
   #pause(owner: Process, call: FakeCall): Promise<void> {

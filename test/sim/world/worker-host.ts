@@ -11,6 +11,7 @@ import type { PeerIdentity } from '../../../src/rpc/types.ts';
 import { Agent } from '../../../src/worker/agent.ts';
 import { type StoredTask, type StoredWorker, WorkerStore } from '../../../src/worker/store.ts';
 import { snapshotOf, type StoredRouting } from '../../../src/worker/core/routing-journal.ts';
+import { PodRuntime } from '../../../src/worker/runtime/pod-runtime.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { noTaskNetworks } from '../../support/fakes/runtime.ts';
 import type { Dice } from '../draws.ts';
@@ -72,6 +73,7 @@ class SimWorkerStore extends WorkerStore {
 }
 
 export const NODE_CPUS = 4;
+const RESOURCES = { nanoCpus: NODE_CPUS * 1e9, memoryBytes: 8 * 1024 ** 3, generic: {} };
 
 export class WorkerHost {
   readonly name: string;
@@ -84,6 +86,7 @@ export class WorkerHost {
   agent: Agent | null = null;
   /** The tasks whose endpoints it last received. */
   endpoints: readonly string[] = [];
+  routing: RoutingState | null = null;
   /** It received endpoints that have not been checked yet. */
   hasUpdates = false;
   readonly #world: World;
@@ -110,13 +113,14 @@ export class WorkerHost {
     this.#managers = managers;
     this.rpcAddress = `${name}:2377`;
     this.engine = new Engine(world.time, this.#dice.fork(), onStart);
+    this.engine.observer = world.observe?.(this) ?? null;
   }
 
   get description(): NodeDescription {
     return {
       hostname: this.name,
       platform: { os: 'linux', architecture: 'x86_64' },
-      resources: { nanoCpus: NODE_CPUS * 1e9, memoryBytes: 8 * 1024 ** 3, generic: {} },
+      resources: RESOURCES,
       runtimes: ['process'],
       engineVersion: '',
       engineLabels: {},
@@ -126,6 +130,28 @@ export class WorkerHost {
       networkRung: 'host-ports',
       // These nodes must learn every endpoint, and the others only those of their own tasks.
       ...(/[13579]$/.test(this.name) && { servesHostDns: true }),
+      ...(this.engine.observer !== null && this.#containerDescription),
+    };
+  }
+
+  /** Machines differ by their names, so that one that is replaced keeps its hardware. */
+  get #containerDescription(): Partial<NodeDescription> {
+    const { fake, volumes } = this.engine;
+    const names = (areLocal: boolean): string[] =>
+      [...volumes].flatMap(([name, { isLocal }]) => (isLocal === areLocal ? name : []));
+    return {
+      platform: { os: 'linux', architecture: this.name === 'w3' ? 'aarch64' : 'x86_64' },
+      resources: { ...RESOURCES, generic: this.name === 'w2' ? {} : { gpu: 2 } },
+      networkRung: 'overlay',
+      serviceRung: { virtualIps: 'direct', mesh: 'direct', missing: [] },
+      runsPods: true,
+      runsEarlySidecars: true,
+      ...(!fake.outage && {
+        runtimes: ['docker', 'process'],
+        engineVersion: '28.0.0',
+        engineRuntimes: this.name === 'w1' ? ['runc'] : ['runc', 'nvidia'],
+        volumes: { engineId: this.nodeId, local: names(true), other: names(false) },
+      }),
     };
   }
 
@@ -148,6 +174,7 @@ export class WorkerHost {
       world.time.after(lastWriteMs - world.time.nowMs, process, 'worker disk', write);
     };
     this.process = process;
+    const clock = driftingClock(world.time, process, this.drift, (max) => dice.below(max));
     const agent = new Agent(
       {
         nodeId: this.nodeId,
@@ -159,7 +186,12 @@ export class WorkerHost {
         initialManagers: [this.rpcAddress, ...this.#managers],
       },
       {
-        runtimes: [this.engine.runtime(process)],
+        runtimes:
+          this.engine.observer === null
+            ? [this.engine.runtime(process)]
+            : (['docker', 'process'] as const).map(
+                (kind) => new PodRuntime(this.engine.runtime(process, kind), clock),
+              ),
         networks: noTaskNetworks,
         connect: (address, handlers, signal) =>
           connect(
@@ -170,13 +202,14 @@ export class WorkerHost {
           ),
         openKeepalive: (address, token, signal) =>
           openKeepalive(world.network, { host: this.name, process }, address, token, signal),
-        clock: driftingClock(world.time, process, this.drift, (max) => dice.below(max)),
+        clock,
         random: dice.random,
         log: world.logger(this.name),
         describe: () => Promise.resolve(this.description),
         onRouting: (state) => {
           if (process.alive) {
             this.endpoints = [...state.endpoints.keys()];
+            this.routing = state;
             this.hasUpdates = true;
           }
           return Promise.resolve();
@@ -209,10 +242,10 @@ export class WorkerHost {
     dropConnections(this.#world.network, process);
   }
 
-  /** The agent announces a restart and exits. Whether it returns is decided separately. */
-  stopForRestart(): void {
+  /** The agent exits in order, and may announce a restart. Whether it returns is decided separately. */
+  stop(restarts: boolean): void {
     const { agent } = this;
-    void agent?.stop(true).then(() => {
+    void agent?.stop(restarts).then(() => {
       if (this.agent === agent) this.crash();
     });
   }

@@ -55,6 +55,8 @@ export interface FakeRuntimeOptions {
   readonly clock: Clock;
   /** Called with each task as it starts. */
   readonly onStart?: (taskId: TaskId) => void;
+  /** Called with each running task at its stop signal. It exits when the result resolves, or at once without one. */
+  readonly onStop?: (taskId: TaskId) => Promise<void> | undefined;
 }
 
 /** A runtime that keeps its tasks in memory; it outlives the agents that use it, like an engine. */
@@ -64,6 +66,7 @@ export class FakeRuntime implements Runtime {
   readonly calls: { readonly call: FakeCall; readonly taskId: TaskId | null }[] = [];
   readonly #clock: Clock;
   readonly #onStart: (taskId: TaskId) => void;
+  readonly #onStop: FakeRuntimeOptions['onStop'];
   readonly #tasks = new Map<TaskId, FakeTask>();
   readonly #faults: { call: FakeCall; error: SwarmdError; times: number }[] = [];
   readonly #hanging = new Set<FakeCall>();
@@ -75,6 +78,7 @@ export class FakeRuntime implements Runtime {
     this.kind = options.kind ?? 'process';
     this.#clock = options.clock;
     this.#onStart = options.onStart ?? (() => {});
+    this.#onStop = options.onStop;
   }
 
   /** The next `times` calls of this kind fail with `error`. */
@@ -95,6 +99,10 @@ export class FakeRuntime implements Runtime {
   /** While true every call is refused as by an engine that is gone. */
   set outage(value: boolean) {
     this.#outage = value;
+  }
+
+  get outage(): boolean {
+    return this.#outage;
   }
 
   /** The task ends by itself. */
@@ -177,6 +185,9 @@ export class FakeRuntime implements Runtime {
     await this.#enter('stop', taskId, signal);
     const held = this.#tasks.get(taskId);
     if (held === undefined || held.phase !== 'running') return;
+    const stopping = this.#onStop?.(taskId);
+    if (stopping !== undefined) await stopping;
+    if (this.#tasks.get(taskId)?.phase !== 'running') return;
     this.exit(taskId, held.task.spec.container.command?.[0] === 'ignore-term' ? 137 : 143);
   }
 

@@ -1,0 +1,24 @@
+/** The settings of nodes and of the cluster that the mix draws. Each replaces the fields that it has. */
+import type { ClusterSpec, NodeSpec } from '../../../src/model/spec.ts';
+import type { Dice } from '../draws.ts';
+
+export const nodeSettings = {
+  label: (dice) => ({ labels: { zone: dice.oneOf('a', 'a', 'b', 'c') } }),
+  taint: (dice) => ({
+    taints: [
+      { key: 'special', value: 'yes', effect: dice.oneOf('no-execute', 'no-schedule', 'prefer-no-schedule') },
+    ],
+  }),
+  drain: (dice) => ({ availability: 'drain', ...(dice.chance(150) && { forceDrain: true }) }),
+  pause: () => ({ availability: 'pause' }),
+} satisfies Record<string, (dice: Dice) => Partial<NodeSpec>>;
+
+export const clusterSettings: readonly ((dice: Dice) => Partial<ClusterSpec>)[] = [
+  (dice) => ({ taskHistoryLimit: dice.oneOf(0, 1, 5) }),
+  (dice) => ({ heartbeatMs: dice.oneOf(500, 1_000, 3_000) }),
+  (dice) => ({ orphanAfterMs: dice.oneOf(1_000, 20_000) }),
+  (dice) => ({ placementStrategy: dice.oneOf('spread', 'binpack', 'least-used') }),
+  () => ({ defaultProcessUser: 'nobody' }),
+  () => ({ ingressConstraints: ['node.labels.zone==a'] }),
+  () => ({ router: { constraints: ['node.labels.zone!=b'] } }),
+];

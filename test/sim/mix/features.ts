@@ -1,0 +1,66 @@
+/** The subset of settings and actions that one seed uses. */
+import type { Dice } from '../draws.ts';
+import { type ServiceKind, serviceKinds, type ServiceSetting, serviceSettings } from './service-settings.ts';
+
+export const actionNames = [
+  'update',
+  'reconfigure',
+  'scale',
+  'bounce',
+  'rollback',
+  'promote',
+  'runJob',
+  'remove',
+  'recreate',
+  'deploy',
+  'stackRollback',
+  'stackRemove',
+  'push',
+  'quota',
+  'rotateFile',
+  'label',
+  'taint',
+  'drain',
+  'pause',
+  'removeNode',
+  'abandon',
+  'stopDaemon',
+  'cluster',
+] as const;
+export type ActionName = (typeof actionNames)[number];
+
+type Feature = ServiceKind | ServiceSetting | ActionName;
+
+export interface Features {
+  readonly kinds: readonly ServiceKind[];
+  readonly settings: readonly ServiceSetting[];
+  readonly actions: readonly ActionName[];
+}
+
+/** Features that put a promise to the test only together, which a uniform subset would seldom hold. */
+const themes: readonly (readonly Feature[])[] = [
+  ['fence', 'constraint', 'label', 'taint', 'startFirst', 'update'],
+  ['fence', 'slotVolume', 'bounce', 'recreate', 'stopDaemon', 'removeNode'],
+  ['fence', 'rebalance', 'budget', 'drain', 'pause', 'scale'],
+  ['identity', 'slotVolume', 'bounce', 'recreate', 'stopDaemon', 'cluster'],
+  ['volume', 'slotVolume', 'volumeAffinity', 'removeNode', 'abandon', 'drain'],
+  ['budget', 'shares', 'drain', 'rebalance'],
+  ['budget', 'priority', 'reservations', 'shares', 'scale'],
+  ['secret', 'config', 'platform', 'autoRollback', 'rotateFile', 'rollback', 'reconfigure'],
+  ['canary', 'secret', 'promote', 'deploy', 'stackRollback', 'push', 'rotateFile'],
+  ['quota', 'limits', 'autoscale', 'canary', 'scale', 'rollback', 'deploy'],
+  ['network', 'hostname', 'job', 'gang', 'selector', 'runJob'],
+  [],
+];
+
+/** One theme, and a random subset of everything. */
+export function drawFeatures(dice: Dice): Features {
+  const theme = dice.pick(themes) ?? [];
+  const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
+    all.filter((feature) => theme.includes(feature) || dice.chance(permille));
+  return {
+    kinds: some(Object.keys(serviceKinds) as ServiceKind[], 300),
+    settings: some(Object.keys(serviceSettings) as ServiceSetting[], dice.oneOf(50, 150, 400)),
+    actions: some(actionNames, dice.oneOf(150, 300, 700)),
+  };
+}

@@ -1,0 +1,126 @@
+/**
+ * What the promises are judged by: the machines, and a record of what was asked for. The store supplies settings and
+ * causes. Whether a task runs is read from the engines alone.
+ */
+import type { Change } from '../../../src/manager/state/actions.ts';
+import type { Store } from '../../../src/manager/state/store.ts';
+import type { Task } from '../../../src/model/objects.ts';
+import type { ServiceSpec } from '../../../src/model/spec.ts';
+import type { Machine, World } from '../world/manager-host.ts';
+import type { Container } from '../world/runtime.ts';
+
+export type MixWorld = Pick<World, 'time' | 'dice' | 'violation' | 'note'>;
+
+/** Outlives the task and its service. */
+export interface TaskRecord {
+  task: Task;
+  /** The specs that a service of its name has had since the task was created. */
+  readonly specs: [ServiceSpec, ...ServiceSpec[]];
+  /** Its node has been down or removed since it was placed. */
+  wasLost: boolean;
+  /** Its main container, once that has started. */
+  main?: Container;
+}
+
+/** A container on its machine. */
+export interface Run {
+  readonly machine: Machine;
+  readonly container: Container;
+  readonly record: TaskRecord;
+}
+
+/** One promise. It reports a breach to the world, and counts the occasions on which it could have found one. */
+export interface PromiseCheck {
+  committed?(store: Store, changes: readonly Change[]): void;
+  started?(run: Run): void;
+  stopping?(run: Run): void;
+}
+
+/** Whether the managers want the task, and know of no end. */
+export function isWanted({ desiredState, status }: Task): boolean {
+  const hasEnded = ['complete', 'shutdown', 'failed', 'rejected', 'orphaned'].includes(status.state);
+  return desiredState !== 'shutdown' && desiredState !== 'remove' && !hasEnded;
+}
+
+/** The service's name with the slot, or with the node for a global service. */
+export function slotOf({ task, specs }: TaskRecord): string {
+  return `${task.serviceAnnotations.name}.${specs[0].mode.kind.startsWith('global') ? task.nodeId : task.slot}`;
+}
+
+export function describeRun({ record, machine }: Run): string {
+  return `${slotOf(record)} (${record.task.id.slice(0, 5)} on ${machine.name})`;
+}
+
+export class Ledger {
+  readonly world: MixWorld;
+  readonly seen: Record<string, number> = {};
+  /** Also those that were removed: their containers run on. */
+  readonly machines: Machine[] = [];
+  readonly checks: PromiseCheck[] = [];
+  readonly records = new Map<string, TaskRecord>();
+  /** The volumes that the operator has given up. */
+  readonly abandoned = new Set<string>();
+  /** The newest committed state. */
+  store: Store | null = null;
+  /** A forced new cluster lost entries. The managers cannot keep promises about what they never heard of. */
+  hasLostEntries = false;
+  #index = 0;
+
+  constructor(world: MixWorld) {
+    this.world = world;
+  }
+
+  count(what: string): void {
+    this.seen[what] = (this.seen[what] ?? 0) + 1;
+  }
+
+  /** Every container that runs on any machine. */
+  runs(): Run[] {
+    return this.machines.flatMap((machine) =>
+      machine.engine.running().flatMap((container) => this.runOf(machine, container) ?? []),
+    );
+  }
+
+  runOf(machine: Machine, container: Container): Run | undefined {
+    const record = this.records.get(container.taskId);
+    return record && { machine, container, record };
+  }
+
+  /** The cluster continues after entry `index`. */
+  rewind(index: number): void {
+    this.hasLostEntries ||= index < this.#index;
+    this.#index = Math.min(index, this.#index);
+  }
+
+  /** Records each entry once, from the first replica that applies it. */
+  applied(store: Store, changes: readonly Change[] | null): void {
+    if (store.index <= this.#index || changes === null) return;
+    this.#index = store.index;
+    this.store = store;
+    for (const change of changes) this.#record(store, change);
+    for (const check of this.checks) check.committed?.(store, changes);
+  }
+
+  #record(store: Store, { table, id, before, after }: Change): void {
+    if (table === 'task' && after !== null) {
+      const spec = store.get('service', after.serviceId)?.spec;
+      if (spec === undefined) return;
+      const record = this.records.getOrInsert(id, { task: after, specs: [spec], wasLost: false });
+      record.task = after;
+      const { state, message, error } = after.status;
+      const host = store.get('node', after.nodeId)?.description.hostname ?? '-';
+      this.world.note(
+        `task ${slotOf(record)} ${id.slice(0, 5)} v${after.specVersion} on ${host}: ${state}, wanted ${after.desiredState} (${error || message})`,
+      );
+    } else if (table === 'service' && after !== null && after.specVersion !== before?.specVersion) {
+      for (const { specs } of this.records.values())
+        if (specs[0].name === after.spec.name) specs.push(after.spec);
+    } else if (table === 'node' && after?.status.state !== before?.status.state) {
+      this.world.note(
+        `node ${(after ?? before)?.description.hostname} ${id.slice(0, 5)}: ${after?.status.state ?? 'removed'}`,
+      );
+      if (after !== null && after.status.state !== 'down') return;
+      for (const record of this.records.values()) record.wasLost ||= record.task.nodeId === id;
+    }
+  }
+}

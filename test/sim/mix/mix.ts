@@ -1,0 +1,56 @@
+/** The mix: an operator who uses a random subset of all settings and actions, and the promises that must hold meanwhile. */
+import type { Machines } from '../faults/membership.ts';
+import type { Machine, World } from '../world/manager-host.ts';
+import type { Container, EngineObserver } from '../world/runtime.ts';
+import { describeRun, Ledger, type MixWorld } from './ledger.ts';
+import { Operator } from './operator.ts';
+import { nameProblems } from './promises/names.ts';
+import { neverEmpty } from './promises/never-empty.ts';
+import { oneWriter } from './promises/one-writer.ts';
+import { quotas } from './promises/quotas.ts';
+import { unsettled } from './promises/settled.ts';
+import { stops } from './promises/stops.ts';
+
+/** The events under faults, unless a run says otherwise. */
+export const MIX_EVENTS = 4_000;
+
+export class Mix {
+  readonly ledger: Ledger;
+  readonly operator: Operator;
+  readonly #machines: () => Machines;
+
+  constructor(world: MixWorld, machines: () => Machines) {
+    this.ledger = new Ledger(world);
+    this.ledger.checks.push(...[oneWriter, neverEmpty, stops, quotas].map((check) => check(this.ledger)));
+    this.operator = new Operator(this.ledger, machines);
+    this.#machines = machines;
+  }
+
+  get hooks(): Pick<World, 'observe' | 'repositories'> {
+    return { observe: (machine) => this.#observe(machine), repositories: this.operator.repository };
+  }
+
+  /** What the healed cluster has neither reached nor explained yet. */
+  problems(): string[] {
+    const machines = this.#machines();
+    const { state, clock } = machines.leader() ?? {};
+    if (!state || !clock) return ['nobody leads'];
+    const problems = unsettled(this.ledger, state.store, clock.nowMs());
+    return problems.length > 0 ? problems : nameProblems(this.ledger, state.store, machines.workers);
+  }
+
+  #observe(machine: Machine): EngineObserver {
+    const { ledger } = this;
+    ledger.machines.push(machine);
+    const report =
+      (event: 'started' | 'stopping') =>
+      (container: Container): void => {
+        const run = ledger.runOf(machine, container);
+        if (run === undefined) return;
+        if (container.member.id === container.taskId) run.record.main = container;
+        ledger.world.note(`engine: ${event} ${describeRun(run)} ${container.pod?.name ?? ''}`);
+        if (!ledger.hasLostEntries) for (const check of ledger.checks) check[event]?.(run);
+      };
+    return { started: report('started'), stopping: report('stopping') };
+  }
+}

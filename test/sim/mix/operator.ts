@@ -1,0 +1,277 @@
+/** The operator of the mix: changes a few services, their stack, the nodes and the cluster through the API. */
+import { SwarmdError } from '../../../src/base/errors.ts';
+import type { ApiMethod, ApiParams, ApiResult, NodeView } from '../../../src/model/api.ts';
+import type { NodeSpec, ServiceSpec } from '../../../src/model/spec.ts';
+import type { StackDefinition } from '../../../src/model/stack/definition.ts';
+import { parseServiceSpec } from '../../../src/model/validation/service.ts';
+import type { Dice } from '../draws.ts';
+import type { Machines } from '../faults/membership.ts';
+import type { Client } from '../keyed-changes.ts';
+import { clusterSettings, nodeSettings } from './cluster-settings.ts';
+import { type ActionName, drawFeatures, type Features } from './features.ts';
+import type { Ledger } from './ledger.ts';
+import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
+import { Repository, SOURCE } from './repository.ts';
+import {
+  FILES,
+  NETWORK,
+  newRecipe,
+  type ServiceSetting,
+  serviceSettings,
+  STACK,
+  type Subject,
+  version,
+} from './service-settings.ts';
+
+const IN_STACK = [`${STACK}_a`, `${STACK}_b`] as const;
+/** Each refers to earlier ones only, so there is no cycle. */
+const SERVICES = [...IN_STACK, 'c'] as const;
+
+export class Operator {
+  readonly repository = new Repository();
+  readonly #dice: Dice;
+  readonly #ledger: Ledger;
+  readonly #machines: () => Machines;
+  readonly #features: Features;
+  /** What each service was last set to. Like a file on disk, it does not follow a rollback. */
+  readonly #recipes = new Map<string, Recipe<ServiceSpec>>();
+  #client!: Client;
+
+  constructor(ledger: Ledger, machines: () => Machines) {
+    this.#dice = ledger.world.dice;
+    this.#ledger = ledger;
+    this.#machines = machines;
+    this.#features = drawFeatures(this.#dice);
+    ledger.world.note(`features: ${JSON.stringify(this.#features)}`);
+  }
+
+  /** Performs one action. Several may be in progress. */
+  async act(): Promise<void> {
+    const name = this.#dice.oneOf(...SERVICES);
+    if (this.#ledger.store?.byName('service', name) === undefined) return await this.#create(name);
+    const action = this.#dice.oneOf('update', ...this.#features.actions);
+    await this.#actions[action](name);
+    this.#ledger.count(`action.${action}`);
+  }
+
+  readonly #actions: Readonly<Record<ActionName, (name: string) => Promise<unknown>>> = {
+    update: (name) => this.#update(name, this.#released(name)),
+    reconfigure: (name) => this.#update(name, this.#reconfigured(name)),
+    scale: (name) => this.#scale(name, this.#dice.below(6)),
+    bounce: async (name) => {
+      await this.#scale(name, 0);
+      await this.#scale(name, this.#dice.between(1, 3));
+    },
+    rollback: async (name) => await this.#call('service.rollback', await this.#current(name)),
+    promote: async (name) => {
+      const ready = SERVICES.find((one) => this.#ledger.store?.byName('service', one)?.canaryStatus);
+      await this.#call('service.promote', await this.#current(ready ?? name));
+    },
+    runJob: (ref) => this.#call('service.run', { ref, replace: this.#dice.chance(500) }),
+    remove: (ref) => this.#call('service.remove', { ref }),
+    recreate: async (ref) => {
+      await this.#call('service.remove', { ref });
+      await this.#create(ref, this.#recipe(ref));
+    },
+    deploy: () => this.#apply({ definition: this.#definition(), revision: null }),
+    stackRollback: async () => {
+      const { revision } = await this.#call('stack.inspect', { stack: STACK });
+      await this.#apply({ definition: null, revision: Math.max(1, revision - this.#dice.below(3)) });
+    },
+    stackRemove: () => this.#call('stack.remove', { stack: STACK }),
+    push: async () => {
+      this.repository.push(this.#definition());
+      if (this.#dice.chance(500))
+        await this.#call('source.follow', { stack: STACK, spec: SOURCE, dryRun: false });
+    },
+    quota: () => this.#setQuota(),
+    rotateFile: (name) => this.#rotate(name),
+    label: async () => await this.#setNode(await this.#anyNode(), nodeSettings.label(this.#dice)),
+    taint: () => this.#setNodeForAWhile(nodeSettings.taint(this.#dice), { taints: [] }),
+    drain: () => this.#setNodeForAWhile(nodeSettings.drain(this.#dice), { availability: 'active' }),
+    pause: () => this.#setNodeForAWhile(nodeSettings.pause(), { availability: 'active' }),
+    removeNode: () => this.#removeNode(),
+    abandon: () => this.#abandon(),
+    stopDaemon: () => Promise.resolve(this.#dice.pick(this.#machines().workers)?.stop(false)),
+    cluster: async () => {
+      const { meta, spec } = await this.#call('cluster.inspect', {});
+      const change = this.#dice.pick(clusterSettings)?.(this.#dice);
+      await this.#call('cluster.update', { version: meta.version, spec: { ...spec, ...change } });
+    },
+  };
+
+  async #call<M extends ApiMethod>(method: M, params: Patch<ApiParams<M>>): Promise<ApiResult<M>> {
+    const { note } = this.#ledger.world;
+    if (!/inspect|list/.test(method)) note(`operator: ${method} ${JSON.stringify(params)}`);
+    try {
+      return await this.#client.call(method, params);
+    } catch (error) {
+      note(`operator: ${method} failed: ${String(error)}`);
+      throw error;
+    }
+  }
+
+  /** Creates the first objects, before any fault. */
+  async setUp(client: Client): Promise<void> {
+    this.#client = client;
+    const spec = { name: NETWORK, subnet: '172.30.0.0/24', ipv6: true, subnet6: 'fd00:30::/64' };
+    const nodes = await this.#call('node.list', {});
+    const steps = [
+      this.#call('network.create', { spec }),
+      ...FILES.flatMap((name) => [this.#createFile('secret', name), this.#createFile('config', name)]),
+      ...nodes.map((node) => this.#setNode(node, nodeSettings.label(this.#dice))),
+      ...(this.#features.actions.includes('quota') ? [this.#setQuota()] : []),
+    ];
+    await Promise.all(steps.map((step) => step.catch(ignoreRefusal)));
+    for (const name of SERVICES) await this.#create(name).catch(ignoreRefusal);
+  }
+
+  #subject(name: string): Subject {
+    return { name, other: name === 'c' ? this.#dice.oneOf(...IN_STACK) : IN_STACK[0] };
+  }
+
+  #drawn(name: string): Recipe<ServiceSpec> {
+    const dice = this.#dice;
+    const { kinds, settings } = this.#features;
+    const kind = dice.chance(400) ? dice.oneOf('replicated', ...kinds) : 'replicated';
+    return newRecipe(
+      dice,
+      this.#subject(name),
+      kind,
+      settings.filter(() => dice.chance(650)),
+    );
+  }
+
+  /** A copy of the service's recipe. */
+  #recipe(name: string): Recipe<ServiceSpec> {
+    return new Map(this.#recipes.get(name) ?? this.#drawn(name));
+  }
+
+  /** With one setting added, drawn again or dropped. */
+  #reconfigured(
+    name: string,
+    setting: ServiceSetting | undefined = this.#dice.pick(this.#features.settings),
+  ): Recipe<ServiceSpec> {
+    const recipe = this.#recipe(name);
+    if (setting === undefined || (this.#dice.chance(400) && recipe.delete(setting))) return recipe;
+    return recipe.set(setting, serviceSettings[setting](this.#dice, this.#subject(name)));
+  }
+
+  /** With a new version, and sometimes another setting. */
+  #released(name: string): Recipe<ServiceSpec> {
+    const recipe = this.#dice.chance(300) ? this.#reconfigured(name) : this.#recipe(name);
+    return recipe.set(
+      'version',
+      version(this.#dice, recipe.get('base')?.mode?.kind?.endsWith('job') === true),
+    );
+  }
+
+  async #create(name: string, recipe = this.#drawn(name)): Promise<void> {
+    await this.#call('service.create', { spec: cook(recipe, parseServiceSpec) });
+    this.#accepted(name, recipe);
+  }
+
+  async #update(name: string, recipe: Recipe<ServiceSpec>): Promise<void> {
+    const spec = { routes: [], ...cook(recipe, parseServiceSpec) };
+    await this.#call('service.update', { ...(await this.#current(name)), spec });
+    this.#accepted(name, recipe);
+  }
+
+  #accepted(name: string, recipe: Recipe<ServiceSpec>): void {
+    this.#recipes.set(name, recipe);
+    for (const setting of recipe.keys())
+      if (setting in serviceSettings) this.#ledger.count(`setting.${setting}`);
+  }
+
+  async #current(ref: string): Promise<{ ref: string; version: number }> {
+    return { ref, version: (await this.#call('service.inspect', { ref })).meta.version };
+  }
+
+  async #scale(ref: string, replicas: number): Promise<void> {
+    const { meta, spec } = await this.#call('service.inspect', { ref });
+    const mode = { kind: 'replicated', replicas } as const;
+    await this.#call('service.update', { ref, version: meta.version, spec: { ...spec, mode } });
+    this.#recipes.get(ref)?.set('replicas', { mode });
+  }
+
+  #definition(): StackDefinition {
+    const services = IN_STACK.filter(() => this.#dice.chance(900)).map((name) =>
+      cook(this.#dice.chance(600) ? this.#released(name) : this.#recipe(name), parseServiceSpec),
+    );
+    const existing = (table: 'secret' | 'config'): string[] =>
+      FILES.filter((name) => this.#ledger.store?.byName(table, name));
+    const none = { secrets: [], configs: [] };
+    const external = { networks: [NETWORK], secrets: existing('secret'), configs: existing('config') };
+    return { name: STACK, services, networks: [], ...none, external, versioned: none };
+  }
+
+  async #apply(target: Pick<ApiParams<'stack.apply'>, 'definition' | 'revision'>): Promise<void> {
+    const options = { prune: this.#dice.chance(500), atomicTimeoutMs: maybe(this.#dice, 15_000) };
+    await this.#call('stack.apply', { stack: STACK, digest: null, ...target, ...options });
+  }
+
+  async #setQuota(): Promise<void> {
+    const dice = this.#dice;
+    const sizes = this.#features.settings.includes('limits') && {
+      nanoCpus: maybe(dice, 12e9),
+      memoryBytes: maybe(dice, 2 ** 30),
+    };
+    await this.#call('quota.set', { pattern: STACK, tasks: dice.between(4, 6), ...sizes });
+  }
+
+  async #createFile(kind: 'secret' | 'config', name: string): Promise<void> {
+    await this.#call(`${kind}.create`, { spec: { name, data: btoa(name) } });
+  }
+
+  /** Gives the service another secret or config, and removes those that nothing uses. They return with other ids. */
+  async #rotate(name: string): Promise<void> {
+    const kind = this.#dice.oneOf('secret', 'secret', 'config');
+    for (const ref of FILES) await this.#createFile(kind, ref).catch(ignoreRefusal);
+    await this.#update(name, this.#reconfigured(name, kind));
+    await this.#client.sleep(this.#dice.below(10_000));
+    for (const ref of FILES) await this.#call(`${kind}.remove`, { ref }).catch(ignoreRefusal);
+  }
+
+  async #anyNode(): Promise<NodeView> {
+    return this.#dice.pick(await this.#call('node.list', {})) as NodeView;
+  }
+
+  async #setNode({ id, meta, spec }: NodeView, change: Partial<NodeSpec>): Promise<void> {
+    await this.#call('node.update', { ref: id, version: meta.version, spec: { ...spec, ...change } });
+  }
+
+  async #setNodeForAWhile(change: Partial<NodeSpec>, undo: Partial<NodeSpec>): Promise<void> {
+    const node = await this.#anyNode();
+    await this.#setNode(node, change);
+    await this.#client.sleep(this.#dice.below(20_000));
+    if (this.#dice.chance(850)) await this.#setNode(await this.#call('node.inspect', { ref: node.id }), undo);
+  }
+
+  /** Removes a worker. Its daemon runs on for a while, and its tasks for good; then a new machine joins. */
+  async #removeNode(): Promise<void> {
+    const machines = this.#machines();
+    const host = this.#dice.pick(
+      machines.workers.filter(({ name }) => !machines.managers.some((one) => one.name === name)),
+    );
+    if (host === undefined) return;
+    await this.#call('node.remove', { ref: host.nodeId, force: this.#dice.chance(700) });
+    await this.#client.sleep(this.#dice.below(10_000));
+    if (machines.workers.includes(host)) await machines.replaceWorker(host).catch(() => {});
+  }
+
+  /** Switches a removed machine off, as the command asks for, and gives up one of its volumes. */
+  async #abandon(): Promise<void> {
+    const ledger = this.#ledger;
+    const removed = ledger.machines.filter(({ nodeId }) => ledger.store?.get('node', nodeId) === undefined);
+    const name = this.#dice.pick(removed.flatMap(({ engine }) => [...engine.volumes.keys()]));
+    if (name === undefined) return;
+    for (const { engine } of removed) engine.reboot();
+    ledger.abandoned.add(name);
+    await this.#client.call('volume.abandon', { name });
+  }
+}
+
+function ignoreRefusal(error: unknown): void {
+  const codes = ['ALREADY_EXISTS', 'CONFLICT', 'FAILED_PRECONDITION', 'INVALID_ARGUMENT', 'NOT_FOUND'];
+  if (!(error instanceof SwarmdError && codes.includes(error.code))) throw error;
+}

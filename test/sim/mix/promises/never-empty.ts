@@ -1,0 +1,39 @@
+/** A `required` local volume that has had data starts empty only after the operator has abandoned it. */
+import { namedVolumes } from '../../world/runtime.ts';
+import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
+import { SLOT_PATH } from '../service-settings.ts';
+
+/** Global services have no affinity, and a change of the affinity applies to existing tasks too. */
+function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
+  if (specs[0].mode.kind.startsWith('global')) return false;
+  return [task.spec, ...specs.map((one) => one.task)].every(({ placement: { volumeAffinity } }) =>
+    volumeAffinity === undefined ? isPerSlot : volumeAffinity === 'required',
+  );
+}
+
+export function neverEmpty(ledger: Ledger): PromiseCheck {
+  /** The last writer of each slot's data. */
+  const written = new Map<string, Run>();
+  return {
+    started(run) {
+      for (const { source, target, readOnly } of namedVolumes(run.container)) {
+        const volume = run.machine.engine.volumes.get(source);
+        if (volume?.isLocal !== true) continue;
+        const key = target === SLOT_PATH ? source : `${source} of ${slotOf(run.record)}`;
+        const last = written.get(key);
+        if (!isRequired(run.record, target === SLOT_PATH)) {
+          written.delete(key);
+          continue;
+        }
+        if (!readOnly) written.set(key, run);
+        if (last === undefined) continue;
+        if (volume.writers.has(last.container.taskId)) ledger.count('check.volumeKept');
+        else if (ledger.abandoned.has(source)) ledger.count('check.volumeAbandoned');
+        else
+          ledger.world.violation(
+            `never empty: ${describeRun(run)} starts on ${source} without what ${describeRun(last)} wrote`,
+          );
+      }
+    },
+  };
+}

@@ -1,0 +1,113 @@
+/** In the healed cluster, the engines run what each service asks for, or its conditions give a reason that can last. */
+import type { ReadContext } from '../../../../src/manager/api/context.ts';
+import { healthViewOf, listTasks } from '../../../../src/manager/api/services.ts';
+import type { Store } from '../../../../src/manager/state/store.ts';
+import type { ServiceView } from '../../../../src/model/api.ts';
+import type { TaskView } from '../../../../src/model/status/conditions.ts';
+import { isWanted, type Ledger, type Run, slotOf } from '../ledger.ts';
+
+/** Waits that end only when the operator, or another service, does something. */
+const lastingForTasks = [
+  'Unschedulable',
+  'AllocationFailed',
+  'AwaitingDependency',
+  'DependencyFailing',
+  'DependencyFailed',
+  'AwaitingProvider',
+  'DisruptionBudget',
+];
+const lastingForServices = [
+  'TaskFailed',
+  'LastRunFailed',
+  'UpdatePaused',
+  'RollbackPaused',
+  'AwaitingPromotion',
+  'AnalyzingCanaries',
+  'AwaitingDependency',
+  'DependencyFailing',
+  'DependencyFailed',
+  'Complete',
+  'Completing',
+  'Suspended',
+  'AwaitingSchedule',
+];
+
+/** The main containers that serve on the cluster's machines. */
+export function readyRuns(ledger: Ledger, store: Store): Run[] {
+  return ledger
+    .runs()
+    .filter(
+      ({ machine, container, record }) =>
+        container === record.main &&
+        container.isHealthy &&
+        container.stopped === undefined &&
+        store.get('node', machine.nodeId) !== undefined,
+    );
+}
+
+/** What the engines lack; null if nothing. */
+function shortfall(service: ServiceView, wanted: readonly TaskView[], runs: readonly Run[]): string | null {
+  const { spec, updateStatus, taskCounts } = service;
+  if (service.pendingDelete) return 'is not removed';
+  const waiting = wanted.find(({ id }) => !runs.some(({ container }) => container.taskId === id));
+  if (waiting !== undefined) {
+    const { id, slot, status, desiredState, conditions = [] } = waiting;
+    return `has a task that is ${status.state}, wanted ${desiredState} [${conditions.map(({ reason }) => reason).join()}]: ${id.slice(0, 5)} of slot ${slot} (${status.error || status.message})`;
+  }
+  if (spec.mode.kind.endsWith('job')) {
+    const total = spec.mode.kind === 'replicated-job' ? spec.mode.totalCompletions : taskCounts.desired;
+    return runs.length === 0 && taskCounts.completed < total ? 'runs nothing' : null;
+  }
+  const count = spec.mode.kind === 'replicated' ? spec.mode.replicas : taskCounts.desired;
+  const slots = new Set(runs.map(({ record }) => slotOf(record))).size;
+  if (slots !== count || runs.length !== count)
+    return `runs ${runs.length} tasks in ${slots} of ${count} slots`;
+  if (updateStatus?.state.endsWith('completed') === false)
+    return `is ${updateStatus.state} (${updateStatus.message})`;
+  const isOutdated = ({ record: { task } }: Run): boolean =>
+    task.slot > (spec.identity?.partition ?? -1) && task.spec.container.env[0] !== spec.task.container.env[0];
+  return runs.some(isOutdated) ? 'runs an old version' : null;
+}
+
+/** Whether the task's program exits at once, or that of a task that it shares with. */
+function crashes(store: Store, { spec }: Pick<TaskView, 'spec'>): boolean {
+  const providers = (spec.shares ?? []).flatMap(({ service }) => store.byName('service', service) ?? []);
+  return (
+    spec.container.command?.[0] === 'exit' ||
+    providers.some(({ id }) =>
+      [...store.tasksOfService(id)].some((task) => isWanted(task) && crashes(store, task)),
+    )
+  );
+}
+
+function explanation(store: Store, service: ServiceView, wanted: readonly TaskView[]): string | undefined {
+  const [health] = service.conditions ?? [];
+  if (lastingForServices.includes(health?.reason ?? '')) return health?.reason;
+  if (health?.type !== 'Available' && wanted.some((task) => crashes(store, task))) return 'Crashing';
+  return wanted
+    .flatMap(({ conditions = [] }) => conditions)
+    .find(({ reason }) => lastingForTasks.includes(reason))?.reason;
+}
+
+export function unsettled(ledger: Ledger, store: Store, nowMs: number): string[] {
+  const ready = readyRuns(ledger, store);
+  const context: Pick<ReadContext, 'view' | 'nowMs'> = { view: store, nowMs: () => nowMs };
+  const all = listTasks(store, { service: null, node: null, stack: null }).filter(isWanted);
+  const problems: string[] = [];
+  const outcomes: string[] = [];
+  for (const stored of store.all('service')) {
+    const service = healthViewOf(context as ReadContext, stored);
+    const wanted = all.filter(({ serviceId }) => serviceId === service.id);
+    const lack = shortfall(
+      service,
+      wanted,
+      ready.filter(({ record }) => record.task.serviceId === service.id),
+    );
+    const outcome = lack === null ? 'converged' : explanation(store, service, wanted);
+    if (outcome !== undefined) outcomes.push(outcome);
+    else
+      problems.push(`unexplained: ${service.spec.name} says ${service.conditions?.[0].reason}, and ${lack}`);
+  }
+  if (problems.length === 0) for (const outcome of outcomes) ledger.count(`end.${outcome}`);
+  return problems;
+}

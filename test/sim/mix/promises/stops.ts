@@ -1,0 +1,103 @@
+/**
+ * The stops that a healthy task is spared:
+ * - by a drain, a rebalancing or a preemption that leaves less than its disruption budget;
+ * - by an update to a spec that cannot start;
+ * - because its engine does not respond, although its volume binds it to that node.
+ *
+ * A stop is judged when the managers decide it, by what they could know. The verdict counts once the container gets its
+ * stop signal.
+ */
+import type { Store } from '../../../../src/manager/state/store.ts';
+import { type Service, STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
+import type { TaskSpec } from '../../../../src/model/spec.ts';
+import type { TaskCount } from '../../../../src/model/workload/rollout.ts';
+import { describeRun, isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
+import { FOREIGN_ARCHITECTURE } from '../service-settings.ts';
+import { type StopCause, stopCause } from './stop-cause.ts';
+
+const voluntary: readonly StopCause[] = ['drain', 'rebalance', 'preemption'];
+
+/** The services whose tasks count for this one's budget. */
+function budgetMembers(store: Store, service: Service): Service[] {
+  const groupOf = ({ id, spec, pendingDelete }: Service): string => {
+    const group = spec.disruptionBudget?.group;
+    return group === undefined || pendingDelete ? id : `${spec.labels[STACK_LABEL]}/${group}`;
+  };
+  return [...store.all('service')].filter((one) => groupOf(one) === groupOf(service));
+}
+
+function budgetBreach(store: Store, service: Service, serves: (task: Task) => boolean): string | null {
+  const { minAvailable, maxUnavailable = 0 } = service.spec.disruptionBudget ?? {};
+  let [total, ready] = [0, 0];
+  for (const { id, spec } of budgetMembers(store, service)) {
+    total += spec.mode.kind === 'replicated' ? spec.mode.replicas : 0;
+    ready += new Set([...store.tasksOfService(id)].filter(serves).map(({ slot }) => slot)).size;
+  }
+  const amount = (count: TaskCount): number =>
+    typeof count === 'number' ? count : Math.ceil((Number.parseFloat(count) * total) / 100);
+  const required = minAvailable === undefined ? total - amount(maxUnavailable) : amount(minAvailable);
+  return ready < required ? `${ready} of ${total} tasks are left, ${required} required` : null;
+}
+
+function startProblem(store: Store, { container, placement }: TaskSpec): string | null {
+  if (container.secrets.some(({ id }) => store.get('secret', id) === undefined)) return 'a removed secret';
+  if (container.configs.some(({ id }) => store.get('config', id) === undefined)) return 'a removed config';
+  return placement.platforms.some(({ architecture }) => architecture === FOREIGN_ARCHITECTURE)
+    ? 'a platform of no node'
+    : null;
+}
+
+function isBoundToNode({ container, placement }: TaskSpec): boolean {
+  return (
+    placement.volumeAffinity === 'required' && container.mounts.some(({ volume }) => volume === undefined)
+  );
+}
+
+export function stops(ledger: Ledger): PromiseCheck {
+  const causes = new Map<string, StopCause>();
+  const verdicts = new Map<string, string>();
+
+  function judge(store: Store, task: Task, cause: StopCause, serves: (task: Task) => boolean): string | null {
+    const service = store.get('service', task.serviceId);
+    if (service === undefined || service.spec.mode.kind.endsWith('job')) return null;
+    const slot = [...store.tasksOfService(service.id)].filter(
+      (one) => one.slot === task.slot && one.id !== task.id,
+    );
+    if (cause === 'engine')
+      return isBoundToNode(task.spec) ? 'cannot start: its volume is on the failed engine' : null;
+    if (cause === 'update') {
+      ledger.count('check.updateStop');
+      const next = slot.filter(isWanted).map(({ spec }) => startProblem(store, spec));
+      const [problem = null] =
+        next.length === 0 && task.slot === 0 ? [startProblem(store, service.spec.task)] : next;
+      return problem === null || next.includes(null) ? null : `cannot start: the next task needs ${problem}`;
+    }
+    if (!voluntary.includes(cause) || service.spec.disruptionBudget === undefined) return null;
+    ledger.count(`check.budget.${task.providers === undefined ? cause : 'sharer'}`);
+    const breach = slot.some(serves) ? null : budgetBreach(store, service, serves);
+    return breach && `budget, ${cause}${task.providers === undefined ? '' : ' of a sharer'}: ${breach}`;
+  }
+
+  return {
+    committed(store, changes) {
+      const givenUp = new Map<Task, StopCause>();
+      for (const { table, before, after } of changes)
+        if (table === 'task' && before && after && isWanted(before) && !isWanted(after))
+          givenUp.set(after, before.status.state === 'running' ? stopCause(store, after, causes) : 'forced');
+      // The same entry may take another task for a cause that no budget limits.
+      const serves = (task: Task): boolean =>
+        ledger.records.get(task.id)?.main?.isHealthy === true &&
+        (isWanted(task) || !voluntary.includes(givenUp.get(task) ?? 'drain'));
+      for (const [task, cause] of givenUp) {
+        causes.set(task.id, cause);
+        const verdict = judge(store, task, cause, serves);
+        if (verdict !== null) verdicts.set(task.id, verdict);
+      }
+    },
+    stopping(run) {
+      const verdict = verdicts.get(run.container.member.id);
+      if (verdict !== undefined && run.container.isHealthy)
+        ledger.world.violation(`${verdict}, yet ${describeRun(run)} is stopped`);
+    },
+  };
+}

@@ -1,0 +1,340 @@
+/** The settings from which the mix draws its services. fields.test.ts checks that they cover the schema. */
+import type { ConfigId, NetworkId, SecretId } from '../../../src/model/ids.ts';
+import { STACK_LABEL } from '../../../src/model/meta.ts';
+import type {
+  ContainerSpec,
+  Mount,
+  Placement,
+  Probe,
+  ServiceSpec,
+  TaskSpec,
+  UpdateConfig,
+} from '../../../src/model/spec.ts';
+import type { Dice } from '../draws.ts';
+import { maybe, type Patch, type Recipe } from './recipe.ts';
+
+export const STACK = 'shop';
+export const NETWORK = 'net' as NetworkId;
+export const FILES = ['one', 'two'] as const;
+/** Where a slot's own volume is mounted. */
+export const SLOT_PATH = '/slot';
+/** No machine has it. */
+export const FOREIGN_ARCHITECTURE = 's390x';
+
+/** The service that is drawn, and another one that it may refer to. */
+export interface Subject {
+  readonly name: string;
+  readonly other: string;
+}
+
+type Part = Patch<ServiceSpec>;
+type Setting = (dice: Dice, subject: Subject) => Part;
+
+const ZONE = 'node.labels.zone';
+const MIB = 2 ** 20;
+const LIMITS = { nanoCpus: 1e8, memoryBytes: 64 * MIB };
+const EXEC = { kind: 'exec', command: ['true'] } as const;
+
+const task = (part: Patch<TaskSpec>): Part => ({ task: part });
+const container = (part: Patch<ContainerSpec>): Part => task({ container: part });
+const placement = (part: Patch<Placement>): Part => task({ placement: part });
+const volume = (mount: Patch<Mount>): Part => container({ mounts: [{ type: 'volume', ...mount }] });
+const inZone = (dice: Dice): string => `${ZONE}${dice.oneOf('==a', '!=b', '!=c')}`;
+const program = (...command: string[]): Patch<ContainerSpec> => ({
+  image: 'app:1',
+  command,
+  stopGraceMs: 2_000,
+});
+
+function rollout(dice: Dice): Patch<UpdateConfig> {
+  return {
+    parallelism: dice.below(3),
+    delayMs: dice.oneOf(0, 2_000),
+    monitorMs: dice.oneOf(100, 3_000),
+    maxFailureRatio: dice.oneOf(0, 0.5),
+    failureAction: dice.oneOf('pause', 'continue'),
+  };
+}
+
+function surge(dice: Dice): Patch<UpdateConfig> {
+  return { maxSurge: maybe(dice, dice.oneOf(1, '50%')), maxUnavailable: maybe(dice, dice.oneOf(1, '50%')) };
+}
+
+function probe(dice: Dice): Probe | undefined {
+  const timing = { initialDelayMs: dice.oneOf(0, 2_000), intervalMs: 5_000, timeoutMs: 1_000 };
+  return maybe(dice, { action: EXEC, ...timing, failureThreshold: dice.between(1, 3), successThreshold: 1 });
+}
+
+function file<Id extends string>(dice: Dice): { id: Id; name: string } {
+  const name = dice.oneOf(...FILES);
+  return { id: name as Id, name };
+}
+
+/** What a service is. It cannot change, so a service draws one of these when it is created. */
+export const serviceKinds = {
+  replicated: (dice) => ({ mode: { kind: 'replicated', replicas: dice.between(1, 4) } }),
+  global: () => ({ mode: { kind: 'global' } }),
+  job: (dice) => ({
+    mode: { kind: 'replicated-job', maxConcurrent: 2, totalCompletions: 3, indexed: maybe(dice, true) },
+  }),
+  gang: () => ({ mode: { kind: 'replicated-job', maxConcurrent: 2, totalCompletions: 2, gang: true } }),
+  globalJob: () => ({ mode: { kind: 'global-job' } }),
+  selector: (dice, { other }) => ({
+    mode: { kind: 'replicated', replicas: 0 },
+    task: { networks: [{ target: NETWORK }] },
+    selector: dice.chance(200)
+      ? dice.oneOf<Part['selector']>({ externalName: 'example.com' }, { addresses: ['192.0.2.1'] })
+      : {
+          labels: { app: other },
+          ordinal: maybe(dice, 0),
+          includeUnready: maybe(dice, true),
+          ports: [{ name: 'web', protocol: 'tcp', port: 80, target: dice.oneOf(80, 'web') }],
+        },
+  }),
+} satisfies Record<string, Setting>;
+
+export const serviceSettings = {
+  process: () => task({ runtime: 'process', container: { image: '' } }),
+  engineRuntime: () => task({ engineRuntime: 'nvidia' }),
+  logDriver: () => task({ logDriver: { name: 'json-file' } }),
+  grace: (dice) => container({ stopGraceMs: dice.oneOf(0, 10_000, 10_000, 70_000) }),
+  healthCheck: () => container({ healthCheck: { test: ['CMD', 'true'] } }),
+  probes: (dice) =>
+    container({ probes: { startup: probe(dice), readiness: probe(dice), liveness: probe(dice) } }),
+  hooks: (dice) => {
+    const hook = dice.chance(500) ? EXEC : ({ kind: 'sleep', durationMs: 1_500 } as const);
+    return container({ hooks: { postStart: maybe(dice, hook), preStop: maybe(dice, hook) } });
+  },
+  secret: (dice) => container({ secrets: [{ ...file<SecretId>(dice), file: { name: 'key' } }] }),
+  config: (dice) => container({ configs: [{ ...file<ConfigId>(dice), file: { name: '/conf' } }] }),
+  initContainer: (dice) => {
+    const sidecar = maybe(dice, true);
+    const init = sidecar ? program('run') : program('work', '500');
+    return task({ initContainers: [{ name: 'init', container: init, limits: LIMITS, sidecar }] });
+  },
+  sidecar: (dice, { name }) => {
+    const mayExit = maybe(dice, true);
+    const mounts = maybe(dice, [
+      { type: 'volume', source: `${name}-side-{{.Task.Slot}}`, target: SLOT_PATH },
+    ]);
+    const side = { ...(mayExit ? program('work', '3000') : program('run')), mounts };
+    return task({ sidecars: [{ name: 'side', container: side, limits: LIMITS, mayExit }] });
+  },
+  shares: (dice, { other }) => {
+    const kind = dice.oneOf('network', 'ipc', 'pid', 'volumes');
+    return task({ shares: [{ kind, service: other, readOnly: kind === 'volumes' || undefined }] });
+  },
+  dependency: (dice, { other }) => {
+    const condition = dice.oneOf('started', 'started', 'healthy', 'healthy', 'completed');
+    return {
+      dependsOn: [{ service: other, condition, required: dice.chance(500), restart: dice.chance(500) }],
+    };
+  },
+  restart: (dice) =>
+    task({
+      restart: {
+        condition: dice.oneOf('any', 'any', 'on-failure', 'none'),
+        delayMs: dice.oneOf(1_000, 5_000),
+        maxAttempts: dice.oneOf(0, 2),
+        windowMs: dice.oneOf(0, 20_000),
+        backoff: maybe(dice, { factor: 2, maxDelayMs: 20_000, resetAfterMs: 30_000 }),
+      },
+    }),
+
+  fence: () => task({ whenCutOff: 'stop' }),
+  identity: (dice) => ({
+    identity: {
+      start: dice.oneOf('ordered', 'parallel'),
+      firstOrdinal: dice.chance(150) ? 1 : undefined,
+      partition: dice.chance(200) ? 1 : undefined,
+    },
+  }),
+  volume: (dice, { name }) =>
+    volume({
+      source: `${dice.oneOf(name, name, 'common')}-data`,
+      target: '/data',
+      readOnly: dice.chance(100),
+    }),
+  slotVolume: (dice, { name }) => {
+    const [kind, options] = dice.oneOf<[string, Mount['volume']]>(
+      ['local', undefined],
+      ['local', undefined],
+      ['plugin', { driver: 'san' }],
+      ['nfs', { driverOptions: { type: 'nfs' } }],
+    );
+    const source = `${dice.oneOf(name, name, 'common')}-${kind}-{{.Task.${dice.oneOf('Slot', 'Slot', 'Ordinal')}}}`;
+    return volume({ source, target: SLOT_PATH, volume: options });
+  },
+  taskVolume: () => volume({ source: 'scratch', target: '/scratch', volume: { scope: 'task' } }),
+  volumeAffinity: (dice) => placement({ volumeAffinity: dice.oneOf('required', 'required', 'preferred') }),
+
+  reservations: (dice) =>
+    task({ resources: { reservations: { nanoCpus: dice.oneOf(1e9, 2e9), memoryBytes: 64 * MIB } } }),
+  gpu: () => task({ resources: { reservations: { generic: { gpu: 1 } } } }),
+  limits: (dice) =>
+    task({
+      resources: { limits: { nanoCpus: dice.oneOf(2e9, 3e9), memoryBytes: dice.oneOf(64, 256) * MIB } },
+    }),
+  priority: (dice) => ({ priority: dice.between(-1, 2), preemption: dice.chance(200) ? 'never' : undefined }),
+  constraint: (dice) => placement({ constraints: [inZone(dice)] }),
+  anyOf: (dice) => placement({ anyOf: [[inZone(dice)], ['node.role==manager']] }),
+  preferences: (dice) =>
+    placement({
+      preferences: maybe(dice, [{ spread: ZONE }]),
+      preferredConstraints: maybe(dice, [inZone(dice)]),
+    }),
+  strategy: (dice) => placement({ strategy: dice.oneOf('spread', 'binpack', 'least-used') }),
+  perNode: (dice) => placement({ maxReplicasPerNode: dice.between(1, 2) }),
+  replicaLimit: (dice) => placement({ replicaLimits: [{ key: dice.oneOf(ZONE, 'node.id'), max: 2 }] }),
+  spreadLimit: (dice) =>
+    placement({
+      spreadLimits: [{ key: ZONE, maxSkew: 1, minDomains: maybe(dice, 2), ignoreEmpty: maybe(dice, true) }],
+    }),
+  platform: (dice) =>
+    placement({
+      platforms: [{ os: 'linux', architecture: dice.oneOf('amd64', 'amd64', FOREIGN_ARCHITECTURE) }],
+    }),
+  affinity: (dice, { other }) => {
+    const target = dice.chance(500) ? { service: other } : { label: `app=${other}` };
+    const kind = dice.oneOf('affinity', 'anti-affinity');
+    return placement({
+      affinities: [{ kind, ...target, topology: maybe(dice, ZONE), required: dice.chance(500) }],
+    });
+  },
+  toleration: (dice) =>
+    placement({
+      tolerations: [
+        {
+          key: 'special',
+          value: maybe(dice, 'yes'),
+          effect: maybe(dice, 'no-execute'),
+          exclusive: maybe(dice, true),
+        },
+      ],
+    }),
+
+  network: (dice, { name }) =>
+    task({
+      networks: [{ target: NETWORK, aliases: [`alias-${name}`] }],
+      discoveryVariables: maybe(dice, true),
+    }),
+  staticAddress: (dice) =>
+    task({
+      networks: [
+        {
+          target: NETWORK,
+          ipv4Address: `172.30.0.${dice.between(200, 203)}`,
+          ipv6Address: maybe(dice, `fd00:30::f${dice.below(4)}`),
+        },
+      ],
+    }),
+  hostname: (_, { name }) => container({ hostname: `host-${name.at(-1)}-{{.Task.Slot}}` }),
+  endpoint: (dice) => ({
+    endpoint: {
+      mode: dice.oneOf('vip', 'dnsrr'),
+      exposed: [{ name: 'web', protocol: 'tcp', port: 80, ingress: maybe(dice, true) }],
+    },
+  }),
+  port: (dice) => {
+    const port = {
+      protocol: dice.oneOf('tcp', 'udp'),
+      targetPort: 80,
+      publishedPort: dice.oneOf(0, 8080, 8081),
+    };
+    return {
+      endpoint: {
+        ports: [{ ...port, publishMode: dice.oneOf('ingress', 'host'), hostIps: maybe(dice, ['127.0.0.1']) }],
+      },
+    };
+  },
+  route: (dice, { name }) => {
+    const route = {
+      scheme: 'http',
+      host: `${name.at(-1)}.example.com`,
+      path: dice.oneOf('/', '/api'),
+    } as const;
+    return {
+      routes: [
+        {
+          ...route,
+          targetPort: 80,
+          drainMs: 2_000,
+          maintenance: dice.chance(200) ? { page: file<ConfigId>(dice) } : undefined,
+        },
+      ],
+    };
+  },
+  policy: (dice, { other }) => {
+    const rules = [{ peers: [{ service: other }] }];
+    return { networkPolicy: { ingress: rules, egress: maybe(dice, rules), optional: maybe(dice, true) } };
+  },
+
+  pace: (dice) => ({ update: rollout(dice), rollback: rollout(dice) }),
+  autoRollback: () => ({ update: { failureAction: 'rollback' } }),
+  startFirst: (dice) => ({
+    update: { order: 'start-first' },
+    rollback: { order: maybe(dice, 'start-first') },
+  }),
+  surge: (dice) => ({ update: surge(dice), rollback: surge(dice) }),
+  canary: (dice) => ({ canary: { replicas: dice.oneOf(1, 'all'), weight: maybe(dice, dice.oneOf(0, 10)) } }),
+  analysis: () => ({ canary: { replicas: 1, analysis: { periodMs: 10_000 } } }),
+  budget: (dice) => ({
+    disruptionBudget: {
+      ...(dice.chance(500)
+        ? { minAvailable: dice.oneOf(1, 2, '100%') }
+        : { maxUnavailable: dice.oneOf(0, 1, '25%') }),
+      group: dice.chance(250) ? 'all' : undefined,
+    },
+  }),
+  rebalance: (dice) => ({
+    rebalance: { maxMoves: dice.between(1, 2), margin: 2, cooldownMs: dice.oneOf(0, 3_000) },
+  }),
+  autoscale: (dice) => {
+    const target = dice.chance(700) ? { amount: dice.oneOf(MIB / 2, 8 * MIB) } : { percent: 1 };
+    const steps = { growMax: maybe(dice, 1), shrinkMax: maybe(dice, 1), shrinkAfterMs: 30_000 };
+    return { autoscale: { min: 1, max: 5, ...steps, [dice.oneOf('memory', 'memory', 'cpu')]: target } };
+  },
+  scaleByTraffic: () => ({ autoscale: { min: 0, max: 5, rps: 10, concurrency: 10, idleAfterMs: 20_000 } }),
+  schedule: (dice) => ({
+    schedule: {
+      cron: '* * * * *',
+      whenRunning: dice.oneOf('forbid', 'replace'),
+      startDeadlineMs: maybe(dice, 10_000),
+      suspended: dice.chance(200),
+    },
+  }),
+} satisfies Record<string, Setting>;
+
+export type ServiceKind = keyof typeof serviceKinds;
+export type ServiceSetting = keyof typeof serviceSettings;
+
+/** A new version of the program. Some crash, and most jobs end. */
+export function version(dice: Dice, isJob: boolean): Part {
+  const works = isJob && dice.chance(600) ? ['work', '4000'] : ['run'];
+  const command = dice.chance(80) ? ['exit', '1'] : works;
+  return task({
+    forceUpdate: dice.below(2),
+    container: { command, env: [`VERSION=${dice.below(1_000_000)}`] },
+  });
+}
+
+/** The recipe of a new service with the given settings. */
+export function newRecipe(
+  dice: Dice,
+  subject: Subject,
+  kind: ServiceKind,
+  settings: readonly ServiceSetting[],
+): Recipe<ServiceSpec> {
+  const { name } = subject;
+  const labels = { app: name, ...(name.startsWith(`${STACK}_`) && { [STACK_LABEL]: STACK }) };
+  const runs = task({
+    container: { image: 'app:1', labels, stopGraceMs: 3_000 },
+    restart: { delayMs: 1_000 },
+  });
+  const base: Part = { name, labels, ...runs, ...serviceKinds[kind](dice, subject) };
+  return new Map<string, Part>([
+    ['base', base],
+    ['version', version(dice, base.mode?.kind?.endsWith('job') === true)],
+    ...settings.map((setting) => [setting, serviceSettings[setting](dice, subject)] as const),
+  ]);
+}
