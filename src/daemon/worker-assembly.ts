@@ -53,6 +53,8 @@ import { Predecessors } from './recovery/predecessors.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
 import { readConnections, RequestDrain } from '../worker/tasks/draining.ts';
 import { unreachableTasksWarning } from '../ingress/unreachable.ts';
+import { unfencedWarning } from '../worker/fence/task-fence.ts';
+import { ShellWatchdog } from '../worker/fence/watchdog.ts';
 
 export interface WorkerAssemblyDependencies {
   readonly clock: Clock;
@@ -143,6 +145,7 @@ export class WorkerAssembly {
     const engineHost = options.runtimes.includes('docker') ? options.engineHost : null;
     this.#predecessors = new Predecessors(options, identity, dependencies);
     this.#startRecorder = () => startRecorder(engineHost ?? '', nodeId, eventLogPath(options.dataDir));
+    const watchdog = new ShellWatchdog(options.dataDir, { clock, log });
     this.#runtimes = [
       ...(engineHost === null
         ? []
@@ -159,7 +162,7 @@ export class WorkerAssembly {
                     keep: { ...defaultKeepTimes, ...options.keep },
                   },
                 },
-                dependencies,
+                { ...dependencies, watchdog },
               ),
               clock,
             ),
@@ -175,7 +178,7 @@ export class WorkerAssembly {
                   path: environment.path,
                   hasDelegatedCgroup: options.hasDelegatedCgroup,
                 },
-                { clock, random, log },
+                { clock, random, log, watchdog },
               ),
               clock,
             ),
@@ -260,6 +263,7 @@ export class WorkerAssembly {
       },
       {
         runtimes: this.#runtimes,
+        watchdog,
         networks: this.#predecessors.before({
           reconcile: () => this.#networks.reconcile(),
           prepare: (task, networks, signal) => this.#resolvers.prepare(task, networks, signal),
@@ -278,6 +282,9 @@ export class WorkerAssembly {
           this.#hadEngine ||= description.runtimes.includes('docker');
           return {
             ...description,
+            fencedRuntimes: this.#runtimes
+              .filter((runtime) => runtime.canFence?.() !== false && watchdog.covers(runtime.kind))
+              .map(({ kind }) => kind),
             ...(options.dns === null ? {} : { servesHostDns: true }),
             ...(goneContainers.length === 0 ? {} : { goneContainers }),
             ...(certificateAuthority === null ? {} : { certificateAuthority }),
@@ -395,6 +402,7 @@ export class WorkerAssembly {
       ...this.#networks.problems,
       ...this.#monitor.warnings,
       stuckWarning(this.#agent.tasks()),
+      unfencedWarning(this.#agent.tasks(), this.#runtimes),
     ];
     return failed.filter((error) => error !== '').sort((a, b) => (a < b ? -1 : 1));
   }

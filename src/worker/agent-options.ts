@@ -12,6 +12,7 @@ import type { TaskStreamDependencies } from './tasks/streams.ts';
 import type { RoutingState, Runtime, TaskNetworkProvider } from './types.ts';
 import type { WorkerStore } from './store.ts';
 import type { RequestDrain } from './tasks/draining.ts';
+import type { Watchdog } from './fence/types.ts';
 
 export interface AgentOptions {
   readonly nodeId: string;
@@ -58,6 +59,8 @@ export interface AgentDependencies {
   readonly sockets?: TaskSockets;
   /** If omitted, a routed task is stopped without waiting for its requests. */
   readonly drain?: RequestDrain;
+  /** If omitted, only the agent itself stops fenced tasks. */
+  readonly watchdog?: Watchdog;
   /** Defaults to a store in the data directory; the simulator injects its own. */
   readonly store?: WorkerStore;
   /** Lets the simulator inject the link of an earlier release. */

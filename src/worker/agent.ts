@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - Events are processed one at a time.
- * - Tasks keep running while no manager is reachable and while the worker itself is down.
+ * - Tasks keep running while no manager is reachable and while the worker itself is down, unless they are fenced.
  * - A task is never reported as failed because its runtime is unreachable.
  */
 import { type Clock, sleep, type Timer } from '../base/clock.ts';
@@ -38,6 +38,7 @@ import { NodeSampler } from './tasks/sampler.ts';
 import { taskStreamHandlers } from './tasks/streams.ts';
 import type { Runtime, RuntimeTaskState } from './types.ts';
 import { WorkerStore } from './store.ts';
+import { TaskFence } from './fence/task-fence.ts';
 
 /** How often the node's description is checked for changes. */
 export const DESCRIBE_INTERVAL_MS = 3_000;
@@ -62,6 +63,7 @@ export class Agent {
   readonly #dependencies: AgentDependencies;
   readonly #store: WorkerStore;
   readonly #operations: OperationRunner;
+  readonly #fence: TaskFence;
   readonly #probes: TaskProbes;
   readonly #sampler: NodeSampler;
   readonly #reverseDialer: ReverseDialer;
@@ -84,7 +86,9 @@ export class Agent {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#store = dependencies.store ?? new WorkerStore(options.dataDir, dependencies.log);
+    this.#fence = new TaskFence(dependencies.clock, dependencies.watchdog);
     this.#operations = new OperationRunner({
+      admit: (task, operation) => this.#fence.admit(task, operation),
       runtimes: dependencies.runtimes,
       networks: dependencies.networks,
       clock: dependencies.clock,
@@ -161,6 +165,7 @@ export class Agent {
     const { runtimes, onManagers, describe, log } = this.#dependencies;
     const stored = await this.#store.load();
     this.#assignments = restoredAssignments(stored.routing);
+    const leaseEndMs = this.#fence.adopt(stored.tasks);
     this.#description = await describe();
     for (const runtime of runtimes) {
       runtime.onEvent((taskId) => this.#dispatch({ kind: 'changed', taskId }));
@@ -176,7 +181,7 @@ export class Agent {
       this.#loops.push(this.#watchRuntime(runtime));
     }
     this.#loops.push(this.#watchDescription(), this.#watchGarbage());
-    this.#link.start();
+    this.#link.start(leaseEndMs);
   }
 
   /** Stops the worker and leaves its tasks running. With `restarts`, asks the leader not to reschedule them. */
@@ -258,7 +263,8 @@ export class Agent {
           this.#statusQueue = acknowledge(this.#statusQueue, updates);
           if (this.#statusQueue.size === 0) this.#reported?.();
         },
-        onPartitioned: () => this.#dispatch({ kind: 'cut-off' }),
+        onLease: (endMs) => this.#fence.renew(endMs),
+        onPartitioned: (lateMs = 0) => this.#dispatch({ kind: 'cut-off', lateMs }),
       },
       addresses,
     );
@@ -267,6 +273,7 @@ export class Agent {
   #receive(message: SessionMessage): Promise<void> {
     switch (message.kind) {
       case 'welcome':
+        this.#fence.isInformed = false;
         this.#assignments = beginSession(this.#assignments);
         this.#updateManagers(message.managers);
         break;
@@ -286,6 +293,7 @@ export class Agent {
         const { change } = received.value;
         if (change === null) break;
         const { complete, putTasks, removedTasks, kinds, unrouted } = change;
+        this.#fence.isInformed ||= complete;
         if (ROUTING_KINDS.some((kind) => kinds.has(kind))) this.#publishRouting();
         // A daemon that restarted with an older state would remove the rules of these tasks' network policies.
         if (putTasks.some(({ id }) => this.#assignments.tables.member.has(id))) this.#storeRouting();
@@ -345,6 +353,7 @@ export class Agent {
   }
 
   #runEffect(effect: WorkerEffect): void {
+    this.#fence.observe(effect);
     switch (effect.kind) {
       case 'run':
         this.#operations.run(effect);

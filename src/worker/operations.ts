@@ -51,6 +51,8 @@ export interface OperationDependencies {
   localTasks(): Iterable<LocalTask>;
   /** Adds the results of the worker's probes to the runtime's observation. */
   applyProbes(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null;
+  /** Called right before an operation; throws to refuse it. */
+  admit?(task: Task, operation: Operation): void;
   /** Receives progress and results. */
   dispatch(event: WorkerEvent): void;
 }
@@ -195,6 +197,7 @@ export class OperationRunner {
     const { operation, taskId, task } = effect;
     const runtime = this.#runtime(effect.runtime);
     const applyProbes = this.#dependencies.applyProbes.bind(this.#dependencies);
+    if (task !== null) this.#dependencies.admit?.(task, operation);
     switch (operation) {
       case 'prepare':
         for (const { task: one } of splitPod(required(task))) {

@@ -157,6 +157,8 @@ export interface Runtime {
   stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null>;
   /** The runtime's part of the node description; null while it is unreachable. */
   describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null>;
+  /** Whether a watchdog on this machine can end its tasks. Absent: it can. */
+  canFence?(): boolean;
   /** Removes unneeded leftovers of earlier tasks. Called periodically, in the background. */
   collectGarbage?(needs: Needs, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;

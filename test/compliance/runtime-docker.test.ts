@@ -22,6 +22,7 @@ import { Registry } from '../support/docker/registry.ts';
 import { waitFor } from '../support/wait.ts';
 import { eachRecord, makeTask, nodeId, plainSetup } from '../support/fixtures/worker.ts';
 import { runtimeSuite, shellCommand } from './runtime-suite.ts';
+import { ShellWatchdog } from '../../src/worker/fence/watchdog.ts';
 
 let bed: TestBed;
 let engine: Engine;
@@ -80,6 +81,32 @@ function engineTests(): void {
         spec: { runtime: 'docker' },
         container: { image: BUSYBOX_IMAGE, command: ['sh', '-c', script], ...container },
       });
+
+    test('a watchdog kills a fenced container by itself, and the engine refuses a late start', async (t) => {
+      const dataDir = mkdtempSync(join(tmpdir(), 'swarmd-fence-'));
+      const dependencies = { clock: systemClock(), log: silentLogger };
+      const watchdog = new ShellWatchdog(dataDir, dependencies);
+      const options = { engineHost: `unix://${engine.socketPath}`, nodeId, clusterId: 'c1' };
+      const fenced = new DockerRuntime(options, { ...dependencies, watchdog });
+      const task = shell('sleep 600', { stopGraceMs: 0 });
+      t.after(async () => {
+        watchdog.forget(task.id);
+        await fenced.close();
+        rmSync(dataDir, { recursive: true });
+      });
+      watchdog.renew(dependencies.clock.monotonicMs() + 600_000);
+      watchdog.guard(task);
+      await fenced.create(task, plainSetup, signal());
+      await fenced.start(task.id, signal());
+      assert.equal((await fenced.inspect(task.id, signal()))?.phase, 'running');
+      assert.equal(fenced.canFence(), true);
+      watchdog.renew(0);
+      await waitFor(
+        'the kill',
+        async () => (await runtime.inspect(task.id, signal()))?.container.exitCode === 137,
+      );
+      await assert.rejects(runtime.start(task.id, signal()), /permit/);
+    });
 
     test('a container carries the labels and the name users know', async () => {
       const task = shell('sleep 60');

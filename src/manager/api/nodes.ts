@@ -22,6 +22,7 @@ import { demoteNode, promoteNode, requireQuorumWithout } from './roles.ts';
 import { required } from './services.ts';
 import { dataLeftOn } from './volume-views.ts';
 import type { NodeSpec } from '../../model/spec.ts';
+import { afterHeartbeatChange } from '../../model/session/lease.ts';
 
 export function listNodes(context: NodeApiContext): NodeView[] {
   if (context.isPast) return [...context.view.all('node')];
@@ -183,7 +184,12 @@ export async function updateCluster(
   }
   const { unlockKey, ...rest } = cluster;
   const lock = spec.autolock === true ? { unlockKey: unlockKey ?? createUnlockKey(context.random) } : {};
-  const object = { ...rest, spec, ...lock };
+  const object = {
+    ...rest,
+    spec,
+    ...lock,
+    ...afterHeartbeatChange(cluster, spec.heartbeatMs, context.nowMs()),
+  };
   await commit(context, [{ kind: 'update', table: 'cluster', object, expect: params.version }], signal);
   return inspectCluster(context.view);
 }

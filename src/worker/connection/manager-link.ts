@@ -9,8 +9,8 @@ import { sleep, type Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
-import { type Liveness, aliveUntil } from '../../model/session/liveness.ts';
-import { PARTITIONED_HEARTBEATS } from '../../model/defaults.ts';
+import type { Liveness } from '../../model/session/liveness.ts';
+import { leaseEndMs, RESTART_PERIODS_MAX } from '../../model/session/lease.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { CONNECT_TIMEOUT_MS, type RelayRequest } from '../../model/session/reconnect.ts';
@@ -39,8 +39,10 @@ export interface ManagerLinkDependencies extends SessionDependencies {
    * message have been applied, and never rejects.
    */
   onMessage(message: SessionMessage): Promise<void>;
-  /** Called once per partition, after {@link PARTITIONED_HEARTBEATS} heartbeat periods without a leader. */
-  onPartitioned(): void;
+  /** Called with each new end of the node's lease, on the monotonic clock. */
+  onLease?(endMs: number): void;
+  /** Called once per partition, `lateMs` after the lease has ended. */
+  onPartitioned(lateMs?: number): void;
 }
 
 /** A session that a manager has accepted. */
@@ -53,7 +55,7 @@ interface OpenedSession {
 
 /** While its session is relayed, a node dials the leader this often. */
 export const DIRECT_RETRY_MS = 5_000;
-/** How long a worker that has just started waits for a leader before it considers itself partitioned. */
+/** How long a worker that starts without a lease waits for a leader before it considers itself partitioned. */
 export const FIRST_CONTACT_MS = 10_000;
 
 export class ManagerLink {
@@ -66,6 +68,8 @@ export class ManagerLink {
   /** How long this node may have to queue at a manager, as its last leader said. */
   #backlogMs = 0;
   #reopen = false;
+  /** Null once it has ended. */
+  #leaseEndMs: number | null = null;
   #partitionTimer: Timer | null = null;
 
   constructor(dependencies: ManagerLinkDependencies, addresses: readonly string[]) {
@@ -73,16 +77,31 @@ export class ManagerLink {
     this.#addresses = addresses;
   }
 
-  start(): void {
-    this.#resetPartitionTimer(FIRST_CONTACT_MS);
+  /** `firstEndMs` is the end of the lease that applies until the first contact. */
+  start(firstEndMs = this.#dependencies.clock.monotonicMs() + FIRST_CONTACT_MS): void {
+    this.#setLease(firstEndMs);
     this.#running ??= this.#run(this.#abort.signal);
   }
 
-  #resetPartitionTimer(delayMs: number): void {
+  #setLease(endMs: number): void {
+    if (this.#abort.signal.aborted) return;
+    // After a stall of this process, a response may be handled before the overdue timer.
+    this.#checkLease();
+    this.#leaseEndMs = endMs;
+    this.#dependencies.onLease?.(endMs);
+    this.#checkLease();
+  }
+
+  #checkLease(): void {
     const { clock, onPartitioned } = this.#dependencies;
     this.#partitionTimer?.cancel();
-    if (this.#abort.signal.aborted) return;
-    this.#partitionTimer = clock.setTimer(Math.max(0, delayMs), onPartitioned);
+    if (this.#leaseEndMs === null) return;
+    const leftMs = this.#leaseEndMs - clock.monotonicMs();
+    if (leftMs > 0) this.#partitionTimer = clock.setTimer(Math.ceil(leftMs), () => this.#checkLease());
+    else {
+      this.#leaseEndMs = null;
+      onPartitioned(-leftMs);
+    }
   }
 
   async stop(): Promise<void> {
@@ -104,7 +123,9 @@ export class ManagerLink {
         await sleep(clock, RECONNECT_BASE_MS, this.#abort.signal);
       if (this.#session?.id === undefined)
         throw new SwarmdError('NO_LEADER', 'there is no session with a leader');
+      const endMs = clock.monotonicMs() + RESTART_PERIODS_MAX * this.#session.heartbeatMs;
       await this.#session.announce('restart');
+      this.#setLease(endMs);
     } catch (error) {
       log.warn('cannot announce the restart; the leader may reschedule the tasks of this node', {
         error: errorMessage(error),
@@ -219,9 +240,7 @@ export class ManagerLink {
       ...(relayTo === null ? {} : { relayTo }),
     };
     const onLiveness = (liveness: Liveness, heartbeatMs: number): void =>
-      this.#resetPartitionTimer(
-        aliveUntil(liveness) + PARTITIONED_HEARTBEATS * heartbeatMs - clock.monotonicMs(),
-      );
+      this.#setLease(leaseEndMs(liveness, heartbeatMs));
     const notices = new LivenessNotices({
       addresses: () => this.#addresses.filter((other) => other !== address),
       dial: (other) => this.#dial(other, signal),

@@ -162,6 +162,10 @@ export class Session {
     return this.#isMachineSilent || this.#isReachedIndirectly;
   }
 
+  get heartbeatMs(): number {
+    return this.#heartbeatMs;
+  }
+
   get isResponsive(): boolean {
     const silentMs = this.#dependencies.clock.monotonicMs() - this.#lastResponseMs;
     return this.id !== undefined && silentMs <= this.#intervalMs + SILENCE_MS;

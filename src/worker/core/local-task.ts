@@ -67,6 +67,10 @@ export interface LocalTask {
   readonly closedPorts: readonly number[];
   /** Set when the worker itself fails the task: the reason for its FAILED status. */
   readonly verdict: string | null;
+  /** A fatal error, which is reported once nothing of the task runs. */
+  readonly fatal?: string;
+  /** The wall-clock time at which its lease ended. An earlier exit is the task's own. */
+  readonly cutOffAt?: number;
   /** The error of the last failed stop or remove, until one succeeds. Runtime outages do not count. */
   readonly stuck: string | null;
   /** Consecutive failures of the current operation, excluding outages. */
@@ -140,8 +144,8 @@ export type WorkerEvent =
   /** A progress message of the operation in flight. */
   | { readonly kind: 'progress'; readonly taskId: TaskId; readonly note: string }
   | { readonly kind: 'wake' }
-  /** The leader has been unreachable for so long that the managers may reschedule this node's tasks. */
-  | { readonly kind: 'cut-off' }
+  /** The node's lease ended `lateMs` ago: the managers may reschedule its fenced tasks. */
+  | { readonly kind: 'cut-off'; readonly lateMs?: number }
   | { readonly kind: 'leave' };
 
 export type WorkerEffect =

@@ -2,7 +2,7 @@
  * The worker's reconciler: a pure state machine that takes an event and returns the next state and effects.
  *
  * Invariants:
- * - Nothing found in a runtime is removed until this process has received a complete set of assignments.
+ * - Nothing that has run is removed until this process has received a complete set of assignments.
  * - The driver must run the effects in order, and send a `wake` event no later than `wakeAt`.
  */
 import { assertNever } from '../../base/assert.ts';
@@ -93,7 +93,7 @@ function applyEvent(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
     case 'wake':
       return [...draft.tasks.keys()];
     case 'cut-off':
-      return applyPartition(draft);
+      return applyPartition(draft, draft.nowMs - (event.lateMs ?? 0));
     case 'leave':
       draft.leaving = true;
       for (const [id, local] of draft.tasks) draft.tasks.set(id, { ...local, retryAt: null, stopAt: null });
@@ -325,11 +325,17 @@ function applyProgress(draft: Draft, { taskId, note }: Extract<WorkerEvent, { ki
 }
 
 /** On a partition, fails the tasks that must not run alongside their replacement. */
-function applyPartition(draft: Draft): Iterable<TaskId> {
+function applyPartition(draft: Draft, cutOffAt: number): Iterable<TaskId> {
   const affected: TaskId[] = [];
   for (const [id, local] of draft.tasks) {
     if (local.task?.spec.whenCutOff !== 'stop' || isTerminalState(local.status.state)) continue;
-    draft.tasks.set(id, { ...local, verdict: PARTITIONED_VERDICT, retryAt: null, stopAt: null });
+    draft.tasks.set(id, {
+      ...(local.verdict === null && { cutOffAt }),
+      ...local,
+      verdict: PARTITIONED_VERDICT,
+      retryAt: null,
+      stopAt: null,
+    });
     affected.push(id);
   }
   return affected;

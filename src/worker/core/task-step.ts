@@ -6,6 +6,7 @@
  * - The state never moves backward.
  * - A fatal error leads to REJECTED before STARTING, and to FAILED from then on.
  * - A container is never started twice.
+ * - A task is reported as ended only when nothing of it runs, and no request to start it can still take effect.
  */
 import { assertNever } from '../../base/assert.ts';
 import { backoffMs } from '../../base/backoff.ts';
@@ -28,6 +29,7 @@ import { beginRebuild, isIncomplete, rebuildOperation } from './rebuild.ts';
 import { awaitedProvider, lendsVolumes } from './sharing.ts';
 import type { TaskId } from '../../model/ids.ts';
 import { AWAITS_PORT_MESSAGE, progressText } from '../../model/status/texts.ts';
+import { isPod } from '../../model/pod.ts';
 
 /** The next step of a task. */
 export type Advance =
@@ -37,6 +39,8 @@ export type Advance =
   | { readonly kind: 'run'; readonly operation: Operation }
   | { readonly kind: 'abort'; readonly local: LocalTask }
   | { readonly kind: 'forget' };
+
+type Change = Extract<Advance, { kind: 'status' | 'record' }>;
 
 /** What a transition depends on besides the task. */
 export interface StepContext {
@@ -93,6 +97,12 @@ function bringDown(local: LocalTask, observed: Observation | null, context: Step
     const drains = isBefore(local.stopAt, context.nowMs);
     return drains && local.assigned && local.verdict === null ? null : { kind: 'run', operation: 'stop' };
   }
+  if (local.fatal !== undefined) return fail(local, context, local.fatal);
+  // An engine may still serve a start request that timed out, or whose daemon died.
+  if (local.status.state === 'starting' && observed?.phase === 'created')
+    return { kind: 'run', operation: 'remove' };
+  if (observed !== null && (observed.finishedAtMs ?? Infinity) < (local.cutOffAt ?? 0))
+    return exited(local, observed, context);
   if (local.verdict === null) {
     return withStatus(local, context, 'shutdown', { message: 'shutdown', error: '' });
   }
@@ -246,8 +256,12 @@ function awaitPorts(local: LocalTask, { health }: Observation, context: StepCont
 }
 
 /** Fails the task: REJECTED before STARTING, FAILED from then on. */
-function fail(local: LocalTask, context: StepContext, error: string): Advance {
+function fail(local: LocalTask, context: StepContext, error: string): Change {
   const early = compareTaskStates(local.status.state, 'starting') < 0;
+  const { observed, task } = local;
+  // One container of a pod may fail to start while others run.
+  if (observed === 'unknown' ? !early && task !== null && isPod(task.spec) : observed?.phase === 'running')
+    return { kind: 'record', local: { ...local, verdict: error, fatal: error } };
   const state = early ? 'rejected' : 'failed';
   return withStatus(local, context, state, { message: state, error });
 }
@@ -269,7 +283,7 @@ function withStatus(
   context: StepContext,
   state: TaskState,
   texts: { readonly message: string; readonly error: string },
-): Advance {
+): Change {
   const observed = local.observed === 'unknown' ? null : local.observed;
   const facts = observed === null ? {} : withFacts(observed, state);
   const note = observed?.note === undefined || isTerminalState(state) ? '' : ` (${observed.note})`;
@@ -342,5 +356,5 @@ export function afterFailure(
     { nowMs, complete: true, leaving: false, tasks: new Map() },
     failure.message,
   );
-  return { local: ended.kind === 'status' ? ended.local : idle, mustReport: true };
+  return { local: ended.local, mustReport: ended.kind === 'status' };
 }

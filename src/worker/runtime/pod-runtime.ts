@@ -62,6 +62,7 @@ export class PodRuntime implements Runtime {
   readonly addressOf: Containers['addressOf'] = (taskId, ...rest) =>
     this.#containers.addressOf(this.#holder(taskId), ...rest);
   readonly describe: Containers['describe'] = (signal) => this.#containers.describe(signal);
+  readonly canFence = (): boolean => this.#containers.canFence?.() ?? true;
   readonly close: Containers['close'] = () => this.#containers.close();
 
   /** Creates one container. Those of a pod must come in the order of `splitPod`. */

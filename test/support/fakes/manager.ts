@@ -130,6 +130,7 @@ export class FakeManager {
       const { heartbeatMs, nextMs = heartbeatMs, watch, shortBeats } = this;
       return { heartbeatMs, nextMs, watch, shortBeats };
     }
+    if (method === 'dispatcher.restart') return null;
     if (this.refusesReports) throw new SwarmdError('RESOURCE_EXHAUSTED', 'later');
     for (const { taskId, status } of (params as StatusReport).updates) {
       this.reported.set(taskId, [...(this.reported.get(taskId) ?? []), status]);

@@ -46,7 +46,8 @@ class Bench {
     switch (effect.kind) {
       case 'run':
         assert.equal(this.pending.has(effect.taskId), false, 'two operations of one task');
-        if (effect.operation === 'remove') {
+        // The removal of a container that never ran cancels a start that may be in flight.
+        if (effect.operation === 'remove' && !this.#awaitsStart(effect.taskId)) {
           assert.equal(this.assigned.has(effect.taskId), false, 'an assigned task is removed');
           assert.equal(this.completeThisLife, true, 'removed before a complete set');
         }
@@ -75,6 +76,10 @@ class Bench {
         this.statuses.set(effect.taskId, [...known, effect.status]);
       }
     }
+  }
+
+  #awaitsStart(id: TaskId): boolean {
+    return this.disk.get(id)?.status.state === 'starting' && !this.starts.has(id);
   }
 
   /** Runs an operation in the runtime. */
@@ -574,4 +579,53 @@ test('a partitioned node stops the tasks that are configured for that, and only 
     assert.match(last(task)[1] ?? '', /the node lost all managers/);
   }
   assert.equal(bench.starts.get(waiting.id) ?? 0, 0);
+});
+
+test('a pod whose start fails halfway is reported as failed only when it has stopped', () => {
+  const bench = new Bench();
+  const task = makeTask({ spec: { sidecars: [{ name: 's', container: makeTask().spec.container }] } });
+  bench.assign(task);
+  done(bench, task.id, 'prepare', 'create');
+  bench.failWith(task.id, { code: 'RUNTIME', message: 'sidecar s: no such file', waits: false }, true);
+  done(bench, task.id, 'inspect');
+  assert.equal(bench.last(task.id)?.state, 'starting');
+  done(bench, task.id, 'stop');
+  assert.partialDeepStrictEqual(bench.last(task.id), { state: 'failed', error: 'sidecar s: no such file' });
+});
+
+test('a task whose start got no response is reported as ended only when it can no longer start', () => {
+  const bench = new Bench();
+  const task = makeTask();
+  bench.assign(task);
+  done(bench, task.id, 'prepare', 'create');
+  bench.failWith(task.id, { code: 'TIMEOUT', message: 'hangs', waits: true }, false);
+  bench.assign({ ...task, desiredState: 'shutdown' });
+  done(bench, task.id, 'inspect');
+  assert.equal(bench.last(task.id)?.state, 'starting');
+  done(bench, task.id, 'remove');
+  assert.equal(bench.last(task.id)?.state, 'shutdown');
+});
+
+test('a fenced job that exited while its daemon was away is complete only if that was within the lease', () => {
+  for (const [finishedAtMs, state] of [
+    [400, 'complete'],
+    [600, 'failed'],
+  ] as const) {
+    const bench = new Bench();
+    const task = makeTask({ spec: { whenCutOff: 'stop' }, desiredState: 'complete' });
+    bench.assign(task);
+    bench.settle();
+    const container = { containerId: task.id, pid: 0, exitCode: 0 };
+    bench.held.set(task.id, {
+      taskId: task.id,
+      phase: 'exited',
+      container,
+      ports: [],
+      error: '',
+      finishedAtMs,
+    });
+    bench.feed({ kind: 'cut-off', lateMs: bench.nowMs - 500 });
+    bench.settle();
+    assert.equal(bench.last(task.id)?.state, state);
+  }
 });

@@ -48,6 +48,8 @@ import type {
 } from '../../types.ts';
 import { networkOwner } from './shared.ts';
 import { requireExistingVolumes } from '../existing-volumes.ts';
+import { DockerFence } from './fence.ts';
+import type { WatchdogTargets } from '../../fence/types.ts';
 
 export interface DockerRuntimeOptions {
   /** `unix:///var/run/docker.sock` or `tcp://host:port`. */
@@ -65,6 +67,7 @@ export interface DockerRuntimeDependencies {
   readonly log: Logger;
   /** If omitted, socket mounts are not redirected. */
   readonly taskApi?: TaskApi;
+  readonly watchdog?: WatchdogTargets;
   /** Provides cluster images. They are not tracked as garbage: the managers decide when they go. */
   readonly clusterImages?: {
     ensure(
@@ -95,6 +98,7 @@ export class DockerRuntime implements Runtime {
   readonly #containers: DockerContainers;
   readonly #exits: DockerExits;
   readonly #liveness: DockerLiveness;
+  readonly #fence: DockerFence;
   readonly #images: DockerImages;
   readonly #clusterImages: DockerRuntimeDependencies['clusterImages'];
   readonly #garbage: GarbageCollector | null;
@@ -131,6 +135,7 @@ export class DockerRuntime implements Runtime {
     const isConnected = (): boolean => this.#engine.factsNow !== null;
     this.#liveness = new DockerLiveness({ clock: this.#clock, isConnected, hasProcess });
     this.#exits = new DockerExits(this.#engine, options.dataDir && eventLogPath(options.dataDir));
+    this.#fence = new DockerFence(options.engineHost, dependencies.watchdog);
     this.#images = new DockerImages(this.#engine, dependencies.clock);
     this.#clusterImages = dependencies.clusterImages;
     this.#files = new DockerTaskFiles(this.#engine, options.nodeId);
@@ -145,6 +150,10 @@ export class DockerRuntime implements Runtime {
     this.#channels = new DockerChannels(this.#engine, dependencies.clock);
     const { taskApi: api } = dependencies;
     this.#apiMounts = api === undefined ? null : new ApiMounts(options.engineHost, { ...dependencies, api });
+  }
+
+  canFence(): boolean {
+    return this.#fence.isEnforced;
   }
 
   async prepare(
@@ -219,12 +228,13 @@ export class DockerRuntime implements Runtime {
     await this.#trackGarbage(task, 'volume', named);
     if (found !== null) await this.#containers.delete(found.id, signal);
     const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
-    const plan = await this.#files.mount({
+    const mounted = await this.#files.mount({
       taskId: task.id,
       plan: bare,
       helperName: bare.name + PARTIAL,
       signal,
     });
+    const plan = this.#fence.withPermit(task.id, mounted, this.#engine.remapsUsers);
     const simple = plan.furtherNetworks.length === 0 && storage.fill === null;
     let id: string;
     try {
@@ -233,7 +243,8 @@ export class DockerRuntime implements Runtime {
       // The engine warns of limits that the host cannot enforce; show them in the task's status.
       this.#addNotes(task.id, created.warnings);
     } catch (error) {
-      if (this.#apiMounts?.disableAfter(error) !== true) throw error;
+      if (this.#apiMounts?.disableAfter(error) !== true && !this.#fence.disableAfter(task.id, error))
+        throw error;
       return await this.#create(task, setup, signal);
     }
     this.#addNotes(task.id, warnings.map(warningNote));
@@ -269,6 +280,7 @@ export class DockerRuntime implements Runtime {
     }
     await this.#files.require(taskId, found.id, signal);
     await this.#storage.beforeStart(taskId, found.id, signal);
+    if (this.#fence.guards(taskId)) this.#fence.beforeStart(taskId, await this.#required(taskId, signal));
     await this.#containers.start(taskId, found.id, signal);
   }
 
@@ -350,6 +362,7 @@ export class DockerRuntime implements Runtime {
     info: Dockerode.ContainerInspectInfo,
     signal: AbortSignal,
   ): Promise<RuntimeTaskState> {
+    this.#fence.observe(taskId, info);
     const note = [...(this.#notes.get(taskId) ?? [])].join('; ');
     const state = { ...taskState(taskId, info), ...(note === '' ? {} : { note }) };
     if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;

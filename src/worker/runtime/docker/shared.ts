@@ -5,6 +5,7 @@ import type { Mount } from '../../../model/spec.ts';
 import { FILES_VOLUME_PREFIX } from './files.ts';
 import { isMemoryPath } from './secrets.ts';
 import { MASKED_VOLUMES } from './storage/plan.ts';
+import { PERMIT_TARGET } from './fence.ts';
 
 type Info = Dockerode.ContainerInspectInfo;
 
@@ -16,7 +17,7 @@ export function sharedMounts({ Mounts, HostConfig }: Info): Mount[] {
   // Go writes an empty list as null.
   return ((Mounts as Info['Mounts'] | null) ?? []).flatMap(
     ({ Type, Name, Source, Destination: target, RW, Propagation }): Mount[] => {
-      if (target.startsWith(`${MASKED_VOLUMES}/`)) return [];
+      if (target === PERMIT_TARGET || target.startsWith(`${MASKED_VOLUMES}/`)) return [];
       const given = HostConfig.Mounts?.find(({ Target }) => resolve(Target) === target);
       if (Type === 'volume' && Name !== undefined) {
         const subpath = (given?.VolumeOptions as { Subpath?: string } | undefined)?.Subpath ?? '';

@@ -17,9 +17,11 @@ import { insideNamespace, createNamespace, hasNamespace, withResolver } from './
 import { startShim, supervised, type WaitingShim } from './shim.ts';
 import { throughShells, valuesOf } from './variables.ts';
 import { asUser } from './sandbox/namespaces.ts';
+import type { WatchdogTargets } from '../../fence/types.ts';
 
 export interface LaunchOptions {
   readonly clock: Clock;
+  readonly watchdog?: WatchdogTargets | undefined;
   readonly cgroups: TaskCgroups;
   /** The daemon's API socket. */
   readonly socketPath: string;
@@ -35,7 +37,7 @@ export interface Launch {
 export async function prepareLaunch(
   directory: string,
   record: ProcessRecord,
-  { clock, cgroups, socketPath }: LaunchOptions,
+  { clock, cgroups, socketPath, watchdog }: LaunchOptions,
 ): Promise<Launch> {
   const { argv, env } = throughShells(await valuesOf(record));
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND;
@@ -89,6 +91,7 @@ export async function prepareLaunch(
       startedAtMs: clock.nowMs(),
       note,
     };
+    watchdog?.beforeStart(taskId, { kind: 'session', ...run, stopSignal: record.stopSignal });
     await writeRun(directory, run);
     return { run, shim };
   } catch (error) {

@@ -48,6 +48,7 @@ import { usageOf } from './stats.ts';
 import { canIsolate } from './sandbox/namespaces.ts';
 import { type OnProgress, SingleFlight } from '../single-flight.ts';
 import type { GraceOf, Runtime, RuntimeTaskState, TaskAddress, TaskPurpose, TaskSetup } from '../../types.ts';
+import type { WatchdogTargets } from '../../fence/types.ts';
 
 export interface ProcessRuntimeOptions {
   readonly dataDir: string;
@@ -68,6 +69,7 @@ export interface ProcessRuntimeDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
+  readonly watchdog?: WatchdogTargets;
 }
 
 export const DEFAULT_TASK_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
@@ -179,9 +181,10 @@ export class ProcessRuntime implements Runtime {
     if ((await readRun(directory)) !== null) return;
     const ready = await this.#ports.renew(record);
     if (ready !== record) await writeRecord(directory, ready);
-    const { clock } = this.#dependencies;
+    const { clock, watchdog } = this.#dependencies;
     const { run, shim } = await prepareLaunch(directory, ready, {
       clock,
+      watchdog,
       cgroups: this.#cgroups,
       socketPath: this.#socketPath,
     });
@@ -241,19 +244,22 @@ export class ProcessRuntime implements Runtime {
     const note = run.note === '' ? {} : { note: run.note };
     if (!this.#watches.has(taskId) && isAlive(run))
       this.#warnOfLimits(taskId, await this.#cgroups.restore(taskId, record.limits));
+    const { clock, watchdog } = this.#dependencies;
     if ((await readExit(directory)) === null && isAlive(run)) {
+      watchdog?.found(taskId, { kind: 'session', ...run, stopSignal: record.stopSignal });
       const health = this.#closed
         ? undefined
         : this.#watch(taskId, directory, record, run).health?.state.health;
       const container = { containerId: taskId, pid: run.pid };
       return { ...base, ...note, phase: 'running', container, error: '', ...(health ? { health } : {}) };
     }
+    // The command's children may have outlived it.
+    if (this.#watches.has(taskId) || watchdog?.permitOf(taskId)) await killSession(run, clock, signal);
     // Read again: it may have exited between the two checks.
     const exit = await readExit(directory);
     const exitCode = exit?.code ?? 137;
     const isInterrupted =
-      exit?.code === 0 &&
-      (await wasInterrupted(run, exit, this.#startedAtMs, this.#dependencies.clock, signal));
+      exit?.code === 0 && (await wasInterrupted(run, exit, this.#startedAtMs, clock, signal));
     return {
       ...base,
       phase: 'exited',

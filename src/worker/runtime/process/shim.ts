@@ -212,6 +212,9 @@ export async function sessionOf(leader: number): Promise<readonly ProcessStat[]>
 export async function sessionMembers(identity: ProcessIdentity): Promise<readonly ProcessStat[]> {
   if (identity.bootId !== readBootId()) return [];
   const members = (await sessionTable()).get(identity.pid) ?? [];
+  // The kernel reuses the leader's pid only when its session is empty.
+  if (members.some(({ pid, startTicks }) => pid === identity.pid && startTicks !== identity.startTicks))
+    return [];
   // A session outlives its leader, so match by session id. Processes older than the task cannot be its members.
   return members.filter((stat) => stat.pid !== identity.pid && stat.startTicks >= identity.startTicks);
 }
