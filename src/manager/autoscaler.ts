@@ -18,6 +18,7 @@ import type { AutoscaleView } from '../model/api.ts';
 import { isAsleep, scaledResources, usesTraffic } from '../model/autoscale.ts';
 import type { NodeId, ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
+import { isActive, isUp } from '../model/task-state.ts';
 import { withAdmission } from './admission/admission.ts';
 import { commitLatest } from './api/commit.ts';
 import type { NodeApiContext } from './api/context.ts';
@@ -34,7 +35,6 @@ import {
   usageOf,
   withDecision,
 } from './orchestrator/autoscale.ts';
-import { isActive, isUp } from './orchestrator/slots.ts';
 import { withinQuotas } from './quotas/scaling.ts';
 import type { Action, Change, Proposer } from './state/actions.ts';
 import type { StateView } from './state/view.ts';

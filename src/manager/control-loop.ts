@@ -214,8 +214,7 @@ export class ControlLoop {
       try {
         const plan = planner.plan(store, context);
         for (const note of plan.notes) log.info(note.message, { planner: planner.name, ...note.fields });
-        if (plan.wakes !== undefined) dirtySet.wake(plan.wakes);
-        else if (plan.wakeAt !== null) dirtySet.wake([['', plan.wakeAt]]);
+        dirtySet.planned(plan);
         const step = planner.concludes ? conclude : apply;
         const refusal = plan.actions.length === 0 ? null : step(plan.actions);
         if (refusal !== null) log.error('plan does not apply', { planner: planner.name, refusal });

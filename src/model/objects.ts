@@ -324,6 +324,8 @@ export interface Task {
   readonly awaitsTurn?: true;
   /** Set on a task that was stopped to make room for one of higher priority. */
   readonly preemptedBy?: Preemptor;
+  /** Why its node no longer suits it. Once the task has stopped, the node reports it as rejected with this error. */
+  readonly eviction?: string;
 }
 
 export interface Network {

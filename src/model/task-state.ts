@@ -1,8 +1,9 @@
 /**
- * Task states and their order. The names and ranks are Docker Swarm's.
+ * Task states, their order, and the predicates on them. The names and ranks are Docker Swarm's.
  * An observed state never moves backwards. Managers own the states up to `assigned` and the worker owns the rest,
- * except that a manager may mark a task of a dead node `orphaned` or `failed`.
+ * except that a manager may give up a task of a lost node as `orphaned`.
  */
+import type { NodeId } from './ids.ts';
 
 /** Every state with its rank. Only ranks are compared. */
 export const taskStateRank = {
@@ -62,17 +63,85 @@ export function isTaskState(value: unknown): value is TaskState {
   return typeof value === 'string' && Object.hasOwn(taskStateRank, value);
 }
 
-interface TaskStates {
+interface Desired {
   readonly desiredState: TaskState;
-  readonly status: { readonly state: TaskState; readonly healthy?: boolean };
+}
+
+interface Observed {
+  readonly status: { readonly state: TaskState; readonly healthy?: boolean; readonly error?: string };
+}
+
+/** Whether the task is meant to run, now or later. */
+export function isDesired({ desiredState }: Desired): boolean {
+  return desiredState !== 'shutdown' && desiredState !== 'remove';
+}
+
+/** Whether the task keeps its slot of a service: like {@link isDesired}, without the started tasks of jobs. */
+export function isActive({ desiredState }: Desired): boolean {
+  return desiredState === 'ready' || desiredState === 'running';
+}
+
+/** Whether the task is meant to run now. */
+export function isReleased({ desiredState }: Desired): boolean {
+  return desiredState === 'running' || desiredState === 'complete';
+}
+
+export function hasEnded({ status }: Observed): boolean {
+  return isTerminalState(status.state);
+}
+
+/** Whether the task failed or could not be started. An evicted one is rejected through no fault of its own. */
+export function hasFailed({
+  status: { state },
+  eviction,
+}: Observed & { readonly eviction?: string }): boolean {
+  return state === 'failed' || (state === 'rejected' && eviction === undefined);
+}
+
+/** Whether the task is running and not unhealthy. */
+export function isUp({ status }: Observed): boolean {
+  return status.state === 'running' && status.healthy !== false;
+}
+
+export function foundNoNode({ status }: Observed): boolean {
+  return status.state === 'pending' && status.error !== '';
+}
+
+/** Whether the task occupies its node: it is assigned and has not ended. */
+export function holdsPlace<T extends Observed & { readonly nodeId: string }>(
+  task: T | null,
+): task is T & { readonly nodeId: NodeId } {
+  if (task === null || task.nodeId === '') return false;
+  const rank = taskStateRank[task.status.state];
+  return rank >= taskStateRank.assigned && rank <= taskStateRank.running;
 }
 
 /** Whether the task is meant to run, now or later, and has not ended. */
-export function isLive({ desiredState, status }: TaskStates): boolean {
-  return Math.max(taskStateRank[desiredState], taskStateRank[status.state]) <= taskStateRank.running;
+export function isLive(task: Desired & Observed): boolean {
+  return isDesired(task) && !hasEnded(task);
+}
+
+/** Whether the task runs and is meant to, healthy or not. */
+export function keepsRunning(task: Desired & Observed): boolean {
+  return task.status.state === 'running' && isDesired(task);
 }
 
 /** Whether the task should get traffic, judged by its own states. */
-export function isServing(task: TaskStates): boolean {
-  return task.status.state === 'running' && task.status.healthy !== false && isLive(task);
+export function isServing(task: Desired & Observed): boolean {
+  return isUp(task) && isDesired(task);
+}
+
+/** Whether the task waits for the managers to release it. */
+export function isHeldBack(task: Desired & Observed): boolean {
+  return task.desiredState === 'ready' && !hasEnded(task);
+}
+
+/** Whether the task has ended, or was shut down before it was assigned and so will never start. */
+export function isStopped(task: Desired & Observed): boolean {
+  return hasEnded(task) || (taskStateRank[task.status.state] < taskStateRank.assigned && !isDesired(task));
+}
+
+/** Whether the task is not held back, and is not known to have stopped. */
+export function mayHaveStarted(task: Desired & Observed): boolean {
+  return task.desiredState !== 'ready' && !isStopped(task);
 }

@@ -18,8 +18,8 @@ import {
 } from '../../src/model/placement/resource-claims.ts';
 import { isUnready } from '../../src/model/network/selected-endpoints.ts';
 import type { EndpointRecord } from '../../src/model/session/messages.ts';
-import { taskStateRank } from '../../src/model/task-state.ts';
-import { isCreatedByUpdate, isUp, slotKey } from '../../src/manager/orchestrator/slots.ts';
+import { isUp, taskStateRank } from '../../src/model/task-state.ts';
+import { isCreatedByUpdate, slotKey } from '../../src/manager/orchestrator/slots.ts';
 import type { Change } from '../../src/manager/state/actions.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import { isCanary } from '../../src/model/canary/status.ts';

@@ -1,10 +1,10 @@
 /** The liveness check: lists where a healed cluster still differs from its desired state. */
-import { isActive, isUp, slotsOf } from '../../src/manager/orchestrator/slots.ts';
+import { slotsOf } from '../../src/manager/orchestrator/slots.ts';
 import { runsOnce } from '../../src/manager/state/dependency-index.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { Service, Task } from '../../src/model/objects.ts';
 import { awaitsDependency } from '../../src/model/status/texts.ts';
-import { isTerminalState } from '../../src/model/task-state.ts';
+import { isActive, isTerminalState, isUp } from '../../src/model/task-state.ts';
 import { neededRecords } from '../support/fixtures/needed-records.ts';
 import type { ManagerHost } from './world/manager-host.ts';
 import type { WorkerHost } from './world/worker-host.ts';

@@ -7,7 +7,6 @@
  */
 import { seededRandom } from '../../src/base/random.ts';
 import { planDependencies } from '../../src/manager/dependencies/planner.ts';
-import { isUp } from '../../src/manager/orchestrator/slots.ts';
 import type { Change } from '../../src/manager/state/actions.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { ServiceView } from '../../src/model/api.ts';
@@ -15,6 +14,7 @@ import { defaultServiceSpec, defaultTaskSpec, defaultUpdateConfig } from '../../
 import type { Task } from '../../src/model/objects.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import type { ServiceDependency } from '../../src/model/stack/dependencies.ts';
+import { isUp } from '../../src/model/task-state.ts';
 import type { Client } from './keyed-changes.ts';
 
 export class Releases {

@@ -21,9 +21,10 @@ export interface ImportRule {
 }
 
 const LEAVES = ['base/**', 'model/**'];
+const ORCHESTRATION = [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/replacement/**'];
 const PURE_MANAGER = [
   'manager/state/**',
-  'manager/orchestrator/**',
+  'manager/{orchestrator,replacement}/**',
   'manager/update/**',
   'manager/dependencies/**',
   'manager/scheduler/**',
@@ -91,7 +92,7 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'manager/**', 'stack/**', 'raft/**', 'rpc/**', 'pki/**'],
   },
   {
-    files: ['manager/orchestrator/**', 'manager/update/**', 'manager/scheduler/**', 'manager/allocator/**'],
+    files: ['manager/scheduler/**', 'manager/allocator/**'],
     mayImport: [...LEAVES, 'manager/state/**'],
     pure: true,
   },
@@ -100,40 +101,40 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'manager/state/**', 'manager/certificates/core/**'],
     pure: true,
   },
-  // Rebalancing asks the scheduler where a task would go.
+  // The orchestrators ask for replacements, which go by the orchestrators' slots.
   {
-    files: ['manager/orchestrator/rebalance.ts'],
-    mayImport: [...LEAVES, 'manager/state/**', 'manager/scheduler/**'],
+    files: ['manager/orchestrator/**', 'manager/replacement/**'],
+    mayImport: ORCHESTRATION,
     pure: true,
   },
-  // A task without its engine stays unless the scheduler has a place for it and its companions.
+  // These ask the scheduler where a task would go.
   {
-    files: ['manager/orchestrator/lost-runtime.ts'],
-    mayImport: [...LEAVES, 'manager/state/**', 'manager/scheduler/**', 'manager/preemption/companions.ts'],
+    files: ['manager/orchestrator/rebalance.ts', 'manager/orchestrator/lost-runtime.ts'],
+    mayImport: [...ORCHESTRATION, 'manager/scheduler/**'],
     pure: true,
   },
   // The updater uses the orchestrators' slots and task factory.
   {
     files: ['manager/update/**'],
-    mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**'],
+    mayImport: ORCHESTRATION,
     pure: true,
   },
   // A start-first update asks the scheduler whether the old task keeps the new one out.
   {
     files: ['manager/update/slot-step.ts'],
-    mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/scheduler/**'],
+    mayImport: [...ORCHESTRATION, 'manager/scheduler/**'],
     pure: true,
   },
   // Groups of services and preemptors are placed by the scheduler's filters, and move tasks as the orchestrators do.
   {
     files: ['manager/sharing/**', 'manager/preemption/**'],
-    mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/scheduler/**'],
+    mayImport: [...ORCHESTRATION, 'manager/scheduler/**'],
     pure: true,
   },
   // Dependencies are judged by the orchestrators' slots and the updater's view of outdated tasks.
   {
     files: ['manager/dependencies/**'],
-    mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/update/**'],
+    mayImport: [...ORCHESTRATION, 'manager/update/**'],
     pure: true,
   },
   // The chain of all planners, run by the control loop and on a tentative copy.
@@ -159,7 +160,7 @@ export const importRules: readonly ImportRule[] = [
   },
   {
     files: ['manager/quotas/{check,demand,scaling,usage}.ts'],
-    mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**'],
+    mayImport: ORCHESTRATION,
     pure: true,
   },
   {

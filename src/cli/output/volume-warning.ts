@@ -1,6 +1,6 @@
-/** Warns once, when a service gains a local volume, that its tasks may leave the data behind. */
-import { volumeAffinityWarning } from '../../model/placement/local-volumes.ts';
+/** Warns once, when a service gets settings that contradict each other or put its data at risk. */
 import type { ServiceSpec } from '../../model/spec.ts';
+import { specWarnings } from '../../model/workload/warnings.ts';
 import type { CliEnv } from '../context.ts';
 import { printError } from './format.ts';
 
@@ -17,6 +17,5 @@ export function warnOfLocalVolumes(
   previous: readonly { readonly spec: ServiceSpec }[] = [],
 ): void {
   const before = previous.map(({ spec }) => spec);
-  const warning = volumeAffinityWarning(specs, before, SETTINGS[source]);
-  if (warning !== null) printError(cli, `warning: ${warning}`);
+  for (const warning of specWarnings(specs, before, SETTINGS[source])) printError(cli, `warning: ${warning}`);
 }

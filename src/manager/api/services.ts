@@ -11,7 +11,7 @@ import { namesOnlyProblem } from '../../model/network/names-only.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { isHeldBack, isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
 import { type ServiceConditions, type TaskView, withConditions } from '../../model/status/conditions.ts';
 import { scalingConditions, serviceConditions } from '../../model/status/service-conditions.ts';
@@ -19,9 +19,10 @@ import { ingressByNameText, portInUseText } from '../../model/status/texts.ts';
 import type { Parsed } from '../../model/validation/schema.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { holdStart } from '../orchestrator/hold.ts';
-import { runningState } from '../orchestrator/restart.ts';
 import { isRunning, scheduled, withRun } from '../orchestrator/schedules.ts';
 import { slotsOf } from '../orchestrator/slots.ts';
+import { withHolds } from '../replacement/holds.ts';
+import { runningState } from '../replacement/task-factory.ts';
 import { startRollback, startUpdate } from '../update/start.ts';
 import type { Action } from '../state/actions.ts';
 import { runsOnce } from '../state/dependency-index.ts';
@@ -37,7 +38,6 @@ import { startPromotion } from '../update/canary-changes.ts';
 import { Serving } from '../routes/serving.ts';
 import { isCanary } from '../../model/canary/status.ts';
 import { selectionStatusOf, selectorHealth } from '../selectors/status.ts';
-import { drainHold } from '../orchestrator/budget.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
 
 /** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
@@ -291,15 +291,8 @@ export function inspectTask(view: StateView, ref: string): TaskView {
 
 function taskView(view: StateView, task: Task): TaskView {
   const service = view.get('service', task.serviceId);
-  const shown = withHeldUpdate(withDrainHold(view, withConditions(task)), service);
+  const shown = withHeldUpdate(withHolds(view, withConditions(task)), service);
   return service !== undefined && isCanary(service, task) ? { ...shown, canary: true } : shown;
-}
-
-function withDrainHold(view: StateView, task: TaskView): TaskView {
-  const message = drainHold(view, task);
-  if (message === null) return task;
-  const held = { type: 'DrainHeld', reason: 'DisruptionBudget', message } as const;
-  return { ...task, conditions: [...(task.conditions ?? []), held] };
 }
 
 async function replace(
@@ -339,7 +332,12 @@ function viewOf(
   const isOnce = runningState(service) === 'running' && runsOnce(context.view, service);
   const taskCounts = taskCountsOf(context.view, service, tasks);
   const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
-  const conditions = serviceConditions(counted, tasks, nodes, context.nowMs());
+  const conditions = serviceConditions(
+    counted,
+    tasks.map((task) => (isHeldBack(task) ? withHolds(context.view, task) : task)),
+    nodes,
+    context.nowMs(),
+  );
   const all: ServiceConditions = [...conditions, ...serving.conditionsOf(service)];
   const { selector } = service.spec;
   if (selector === undefined || service.pendingDelete) return { ...counted, conditions: all };

@@ -1,6 +1,7 @@
 /** The API method `volume.abandon`. It runs on the leader. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
+import { releaseClaims } from '../replacement/claims.ts';
 import { planAbandonment } from '../scheduler/volume-abandon.ts';
 import type { Action } from '../state/actions.ts';
 import { commitLatest } from './commit.ts';
@@ -14,7 +15,8 @@ export async function abandonVolume(
   const build = (): readonly Action[] => {
     const plan = planAbandonment(context.view, name, node);
     if (!plan.ok) throw new SwarmdError('FAILED_PRECONDITION', plan.reason);
-    if (plan.value.length > 0) return plan.value;
+    const actions = [...plan.value, ...releaseClaims(context.view, name, node, context.nowMs())];
+    if (actions.length > 0) return actions;
     throw new SwarmdError(
       'NOT_FOUND',
       `no data of volume ${name} is recorded${node === null ? '' : ` on node ${node}`}; "swarmd service ps" names the volume that a task waits for`,

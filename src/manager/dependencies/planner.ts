@@ -12,14 +12,9 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service } from '../../model/objects.ts';
 import { withDependencyStatus } from '../../model/status/dependency-status.ts';
-import {
-  finishPlan,
-  newPlanBuilder,
-  patchTask,
-  raiseDesired,
-  updateService,
-} from '../orchestrator/plan-builder.ts';
-import { initialStatus } from '../orchestrator/task-factory.ts';
+import { finishPlan, newPlanBuilder, patchTask, updateService } from '../orchestrator/plan-builder.ts';
+import { stopTask } from '../replacement/replace.ts';
+import { initialStatus } from '../replacement/task-factory.ts';
 import { dependencyIndex } from '../state/dependency-index.ts';
 import { type Plan, type PlanContext, servicesOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
@@ -98,7 +93,7 @@ function planHeldTasks({ view, builder, changed }: Survey, id: ServiceId): void 
     if (task === undefined) continue;
     // The orchestrator creates it again from the current spec.
     if (task.specVersion !== service.specVersion || task.jobIteration !== service.jobIteration)
-      raiseDesired(builder, task, 'remove');
+      stopTask(builder, view, task, 'removal');
     else if (task.status.message !== status.message || task.status.error !== status.error)
       patchTask(builder, task, { status });
   }

@@ -4,11 +4,11 @@ import type { Service, Task } from '../../model/objects.ts';
 import { isGlobal, isJob } from '../../model/placement/service-mode.ts';
 import type { DependencyCondition } from '../../model/stack/dependencies.ts';
 import { findCondition } from '../../model/status/conditions.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { isActive, isTerminalState, isUp } from '../../model/task-state.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { restartCause } from '../orchestrator/restart.ts';
-import { byCreation, isActive, isUp, slotKey } from '../orchestrator/slots.ts';
+import { byCreation, slotKey } from '../orchestrator/slots.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 import { stableService } from '../../model/canary/status.ts';
@@ -145,7 +145,7 @@ function hasStarted({ status: { state, healthy } }: Task): boolean {
 
 function isHealthy(view: StateView, task: Task): boolean {
   const isDesired = task.desiredState === 'running' || task.desiredState === 'complete';
-  return isDesired && isUp(task) && restartCause(task, view.get('node', task.nodeId)) === null;
+  return isDesired && isUp(task) && restartCause(view, task) === null;
 }
 
 /** Whether a slot that is not ready is failing, or only needs time. `last` is its newest task. */

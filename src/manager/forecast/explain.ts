@@ -18,17 +18,19 @@ import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isGlobal, isJob } from '../../model/placement/service-mode.ts';
-import { taskStateRank } from '../../model/task-state.ts';
+import { holdsPlace, taskStateRank } from '../../model/task-state.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { awaitsDependency } from '../../model/status/texts.ts';
 import { byCreation, canarySlotsOf, slotsOf } from '../orchestrator/slots.ts';
+import { drainHold } from '../replacement/budgets.ts';
+import { claimCondition } from '../replacement/holds.ts';
 import { type Filter, requiredOf } from '../scheduler/filters.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
-import { clusterUsage, holdsPlace, type ClusterUsage } from '../scheduler/usage.ts';
+import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
 import { volumeBinding } from '../scheduler/volume-affinity.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
@@ -36,7 +38,6 @@ import { groupRefusals } from '../sharing/place-groups.ts';
 import { filtersIn } from '../../model/status/texts.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { taskEndpointSpec } from '../../model/routes/task-ports.ts';
-import { drainHold } from '../orchestrator/budget.ts';
 import { spreadKeysOf } from '../../model/placement/requirements.ts';
 import { pendingCause } from '../../model/status/task-origin.ts';
 import { preemptedText } from '../../model/workload/priority.ts';
@@ -394,6 +395,8 @@ function dependencyHelp(service: Service | undefined): string[] {
 }
 
 function delayOf(view: StateView, task: Task): string | null {
+  const claim = claimCondition(view, task);
+  if (claim?.type === 'Blocked') return claim.message;
   const waits = findCondition(task, 'Waiting');
   if (waits?.reason === 'AwaitingTurn' || waits?.reason === 'BackingOff') return waits.message;
   if (task.desiredState !== 'ready' || task.delayedStart === undefined) return null;

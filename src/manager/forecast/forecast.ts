@@ -8,14 +8,14 @@ import type { Forecast, ForecastMove, ForecastShortage } from '../../model/forec
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
-import { isTerminalState } from '../../model/task-state.ts';
-import { isActive, slotKey, slotsOf, canarySlotsOf } from '../orchestrator/slots.ts';
+import { isActive, isTerminalState } from '../../model/task-state.ts';
+import { slotKey, slotsOf, canarySlotsOf } from '../orchestrator/slots.ts';
+import { drainHold } from '../replacement/budgets.ts';
 import { volumeWarnings } from '../scheduler/volume-records.ts';
 import type { Action, Refusal } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { settle } from './settle.ts';
 import { isCanary } from '../../model/canary/status.ts';
-import { drainHold } from '../orchestrator/budget.ts';
 import { type Preemptor, preemptedText } from '../../model/workload/priority.ts';
 
 /** A store that can apply actions tentatively and roll them back. */

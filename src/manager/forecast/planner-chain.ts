@@ -10,8 +10,8 @@ import { planJobs } from '../orchestrator/jobs.ts';
 import { planReaping } from '../orchestrator/reaper.ts';
 import { planRebalancing } from '../orchestrator/rebalance.ts';
 import { planReplicated } from '../orchestrator/replicated.ts';
-import { planDelayedStarts } from '../orchestrator/restart.ts';
 import { planSchedules } from '../orchestrator/schedules.ts';
+import { planStarts } from '../replacement/starts.ts';
 import { planScheduling } from '../scheduler/scheduler.ts';
 import { planVolumeRecords } from '../scheduler/volume-records.ts';
 import { emptyPlan, type Planner } from '../state/planner.ts';
@@ -63,7 +63,7 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'canary-ends', plan: planCanaryEnds },
   { name: 'updates', plan: planUpdates },
   { name: 'sharing', plan: planFollowing },
-  { name: 'delayed-starts', plan: planDelayedStarts },
+  { name: 'delayed-starts', plan: planStarts },
   { name: 'allocator', plan: allocate },
   { name: 'scheduler', plan: place, concludes: true },
 ];

@@ -24,7 +24,7 @@ import type { NodeApiContext } from '../api/context.ts';
 import { credentialActions, isEmptyAuth } from '../api/credentials.ts';
 import { requireFreeName } from '../api/lookup.ts';
 import { requireFreePorts, resolvedSpec, serviceOf } from '../api/services.ts';
-import { newTask } from '../orchestrator/task-factory.ts';
+import { newTask } from '../replacement/task-factory.ts';
 import type { Action } from '../state/actions.ts';
 import { invalid, leaderOf, onStream, refuseMsOf, type Stream, wordsOf } from './access.ts';
 import type { Launch as Accepted } from './allocation/allocator.ts';
@@ -206,8 +206,7 @@ function actionsOf(
   const isReplaced = isLaunched(former) && former.launch.frameworkId === frameworkId;
   if (!isReplaced) requireFreeName(view, 'service', service.spec.name);
   requireFreePorts(view, service.spec, null);
-  const request = { slot: 1, nodeId, desiredState: 'running' } as const;
-  const task = newTask(service, request, { nowMs: context.nowMs(), random });
+  const task = newTask(view, service, { slot: 1, nodeId }, { nowMs: context.nowMs(), random });
   const object = { ...service, launch: { frameworkId, name, role, taskId: task.id, nodeId } };
   return [
     ...(isReplaced ? [acknowledgement(former, true)] : []),

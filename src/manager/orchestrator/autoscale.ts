@@ -25,7 +25,7 @@ import {
 import type { Service, Task } from '../../model/objects.ts';
 import type { AutoscaleConfig } from '../../model/spec.ts';
 import type { TaskStats } from '../../model/task-io.ts';
-import { isActive, isUp } from './slots.ts';
+import { isActive, isUp } from '../../model/task-state.ts';
 
 /** Time between two samples of a task. */
 export const SAMPLE_INTERVAL_MS = 15_000;

@@ -1,11 +1,10 @@
 /**
- * Rejects tasks whose node no longer meets their requirements, so that they are replaced.
+ * Evicts the tasks whose node no longer meets their requirements.
  * Invariants:
- * - Only the observed state is set. Changing the desired state and replacing the task is the orchestrators' job.
- *   A started task with stable identity is shut down instead, because its slot must stay taken until it has stopped.
  * - Drained nodes are skipped, and on paused ones only taints count.
  * - If a node's resources shrank, its oldest tasks stay, deterministically.
  */
+import { LEVEL_0_3 } from '../../base/feature-level.ts';
 import { constraintsHold } from '../../model/placement/constraint.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import {
@@ -16,44 +15,46 @@ import {
   takeClaim,
   type AvailableResources,
 } from '../../model/placement/resource-claims.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import { NODE_CHANGED } from '../../model/status/texts.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { holdsPlace, isActive } from '../../model/task-state.ts';
+import { displaceTasks, type Replacement, stopTask } from '../replacement/replace.ts';
+import { clusterLevel } from '../state/feature-levels.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { requiredConstraints } from '../../model/placement/requirements.ts';
 import { evictingTaint, taintText } from '../../model/workload/taints.ts';
 import { irreplaceableTasks } from './lost-runtime.ts';
 import { finishPlan, newPlanBuilder } from './plan-builder.ts';
-import { evictMember } from './restart.ts';
 
-/** Status message of a task that the enforcer rejected. */
-export const REJECTED_MESSAGE = 'task rejected by constraint enforcer';
-
-/** Plans the rejection of every task whose node no longer meets its constraints, runtime or reservations. */
+/** Plans the eviction of every task whose node no longer meets its constraints, runtime or reservations. */
 export function planEnforcement(view: StateView, context: PlanContext): Plan {
   const builder = newPlanBuilder(context);
-  const { actions } = builder;
+  const evictions = new Map<Task, Replacement>();
   for (const node of nodesOf(view, context)) {
     const { availability, taints } = node.spec;
     if (availability === 'drain' || (availability === 'pause' && taints === undefined)) continue;
     builder.subject = node.id;
     const staying = irreplaceableTasks(builder, view, node);
     for (const { task, error } of unsuited(node, view.tasksOfNode(node.id))) {
-      if (staying.has(task) || evictMember(builder, view, task, error)) continue;
-      const status = {
-        ...task.status,
-        state: 'rejected',
-        at: context.nowMs,
-        message: REJECTED_MESSAGE,
-        error,
-      } as const;
-      actions.push({ kind: 'patch-task', id: task.id, expect: task.meta.version, patch: { status } });
+      if (staying.has(task)) continue;
+      const marks = clusterLevel(view) < LEVEL_0_3 ? {} : { eviction: error };
+      const service = view.get('service', task.serviceId);
+      // Its orchestrator decides whether this node gets another task.
+      if (service !== undefined && isGlobal(service)) stopTask(builder, view, task, 'eviction', marks);
+      else
+        evictions.set(task, {
+          cause: 'eviction',
+          reason: { kind: 'ended', state: 'rejected', error },
+          marks,
+        });
     }
   }
+  displaceTasks(builder, view, evictions);
   return finishPlan(builder);
 }
 
-/** The node's tasks that must be rejected, each with its error. */
+/** The node's tasks that must leave, each with its error. */
 function unsuited(
   node: ClusterNode,
   tasks: Iterable<Task>,
@@ -62,11 +63,10 @@ function unsuited(
   const rejected: { readonly task: Task; readonly error: string }[] = [];
   const available = offeredResources(node);
   for (const task of tasks) {
-    const { state } = task.status;
-    if (taskStateRank[state] < taskStateRank.assigned || isTerminalState(state)) continue;
+    if (!holdsPlace(task)) continue;
     // A running job is not interrupted when its node changes, but its reservations still count.
     if (task.desiredState === 'complete') takeClaim(available, resourceClaim(task));
-    if (task.desiredState !== 'ready' && task.desiredState !== 'running') continue;
+    if (!isActive(task)) continue;
     const error = nodeMismatch(node, task);
     if (error === null) kept.push(task);
     else rejected.push({ task, error });

@@ -5,18 +5,16 @@
  */
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
+import { isHeldBack, isUp } from '../../model/task-state.ts';
+import { chargedTasks } from '../replacement/budgets.ts';
+import { isHeld, mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
+import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { isDue } from './deadline.ts';
-import { createTask, type PlanBuilder, raiseDesired, wakeBy } from './plan-builder.ts';
-import { isFenced } from './fencing.ts';
-import { originOf } from './origins.ts';
-import { mayRestart, restartCause, superviseSlot } from './restart.ts';
-import { isUp } from './slots.ts';
-import { newTask } from './task-factory.ts';
+import { type PlanBuilder, wakeBy } from './plan-builder.ts';
+import { restartCause, superviseSlot } from './restart.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
-import { localVolumeSources } from '../../model/placement/local-volumes.ts';
 import { startsFirst } from '../../model/workload/rollout-limits.ts';
-import { isGuarded, spendBudget } from './budget.ts';
 
 /** Supervises a slot of a replicated service, whose task may be on a drained node. */
 export function superviseOrDrain(
@@ -25,52 +23,32 @@ export function superviseOrDrain(
   service: Service,
   active: readonly Task[],
 ): void {
-  const leaving = drainingTask(view, service, active);
-  if (leaving !== undefined) return drainSlot(builder, view, service, active, leaving);
-  const guarded = active.find((task) => isGuarded(view, service, task));
-  if (guarded === undefined || mayStop(builder, view, service, active, guarded))
-    superviseSlot(builder, view, service, active);
-  else if (mayOverlap(service, guarded)) drainSlot(builder, view, service, active, guarded);
-  else superviseSlot(builder, view, service, active.slice(active.indexOf(guarded) + 1));
+  const leaving =
+    drainingTask(view, service, active) ?? active.find((task) => movesAhead(builder, view, task));
+  if (leaving === undefined) superviseSlot(builder, view, service, active);
+  else drainSlot(builder, view, service, active, leaving);
+}
+
+/** Whether a budget holds the task on a drained node, but all that goes with it can start elsewhere first. */
+function movesAhead(builder: PlanBuilder, view: StateView, task: Task): boolean {
+  if (restartCause(view, task) !== 'drain' || !isHeld(builder, view, task, 'drain')) return false;
+  return chargedTasks(view, task, 'drain').every((one) => {
+    const service = view.get('service', one.serviceId);
+    return service?.spec.mode.kind !== 'replicated' || mayOverlap(view, service, one, 'drain');
+  });
 }
 
 /** The one of a slot's active tasks that keeps serving on a drained node until its replacement is up. */
 export function drainingTask(view: StateView, service: Service, active: readonly Task[]): Task | undefined {
   const { spec } = service;
   if (spec.mode.kind !== 'replicated') return undefined;
-  // A budget may have made the replacement start first.
-  if (!startsFirst(spec) && (spec.disruptionBudget === undefined || active.length < 2)) return undefined;
+  // Its own budget, or that of a service that it shares with, may have made the replacement start first.
+  const isAhead =
+    active.length > 1 && (spec.disruptionBudget !== undefined || view.derived(sharerIndex).includes(service));
+  if (!isAhead && !startsFirst(spec)) return undefined;
   return active.find(
-    (task) =>
-      isUp(task) &&
-      causeOf(view, task) === 'node-drained' &&
-      !isFenced(task) &&
-      mayRestart(task, 'node-drained'),
+    (task) => isUp(task) && restartCause(view, task) === 'drain' && mayOverlap(view, service, task, 'drain'),
   );
-}
-
-/** Whether the task's replacement can run beside it on another node, although the service does not ask for that. */
-function mayOverlap({ spec }: Service, task: Task): boolean {
-  return (
-    spec.identity === undefined &&
-    !isFenced(task) &&
-    mayRestart(task, 'node-drained') &&
-    localVolumeSources(task.spec).length === 0 &&
-    task.spec.networks.every((one) => (one.ipv4Address ?? one.ipv6Address) === undefined)
-  );
-}
-
-/** Whether the budget lets a task on a drained node stop. If so, it is counted against the budget. */
-function mayStop(
-  builder: PlanBuilder,
-  view: StateView,
-  service: Service,
-  active: readonly Task[],
-  task: Task,
-): boolean {
-  if (!isGuarded(view, service, task)) return true;
-  const isCovered = active.some((other) => isUp(other) && causeOf(view, other) === null);
-  return isCovered || spendBudget(builder, view, service);
 }
 
 /** Supervises a slot of a replicated service in which `leaving` is the {@link drainingTask}. */
@@ -89,16 +67,11 @@ export function drainSlot(
     others.length === 1 &&
     successor?.nodeId === '' &&
     successor.specVersion !== specVersion &&
-    isGuarded(view, service, leaving);
-  if (isOutdated) raiseDesired(builder, successor, 'shutdown');
+    isHeld(builder, view, leaving, 'drain');
+  if (isOutdated) stopTask(builder, view, successor, 'surplus');
   if (successor === undefined || isOutdated) {
-    const restarts = leaving.specVersion === specVersion ? leaving.restarts : undefined;
-    const origin = originOf(builder, view, service, leaving, { kind: 'node-drained' });
-    const request = { slot: leaving.slot, nodeId: '', desiredState: 'running', ...origin } as const;
-    createTask(
-      builder,
-      newTask(service, restarts === undefined ? request : { ...request, restarts }, builder.context),
-    );
+    const reason = { kind: 'node-drained' } as const;
+    replaceTasks(builder, view, service, [leaving], { cause: 'drain', reason, order: 'start-first' });
     return;
   }
   const { createdAt } = successor.meta;
@@ -107,15 +80,12 @@ export function drainSlot(
     isStarting(view, successor) &&
     !isDue(createdAt, UPDATE_START_DEADLINE_MS, builder.context.nowMs);
   if (isAwaited) wakeBy(builder, createdAt + UPDATE_START_DEADLINE_MS);
-  else if (mayStop(builder, view, service, active, leaving)) raiseDesired(builder, leaving, 'shutdown');
+  else stopTask(builder, view, leaving, 'drain');
   superviseSlot(builder, view, service, others);
-}
-
-function causeOf(view: StateView, task: Task): ReturnType<typeof restartCause> {
-  return restartCause(task, view.get('node', task.nodeId));
 }
 
 function isStarting(view: StateView, task: Task): boolean {
   const isUnschedulable = task.nodeId === '' && task.status.error !== '';
-  return task.desiredState === 'running' && !isUnschedulable && causeOf(view, task) === null;
+  const isDelayed = isHeldBack(task) && task.delayedStart !== undefined;
+  return !isDelayed && !isUnschedulable && restartCause(view, task) === null;
 }

@@ -9,14 +9,9 @@ import { defaultClusterSpec, FENCE_MARGIN_MS } from '../../model/defaults.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { stopTimeMs } from '../../model/pod.ts';
 import { LEASE_PERIODS_MAX, leasePeriodMs, RESTART_PERIODS_MAX } from '../../model/session/lease.ts';
-import type { PlanContext } from '../state/planner.ts';
+import type { PlanTime } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { surelyDueAt } from './deadline.ts';
-
-/** Whether the task must never run alongside its replacement, however long that delays the replacement. */
-export function isFenced(task: Task): boolean {
-  return task.spec.whenCutOff === 'stop';
-}
 
 /** Whether the node ends this fenced task in time even without its daemon and its engine. */
 export function enforcesFence(node: ClusterNode, task: Task): boolean {
@@ -40,7 +35,7 @@ export function fenceEndsAt(
   view: StateView,
   node: ClusterNode,
   task: Task,
-  context: PlanContext,
+  context: PlanTime,
 ): number | null {
   if (!enforcesFence(node, task)) return null;
   const sinceMs = lostSince(node);

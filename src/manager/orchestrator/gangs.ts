@@ -7,11 +7,13 @@
  * - A slot that completed is not run again.
  */
 import type { Service, Task } from '../../model/objects.ts';
+import { isHeld, replaceTasks, stopTask } from '../replacement/replace.ts';
+import { mayRestart } from '../replacement/restart-policy.ts';
+import type { StopCause } from '../replacement/rules.ts';
+import { addTask } from '../replacement/task-factory.ts';
 import type { StateView } from '../state/view.ts';
-import { numbering } from './identity.ts';
-import { createTask, patchTask, raiseDesired, type PlanBuilder } from './plan-builder.ts';
-import { mayRestart, replaceWithGang, restartCause, type RestartCause, superviseSlot } from './restart.ts';
-import { newTask } from './task-factory.ts';
+import type { PlanBuilder } from './plan-builder.ts';
+import { restartCause, superviseSlot } from './restart.ts';
 
 /** The tasks of one slot or node in a job's current iteration. */
 export interface Run {
@@ -30,7 +32,10 @@ export function planGang(
   runs: ReadonlyMap<string, Run>,
   size: number,
 ): boolean {
-  const causeOf = (task: Task): RestartCause | null => restartCause(task, view.get('node', task.nodeId));
+  const causeOf = (task: Task): StopCause | null => {
+    const cause = restartCause(view, task);
+    return cause === null || isHeld(builder, view, task, cause) ? null : cause;
+  };
   const members: Task[] = [];
   const vacant: number[] = [];
   let hasFailed = false;
@@ -44,24 +49,25 @@ export function planGang(
   const broken = members.filter((task) => causeOf(task) !== null);
   const givenUp = broken.filter((task) => !mayRestart(task, causeOf(task) ?? 'ended', true));
   hasFailed ||= givenUp.length > 0;
-  for (const task of givenUp) patchTask(builder, task, { desiredState: 'shutdown', finished: true });
+  for (const task of givenUp) stopTask(builder, view, task, 'gang', { finished: true });
 
   // Unless the gang has failed, this stops second tasks of a slot, and removes the slots that a smaller size dropped.
   const handled = new Set(hasFailed ? givenUp : members);
   for (const { active } of runs.values())
     for (const task of active)
-      if (!handled.has(task)) raiseDesired(builder, task, task.slot < size ? 'shutdown' : 'remove');
+      if (!handled.has(task)) stopTask(builder, view, task, task.slot < size ? 'surplus' : 'removal');
   if (hasFailed) return false;
 
   const missing = broken[0]?.slot ?? vacant[0] ?? members.find(({ nodeId }) => nodeId === '')?.slot;
   if (missing === undefined) return members.length > 0;
   for (const task of members) {
     if (causeOf(task) !== null) superviseSlot(builder, view, service, [task]);
-    else if (task.nodeId !== '') replaceWithGang(builder, view, service, task, missing);
+    else if (task.nodeId !== '')
+      replaceTasks(builder, view, service, [task], {
+        cause: 'gang',
+        reason: { kind: 'gang', slot: missing },
+      });
   }
-  for (const slot of vacant) {
-    const request = { slot, nodeId: '', desiredState: 'complete', ...numbering(view, service) } as const;
-    createTask(builder, newTask(service, request, builder.context));
-  }
+  for (const slot of vacant) addTask(builder, view, service, { slot, nodeId: '' });
   return true;
 }

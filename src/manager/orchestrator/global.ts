@@ -6,23 +6,17 @@
  * - A node that is paused, lacks the runtime or is ruled out by other taints keeps its running task but gets no new one.
  */
 import type { NodeId } from '../../model/ids.ts';
-import type { ClusterNode, Service } from '../../model/objects.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import { hasEnded } from '../../model/task-state.ts';
+import { stopTask } from '../replacement/replace.ts';
+import { addTask } from '../replacement/task-factory.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import {
-  createTask,
-  eachService,
-  finishPlan,
-  newPlanBuilder,
-  raiseDesired,
-  type PlanBuilder,
-} from './plan-builder.ts';
+import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './plan-builder.ts';
 import { isDrained, isLost, placementCheck } from './node-fit.ts';
 import { removeAllTasks } from './replicated.ts';
-import { superviseSlot } from './restart.ts';
+import { restartCause, superviseSlot } from './restart.ts';
 import { isOccupied, slotsOf, type Slot } from './slots.ts';
-import { newTask } from './task-factory.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import { barringTaint, evictingTaint, matchesExclusive } from '../../model/workload/taints.ts';
 import { taintIndex } from '../state/taint-index.ts';
@@ -66,7 +60,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service): v
     planNode(builder, view, service, node.id, slot, verdictOf(node));
   }
   // The remaining slots belong to removed nodes.
-  for (const slot of slots.values()) stop(builder, slot, () => true);
+  for (const slot of slots.values()) leaveNode(builder, view, slot.active, 'stop');
 }
 
 function planNode(
@@ -77,27 +71,19 @@ function planNode(
   slot: Slot | undefined,
   verdict: NodeVerdict,
 ): void {
-  switch (verdict) {
-    case 'stop':
-      if (slot !== undefined) stop(builder, slot, () => true);
-      return;
-    case 'keep':
-      if (slot !== undefined) stop(builder, slot, isTerminalState);
-      return;
-    case 'run':
-      if (slot !== undefined && isOccupied(slot)) superviseSlot(builder, view, service, slot.active);
-      else
-        createTask(builder, newTask(service, { slot: 0, nodeId, desiredState: 'running' }, builder.context));
-  }
+  if (verdict !== 'run') leaveNode(builder, view, slot?.active ?? [], verdict);
+  else if (slot !== undefined && isOccupied(slot)) superviseSlot(builder, view, service, slot.active);
+  else addTask(builder, view, service, { slot: 0, nodeId });
 }
 
-/** Shuts down the slot's active tasks whose state matches `which`. */
-function stop(
+/** Stops the tasks on a node that gets no new one. Those that it may keep are stopped once they have ended. */
+export function leaveNode(
   builder: PlanBuilder,
-  slot: Slot,
-  which: (state: Slot['tasks'][number]['status']['state']) => boolean,
+  view: StateView,
+  active: readonly Task[],
+  verdict: Exclude<NodeVerdict, 'run'>,
 ): void {
-  for (const task of slot.active) {
-    if (which(task.status.state)) raiseDesired(builder, task, 'shutdown');
-  }
+  for (const task of active)
+    if (verdict === 'stop' || hasEnded(task))
+      stopTask(builder, view, task, restartCause(view, task) ?? 'eviction');
 }

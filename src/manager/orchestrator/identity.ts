@@ -9,22 +9,8 @@ import type { Service, Task } from '../../model/objects.ts';
 import { containersOf } from '../../model/pod.ts';
 import { withDependencyStatus } from '../../model/status/dependency-status.ts';
 import { isBelowPartition } from '../../model/workload/identity.ts';
-import { WORKLOADS_LEVEL } from '../../model/workload/level.ts';
-import { clusterLevel } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
-import { awaitsTurn, isAvailable, mayBeRunning } from './slots.ts';
-
-/** The fields that number a job's tasks from 0, and that keep a task that never started in its place in the order. */
-export function numbering(
-  view: StateView,
-  { spec }: Service,
-  replaced?: Task,
-): Pick<Task, 'firstOrdinal' | 'awaitsTurn'> {
-  // The slots of a job start at 0, so its slot 1 has the ordinal 1.
-  if (spec.mode.kind === 'replicated-job')
-    return clusterLevel(view) < WORKLOADS_LEVEL ? {} : { firstOrdinal: 1 };
-  return replaced !== undefined && awaitsTurn(replaced) ? { awaitsTurn: true } : {};
-}
+import { isAvailable, mayBeRunning } from './slots.ts';
 
 /** The service as it applies to the replacement of `task`: below the partition, that runs the same spec again. */
 export function asPartitioned(view: StateView, service: Service, task: Task): Service {

@@ -9,25 +9,17 @@
  * - A scheduled job gets no tasks between runs.
  */
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { isDesired, isTerminalState } from '../../model/task-state.ts';
+import { stopTask } from '../replacement/replace.ts';
+import { addTask } from '../replacement/task-factory.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import {
-  createTask,
-  eachService,
-  finishPlan,
-  newPlanBuilder,
-  raiseDesired,
-  updateService,
-  type PlanBuilder,
-} from './plan-builder.ts';
-import { nodeVerdict } from './global.ts';
+import { eachService, finishPlan, newPlanBuilder, updateService, type PlanBuilder } from './plan-builder.ts';
+import { leaveNode, nodeVerdict } from './global.ts';
 import { removeAllTasks } from './replicated.ts';
 import { superviseSlot } from './restart.ts';
 import { isRunning, withRunEnded } from './schedules.ts';
 import { byCreation, slotKey } from './slots.ts';
-import { newTask } from './task-factory.ts';
-import { numbering } from './identity.ts';
 import { planGang, type Run } from './gangs.ts';
 import type { ReplicatedJob } from '../../model/workload/jobs.ts';
 
@@ -60,7 +52,7 @@ export function planJobs(view: StateView, context: PlanContext): Plan {
 }
 
 function isIncomplete(task: Task): boolean {
-  return taskStateRank[task.desiredState] <= taskStateRank.complete && task.status.state !== 'complete';
+  return isDesired(task) && task.status.state !== 'complete';
 }
 
 /** The runs of the current iteration, by slot or node. Also shuts down the tasks of older iterations. */
@@ -68,7 +60,7 @@ function runsOf(builder: PlanBuilder, view: StateView, service: Service): Map<st
   const iteration = service.jobIteration ?? 0;
   const groups = new Map<string, Task[]>();
   for (const task of view.tasksOfService(service.id)) {
-    if ((task.jobIteration ?? 0) !== iteration) raiseDesired(builder, task, 'shutdown');
+    if ((task.jobIteration ?? 0) !== iteration) stopTask(builder, view, task, 'surplus');
     else if (task.desiredState !== 'remove') {
       const key = slotKey(service, task);
       groups.set(key, [...(groups.get(key) ?? []), task]);
@@ -101,8 +93,7 @@ function planReplicatedJob(
   for (let slot = 0; slot < mode.totalCompletions && activeSlots < concurrent; slot++) {
     const run = runs.get(String(slot));
     if (run !== undefined && (run.over || run.active.length > 0)) continue;
-    const request = { slot, nodeId: '', desiredState: 'complete', ...numbering(view, service) } as const;
-    createTask(builder, newTask(service, request, builder.context));
+    addTask(builder, view, service, { slot, nodeId: '' });
     activeSlots++;
   }
   return activeSlots > 0;
@@ -121,27 +112,19 @@ function planGlobalJob(
   for (const node of nodes.values()) {
     const run = runs.get(node.id);
     const verdict = verdictOf(node);
-    if (verdict === 'stop') stopRun(builder, run);
+    if (verdict === 'stop') leaveNode(builder, view, run?.active ?? [], verdict);
     else if (verdict === 'run' && run !== undefined && (run.over || run.active.length > 0)) {
       if (!run.over && superviseSlot(builder, view, service, run.active)) isInProgress = true;
     } else if (verdict === 'run') {
       // A node that has not reconnected to a new leader yet gets its task once it is ready.
       isInProgress = true;
       if (node.status.state !== 'ready') continue;
-      const request = { slot: 0, nodeId: node.id, desiredState: 'complete' } as const;
-      createTask(builder, newTask(service, request, builder.context));
+      addTask(builder, view, service, { slot: 0, nodeId: node.id });
     } else {
-      stopRun(builder, run, true);
+      leaveNode(builder, view, run?.active ?? [], verdict);
       if (run?.active.some((task) => !isTerminalState(task.status.state)) === true) isInProgress = true;
     }
   }
-  for (const [key, run] of runs) if (!nodes.has(key)) stopRun(builder, run);
+  for (const [key, run] of runs) if (!nodes.has(key)) leaveNode(builder, view, run.active, 'stop');
   return isInProgress;
-}
-
-/** Shuts down the active tasks of a run; with `endedOnly`, only the terminated ones. */
-function stopRun(builder: PlanBuilder, run: Run | undefined, endedOnly = false): void {
-  for (const task of run?.active ?? []) {
-    if (!endedOnly || isTerminalState(task.status.state)) raiseDesired(builder, task, 'shutdown');
-  }
 }

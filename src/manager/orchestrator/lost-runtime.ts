@@ -5,15 +5,16 @@
  */
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
-import { withCompanions } from '../preemption/companions.ts';
+import { isUp } from '../../model/task-state.ts';
+import { overlapObstacle } from '../../model/workload/exclusivity.ts';
+import { isExclusive } from '../replacement/claims.ts';
+import { withCompanions } from '../replacement/companions.ts';
+import { mayRestart } from '../replacement/restart-policy.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { type ClusterUsage, clusterUsage } from '../scheduler/usage.ts';
 import { homesOf } from '../scheduler/volume-affinity.ts';
 import type { StateView } from '../state/view.ts';
-import { isFenced } from './fencing.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
-import { mayRestart } from './restart.ts';
-import { isUp } from './slots.ts';
 
 /** Neither room elsewhere nor a task's exit marks the node as dirty, so it is examined again at this interval. */
 const RECHECK_MS = 3_000;
@@ -51,10 +52,9 @@ function isBound(view: StateView, task: Task): boolean {
   if (service === undefined) return false;
   return (
     isGlobal(service) ||
-    !mayRestart(task, 'node-drained') ||
-    isFenced(task) ||
-    service.spec.identity !== undefined ||
-    task.spec.networks.some((one) => (one.ipv4Address ?? one.ipv6Address) !== undefined) ||
+    !mayRestart(task, 'eviction') ||
+    isExclusive(view, task) ||
+    overlapObstacle(service.spec) !== null ||
     homesOf(view, task).length > 0
   );
 }

@@ -1,7 +1,6 @@
 /** A builder for plans, with helpers for the orchestrators' common actions. */
-import type { NodeId, ServiceId } from '../../model/ids.ts';
+import type { NodeId, ServiceId, TaskId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { taskStateRank, type DesiredState } from '../../model/task-state.ts';
 import type { Action, TaskPatch } from '../state/actions.ts';
 import { earlier, servicesOf, type Plan, type PlanContext, type PlanNote } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
@@ -16,8 +15,23 @@ export interface PlanBuilder {
   readonly wakes: Map<string, number>;
   /** The length of each service's streak of failures, with those that this plan has counted. */
   readonly failures: Map<ServiceId, number>;
-  /** The tasks that each disruption budget counts, without the ready ones that this plan stops. */
-  readonly budgets: Map<string, { readonly total: number; readonly ready: number }>;
+  readonly budgets: BudgetLedger;
+  /** @see Plan.blocked */
+  readonly blocked: Set<ServiceId>;
+}
+
+/** What a plan has taken from disruption budgets so far. */
+export interface BudgetLedger {
+  readonly stopped: Set<TaskId>;
+  /** By budget, the slots that lose their ready task. */
+  readonly spent: Map<string, number>;
+  /** Caches each service's ready tasks by slot. */
+  readonly ready: Map<ServiceId, ReadonlyMap<number, readonly Task[]>>;
+}
+
+/** An empty ledger, or a copy of `from`. */
+export function newLedger(from?: BudgetLedger): BudgetLedger {
+  return { stopped: new Set(from?.stopped), spent: new Map(from?.spent), ready: new Map(from?.ready) };
 }
 
 export function newPlanBuilder(context: PlanContext): PlanBuilder {
@@ -28,14 +42,15 @@ export function newPlanBuilder(context: PlanContext): PlanBuilder {
     subject: '',
     wakes: new Map(),
     failures: new Map(),
-    budgets: new Map(),
+    budgets: newLedger(),
+    blocked: new Set(),
   };
 }
 
-export function finishPlan({ actions, notes, wakes }: PlanBuilder): Plan {
+export function finishPlan({ actions, notes, wakes, blocked }: PlanBuilder): Plan {
   let wakeAt: number | null = null;
   for (const at of wakes.values()) wakeAt = earlier(wakeAt, at);
-  return { actions, wakeAt, notes, wakes };
+  return { actions, wakeAt, notes, wakes, blocked };
 }
 
 /** Yields the services to plan, setting each as the builder's subject. */
@@ -52,19 +67,13 @@ export function wakeBy(builder: PlanBuilder, atMs: number): void {
   builder.wakes.set(builder.subject, Math.min(atMs, builder.wakes.get(builder.subject) ?? Infinity));
 }
 
-export function createTask(builder: PlanBuilder, task: Task): void {
-  builder.actions.push({ kind: 'create', table: 'task', object: task });
-}
-
-export function patchTask(builder: PlanBuilder, task: Task, patch: TaskPatch): void {
+/** Only ../replacement changes a desired state. */
+export function patchTask(
+  builder: PlanBuilder,
+  task: Task,
+  patch: Pick<TaskPatch, 'status' | 'update'>,
+): void {
   builder.actions.push({ kind: 'patch-task', id: task.id, patch, expect: null });
-}
-
-/** Raises the desired state, unless it is already that high. */
-export function raiseDesired(builder: PlanBuilder, task: Task, desiredState: DesiredState): void {
-  if (taskStateRank[task.desiredState] < taskStateRank[desiredState]) {
-    patchTask(builder, task, { desiredState });
-  }
 }
 
 /** Replaces the service; rejected if it has changed since it was read. */

@@ -3,28 +3,26 @@
  *
  * These are never deleted:
  * - an active task, or one that a worker may still be running while its node exists;
+ * - a task that holds a claim;
  * - a task that an update in progress counts;
  * - the task that records that its slot is finished.
  */
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { localVolumeSources } from '../../model/placement/local-volumes.ts';
+import { NODE_REMOVED_MESSAGE } from '../../model/status/texts.ts';
+import { holdsPlace, isDesired, isStopped, isTerminalState } from '../../model/task-state.ts';
+import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
+import { stopTask } from '../replacement/replace.ts';
 import { runsOnce } from '../state/dependency-index.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { surelyDueAt } from './deadline.ts';
 import { isLost } from './node-fit.ts';
-import {
-  finishPlan,
-  newPlanBuilder,
-  patchTask,
-  raiseDesired,
-  wakeBy,
-  type PlanBuilder,
-} from './plan-builder.ts';
+import { finishPlan, newPlanBuilder, patchTask, wakeBy, type PlanBuilder } from './plan-builder.ts';
 import { awaitsDependants } from './removal-order.ts';
-import { byCreation, isCreatedByUpdate, isStopped, slotKey } from './slots.ts';
+import { byCreation, isCreatedByUpdate, slotKey } from './slots.ts';
 import { isCanary } from '../../model/canary/status.ts';
 
 export function planReaping(view: StateView, context: PlanContext): Plan {
@@ -55,12 +53,12 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   const ended: Task[] = [];
   let left = 0;
   for (const task of view.tasksOfService(id)) {
-    if (isDisposable(view, task, service)) {
+    if (isDisposable(view, task, service) && !outlastsNode(builder, view, task)) {
       drop(builder, task);
       continue;
     }
     if (!isStranded(view, task)) left++;
-    if (service === undefined) raiseDesired(builder, task, 'remove');
+    if (service === undefined) stopTask(builder, view, task, 'removal');
     else if (isHistory(task)) ended.push(task);
   }
   if (service === undefined) return;
@@ -71,6 +69,20 @@ function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, histo
   if (view.get('credential', id) !== undefined) {
     builder.actions.push({ kind: 'delete', table: 'credential', id, expect: null });
   }
+}
+
+/** Whether the task's claim still holds although its node was removed. */
+function outlastsNode(builder: PlanBuilder, view: StateView, task: Task): boolean {
+  const { nowMs } = builder.context;
+  if (goneAt(view, task, builder.context) <= nowMs) return false;
+  let { status } = task;
+  if (status.message !== NODE_REMOVED_MESSAGE) {
+    status = { ...status, at: nowMs, message: NODE_REMOVED_MESSAGE };
+    patchTask(builder, task, { status });
+  }
+  const endMs = goneAt(view, { ...task, status }, builder.context);
+  if (endMs < Infinity) wakeBy(builder, endMs);
+  return true;
 }
 
 /** Whether a removed task waits for a lost node. It outlives its service, whose ports would otherwise stay taken for a day. */
@@ -94,18 +106,13 @@ function drop(builder: PlanBuilder, task: Task): void {
   builder.actions.push({ kind: 'delete', table: 'task', id: task.id, expect: null });
 }
 
-/** Whether the desired state is SHUTDOWN or REMOVE. */
-function isShuttingDown(task: Task): boolean {
-  return taskStateRank[task.desiredState] >= taskStateRank.shutdown;
-}
-
 /**
  * Whether a task that is no longer desired can be deleted: it was removed and has stopped, was never assigned, or its
  * node is gone.
  */
 function isDisposable(view: StateView, task: Task, service: Service | undefined): boolean {
   const leaves = service === undefined || task.desiredState === 'remove';
-  if (!leaves && !isShuttingDown(task)) return false;
+  if (!leaves && isDesired(task)) return false;
   if (leaves && isStopped(task)) return true;
   if (isStopped(task) && !isTerminalState(task.status.state)) return task.update === undefined;
   if (task.nodeId === '' || view.get('node', task.nodeId) !== undefined) return false;
@@ -173,14 +180,13 @@ function orphanTasks(builder: PlanBuilder, view: StateView, node: ClusterNode, o
   const { nowMs } = builder.context;
   const since = node.status.since ?? node.meta.updatedAt;
   for (const task of view.tasksOfNode(node.id)) {
-    const rank = taskStateRank[task.status.state];
-    if (rank < taskStateRank.assigned || rank > taskStateRank.running) continue;
+    // If the node returns, a successor must still know that it has to wait.
+    if (!holdsPlace(task) || isExclusive(view, task) || localVolumeSources(task.spec).length > 0) continue;
     const dueMs = surelyDueAt(since, orphanAfterMs, builder.context);
     if (nowMs < dueMs) {
       wakeBy(builder, dueMs);
       return;
     }
-    const message = 'the node was down for too long; the task is given up';
-    patchTask(builder, task, { status: { ...task.status, state: 'orphaned', at: nowMs, message } });
+    builder.actions.push(orphaning(task, nowMs, 'the node was down for too long; the task is given up'));
   }
 }

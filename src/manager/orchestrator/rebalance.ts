@@ -2,7 +2,7 @@
  * Rebalancing: moves the tasks of services that opt in to nodes that have returned or joined.
  * Invariants:
  * 1. Moves are start-first: the old task stops only once the new one is up, so the number of running tasks never drops.
- *    With identity they are stop-first instead, one at a time and within the disruption budget.
+ *    Where the two may not overlap they are stop-first instead, one at a time and within the disruption budget.
  * 2. At the outermost level where source and target differ (a preference's branch, or else the node), the source's task
  *    count exceeds the target's by at least `margin`, which is 2 or more. Each move therefore lowers the sum of the
  *    squared counts, so rebalancing terminates and never reverses a move.
@@ -16,7 +16,8 @@ import { spreadValue } from '../../model/placement/constraint.ts';
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { RebalanceConfig } from '../../model/spec.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { foundNoNode, hasEnded, isStopped, isUp } from '../../model/task-state.ts';
+import { mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
@@ -25,20 +26,10 @@ import { homesOf } from '../scheduler/volume-affinity.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { isDue } from './deadline.ts';
-import {
-  createTask,
-  eachService,
-  finishPlan,
-  newPlanBuilder,
-  raiseDesired,
-  wakeBy,
-  type PlanBuilder,
-} from './plan-builder.ts';
-import { isOccupied, isStopped, isUp, slotsOf, type Slot } from './slots.ts';
-import { newTask } from './task-factory.ts';
+import { eachService, finishPlan, newPlanBuilder, wakeBy, type PlanBuilder } from './plan-builder.ts';
+import { isOccupied, slotsOf, type Slot } from './slots.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { isBelowPartition, taskSpecOf } from '../../model/workload/identity.ts';
-import { spendBudget } from './budget.ts';
 import { spreadKeysOf } from '../../model/placement/requirements.ts';
 
 /** Completes the moves in progress, and starts new ones. */
@@ -83,16 +74,15 @@ function followMove(builder: PlanBuilder, view: StateView, service: Service, slo
   // Once the old task is shutting down, the move is over.
   if (task === undefined || old === undefined || !slot.active.includes(old)) return false;
   if (isUp(task)) {
-    raiseDesired(builder, old, 'shutdown');
+    stopTask(builder, view, old, 'rebalance');
     return false;
   }
   const deadline = task.meta.createdAt + UPDATE_START_DEADLINE_MS;
   const isLate = isDue(task.meta.createdAt, UPDATE_START_DEADLINE_MS, builder.context.nowMs);
-  const cannotBePlaced = task.status.state === 'pending' && task.status.error !== '';
-  const isOver = isTerminalState(task.status.state) || isLate || cannotBePlaced || isUpdating(service);
+  const isOver = hasEnded(task) || isLate || foundNoNode(task) || isUpdating(service);
   // If the old task has terminated too, the restart policy replaces it.
   if (isOver || !isUp(old)) {
-    raiseDesired(builder, task, 'shutdown');
+    stopTask(builder, view, task, 'surplus');
     return false;
   }
   wakeBy(builder, deadline);
@@ -159,10 +149,9 @@ function beginMoves(work: Work, view: StateView, slots: readonly Slot[], inProgr
       })
       .toSorted((a, b) => b.gain - a.gain || b.task.slot - a.task.slot)[0];
     if (source === undefined || source.gain < config.margin) return;
-    if (service.spec.identity !== undefined)
-      return moveStopFirst(work, view, source.task, source.info, target);
     moved.add(source.task);
-    move(work, source.task, source.info, target);
+    move(work, view, source.task, source.info, target);
+    if (!mayOverlap(view, service, source.task, 'rebalance')) return;
   }
 }
 
@@ -215,20 +204,20 @@ function gainOf({ usage, service }: Work, source: NodeInfo, target: NodeInfo): n
   return tasksOf(source, service.id) - tasksOf(target, service.id);
 }
 
-function moveStopFirst(work: Work, view: StateView, old: Task, source: NodeInfo, target: NodeInfo): void {
-  const { builder, service } = work;
-  if (!spendBudget(builder, view, service)) return;
-  move(work, old, source, target);
-  raiseDesired(builder, old, 'shutdown');
-}
-
-function move({ builder, usage, service }: Work, old: Task, source: NodeInfo, target: NodeInfo): void {
-  const task = newTask(
-    service,
-    { slot: old.slot, nodeId: target.node.id, desiredState: 'running', movedFrom: old.id },
-    builder.context,
-  );
-  createTask(builder, task);
+function move(
+  { builder, usage, service }: Work,
+  view: StateView,
+  old: Task,
+  source: NodeInfo,
+  target: NodeInfo,
+): void {
+  const successor = { nodeId: target.node.id, movedFrom: old.id };
+  const task = replaceTasks(builder, view, service, [old], {
+    cause: 'rebalance',
+    order: 'start-first',
+    successor,
+  });
+  if (typeof task === 'string') return;
   usage.place(target, task);
   usage.displace(source, old);
   builder.notes.push({

@@ -4,21 +4,15 @@
  * the end of `keepOrder`; deleting a service removes all its tasks. With identity the slots are 1 to the replica count.
  */
 import type { Service, Task } from '../../model/objects.ts';
+import { stopTask } from '../replacement/replace.ts';
+import { addTask, addTaskLike } from '../replacement/task-factory.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import {
-  createTask,
-  eachService,
-  finishPlan,
-  newPlanBuilder,
-  raiseDesired,
-  type PlanBuilder,
-} from './plan-builder.ts';
+import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './plan-builder.ts';
 import { superviseOrDrain } from './drain.ts';
 import { awaitsDependants } from './removal-order.ts';
 import { keepOrder } from './scale-down.ts';
 import { isOccupied, type Slot, slotsOf } from './slots.ts';
-import { newTask, taskLike } from './task-factory.ts';
 import { lowestRemovable } from './identity.ts';
 
 /** Tasks created or removed per service and iteration, so that the leader can serve heartbeats in between. */
@@ -40,7 +34,7 @@ export function removeAllTasks(builder: PlanBuilder, view: StateView, service: S
   const end = builder.actions.length + TASKS_PER_ITERATION_MAX;
   for (const task of view.tasksOfService(service.id)) {
     if (builder.actions.length === end) return;
-    raiseDesired(builder, task, 'remove');
+    stopTask(builder, view, task, 'removal');
   }
 }
 
@@ -57,11 +51,9 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
   for (let number = 1; used.size < reached; number++) {
     if (used.has(number)) continue;
     used.add(number);
-    created =
-      created === undefined
-        ? newTask(service, { slot: number, nodeId: '', desiredState: 'running', ...turn }, builder.context)
-        : taskLike(created, number, builder.context);
-    createTask(builder, created);
+    if (created === undefined)
+      created = addTask(builder, view, service, { slot: number, nodeId: '', ...turn });
+    else addTaskLike(builder, created, number);
   }
   // The new tasks dirty the service, so the next iteration creates more.
   if (reached < replicas) return;
@@ -69,7 +61,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, re
   const lowest = lowestRemovable(view, service);
   for (const slot of slots) {
     if (used.has(slot.number) || slot.number < lowest) continue;
-    for (const task of slot.tasks) raiseDesired(builder, task, 'remove');
+    for (const task of slot.tasks) stopTask(builder, view, task, 'removal');
   }
 }
 

@@ -6,9 +6,10 @@
  */
 import { spreadValue } from '../../model/placement/constraint.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
+import { isActive } from '../../model/task-state.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { canarySlotsOf, isActive, type Slot } from './slots.ts';
+import { canarySlotsOf, type Slot } from './slots.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { spreadKeysOf } from '../../model/placement/requirements.ts';
 

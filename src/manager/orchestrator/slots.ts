@@ -7,7 +7,7 @@
 import type { NodeId } from '../../model/ids.ts';
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { isActive, isUp, mayHaveStarted, taskStateRank } from '../../model/task-state.ts';
 import type { StateView } from '../state/view.ts';
 import { isCanary } from '../../model/canary/status.ts';
 import { isLost } from './node-fit.ts';
@@ -26,23 +26,6 @@ export interface Slot {
   readonly finished: Task | null;
 }
 
-/** Whether the desired state is READY or RUNNING. */
-export function isActive(task: Task): boolean {
-  return taskStateRank[task.desiredState] <= taskStateRank.running;
-}
-
-/** Whether the task has terminated, or was shut down before it was assigned and so will never start. */
-export function isStopped(task: Task): boolean {
-  if (isTerminalState(task.status.state)) return true;
-  const isAssigned = taskStateRank[task.status.state] >= taskStateRank.assigned;
-  return !isAssigned && taskStateRank[task.desiredState] >= taskStateRank.shutdown;
-}
-
-/** Whether the task is running and not unhealthy. */
-export function isUp(task: Task): boolean {
-  return task.status.state === 'running' && task.status.healthy !== false;
-}
-
 /** Whether the task is up, is meant to stay, and its node is not lost. */
 export function isAvailable(view: StateView, task: Task): boolean {
   return isActive(task) && isUp(task) && !isLost(view.get('node', task.nodeId));
@@ -55,7 +38,7 @@ export function awaitsTurn(task: Task): boolean {
 
 /** Whether the task was released to start, and has neither stopped nor lost its node. */
 export function mayBeRunning(view: StateView, task: Task): boolean {
-  if (task.desiredState === 'ready' || isStopped(task)) return false;
+  if (!mayHaveStarted(task)) return false;
   return task.nodeId === '' || !isLost(view.get('node', task.nodeId));
 }
 

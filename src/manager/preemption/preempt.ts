@@ -8,8 +8,8 @@
  */
 import type { Task } from '../../model/objects.ts';
 import { priorityOf } from '../../model/workload/priority.ts';
-import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
-import { preemptTasks } from '../orchestrator/restart.ts';
+import { type BudgetLedger, newLedger, newPlanBuilder } from '../orchestrator/plan-builder.ts';
+import { displaceTasks, type Replacement } from '../replacement/replace.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
 import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
@@ -21,7 +21,7 @@ import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { Candidates } from './candidates.ts';
 import { residentIndex, STOPPING } from './residents.ts';
-import { type Eviction, type Ledger, VictimSearch } from './victims.ts';
+import { type Eviction, VictimSearch } from './victims.ts';
 
 function mayPreempt(view: StateView, task: Task): boolean {
   const service = view.get('service', task.serviceId);
@@ -33,11 +33,11 @@ function mayPreempt(view: StateView, task: Task): boolean {
 
 /** Starts the preemptions of one plan. */
 export function preemptor(view: StateView, context: PlanContext): Preempt {
-  let ledger: Ledger = { victims: new Set(), spare: new Map() };
+  let ledger = newLedger();
   return (requests, isGang) => {
     const first = requests[0]?.tasks[0] as Task;
     if (!mayPreempt(view, first)) return null;
-    const trial = isGang ? { victims: new Set(ledger.victims), spare: new Map(ledger.spare) } : ledger;
+    const trial = isGang ? newLedger(ledger) : ledger;
     const evictions = new Map<Task, Eviction>();
     let isHeldByBudget = false;
     const isComplete = view.derived(clusterUsage).attempt(() =>
@@ -52,14 +52,18 @@ export function preemptor(view: StateView, context: PlanContext): Preempt {
     if (isGang && !(isComplete && freesRoom(view, trial, [...evictions.values()])))
       return { nodes: new Map(), actions: [], isHeldByBudget };
     ledger = trial;
-    const builder = newPlanBuilder(context);
+    const builder = { ...newPlanBuilder(context), budgets: ledger };
     const by = {
       service: first.serviceAnnotations.name,
       priority: priorityOf(view.get('service', first.serviceId)),
     };
     const victims = [...evictions.values()].flatMap((eviction) => eviction.victims);
-    for (const tasks of Map.groupBy(victims, ({ serviceId }) => serviceId).values())
-      preemptTasks(builder, view, tasks, by);
+    const request: Replacement = {
+      cause: 'preemption',
+      reason: { kind: 'preempted', by },
+      marks: { preemptedBy: by },
+    };
+    displaceTasks(builder, view, new Map(victims.map((task) => [task, request])));
     return {
       nodes: new Map([...evictions].map(([task, { info }]) => [task, info])),
       actions: builder.actions,
@@ -68,12 +72,12 @@ export function preemptor(view: StateView, context: PlanContext): Preempt {
   };
 }
 
-function freesRoom(view: StateView, { victims }: Ledger, evictions: readonly Eviction[]): boolean {
+function freesRoom(view: StateView, { stopped }: BudgetLedger, evictions: readonly Eviction[]): boolean {
   return evictions.some(({ info }) =>
     view
       .derived(residentIndex)
       .on(info.node.id)
-      .some(({ task, priority }) => priority === STOPPING || victims.has(task.id)),
+      .some(({ task, priority }) => priority === STOPPING || stopped.has(task.id)),
   );
 }
 
@@ -125,6 +129,6 @@ export function victimsFor(
   pipeline: Pipeline,
 ): (info: NodeInfo) => readonly Task[] | null {
   if (!mayPreempt(view, task)) return () => null;
-  const search = new VictimSearch(view, task, { victims: new Set(), spare: new Map() });
+  const search = new VictimSearch(view, task, newLedger());
   return (info) => (pipeline.accepts(info) ? null : (evictionOn(search, pipeline, info)?.victims ?? null));
 }

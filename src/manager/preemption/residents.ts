@@ -5,9 +5,9 @@
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { isEmptyClaim, type ResourceClaim, resourceClaim } from '../../model/placement/resource-claims.ts';
+import { holdsPlace } from '../../model/task-state.ts';
 import { countsAsLoad, hostPortKeys } from '../scheduler/node-info.ts';
 import { effectivePriority } from '../scheduler/queue.ts';
-import { holdsPlace } from '../scheduler/usage.ts';
 import type { Change } from '../state/actions.ts';
 import { groupSpec, type SharerIndex, sharerIndex } from '../state/sharer-index.ts';
 import type { Follower, StateView } from '../state/view.ts';

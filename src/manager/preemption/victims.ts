@@ -8,22 +8,14 @@
 import type { ServiceId, TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { unprotectedVolumes } from '../../model/placement/local-volumes.ts';
-import { spareTasks } from '../orchestrator/budget.ts';
-import { isAvailable } from '../orchestrator/slots.ts';
+import type { BudgetLedger } from '../orchestrator/plan-builder.ts';
+import { exceededBudget, spend } from '../replacement/budgets.ts';
+import { withCompanions } from '../replacement/companions.ts';
 import { selects } from '../scheduler/affinity.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
-import { budgetGroupOf } from '../state/budget-groups.ts';
 import type { StateView } from '../state/view.ts';
-import { withCompanions } from './companions.ts';
 import { type Resident, type ResidentIndex, residentIndex, STOPPING } from './residents.ts';
 import { after, coverage, isMet, type Need, needsOf, type Shortage } from './shortage.ts';
-
-/** What a plan has decided so far. */
-export interface Ledger {
-  readonly victims: Set<TaskId>;
-  /** By budget, how many more ready tasks may stop. It is filled as budgets are met. */
-  readonly spare: Map<string, number>;
-}
 
 /** The victims that make room on a node. There are none if tasks that are stopping already free enough. */
 export interface Eviction {
@@ -40,8 +32,6 @@ interface Unit {
   readonly priority: number;
   /** What they free on the node. */
   readonly freed: Shortage;
-  /** The budget of each ready task that has one. */
-  readonly budgets: readonly string[];
   /** When its running task was created; infinite if it does not run yet, and so loses no work. */
   readonly since: number;
 }
@@ -52,12 +42,12 @@ export class VictimSearch {
   isHeldByBudget = false;
   readonly #view: StateView;
   readonly #task: Task;
-  readonly #ledger: Ledger;
+  readonly #ledger: BudgetLedger;
   readonly #residents: ResidentIndex;
   readonly #needs: readonly Need[];
   readonly #priority: number;
 
-  constructor(view: StateView, task: Task, ledger: Ledger) {
+  constructor(view: StateView, task: Task, ledger: BudgetLedger) {
     this.#view = view;
     this.#task = task;
     this.#ledger = ledger;
@@ -72,7 +62,7 @@ export class VictimSearch {
    */
   floorOn(info: NodeInfo): number | null {
     const residents = this.#residents.on(info.node.id);
-    const { victims } = this.#ledger;
+    const { stopped: victims } = this.#ledger;
     let floor = STOPPING;
     for (const need of this.#needs) {
       let lack = need.lackOn(info);
@@ -95,7 +85,7 @@ export class VictimSearch {
     if (floor === null) return null;
     if (floor === STOPPING) return { info, victims: [], highest: STOPPING, sum: 0 };
     const { leaving = [], staying = [] } = Object.groupBy(this.#residents.on(info.node.id), (one) =>
-      one.priority === STOPPING || this.#ledger.victims.has(one.task.id) ? 'leaving' : 'staying',
+      one.priority === STOPPING || this.#ledger.stopped.has(one.task.id) ? 'leaving' : 'staying',
     );
     const shortage = after(
       this.#needs.map((need) => need.lackOn(info)),
@@ -117,9 +107,7 @@ export class VictimSearch {
 
   /** Enters the victims in the ledger. */
   commit({ victims }: Eviction): void {
-    const { spare } = this.#ledger;
-    for (const key of this.#budgetsOf(victims)) spare.set(key, (spare.get(key) ?? 0) - 1);
-    for (const { id } of victims) this.#ledger.victims.add(id);
+    spend(this.#ledger, this.#view, victims);
   }
 
   #heldBy(residents: readonly Resident[]): Shortage {
@@ -141,7 +129,7 @@ export class VictimSearch {
       const since = Math.min(
         ...here.map(({ task: one }) => (one.status.state === 'running' ? one.meta.createdAt : Infinity)),
       );
-      units.push({ tasks, priority, freed: this.#heldBy(here), budgets: this.#budgetsOf(tasks), since });
+      units.push({ tasks, priority, freed: this.#heldBy(here), since });
     }
     return units;
   }
@@ -159,23 +147,9 @@ export class VictimSearch {
     );
   }
 
-  #budgetsOf(tasks: readonly Task[]): string[] {
-    const view = this.#view;
-    return tasks.flatMap((task) => {
-      const service = view.get('service', task.serviceId);
-      if (service?.spec.disruptionBudget === undefined || !isAvailable(view, task)) return [];
-      const key = budgetGroupOf(service) ?? service.id;
-      this.#ledger.spare.getOrInsertComputed(key, () => spareTasks(view, service));
-      return key;
-    });
-  }
-
   #isAffordable(unit: Unit, chosen: readonly Unit[]): boolean {
-    if (unit.budgets.length === 0) return true;
-    const spent = [unit, ...chosen].flatMap(({ budgets }) => budgets);
-    return unit.budgets.every(
-      (key) => spent.filter((other) => other === key).length <= (this.#ledger.spare.get(key) ?? 0),
-    );
+    const tasks = [unit, ...chosen].flatMap((one) => one.tasks);
+    return exceededBudget(this.#ledger, this.#view, tasks) === null;
   }
 
   /** Greedy set cover: takes the unit that covers most for each of its tasks, then spares those that are not needed. */

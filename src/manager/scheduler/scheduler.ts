@@ -17,6 +17,7 @@ import {
   gangText,
   withoutNodeCounts,
 } from '../../model/status/texts.ts';
+import { holdsPlace } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import {
   type Arrivals,
@@ -34,7 +35,7 @@ import { chooseNames, versionKey, type NodeInfo } from './node-info.ts';
 import { rankAll, type Ranking } from './ranking.ts';
 import { replacedTasks } from './replaced.ts';
 import { rankFor } from './shortlist.ts';
-import { clusterUsage, type ClusterUsage, holdsPlace, type UnschedulableResult } from './usage.ts';
+import { clusterUsage, type ClusterUsage, type UnschedulableResult } from './usage.ts';
 import { describeWait, stoppingUser, type VolumeBinding, volumeBinding } from './volume-affinity.ts';
 import { recordPlacement } from './volume-records.ts';
 import { sharerIndex } from '../state/sharer-index.ts';

@@ -9,7 +9,7 @@ import type { ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
-import { taskStateRank } from '../../model/task-state.ts';
+import { holdsPlace } from '../../model/task-state.ts';
 import { isNewerTemplate } from '../../model/workload/level.ts';
 import { isRequired } from '../../model/workload/network-policy.ts';
 import type { Taint } from '../../model/workload/taints.ts';
@@ -27,13 +27,6 @@ import {
 import { NodeOrder, type OrderedNodes } from './node-order.ts';
 import { mayCallSelector } from '../state/selector-index.ts';
 import { taintIndex } from '../state/taint-index.ts';
-
-/** Whether the task occupies its node: it is assigned and has not ended. */
-export function holdsPlace(task: Task | null): task is Task {
-  if (task === null || task.nodeId === '') return false;
-  const rank = taskStateRank[task.status.state];
-  return rank >= taskStateRank.assigned && rank <= taskStateRank.running;
-}
 
 /** Whether a change leaves the task's usage the same, as a status report does. */
 function hasSameUsage(before: Task, after: Task): boolean {

@@ -18,12 +18,13 @@ import {
   volumeName,
 } from '../../model/placement/local-volumes.ts';
 import { isNodeUp, type Task, type VolumeLocation } from '../../model/objects.ts';
+import { holdsPlace } from '../../model/task-state.ts';
 import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { constraintsOf, requiredOf } from './filters.ts';
 import { preparePipeline } from './pipeline.ts';
 import { countsAsLoad, type NodeInfo, tasksOf } from './node-info.ts';
-import { clusterUsage, holdsPlace } from './usage.ts';
+import { clusterUsage } from './usage.ts';
 import { holderOf, isDeleted, placedAt, requiredData } from './volume-data.ts';
 import { volumeIndex } from '../state/volume-index.ts';
 

@@ -3,26 +3,14 @@
  * mounts. Such a replacement is no restart: it has no delay, and needs no permission from the restart policy.
  */
 import type { Service, Task } from '../../model/objects.ts';
-import { isGlobal } from '../../model/placement/service-mode.ts';
-import { releasedTemplate } from '../../model/status/dependency-status.ts';
-import type { OriginReason } from '../../model/status/task-origin.ts';
-import { originOf } from '../orchestrator/origins.ts';
-import {
-  createTask,
-  eachService,
-  finishPlan,
-  newPlanBuilder,
-  type PlanBuilder,
-  raiseDesired,
-} from '../orchestrator/plan-builder.ts';
-import { runningState } from '../orchestrator/restart.ts';
+import { isLive } from '../../model/task-state.ts';
+import { eachService, finishPlan, newPlanBuilder } from '../orchestrator/plan-builder.ts';
 import { slotsOf } from '../orchestrator/slots.ts';
-import { newTask } from '../orchestrator/task-factory.ts';
+import { replaceTasks, stopTask } from '../replacement/replace.ts';
 import { emptyPlan, type Plan, type PlanContext } from '../state/planner.ts';
 import { groupSpec, sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
-import { Groups, isLive, usableTask } from './groups.ts';
-import { asPartitioned, numbering } from '../orchestrator/identity.ts';
+import { Groups, usableTask } from './groups.ts';
 
 /** Plans the replacement of every task whose provider is gone. */
 export function planFollowing(view: StateView, context: PlanContext): Plan {
@@ -43,8 +31,11 @@ export function planFollowing(view: StateView, context: PlanContext): Plan {
       const stale = live.filter((task) => lostProvider(task) !== null);
       const provider = stale[0] === undefined ? null : lostProvider(stale[0]);
       if (provider !== null && stale.length === live.length)
-        replaceTasks(builder, view, service, live, { kind: 'provider', service: provider });
-      else for (const task of stale) raiseDesired(builder, task, 'shutdown');
+        replaceTasks(builder, view, service, live, {
+          cause: 'sharing',
+          reason: { kind: 'provider', service: provider },
+        });
+      else for (const task of stale) stopTask(builder, view, task, 'sharing');
     }
   }
   return finishPlan(builder);
@@ -68,35 +59,4 @@ function providerCheck(view: StateView): (task: Task) => string | null {
     return lost?.service ?? null;
   };
   return lostProvider;
-}
-
-/** Stops the tasks of one slot, oldest first in `tasks`, and creates one that starts when they have stopped. */
-export function replaceTasks(
-  builder: PlanBuilder,
-  view: StateView,
-  current: Service,
-  tasks: readonly Task[],
-  reason: OriginReason,
-): void {
-  const last = tasks.at(-1) as Task;
-  const service = asPartitioned(view, current, last);
-  const before = tasks.find(({ status }) => status.state === 'running') ?? last;
-  // A task that never started passes on what it was waiting for.
-  const inherited = before.desiredState === 'ready' ? before.delayedStart : undefined;
-  const isSameSpec = last.specVersion === releasedTemplate(service).specVersion;
-  const request = {
-    slot: last.slot,
-    nodeId: isGlobal(service) ? last.nodeId : '',
-    desiredState: isLive(last) ? 'ready' : runningState(service),
-    delayedStart: inherited ?? { notBefore: builder.context.nowMs, afterTask: before.id },
-    ...(isSameSpec && last.restarts !== undefined ? { restarts: last.restarts } : {}),
-    // An update keeps watching its slot.
-    ...(isSameSpec && last.update !== undefined && last.update.runningAt === undefined
-      ? { update: { startedAt: last.update.startedAt } }
-      : {}),
-    ...numbering(view, service, last),
-    ...originOf(builder, view, service, last, reason),
-  } as const;
-  createTask(builder, newTask(service, request, builder.context));
-  for (const task of tasks) raiseDesired(builder, task, 'shutdown');
 }

@@ -13,15 +13,16 @@ import { isGlobal } from '../../model/placement/service-mode.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
 import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import { filterPhrases, unschedulableText } from '../../model/status/texts.ts';
+import { holdsPlace, isLive } from '../../model/task-state.ts';
 import { isDrained, isLost } from '../orchestrator/node-fit.ts';
 import { nodesText } from '../scheduler/filters.ts';
 import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
-import { clusterUsage, holdsPlace } from '../scheduler/usage.ts';
+import { clusterUsage } from '../scheduler/usage.ts';
 import { volumeBinding } from '../scheduler/volume-affinity.ts';
 import { earlier, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { type Groups, isLive, type Member, memberName, usableTask } from './groups.ts';
+import { type Groups, type Member, memberName, usableTask } from './groups.ts';
 
 /** The most members and reasons that a status names. */
 const NAMED_MAX = 4;

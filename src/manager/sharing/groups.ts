@@ -8,7 +8,7 @@ import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
 import { needsRunning, providerNames } from '../../model/placement/sharing.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { isLive } from '../../model/task-state.ts';
 import { byCreation, isOccupied, slotsOf } from '../orchestrator/slots.ts';
 import { countsAsLoad } from '../scheduler/node-info.ts';
 import { groupSpec, type SharerIndex, sharerIndex } from '../state/sharer-index.ts';
@@ -22,11 +22,6 @@ export interface Member {
   readonly tasks: readonly Task[];
   /** The newest live task, or else the one that completed for good and still has its volumes. */
   readonly current: Task | undefined;
-}
-
-/** Whether the task runs, or is meant to. */
-export function isLive(task: Task): boolean {
-  return countsAsLoad(task) && !isTerminalState(task.status.state);
 }
 
 /** A member as `service ps` names it. */

@@ -10,17 +10,18 @@ import type { Task } from '../../model/objects.ts';
 import { isJob } from '../../model/placement/service-mode.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
 import { AWAITS_PLACE_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../model/status/texts.ts';
+import { holdsPlace, isLive } from '../../model/task-state.ts';
 import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
+import { replaceTasks } from '../replacement/replace.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
 import type { Placer } from '../scheduler/scheduler.ts';
-import { clusterUsage, holdsPlace } from '../scheduler/usage.ts';
+import { clusterUsage } from '../scheduler/usage.ts';
 import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { replaceTasks } from './follow.ts';
 import { explainFit, type GroupFit, withGroupFit } from './group-fit.ts';
 import { GroupRanking } from './group-ranking.ts';
-import { Groups, isLive, type Member, memberName, usableTask } from './groups.ts';
+import { Groups, type Member, memberName, usableTask } from './groups.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { isGang } from '../../model/workload/jobs.ts';
 
@@ -113,7 +114,8 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
     const { service, tasks, current } = member;
     if (current === undefined || current.nodeId === '' || current.nodeId === home.node.id) continue;
     replaceTasks(builder, run.view, service, isLive(current) ? tasks.filter(isLive) : [current], {
-      kind: 'group',
+      cause: 'sharing',
+      reason: { kind: 'group' },
     });
   }
   // The replacements are placed with the rest in the next iteration.

@@ -23,6 +23,7 @@ export type TaskPatch = Partial<
     | 'finished'
     | 'update'
     | 'preemptedBy'
+    | 'eviction'
   >
 >;
 

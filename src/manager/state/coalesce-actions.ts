@@ -25,6 +25,7 @@ const patchable = [
   'finished',
   'update',
   'preemptedBy',
+  'eviction',
 ] as const satisfies (keyof TaskPatch)[];
 
 export type PatchAction = Extract<Action, { kind: 'patch-task' }>;

@@ -10,7 +10,7 @@ import { isGlobal } from '../../model/placement/service-mode.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
-import type { Scope } from './planner.ts';
+import type { Plan, Scope } from './planner.ts';
 import type { Follower, StateView } from './view.ts';
 import { type BudgetGroups, budgetGroups } from './budget-groups.ts';
 
@@ -67,6 +67,8 @@ export class DirtySet implements Follower, Scope {
   #deferred: ServiceId[] = [];
   /** Deadlines by service or node id; '' is for deadlines without a subject. */
   readonly #wakes = new Map<string, number>();
+  /** @see Plan.blocked */
+  readonly #blocked = new Set<ServiceId>();
 
   constructor(view: StateView) {
     this.#view = view;
@@ -81,6 +83,10 @@ export class DirtySet implements Follower, Scope {
       if (at > nowMs) continue;
       this.services.add(subject as ServiceId);
       this.nodes.add(subject as NodeId);
+    }
+    if (this.services.size + this.nodes.size > 0) {
+      for (const id of this.#blocked) this.services.add(id);
+      this.#blocked.clear();
     }
     if (this.#everything) {
       this.#wakes.clear();
@@ -107,7 +113,12 @@ export class DirtySet implements Follower, Scope {
     this.#deferred = ids.slice(this.services.size);
   }
 
-  /** Records a planner's deadlines. */
+  /** Records when and why a planner wants to run again. */
+  planned({ wakes, wakeAt, blocked }: Plan): void {
+    this.wake(wakes ?? (wakeAt === null ? [] : [['', wakeAt]]));
+    for (const id of blocked ?? []) this.#blocked.add(id);
+  }
+
   wake(wakes: Iterable<readonly [subject: string, at: number]>): void {
     for (const [subject, at] of wakes) {
       this.#wakes.set(subject, Math.min(at, this.#wakes.get(subject) ?? Infinity));

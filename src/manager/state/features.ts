@@ -1,4 +1,5 @@
 /** The uses of existing object kinds that need a higher feature level. Released entries never change. */
+import { LEVEL_0_3 } from '../../base/feature-level.ts';
 import { usesTraffic } from '../../model/autoscale.ts';
 import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../model/images/reference.ts';
 import type { Service } from '../../model/objects.ts';
@@ -102,6 +103,11 @@ export const features: readonly Feature[] = [
     level: TASK_ORIGIN_LEVEL,
     isUsedBy: (action) =>
       action.kind === 'create' && action.table === 'task' && action.object.origin !== undefined,
+  },
+  {
+    name: 'the cause of an eviction',
+    level: LEVEL_0_3,
+    isUsedBy: (action) => action.kind === 'patch-task' && action.patch.eviction !== undefined,
   },
   {
     name: 'a dot in the name of a service or network',

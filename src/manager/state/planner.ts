@@ -18,6 +18,8 @@ export interface PlanContext {
   readonly scope?: Scope;
 }
 
+export type PlanTime = Pick<PlanContext, 'nowMs' | 'steadySinceMs'>;
+
 /** What changed or is due. A planner that examines only this misses no work. */
 export interface Scope {
   /** Service ids, including those of deleted services that still have tasks. */
@@ -61,6 +63,8 @@ export interface Plan {
   readonly notes: readonly PlanNote[];
   /** Deadlines by service or node id. If absent, `wakeAt` has no particular subject. */
   readonly wakes?: ReadonlyMap<string, number>;
+  /** Services that wait for something outside their own tasks and nodes. Any change has them planned again. */
+  readonly blocked?: ReadonlySet<ServiceId>;
 }
 
 /** Total and deterministic: the same view, time and random numbers give the same plan. */

@@ -37,6 +37,7 @@ const taskMembers = [
   'firstOrdinal',
   'awaitsTurn',
   'preemptedBy',
+  'eviction',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

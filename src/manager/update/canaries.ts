@@ -14,22 +14,22 @@ import {
   stableService,
 } from '../../model/canary/status.ts';
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
+import { isActive, isUp } from '../../model/task-state.ts';
 import { isDue, laterThan } from '../orchestrator/deadline.ts';
 import { drainingTask, drainSlot } from '../orchestrator/drain.ts';
 import {
-  createTask,
   eachService,
   finishPlan,
   newPlanBuilder,
   patchTask,
   type PlanBuilder,
-  raiseDesired,
   updateService,
   wakeBy,
 } from '../orchestrator/plan-builder.ts';
 import { restartCause, superviseSlot } from '../orchestrator/restart.ts';
-import { canarySlotsOf, isActive, isOccupied, isUp, type Slot, slotsOf } from '../orchestrator/slots.ts';
-import { newTask } from '../orchestrator/task-factory.ts';
+import { canarySlotsOf, isOccupied, type Slot, slotsOf } from '../orchestrator/slots.ts';
+import { stopTask } from '../replacement/replace.ts';
+import { addTask } from '../replacement/task-factory.ts';
 import type { StateView } from '../state/view.ts';
 import { STARTING_MESSAGE, startingStatus } from './canary-changes.ts';
 import { dirtyCheck } from './dirty.ts';
@@ -72,7 +72,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, st
   const isWaiting = update.state === 'paused' || service.dependencyStatus?.hold !== undefined;
   const stopped = isWaiting ? service : afterFailures(builder, view, service, update, active);
   if (stopped !== null) {
-    for (const task of active) if (needsReplacement(view, task)) raiseDesired(builder, task, 'shutdown');
+    for (const task of active) if (needsReplacement(view, task)) stopTask(builder, view, task, 'surplus');
     if (stopped === service) return;
     updateService(builder, awaitsPromotion(stopped) ? { ...stopped, canaryStatus: starting } : stopped);
     return;
@@ -92,7 +92,7 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, st
 const READY_MESSAGE = 'canaries ready, waiting for promotion';
 
 function needsReplacement(view: StateView, task: Task): boolean {
-  return restartCause(task, view.get('node', task.nodeId)) !== null;
+  return restartCause(view, task) !== null;
 }
 
 /** The active canaries of each slot that has one, oldest first. None if it has ended for good. */
@@ -124,11 +124,11 @@ function keptCanaries(
   const kept = new Map<number, readonly Task[]>();
   for (const { number, tasks, active, finished } of canarySlotsOf(view, service)) {
     if (!occupied.has(number)) {
-      for (const task of tasks) raiseDesired(builder, task, 'remove');
+      for (const task of tasks) stopTask(builder, view, task, 'removal');
       continue;
     }
     const current = kept.size < count ? active.filter((task) => !isDirty(task)) : [];
-    for (const task of active) if (!current.includes(task)) raiseDesired(builder, task, 'shutdown');
+    for (const task of active) if (!current.includes(task)) stopTask(builder, view, task, 'surplus');
     const hasEnded = finished?.update?.startedAt === update.startedAt && kept.size < count;
     if (current.length > 0 || hasEnded) kept.set(number, current);
   }
@@ -184,16 +184,16 @@ function runCanaries(
       superviseSlot(steps, view, updated, active);
       // A drain that was called off leaves two.
       const sound = active.filter((task) => !needsReplacement(view, task));
-      keepBest(steps, sound);
+      keepBest(steps, view, sound);
     }
   }
   const free = slots.filter(({ number }) => !canaries.has(number));
   for (const { number: slot } of free.slice(0, canaryCount(service.spec) - canaries.size))
-    createTask(steps, newTask(updated, { slot, nodeId: '', desiredState: 'running' }, builder.context));
+    addTask(steps, view, updated, { slot, nodeId: '' });
   // Replacements are marked too, so that their failures count.
   for (const action of steps.actions) {
     if (action.kind !== 'create' || action.table !== 'task') builder.actions.push(action);
-    else createTask(builder, { ...action.object, update: { startedAt } });
+    else builder.actions.push({ ...action, object: { ...action.object, update: { startedAt } } });
   }
 }
 
@@ -225,10 +225,10 @@ function promote(builder: PlanBuilder, view: StateView, service: Service): void 
   const taken = new Set<number>();
   for (const { number, active } of canarySlotsOf(view, service)) {
     if (active.some(isUp)) taken.add(number);
-    else for (const task of active) raiseDesired(builder, task, 'shutdown');
+    else for (const task of active) stopTask(builder, view, task, 'surplus');
   }
   for (const { number, active } of slotsOf(view, service))
-    if (taken.has(number)) for (const task of active) raiseDesired(builder, task, 'shutdown');
+    if (taken.has(number)) for (const task of active) stopTask(builder, view, task, 'update');
   const { canaryStatus: _ended, ...rest } = service;
   const startedAt = laterThan(service.updateStatus?.startedAt, builder.context.nowMs);
   updateService(builder, {
@@ -239,7 +239,7 @@ function promote(builder: PlanBuilder, view: StateView, service: Service): void 
 
 function abandon(builder: PlanBuilder, view: StateView, service: Service): void {
   for (const task of view.tasksOfService(service.id))
-    if (isCanary(service, task)) raiseDesired(builder, task, 'shutdown');
+    if (isCanary(service, task)) stopTask(builder, view, task, 'surplus');
   const { canaryStatus: _ended, ...rest } = service;
   updateService(builder, rest);
 }

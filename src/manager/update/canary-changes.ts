@@ -7,6 +7,7 @@ import type { Service, UpdateStatus } from '../../model/objects.ts';
 import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { holdsNewTasks, releasedTemplate } from '../../model/status/dependency-status.ts';
 import { taskEndpoint } from '../../model/task-currency.ts';
+import { overlapObstacle } from '../../model/workload/exclusivity.ts';
 import { laterThan } from '../orchestrator/deadline.ts';
 
 export const STARTING_MESSAGE = 'starting canaries';
@@ -26,6 +27,8 @@ export function withCanaries(before: Service, after: Service, nowMs: number, isR
   const isProven = isReturn && isSameProgram((before.previousSpec ?? before.spec).task, after.spec.task);
   const { mode } = before.spec;
   const { task, endpoint, specVersion } = releasedTemplate(withoutPromotion(before));
+  // No canary could run beside an exclusive task.
+  if (overlapObstacle({ ...before.spec, task }) !== null) return withoutPromotion(after);
   const hasOldTasks = mode.kind === 'replicated' && mode.replicas > 0 && !holdsNewTasks(before);
   if (isProven || !hasOldTasks || canaryCount(after.spec) === 0 || isSameProgram(task, after.spec.task))
     return withoutPromotion(after);
@@ -57,7 +60,7 @@ function continued(before: Service, after: Service, nowMs: number): Service {
   const keepsCanaries = isSameProgram(before.spec.task, spec.task);
   if (spec.canary === undefined && keepsCanaries)
     return { ...next, canaryStatus: { state: 'promoted', stableVersion } };
-  if (spec.canary === undefined) return abandoned(before, next);
+  if (spec.canary === undefined || overlapObstacle(spec) !== null) return abandoned(before, next);
   requireSameReach(stable, spec);
   if (!keepsCanaries || updateStatus?.state !== 'updating')
     return withNewCanaries(next, stableVersion, startingStatus(before, nowMs));

@@ -9,18 +9,13 @@
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
+import { foundNoNode, holdsPlace, isActive } from '../../model/task-state.ts';
 import { isZero, updateLimits } from '../../model/workload/rollout-limits.ts';
-import { type PlanBuilder, raiseDesired } from '../orchestrator/plan-builder.ts';
-import {
-  awaitsTurn,
-  isActive,
-  isAvailable,
-  mayBeRunning,
-  type Slot,
-  slotKey,
-} from '../orchestrator/slots.ts';
+import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
+import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
+import { mayOverlap, stopTask } from '../replacement/replace.ts';
 import type { StateView } from '../state/view.ts';
-import { blockingTask, replaceSlot } from './slot-step.ts';
+import { awaitedTask, blockingTask, isIrreplaceable, replaceSlot } from './slot-step.ts';
 
 export interface LimitedWork {
   readonly status: UpdateStatus;
@@ -53,38 +48,55 @@ export function stepWithinLimits(
 ): LimitedProgress {
   const { mode, identity } = service.spec;
   const total = mode.kind === 'replicated' ? mode.replicas : slots.length;
-  const { surge, unavailable } = updateLimits(service.spec, config, total);
+  const maySurge = remaining.every(({ active }) =>
+    active.every((old) => mayOverlap(view, service, old, 'update')),
+  );
+  const { surge, unavailable } = updateLimits(
+    service.spec,
+    maySurge ? config : { ...config, maxSurge: 0 },
+    total,
+  );
   const isReady = ({ active }: Slot): boolean => active.some((task) => isAvailable(view, task));
   let missing =
     total - slots.filter((slot) => isReady(slot) || slot.finished?.status.state === 'complete').length;
   const broken = remaining.filter((slot) => !isReady(slot) && slot.active.every(isDirty));
-  for (const slot of broken) replaceSlot(builder, service, slot, status, 'stop-first');
+  for (const slot of broken) replaceSlot(builder, view, service, slot, status, 'stop-first');
   const ended = broken.flatMap(({ active }) => active.map(({ id }) => id));
   let extra = extraTasks(view, service, new Set([...ending, ...ended]));
   const hasPlace = (): boolean => Math.max(0, unavailable - missing) + Math.max(0, surge - extra) > resting;
   let [isUnplaced, isQueued] = [false, false];
+  let waiting = 0;
   const mayRoundUp = !isZero(config.maxUnavailable) && resting === 0 && isStalled(view, service, ending);
   // New tasks that found no node come first, since they hold the surge.
   for (const slot of remaining) {
     const task = slot.active.find((one) => !isDirty(one));
-    if (task === undefined || !foundNoNode(task)) continue;
+    const awaited = task && awaitedTask(view, service, slot, task);
+    if (task === undefined || (awaited === undefined && !foundNoNode(task))) continue;
     const mayStop = !isReady(slot) || (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp);
-    const old = mayStop ? blockingTask(builder, view, slot, task) : undefined;
-    if (old === undefined) isUnplaced = true;
-    else {
-      raiseDesired(builder, old, 'shutdown');
+    const isKept =
+      awaited !== undefined && !holdsPlace(task) && isIrreplaceable(builder, view, service, awaited);
+    const old = mayStop && !isKept ? (awaited ?? blockingTask(builder, view, slot, task)) : undefined;
+    if (old === undefined) {
+      isUnplaced = true;
+      waiting += Number(awaited !== undefined);
+    } else {
+      stopTask(builder, view, old, 'update');
       missing += Number(isReady(slot));
     }
   }
+  // Their old tasks stop as soon as there is a node, so no other slot may take their share.
+  const isFull = (): boolean => !hasPlace() || (extra >= surge && missing + waiting >= unavailable);
   const outdated = remaining.filter((slot) => isReady(slot) && slot.active.every(isDirty));
   for (const slot of identity === undefined ? outdated : outdated.toReversed()) {
-    if (!hasPlace()) isQueued = true;
+    if (isFull()) isQueued = true;
     else if (extra < surge) {
-      replaceSlot(builder, service, slot, status, 'start-first');
+      replaceSlot(builder, view, service, slot, status, 'start-first');
       extra++;
     } else {
-      replaceSlot(builder, service, slot, status, 'stop-first');
-      missing++;
+      replaceSlot(builder, view, service, slot, status, 'stop-first');
+      if (slot.active.some((old) => isIrreplaceable(builder, view, service, old)))
+        [isUnplaced, waiting] = [true, waiting + 1];
+      else missing++;
     }
   }
   const isOpen = remaining.some(({ active }) => !active.some(awaitsTurn));
@@ -93,10 +105,6 @@ export function stepWithinLimits(
   if (isQueued && missing > 0 && missing >= unavailable) return { isOpen, waitsFor: counts };
   const isLate = remaining.some(({ active }) => active.some(({ id }) => failed.has(id)));
   return { isOpen, waitsFor: isLate ? 'a new task has not become ready beside its old one' : null };
-}
-
-function foundNoNode({ status }: Task): boolean {
-  return status.state === 'pending' && status.error !== '';
 }
 
 /** Whether no task is starting or stopping, so that none is about to make room. */

@@ -10,11 +10,11 @@
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task, TaskUpdateMark, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { hasFailed, isActive, isTerminalState, isUp, taskStateRank } from '../../model/task-state.ts';
 import { isDue, surelyDueAt } from '../orchestrator/deadline.ts';
 import type { PlanContext } from '../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { byCreation, isActive, isCreatedByUpdate, isUp, slotKey } from '../orchestrator/slots.ts';
+import { byCreation, isCreatedByUpdate, slotKey } from '../orchestrator/slots.ts';
 
 /** The inputs to the updater's decisions. A task has settled once it is up or has failed. */
 export interface UpdateProgress {
@@ -35,8 +35,7 @@ export interface UpdateProgress {
 
 /** Whether the task terminated without being asked to. */
 function endedByItself(task: Task): boolean {
-  const { state } = task.status;
-  return state === 'failed' || state === 'rejected' || state === 'complete';
+  return hasFailed(task) || task.status.state === 'complete';
 }
 
 /**

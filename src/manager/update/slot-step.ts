@@ -3,45 +3,53 @@
  *
  * Stop-first creates the new task in the same plan that stops the old ones, and starts it after they have stopped.
  * Start-first stops the old ones only once the new one is up, unless it cannot be placed beside them.
+ * In either order, a ready task keeps running while no node could take the new one.
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
-import { isTerminalState } from '../../model/task-state.ts';
-import { createTask, raiseDesired, type PlanBuilder } from '../orchestrator/plan-builder.ts';
+import { hasEnded, holdsPlace, isHeldBack, isTerminalState, isUp } from '../../model/task-state.ts';
+import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { drainingTask } from '../orchestrator/drain.ts';
-import { awaitsTurn, byCreation, isUp, type Slot } from '../orchestrator/slots.ts';
-import { newTask } from '../orchestrator/task-factory.ts';
-import { blocksReplacement } from '../scheduler/replaced.ts';
+import { awaitsTurn, byCreation, isAvailable, type Slot } from '../orchestrator/slots.ts';
+import { mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
+import { blocksReplacement, couldPlaceSuccessor } from '../scheduler/replaced.ts';
 import type { StateView } from '../state/view.ts';
 
 /** Creates the new task for a slot that has none yet. */
 export function replaceSlot(
   builder: PlanBuilder,
+  view: StateView,
   service: Service,
   slot: Slot,
-  status: UpdateStatus,
+  { startedAt }: UpdateStatus,
   order: UpdateConfig['order'],
 ): void {
-  const { context } = builder;
-  const alive = slot.active.filter((task) => !isTerminalState(task.status.state));
-  const before = alive.findLast(isUp) ?? alive.at(-1);
-  const waits = order === 'stop-first' && before !== undefined;
-  const task = newTask(
-    service,
-    {
-      slot: slot.number,
-      nodeId: slot.nodeId,
-      desiredState: waits ? 'ready' : 'running',
-      ...(waits ? { delayedStart: { notBefore: context.nowMs, afterTask: before.id } } : {}),
-      // A task that waits for its turn has no deadline, so the update does not watch it.
-      ...(slot.active.some(awaitsTurn) ? { awaitsTurn: true } : { update: { startedAt: status.startedAt } }),
-    },
-    context,
+  const old = slot.finished === null ? slot.active : [slot.finished];
+  const isBeside = order === 'start-first' && old.every((task) => mayOverlap(view, service, task, 'update'));
+  const isKept = !isBeside && old.some((task) => isIrreplaceable(builder, view, service, task));
+  replaceTasks(builder, view, service, old, {
+    cause: 'update',
+    order: isKept ? 'place-first' : order,
+    // A task that waits for its turn has no deadline, so the update does not watch it.
+    ...(!old.some(awaitsTurn) && { successor: { update: { startedAt } } }),
+  });
+}
+
+/** Whether the task is ready, and no node could take its successor. */
+export function isIrreplaceable(builder: PlanBuilder, view: StateView, service: Service, old: Task): boolean {
+  if (!isAvailable(view, old) || couldPlaceSuccessor(view, service, old, builder.context)) return false;
+  builder.blocked.add(service.id);
+  return true;
+}
+
+/** The slot's older task that has to stop before `task` can start. */
+export function awaitedTask(view: StateView, service: Service, slot: Slot, task: Task): Task | undefined {
+  return slot.active.find(
+    (old) =>
+      old !== task &&
+      isHeldBack(task) &&
+      (task.delayedStart?.afterTask === old.id || !mayOverlap(view, service, old, 'update')),
   );
-  createTask(builder, task);
-  for (const old of slot.active) {
-    if (order === 'stop-first' || isTerminalState(old.status.state)) raiseDesired(builder, old, 'shutdown');
-  }
 }
 
 /** The slot's other task whose place `task` needs, if it cannot be scheduled without it. */
@@ -55,17 +63,17 @@ export function blockingTask(
 }
 
 /** Keeps and returns one task, preferring up, then not terminated, then oldest. Stops the others. */
-export function keepBest(builder: PlanBuilder, tasks: readonly Task[]): Task | undefined {
+export function keepBest(builder: PlanBuilder, view: StateView, tasks: readonly Task[]): Task | undefined {
   const ordered = tasks.toSorted(byCreation);
   const best =
     ordered.find(isUp) ?? ordered.find((task) => !isTerminalState(task.status.state)) ?? ordered[0];
-  for (const task of ordered) if (task !== best) raiseDesired(builder, task, 'shutdown');
+  for (const task of ordered) if (task !== best) stopTask(builder, view, task, 'surplus');
   return best;
 }
 
 /**
  * Reduces a slot with several active tasks towards one.
- * @param order null if no update is in progress, or its limits decide; an old task then stops only once a new one is up.
+ * @param order `limits` if the update's limits decide, and null if no update is in progress.
  */
 export function clearSlot(
   builder: PlanBuilder,
@@ -73,31 +81,31 @@ export function clearSlot(
   service: Service,
   slot: Slot,
   isDirty: (task: Task) => boolean,
-  order: UpdateConfig['order'] | null,
+  order: UpdateConfig['order'] | 'limits' | null,
 ): void {
   // The orchestrator completes a drain.
   if (drainingTask(view, service, slot.active) !== undefined) return;
   // The rebalancer completes its own moves.
   if (
-    order === null &&
+    (order === null || order === 'limits') &&
     slot.active.some((task) => task.movedFrom !== undefined && !isUp(task) && !isDirty(task))
   )
     return;
   const keep = keepBest(
     builder,
+    view,
     slot.active.filter((task) => !isDirty(task)),
   );
-  const old = keepBest(builder, slot.active.filter(isDirty));
+  const old = keepBest(builder, view, slot.active.filter(isDirty));
   if (keep === undefined || old === undefined) return;
-  if (
-    isUp(keep) ||
-    order === 'stop-first' ||
-    service.spec.identity !== undefined ||
-    isTerminalState(old.status.state)
-  ) {
-    raiseDesired(builder, old, 'shutdown');
+  const isInTheWay =
+    order === 'stop-first' || (order !== 'limits' && awaitedTask(view, service, slot, keep) === old);
+  if (isUp(keep) || hasEnded(old)) stopTask(builder, view, old, 'update');
+  else if (isInTheWay) {
+    if (holdsPlace(keep) || !isIrreplaceable(builder, view, service, old))
+      stopTask(builder, view, old, 'update');
   } else if (order === 'start-first' && blocksReplacement(view, old, keep, builder.context)) {
-    raiseDesired(builder, old, 'shutdown');
+    stopTask(builder, view, old, 'update');
     builder.notes.push({
       message: 'start-first task cannot be placed beside the old one; stopping the old one first',
       fields: { service: service.spec.name, task: keep.id, oldTask: old.id, reason: keep.status.error },

@@ -15,6 +15,7 @@ import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import { needsRunning } from '../../model/placement/sharing.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
+import { isActive } from '../../model/task-state.ts';
 import { isDue, laterThan } from '../orchestrator/deadline.ts';
 import {
   eachService,
@@ -25,7 +26,7 @@ import {
   type PlanBuilder,
 } from '../orchestrator/plan-builder.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
-import { byCreation, isActive, isOccupied, slotKey, slotsOf, type Slot } from '../orchestrator/slots.ts';
+import { byCreation, isOccupied, slotKey, slotsOf, type Slot } from '../orchestrator/slots.ts';
 import { runsOnce } from '../state/dependency-index.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
@@ -138,10 +139,10 @@ function runUpdate(
   const config = isRollback(status) ? service.spec.rollback : service.spec.update;
   const isLimited = hasLimits(service.spec, config);
   // Plan the cleanup of slots separately, so that it can be discarded if the update stops here.
-  const clearing = newPlanBuilder(builder.context);
+  const clearing = { ...newPlanBuilder(builder.context), blocked: builder.blocked };
   for (const slot of work.slots) {
     if (slot.active.length > 1)
-      clearSlot(clearing, view, service, slot, work.isDirty, isLimited ? null : config.order);
+      clearSlot(clearing, view, service, slot, work.isDirty, isLimited ? 'limits' : config.order);
   }
   const ending = new Set(
     clearing.actions.flatMap((one) => (one.kind === 'patch-task' ? [one.id as string] : [])),
@@ -182,7 +183,7 @@ function runUpdate(
     const message = withUpdateWait(status.message, step.waitsFor);
     if (message !== status.message) next = { ...status, message };
     isOpen = step.isOpen;
-  } else isOpen = startSlots(builder, service, status, config, progress, work) > 0;
+  } else isOpen = startSlots(builder, view, service, status, config, progress, work) > 0;
   if (progress.busy === 0 && !isOpen) next = completion(builder, next, config, progress);
   if (next !== service.updateStatus) updateService(builder, { ...service, updateStatus: next });
 }
@@ -219,6 +220,7 @@ function isGivenUp(slot: Slot, { attempted }: UpdateProgress, { isDirty }: Work)
 /** Starts updating as many slots as `parallelism` allows, lowest first. Returns their number. */
 function startSlots(
   builder: PlanBuilder,
+  view: StateView,
   service: Service,
   status: UpdateStatus,
   config: UpdateConfig,
@@ -232,7 +234,7 @@ function startSlots(
     // The slot already has an up-to-date task: from this update, from a restart, or from before a reverted update.
     if (slot.active.some((task) => !work.isDirty(task))) continue;
     if (isGivenUp(slot, progress, work)) continue;
-    replaceSlot(builder, service, slot, status, config.order);
+    replaceSlot(builder, view, service, slot, status, config.order);
     started++;
   }
   return started;

@@ -7,6 +7,7 @@
  * @see docs/adr/0068-canaries.md
  */
 import type { ServiceSpec } from '../spec.ts';
+import { overlapObstacle } from '../workload/exclusivity.ts';
 
 export type CanaryStatus = {
   /** Tasks of a later spec version are canaries. */
@@ -43,8 +44,9 @@ export function isCanary(
 }
 
 /** The number of canaries that an update to `spec` runs. */
-export function canaryCount({ canary, mode }: ServiceSpec): number {
-  if (canary === undefined || mode.kind !== 'replicated') return 0;
+export function canaryCount(spec: ServiceSpec): number {
+  const { canary, mode } = spec;
+  if (canary === undefined || mode.kind !== 'replicated' || overlapObstacle(spec) !== null) return 0;
   return canary.replicas === 'all' ? mode.replicas : Math.min(canary.replicas, mode.replicas);
 }
 

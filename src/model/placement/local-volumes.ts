@@ -35,15 +35,49 @@ export function isLocalStorage({ driver = '', driverOptions = {} }: NonNullable<
   return (driver === '' || driver === 'local') && !NOT_LOCAL.test(driverOptions['type'] ?? '');
 }
 
-/** A name that depends on the task or node is a new volume wherever the task goes, so it has no affinity. */
-function isLocalMount({ type, source = '', volume = {} }: Mount): boolean {
-  if (type !== 'volume' || source === '' || volume.scope === 'task' || !isLocalStorage(volume)) return false;
+/** A name that depends on the task or node is a new volume wherever the task goes. */
+function outlastsTask({ type, source = '', volume = {} }: Mount): boolean {
+  if (type !== 'volume' || source === '' || volume.scope === 'task') return false;
   return !/\.Node\.|\.Task\.(ID|Name)/.test(source);
+}
+
+function isLocalMount(mount: Mount): boolean {
+  return outlastsTask(mount) && isLocalStorage(mount.volume ?? {});
+}
+
+function mountsOf(spec: TaskSpec): readonly Mount[] {
+  return isPod(spec) ? containersOf(spec).flatMap((one) => one.mounts) : spec.container.mounts;
+}
+
+/** A named volume of any driver that a task may write, and that its successor gets too. */
+export interface WrittenVolume {
+  readonly name: string;
+  readonly isLocal: boolean;
+  readonly isPerSlot: boolean;
+}
+
+/** The names are templates. */
+export function writtenSources(spec: TaskSpec): readonly WrittenVolume[] {
+  return mountsOf(spec)
+    .filter((mount) => outlastsTask(mount) && mount.readOnly !== true)
+    .map(({ source = '', volume = {} }) => ({
+      name: source,
+      isLocal: isLocalStorage(volume),
+      isPerSlot: containsSlot(source),
+    }));
+}
+
+export function writtenVolumes(task: Task): readonly WrittenVolume[] {
+  const budget = { left: SETTINGS_BUDGET };
+  return writtenSources(task.spec).flatMap((source) => {
+    const name = expandTemplate(source.name, taskTemplateData(task, NO_NODE), {}, budget);
+    return name.ok ? { ...source, name: name.value } : [];
+  });
 }
 
 /** Names of the local volumes of all containers, with their templates not yet expanded. */
 export function localVolumeSources(spec: TaskSpec): readonly string[] {
-  const mounts = isPod(spec) ? containersOf(spec).flatMap((one) => one.mounts) : spec.container.mounts;
+  const mounts = mountsOf(spec);
   if (mounts.length === 0) return NONE;
   return [...new Set(mounts.filter(isLocalMount).map(({ source = '' }) => source))];
 }

@@ -18,7 +18,7 @@ import {
   progressIn,
   warningsOf,
 } from './texts.ts';
-import { isTerminalState } from '../task-state.ts';
+import { isHeldBack, isTerminalState } from '../task-state.ts';
 import { formatDuration } from '../quantities.ts';
 import { restartDelayMs } from '../workload/rollout-limits.ts';
 import { preemptedText } from '../workload/priority.ts';
@@ -49,7 +49,7 @@ export type TaskCondition =
   /** The task cannot advance; it is retried. */
   | Condition<
       'Blocked',
-      'AllocationFailed' | 'Retrying' | 'NotReady' | 'DependencyFailing' | 'DependencyFailed'
+      'AllocationFailed' | 'Retrying' | 'Claimed' | 'NotReady' | 'DependencyFailing' | 'DependencyFailed'
     >
   | (Condition<'Blocked', 'Unschedulable'> & { readonly filters: readonly FilterReason[] })
   | Condition<'Unhealthy', 'HealthCheckNotPassing'>
@@ -147,7 +147,7 @@ const NONE: readonly TaskCondition[] = [];
 /** Computes the conditions of a task. Allocates nothing for a healthy one. */
 export function taskConditions(task: Task): readonly TaskCondition[] {
   const { status } = task;
-  const main = preemptionCondition(task) ?? stateCondition(status) ?? delayCondition(task);
+  const main = displacementCondition(task) ?? stateCondition(status) ?? delayCondition(task);
   const progress = status.state === 'preparing' ? progressIn(status.state, status.message) : null;
   const isUnhealthy = status.healthy === false && !isTerminalState(status.state);
   const warnings = warningsOf(status);
@@ -164,7 +164,8 @@ export function taskConditions(task: Task): readonly TaskCondition[] {
   return conditions;
 }
 
-function preemptionCondition({ preemptedBy, status }: Task): TaskCondition | null {
+function displacementCondition({ preemptedBy, eviction, status }: Task): TaskCondition | null {
+  if (eviction !== undefined) return { type: 'Evicted', reason: 'NodeChanged', message: eviction };
   if (preemptedBy !== undefined && status.state !== 'complete')
     return { type: 'Evicted', reason: 'Preempted', message: preemptedText(preemptedBy) };
   return status.nominatedNodeId === undefined
@@ -174,8 +175,8 @@ function preemptionCondition({ preemptedBy, status }: Task): TaskCondition | nul
 
 /** Why the managers do not start a task yet. */
 function delayCondition(task: Task): TaskCondition | null {
-  const { desiredState, status, restarts, awaitsTurn, spec, origin } = task;
-  if (desiredState !== 'ready' || isTerminalState(status.state)) return null;
+  const { restarts, awaitsTurn, spec, origin } = task;
+  if (!isHeldBack(task)) return null;
   if (awaitsTurn === true)
     return { type: 'Waiting', reason: 'AwaitingTurn', message: 'waiting for the lower slots to be ready' };
   if (restarts?.streak === undefined || origin?.kind !== 'ended') return null;
@@ -246,8 +247,9 @@ export function findCondition(task: TaskView, type: TaskCondition['type']): Task
 /** What a task that does not run yet is waiting for, such as a node or its image; '' if nothing is reported. */
 export function waitingFor(task: TaskView): string {
   return (
-    conditionsOf(task).find(({ type, reason }) => type === 'Waiting' || reason === 'Unschedulable')
-      ?.message ?? ''
+    conditionsOf(task).find(
+      ({ type, reason }) => type === 'Waiting' || reason === 'Unschedulable' || reason === 'Claimed',
+    )?.message ?? ''
   );
 }
 

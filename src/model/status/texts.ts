@@ -100,6 +100,9 @@ export function pendingReasonOf(
 /** Prefix of the error of a task that the managers rejected because its node changed. */
 export const NODE_CHANGED = 'assigned node no longer';
 
+/** The status of a task whose claim outlasts its node. The status' time is when the leader noticed the removal. */
+export const NODE_REMOVED_MESSAGE = 'its node was removed, and may still run it';
+
 export function isNodeChangedError(error: string): boolean {
   return error.startsWith(NODE_CHANGED);
 }

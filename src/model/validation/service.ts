@@ -1,6 +1,7 @@
 /** Parses and validates service specs. A valid spec can be stored and planned; an error names each invalid field. */
 import type { Result } from '../../base/result.ts';
 import { defaultUpdateConfig } from '../defaults.ts';
+import { hasStaticAddress } from '../workload/exclusivity.ts';
 import { parse, type Parsed, resultOf, type Problems } from './schema.ts';
 import { checkDnsName, checkLabels } from './names.ts';
 import { canonicalHostIp } from '../network/port-addresses.ts';
@@ -102,16 +103,11 @@ function checkGang({ mode, task }: ServiceSpec, problems: Problems): void {
 }
 
 /** A static address can belong to only one task at a time. */
-function checkStaticAddresses({ mode, update, task, autoscale }: ServiceSpec, problems: Problems): void {
-  const index = task.networks.findIndex((one) => (one.ipv4Address ?? one.ipv6Address) !== undefined);
+function checkStaticAddresses({ mode, task, autoscale }: ServiceSpec, problems: Problems): void {
+  const index = task.networks.findIndex(hasStaticAddress);
   if (index < 0) return;
   if (mode.kind !== 'replicated' || Math.max(mode.replicas, autoscale?.max ?? 1) > 1) {
     problems.push(`task.networks[${index}]: a static address requires a service with one replica`);
-  }
-  if (update.order === 'start-first') {
-    problems.push(
-      `update.order: start-first runs two tasks at a time, but task.networks[${index}] has a static address; use stop-first`,
-    );
   }
 }
 

@@ -1,5 +1,6 @@
 /** Resolves the settings of rollout.ts to numbers. */
 import type { RestartPolicy, ServiceSpec, UpdateConfig } from '../spec.ts';
+import { overlapObstacle } from './exclusivity.ts';
 import type { DisruptionBudget, TaskCount } from './rollout.ts';
 
 /** The default of `RestartBackoff.resetAfterMs`. */
@@ -36,15 +37,19 @@ export function hasLimits({ identity }: ServiceSpec, { maxSurge, maxUnavailable 
 /** The limits for `total` slots. They round as those of Kubernetes' Deployments and DaemonSets. */
 export function updateLimits(spec: ServiceSpec, config: UpdateConfig, total: number): UpdateLimits {
   const { maxSurge = 0, maxUnavailable = 0 } = config;
-  const surge = resolve(maxSurge, total, Math.ceil);
+  const surge = overlapObstacle(spec) === null ? resolve(maxSurge, total, Math.ceil) : 0;
   const unavailable = resolve(maxUnavailable, total, spec.mode.kind === 'global' ? Math.ceil : Math.floor);
   return { surge, unavailable: surge === 0 ? Math.max(1, unavailable) : unavailable };
 }
 
+/** Whether the settings of an update or a rollback ask to start a new task beside the old one. */
+export function asksToOverlap(spec: ServiceSpec, config: UpdateConfig): boolean {
+  return hasLimits(spec, config) ? !isZero(config.maxSurge) : config.order === 'start-first';
+}
+
 /** Whether the service's updates start a new task beside the old one. */
 export function startsFirst(spec: ServiceSpec): boolean {
-  const { update } = spec;
-  return hasLimits(spec, update) ? !isZero(update.maxSurge) : update.order === 'start-first';
+  return asksToOverlap(spec, spec.update) && overlapObstacle(spec) === null;
 }
 
 /** The ready tasks that a budget requires of `total` replicas. */

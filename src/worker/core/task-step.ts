@@ -103,6 +103,11 @@ function bringDown(local: LocalTask, observed: Observation | null, context: Step
     return { kind: 'run', operation: 'remove' };
   if (observed !== null && (observed.finishedAtMs ?? Infinity) < (local.cutOffAt ?? 0))
     return exited(local, observed, context);
+  if (local.task?.eviction !== undefined)
+    return withStatus(local, context, 'rejected', {
+      message: 'task rejected by constraint enforcer',
+      error: local.task.eviction,
+    });
   if (local.verdict === null) {
     return withStatus(local, context, 'shutdown', { message: 'shutdown', error: '' });
   }

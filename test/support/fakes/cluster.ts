@@ -7,10 +7,17 @@
  */
 import assert from 'node:assert/strict';
 import { seededRandom, type Random } from '../../../src/base/random.ts';
+import { planStarts } from '../../../src/manager/replacement/starts.ts';
 import type { NodeId, ServiceId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import type { ClusterSpec, ServiceSpec } from '../../../src/model/spec.ts';
-import { isTerminalState, taskStateRank, type TaskState } from '../../../src/model/task-state.ts';
+import {
+  isActive,
+  isTerminalState,
+  isUp,
+  type TaskState,
+  taskStateRank,
+} from '../../../src/model/task-state.ts';
 import { planDependencies } from '../../../src/manager/dependencies/planner.ts';
 import { holdStart } from '../../../src/manager/orchestrator/hold.ts';
 import { awaitsDependency } from '../../../src/model/status/texts.ts';
@@ -18,9 +25,7 @@ import { planGlobal } from '../../../src/manager/orchestrator/global.ts';
 import { planJobs } from '../../../src/manager/orchestrator/jobs.ts';
 import { planReaping } from '../../../src/manager/orchestrator/reaper.ts';
 import { planReplicated } from '../../../src/manager/orchestrator/replicated.ts';
-import { planDelayedStarts } from '../../../src/manager/orchestrator/restart.ts';
 import { planSchedules, scheduled } from '../../../src/manager/orchestrator/schedules.ts';
-import { isActive, isUp } from '../../../src/manager/orchestrator/slots.ts';
 import { planScheduling } from '../../../src/manager/scheduler/scheduler.ts';
 import { planVolumeRecords } from '../../../src/manager/scheduler/volume-records.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
@@ -66,7 +71,7 @@ export const orchestratorPlanners: readonly Planner[] = [
   planCanaries,
   planCanaryEnds,
   planUpdates,
-  planDelayedStarts,
+  planStarts,
 ];
 
 const schedule: Planner = (view, context) => planScheduling(view, context, undefined, preemptor);
@@ -83,6 +88,7 @@ export class FakeCluster {
   stopsAtOnce = true;
   /** How far each worker's clock is off. */
   readonly skewMs = new Map<string, number>();
+  planners = planners;
   /** Called after every entry. */
   afterApply: () => void = () => {};
   readonly #random: Random;
@@ -194,7 +200,7 @@ export class FakeCluster {
   turn(): { readonly changed: boolean; readonly wakeAt: number | null } {
     let wakeAt: number | null = null;
     const actions = this.store.tentatively(this.nowMs, (apply) => {
-      for (const planner of planners) {
+      for (const planner of this.planners) {
         const clock = { nowMs: this.nowMs, ...this.#steady };
         const plan = planner(this.store, { ...clock, random: this.#random });
         wakeAt = earlier(wakeAt, plan.wakeAt);

@@ -35,6 +35,7 @@ describe('task conditions', () => {
   function afterPlanning(planner: typeof planEnforcement, task: Task) {
     const services = [makeService('svc', { spec: { task: spec } })];
     const store = makeStore({ nodes: [makeNode('n')], services, tasks: [task] });
+    applyAll(store, [{ kind: 'raise-level', level: 8 }]);
     applyAll(store, planner(store, planContext()).actions);
     return taskConditions(store.get('task', task.id) as Task);
   }

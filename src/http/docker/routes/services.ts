@@ -1,8 +1,8 @@
 /** The `/services` routes. */
 import type { ServiceView } from '../../../model/api.ts';
 import type { NetworkId } from '../../../model/ids.ts';
-import { volumeAffinityWarning } from '../../../model/placement/local-volumes.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
+import { specWarnings } from '../../../model/workload/warnings.ts';
 import { withEcho } from '../convert/echo.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError, managerError } from '../errors.ts';
@@ -67,12 +67,12 @@ export async function createService(
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
   const { id } = await swarm.call('service.create', { spec, ...credentialsOf(request) }, request.signal);
-  const warning = volumeAffinityWarning(
-    [spec],
-    [],
-    '--volume-affinity required with "swarmd service update"',
-  );
-  return { status: 201, body: { ID: id, Warnings: warning === null ? null : [warning] } };
+  return { status: 201, body: { ID: id, Warnings: warningsFor(spec, []) } };
+}
+
+function warningsFor(spec: ServiceSpec, previous: readonly ServiceSpec[]): string[] | null {
+  const warnings = specWarnings([spec], previous, '--volume-affinity required with "swarmd service update"');
+  return warnings.length === 0 ? null : warnings;
 }
 
 /** The registry credentials that the client sent for pulling the image. */
@@ -159,7 +159,7 @@ export async function updateService(
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
   await swarm.call('service.update', { ref, version, spec, ...credentialsOf(request) }, signal);
-  return { status: 200, body: { Warnings: null } };
+  return { status: 200, body: { Warnings: warningsFor(spec, [current.spec]) } };
 }
 
 function requirePrevious({ id, previousSpec }: ServiceView): void {

@@ -11,7 +11,14 @@ import { containersOn, withPeers } from '../../../model/network/peers.ts';
 import { registryOf } from '../../../model/image-reference.ts';
 import { containersOf } from '../../../model/pod.ts';
 import { recordPorts } from '../../../model/network/port-addresses.ts';
-import { compareTaskStates, isLive, isServing, taskStateRank } from '../../../model/task-state.ts';
+import {
+  compareTaskStates,
+  holdsPlace,
+  isLive,
+  isReleased,
+  isServing,
+  taskStateRank,
+} from '../../../model/task-state.ts';
 import { isEncrypted } from '../../../model/defaults.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../model/ids.ts';
 import { STACK_LABEL, type ClusterNode, type Service, type Task } from '../../../model/objects.ts';
@@ -73,7 +80,7 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
   const isReady = isServing(task);
   const selectors = includingSelectors(view, task, isReady);
   // A replacement that waits for its predecessor has the same host name, and must not answer for it yet.
-  const hasBegun = task.desiredState === 'running' && compareTaskStates(task.status.state, 'assigned') >= 0;
+  const hasBegun = isReleased(task) && holdsPlace(task);
   if (!isReady && !(hasBegun && (selectors.length > 0 || isNamedEarly(view, task)))) return null;
   const node = view.get('node', task.nodeId);
   if (node === undefined || node.status.state === 'down') return null;

@@ -122,6 +122,8 @@ function runCause({ jobIteration = 0 }: Pick<Task, 'jobIteration'>): EventCause 
 /** Why the managers stop a task that has not ended; undefined if only its replacement records that. */
 export function stopCause(view: StateView, task: Task): EventCause | undefined {
   if (task.preemptedBy !== undefined) return { kind: 'preemption', message: preemptedText(task.preemptedBy) };
+  if (task.eviction !== undefined)
+    return endCause('', nodeNameOf(view, task.nodeId), { state: 'rejected', error: task.eviction });
   const service = view.get('service', task.serviceId);
   if (service === undefined || service.pendingDelete)
     return { kind: 'service-removed', message: `${task.serviceAnnotations.name} removed` };

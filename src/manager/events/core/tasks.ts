@@ -3,7 +3,7 @@ import type { EventCause } from '../../../model/history/event.ts';
 import type { Task } from '../../../model/objects.ts';
 import { taskConditions } from '../../../model/status/conditions.ts';
 import { EXIT_UNCONFIRMED, exitIn, withoutNodeCounts } from '../../../model/status/texts.ts';
-import { isTerminalState, taskStateRank } from '../../../model/task-state.ts';
+import { holdsPlace, isTerminalState, taskStateRank } from '../../../model/task-state.ts';
 import { brief, emit, type Entry, stackOf, type Subject } from './entry.ts';
 import {
   endCause,
@@ -26,7 +26,8 @@ export function taskEvents(entry: Entry, before: Task | null, after: Task | null
   const { state } = after.status;
   if (isDesired(before) && !isDesired(after) && !isTerminalState(state)) {
     // No node will report the end of a task that none was given.
-    const action = taskStateRank[state] < taskStateRank.assigned ? 'cancelled' : 'stopping';
+    const stop = holdsPlace(after) ? 'stopping' : 'cancelled';
+    const action = after.eviction === undefined ? stop : 'evicted';
     emit(entry, subject, action, `${name} ${action}`, { cause: stopCause(entry.view, after) });
   }
   if (after.finished === true && before.finished !== true && state !== 'complete')
@@ -134,10 +135,11 @@ function waitOf(task: Task): { readonly reason: string; readonly message: string
   return taskConditions(task).find(({ type, reason }) => type === 'Blocked' || reason.startsWith('Awaiting'));
 }
 
-function endEvent(entry: Entry, subject: Subject, { status }: Task): void {
+function endEvent(entry: Entry, subject: Subject, { status, eviction }: Task): void {
   const { name, nodeName: where = 'no node' } = subject;
   const { state, error } = status;
-  if (state === 'shutdown') return emit(entry, subject, 'stopped', `${name} stopped on ${where}`);
+  if (state === 'shutdown' || eviction !== undefined)
+    return emit(entry, subject, 'stopped', `${name} stopped on ${where}`);
   const { kind, message } = endCause(name, where, status);
   if (kind === 'task-failed') {
     const exit = exitIn(error);

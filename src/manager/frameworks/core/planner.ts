@@ -5,18 +5,16 @@
 import { STATUS_MESSAGE_LENGTH_MAX } from '../../../model/frameworks/limits.ts';
 import type { LaunchOutcome, ServiceLaunch } from '../../../model/frameworks/objects.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { isTerminalState, taskStateRank } from '../../../model/task-state.ts';
+import { isActive, isTerminalState, taskStateRank } from '../../../model/task-state.ts';
 import { isDrained, isLost } from '../../orchestrator/node-fit.ts';
 import {
   eachService,
   finishPlan,
   newPlanBuilder,
-  patchTask,
   type PlanBuilder,
-  raiseDesired,
   updateService,
 } from '../../orchestrator/plan-builder.ts';
-import { isActive } from '../../orchestrator/slots.ts';
+import { stopTask } from '../../replacement/replace.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 
@@ -38,11 +36,12 @@ function supervise(builder: PlanBuilder, view: StateView, service: Service, laun
   if (outcome !== null) {
     const message = outcome.message.slice(0, STATUS_MESSAGE_LENGTH_MAX);
     updateService(builder, { ...service, launch: { ...launch, outcome: { ...outcome, message } } });
-    if (task !== undefined) patchTask(builder, task, { desiredState: 'shutdown', finished: true });
+    if (task !== undefined) stopTask(builder, view, task, 'ended', { finished: true });
   } else if (task !== undefined && isActive(task)) {
     const isEvicted = launch.stop === undefined && isDrained(view.get('node', launch.nodeId));
     if (isEvicted) updateService(builder, { ...service, launch: { ...launch, stop: 'node-drained' } });
-    if (isEvicted || launch.stop !== undefined) raiseDesired(builder, task, 'shutdown');
+    if (isEvicted || launch.stop !== undefined)
+      stopTask(builder, view, task, launch.stop === 'requested' ? 'surplus' : 'drain');
   }
 }
 
@@ -52,8 +51,10 @@ function killing(service: Service, { stop }: ServiceLaunch, task: Task): LaunchO
   if (stop === 'requested') return { state, reason: stop, message: 'the framework killed it' };
   if (stop === 'node-drained') return { state, reason: stop, message: 'its node was drained' };
   if (service.pendingDelete) return { state, reason: 'removed', message: 'its service was removed' };
-  // Only the scheduler stops a launch's task without a mark on the service.
-  return isActive(task) ? null : { state, reason: 'preempted', message: 'a service needed its resources' };
+  // Only preemptions and evictions leave no mark on the service.
+  return isActive(task) || task.eviction !== undefined
+    ? null
+    : { state, reason: 'preempted', message: 'a service needed its resources' };
 }
 
 function outcomeOf(

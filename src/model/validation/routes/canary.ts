@@ -21,8 +21,6 @@ export function checkCanary({ canary, mode, task, routes = [] }: ServiceSpec, pr
   if (canary === undefined) return;
   if (mode.kind !== 'replicated')
     problems.push(`canary: only a replicated service can have canaries, and this one has mode ${mode.kind}`);
-  if (task.networks.some((one) => (one.ipv4Address ?? one.ipv6Address) !== undefined))
-    problems.push('canary: a canary runs beside an old task, but only one can have the static address');
   if (task.shares !== undefined)
     problems.push("canary: a service that shares another one's namespaces or volumes cannot have canaries");
   const { weight } = canary;

@@ -1,5 +1,6 @@
 /** The rules across fields for identity, update limits, disruption budgets and growing restart delays. */
 import type { ServiceSpec } from '../../spec.ts';
+import { hasStaticAddress, overlapObstacle } from '../../workload/exclusivity.ts';
 import { isZero } from '../../workload/rollout-limits.ts';
 import type { TaskCount } from '../../workload/rollout.ts';
 import type { Problems } from '../schema.ts';
@@ -8,6 +9,7 @@ export function checkRollout(spec: ServiceSpec, problems: Problems): void {
   checkLimits(spec, 'update', problems);
   checkLimits(spec, 'rollback', problems);
   checkIdentity(spec, problems);
+  checkOverlap(spec, problems);
   checkBudget(spec, problems);
   checkBackoff(spec, problems);
 }
@@ -24,29 +26,48 @@ function checkLimits(spec: ServiceSpec, name: 'update' | 'rollback', problems: P
   if (spec.mode.kind !== 'replicated' && spec.mode.kind !== 'global')
     problems.push(`${at}: jobs have no rolling updates; omit it`);
   checkShare(maxUnavailable, `${name}.maxUnavailable`, problems);
-  if (isZero(maxSurge)) {
-    if (isZero(maxUnavailable))
-      problems.push(
-        `${at}: with no surge and no unavailable task, none could be replaced; raise one of them`,
-      );
-  } else if (spec.identity !== undefined)
-    problems.push(
-      `${at}: with stable identity a slot never has two tasks; limit the unavailable ones instead`,
-    );
-  else if (spec.task.networks.some((one) => (one.ipv4Address ?? one.ipv6Address) !== undefined))
-    problems.push(`${at}: a surge runs two tasks at a time, but the service has a static address; omit it`);
+  if (isZero(maxSurge) && isZero(maxUnavailable))
+    problems.push(`${at}: with no surge and no unavailable task, none could be replaced; raise one of them`);
 }
 
-function checkIdentity(spec: ServiceSpec, problems: Problems): void {
-  if (spec.identity === undefined) return;
-  if (spec.mode.kind !== 'replicated')
-    problems.push('identity: only a replicated service has numbered slots; use it with mode replicated');
+/**
+ * Refuses the settings that need two tasks in a slot that can have only one. Those that earlier releases accepted stay
+ * valid: they resolve to stop-first, with a warning (model/workload/warnings.ts).
+ */
+function checkOverlap(spec: ServiceSpec, problems: Problems): void {
+  const obstacle = overlapObstacle(spec);
+  if (obstacle === null || obstacle === 'fence') return;
+  const refuse = (at: string, advice: string, withAddress: string): void => {
+    const why =
+      obstacle === 'identity' ? `with stable identity a slot never has two tasks; ${advice}` : withAddress;
+    problems.push(`${at}: ${why}`);
+  };
+  const index = spec.task.networks.findIndex(hasStaticAddress);
   if (spec.canary !== undefined)
-    problems.push('canary: with stable identity a slot never has two tasks; use a partition instead');
+    refuse(
+      'canary',
+      'use a partition instead',
+      'a canary runs beside an old task, but only one can have the static address',
+    );
   for (const name of ['update', 'rollback'] as const) {
-    if (spec[name].order === 'start-first')
-      problems.push(`${name}.order: with stable identity a slot never has two tasks; use stop-first`);
+    if (!isZero(spec[name].maxSurge))
+      refuse(
+        `${name}.maxSurge`,
+        'limit the unavailable ones instead',
+        'a surge runs two tasks at a time, but the service has a static address; omit it',
+      );
+    if (spec[name].order === 'start-first' && (obstacle === 'identity' || name === 'update'))
+      refuse(
+        `${name}.order`,
+        'use stop-first',
+        `start-first runs two tasks at a time, but task.networks[${index}] has a static address; use stop-first`,
+      );
   }
+}
+
+function checkIdentity({ identity, mode }: ServiceSpec, problems: Problems): void {
+  if (identity !== undefined && mode.kind !== 'replicated')
+    problems.push('identity: only a replicated service has numbered slots; use it with mode replicated');
 }
 
 function checkBudget({ disruptionBudget: budget, mode }: ServiceSpec, problems: Problems): void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planAllocation } from '../../../../src/manager/allocator/allocator.ts';
 import { endpointOf } from '../../../../src/manager/dispatcher/core/assignments.ts';
-import { newTask } from '../../../../src/manager/orchestrator/task-factory.ts';
+import { newTask } from '../../../../src/manager/replacement/task-factory.ts';
 import { filters } from '../../../../src/manager/scheduler/filters.ts';
 import type { NodeInfo } from '../../../../src/manager/scheduler/node-info.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
@@ -44,7 +44,7 @@ function web(
 }
 
 function allocated(service: Service): { store: Store; task: Task } {
-  const created = newTask(service, { slot: 1, nodeId: '', desiredState: 'running' }, planContext());
+  const created = newTask(makeStore({}), service, { slot: 1, nodeId: '' }, planContext());
   const networks = [makeNetwork('ingress', { ingress: true }), makeNetwork('host', { driver: 'host' })];
   const store = makeStore({
     nodes: [makeNode('n1', { description: { networkRung: 'overlay', featureLevel: ROUTES_LEVEL } })],

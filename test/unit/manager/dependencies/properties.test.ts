@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { isUp } from '../../../../src/manager/orchestrator/slots.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { ServiceMode } from '../../../../src/model/spec.ts';
 import { findCycle } from '../../../../src/model/stack/dependency-cycle.ts';
+import { isUp } from '../../../../src/model/task-state.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 
 const SERVICES = 5;

@@ -1,8 +1,8 @@
 /** Services that share and also have dependencies, and the order in which sharers are removed. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { isLive } from '../../../../src/manager/sharing/groups.ts';
 import type { Task } from '../../../../src/model/objects.ts';
+import { isLive } from '../../../../src/model/task-state.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
 
 const SHARES = 'network_mode: "service:vpn"';

@@ -166,7 +166,7 @@ test('rebalancing is a cause', async () => {
 });
 
 test('a constraint that no longer holds is a cause, for replicated and global services', async () => {
-  const cluster = new EventCluster();
+  const cluster = new EventCluster(8);
   cluster.addNode('n2');
   cluster.setNode('n1', {}, { labels: { disk: 'ssd' } });
   const task = { placement: { ...placement, constraints: ['node.labels.disk==ssd'] } };

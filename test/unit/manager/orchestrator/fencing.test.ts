@@ -5,9 +5,9 @@ import { FENCE_MARGIN_MS } from '../../../../src/model/defaults.ts';
 import type { TaskSpec } from '../../../../src/model/spec.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
-import { RESTART_PERIODS_MAX } from '../../../../src/model/session/lease.ts';
+import { LEASE_PERIODS_MAX, RESTART_PERIODS_MAX } from '../../../../src/model/session/lease.ts';
 
-const FENCE_MS = RESTART_PERIODS_MAX * 1_000 + 10_000 + FENCE_MARGIN_MS;
+const FENCE_MS = LEASE_PERIODS_MAX * 1_000 + 10_000 + FENCE_MARGIN_MS;
 
 function clusterWith(whenCutOff: TaskSpec['whenCutOff']): FakeCluster {
   const cluster = new FakeCluster({ nodes: 2 });
@@ -71,6 +71,8 @@ test('removing the node does not shorten the wait', () => {
   const before = placeOf(cluster);
   cluster.setNode(before, 'down');
   cluster.removeNode(before);
+  // Its record no longer says whether it had announced a restart.
+  cluster.advance((RESTART_PERIODS_MAX - LEASE_PERIODS_MAX) * 1_000);
   cluster.advance(FENCE_MS - 1);
   assert.equal(placeOf(cluster), '');
   cluster.advance(1);

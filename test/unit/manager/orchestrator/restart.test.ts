@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planReplicated } from '../../../../src/manager/orchestrator/replicated.ts';
-import { mayRestart, planDelayedStarts } from '../../../../src/manager/orchestrator/restart.ts';
+import { mayRestart } from '../../../../src/manager/replacement/restart-policy.ts';
+import { planStarts } from '../../../../src/manager/replacement/starts.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import { defaultRestartPolicy } from '../../../../src/model/defaults.ts';
 import type { RestartPolicy } from '../../../../src/model/spec.ts';
@@ -61,7 +62,7 @@ test('a task moves off a drained or lost node whatever its attempts, unless it m
   const exhausted = { count: 3, times: [] };
   const spec = makeTaskSpec({ restart: policy({ maxAttempts: 3 }) });
   const task = makeTask('t', { spec, restarts: exhausted, status: { state: 'running' } });
-  assert.equal(mayRestart(task, 'node-drained'), true);
+  assert.equal(mayRestart(task, 'drain'), true);
   assert.equal(mayRestart(task, 'node-lost'), true);
   const once = makeTask('t', { spec: makeTaskSpec({ restart: policy({ condition: 'none' }) }) });
   assert.equal(mayRestart(once, 'node-lost'), false);
@@ -296,11 +297,11 @@ for (const { title, before, node, ageMs, notBeforeMs, starts: expected, wakeMs }
     const delayedStart = { notBefore: NOW_MS + notBeforeMs, afterTask: makeTask('old').id };
     const object = makeTask('new', { desiredState: 'ready', delayedStart });
     applyAll(store, [{ kind: 'create', table: 'task', object }]);
-    const plan = planDelayedStarts(store, planContext(NOW_MS + ageMs));
+    const plan = planStarts(store, planContext(NOW_MS + ageMs));
     assert.equal(plan.actions.length, expected ? 1 : 0);
     assert.equal(plan.wakeAt, wakeMs === null ? null : NOW_MS + ageMs + wakeMs);
     applyAll(store, plan.actions, NOW_MS + ageMs);
-    assert.deepEqual(planDelayedStarts(store, planContext(NOW_MS + ageMs)).actions, []);
+    assert.deepEqual(planStarts(store, planContext(NOW_MS + ageMs)).actions, []);
   });
 }
 

@@ -5,7 +5,6 @@ import fc from 'fast-check';
 import { seededRandom } from '../../../../src/base/random.ts';
 import { explainService } from '../../../../src/manager/forecast/explain.ts';
 import { planners } from '../../../../src/manager/forecast/planner-chain.ts';
-import { isLive } from '../../../../src/manager/sharing/groups.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { dirtySetOf } from '../../../../src/manager/state/dirty-set.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
@@ -14,7 +13,7 @@ import type { ClusterNode, Service, Task } from '../../../../src/model/objects.t
 import type { Share } from '../../../../src/model/placement/sharing.ts';
 import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
 import { findCondition } from '../../../../src/model/status/conditions.ts';
-import { isTerminalState, type TaskState, taskStateRank } from '../../../../src/model/task-state.ts';
+import { isLive, isTerminalState, type TaskState, taskStateRank } from '../../../../src/model/task-state.ts';
 import {
   applyAll,
   makeNode,
@@ -120,7 +119,7 @@ class Cluster {
       const actions = this.store.tentatively(this.#nowMs, (apply, conclude) => {
         for (const { name, plan, concludes } of planners) {
           const planned = plan(this.store, context);
-          dirty.wake(planned.wakes ?? []);
+          dirty.planned(planned);
           assert.equal((concludes ? conclude : apply)(planned.actions), null, name);
         }
       });

@@ -254,7 +254,7 @@ describe('a change of constraints', () => {
       const cluster = database({ placement: { volumeAffinity } });
       place(cluster, { constraints: ['node.hostname==host-n2'] });
       cluster.advance(10_000);
-      assert.deepEqual(places(cluster), volumeAffinity === 'preferred' ? ['n2'] : []);
+      assert.deepEqual(places(cluster), volumeAffinity === 'preferred' ? ['n2'] : ['n3']);
     }
   });
 

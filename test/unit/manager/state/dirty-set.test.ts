@@ -35,7 +35,7 @@ function turn(store: Store, nowMs: number, isWhole: boolean): Action[] {
     const context: PlanContext = scope === undefined ? { nowMs, random } : { nowMs, random, scope };
     for (const planner of planners) {
       const plan = planner.plan(store, context);
-      if (!isWhole) attention.wake(plan.wakes ?? (plan.wakeAt === null ? [] : [['', plan.wakeAt]]));
+      if (!isWhole) attention.planned(plan);
       const step = planner.concludes ? conclude : apply;
       assert.equal(plan.actions.length === 0 ? null : step(plan.actions), null, planner.name);
     }

@@ -7,7 +7,6 @@ import { type ClusterObjects, runningStack } from '../../../../../compose/export
 import { type Package, readPackage } from '../../../../../compose/package/package.ts';
 import { notesOf, planPackage } from '../../../../../compose/package/plan.ts';
 import { storedRelease } from '../../../../../compose/package/release.ts';
-import { volumeAffinityWarning } from '../../../../../model/placement/local-volumes.ts';
 import type { StackDefinition, StackPackage } from '../../../../../model/stack/definition.ts';
 import { type Checked, type LoadRequest, loadProject } from './project.ts';
 import { type Problem, problemOf } from './problems.ts';
@@ -34,7 +33,7 @@ export const jobs = {
     services,
     before,
   }: Record<'services' | 'before', StackDefinition['services']>): string | null =>
-    volumeAffinityWarning(services, before, '"x-volume-affinity: required" under deploy.placement'),
+    specWarnings(services, before, '"x-volume-affinity: required" under deploy.placement').join('; ') || null,
   readPackage: ({ file, text }: Omit<PackageSource, 'values'>): Package => readPackage(file, text),
   notes: ({ file, text, values, stack }: Omit<PackageRequest, 'existing'>): string =>
     notesOf(readPackage(file, text), stack, new Map(Object.entries(values))),

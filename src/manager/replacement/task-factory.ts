@@ -4,15 +4,18 @@ import type { RestartHistory, Service, Task, TaskStatus, TaskUpdateMark } from '
 import { holdsNewTasks, releasedTemplate } from '../../model/status/dependency-status.ts';
 import type { TaskOrigin } from '../../model/status/task-origin.ts';
 import { AWAITS_DEPENDENCIES_MESSAGE } from '../../model/status/texts.ts';
-import type { DesiredState } from '../../model/task-state.ts';
+import { WORKLOADS_LEVEL } from '../../model/workload/level.ts';
+import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
+import { clusterLevel } from '../state/feature-levels.ts';
 import type { PlanContext } from '../state/planner.ts';
+import type { StateView } from '../state/view.ts';
+import { mayMeetClaim } from './claims.ts';
 
 /** The fields that the caller chooses; the rest come from the service. */
-export interface TaskRequest extends Pick<Task, 'firstOrdinal' | 'awaitsTurn'> {
+export interface TaskRequest extends Pick<Task, 'awaitsTurn'> {
   readonly slot: number;
   /** '' leaves the choice to the scheduler. */
   readonly nodeId: NodeId | '';
-  readonly desiredState: DesiredState;
   readonly delayedStart?: NonNullable<Task['delayedStart']>;
   readonly restarts?: RestartHistory;
   readonly update?: TaskUpdateMark;
@@ -21,10 +24,24 @@ export interface TaskRequest extends Pick<Task, 'firstOrdinal' | 'awaitsTurn'> {
   readonly origin?: TaskOrigin;
 }
 
-/** A task in state NEW, stamped with the plan's time. */
-export function newTask(service: Service, request: TaskRequest, context: PlanContext): Task {
+/** The desired state of the service's started tasks. */
+export function runningState(service: Service): 'running' | 'complete' {
+  const { kind } = service.spec.mode;
+  return kind === 'replicated-job' || kind === 'global-job' ? 'complete' : 'running';
+}
+
+/** Adds a task to the plan. */
+export function addTask(builder: PlanBuilder, view: StateView, service: Service, request: TaskRequest): Task {
+  const object = newTask(view, service, request, builder.context);
+  builder.actions.push({ kind: 'create', table: 'task', object });
+  return object;
+}
+
+/** A task in state NEW, stamped with the plan's time. If it may have to wait, `planStarts` releases it. */
+export function newTask(view: StateView, service: Service, request: TaskRequest, context: PlanContext): Task {
   const { spec } = service;
   const template = releasedTemplate(service);
+  const waits = request.delayedStart !== undefined || mayMeetClaim(view, service, template.task);
   return {
     id: newId<TaskId>(context.random),
     meta: { version: 0, createdAt: context.nowMs, updatedAt: context.nowMs },
@@ -37,9 +54,11 @@ export function newTask(service: Service, request: TaskRequest, context: PlanCon
     networks: [],
     endpointPorts: [],
     ...(service.jobIteration === undefined ? {} : { jobIteration: service.jobIteration }),
+    desiredState: waits ? 'ready' : runningState(service),
     ...request,
-    // `planDelayedStarts` starts it once its slot is free.
-    ...(spec.identity && { desiredState: 'ready', firstOrdinal: spec.identity.firstOrdinal ?? 0 }),
+    // The slots of a job start at 0, so its slot 1 has the ordinal 1.
+    ...(spec.mode.kind === 'replicated-job' && clusterLevel(view) >= WORKLOADS_LEVEL && { firstOrdinal: 1 }),
+    ...(spec.identity && { firstOrdinal: spec.identity.firstOrdinal ?? 0 }),
   };
 }
 
@@ -50,7 +69,11 @@ export function initialStatus(service: Service, at: number): TaskStatus {
   return { state: 'new', at, message, error: problem };
 }
 
-/** A copy of `first` for another slot. It shares the nested objects, which saves memory with thousands of tasks. */
-export function taskLike(first: Task, slot: number, context: PlanContext): Task {
-  return { ...first, id: newId<TaskId>(context.random), slot };
+/** Adds a copy of `first` for another slot. It shares the nested objects, which saves memory with thousands of tasks. */
+export function addTaskLike({ actions, context }: PlanBuilder, first: Task, slot: number): void {
+  actions.push({
+    kind: 'create',
+    table: 'task',
+    object: { ...first, id: newId<TaskId>(context.random), slot },
+  });
 }

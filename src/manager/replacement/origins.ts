@@ -14,9 +14,9 @@ import {
   type TaskOrigin,
 } from '../../model/status/task-origin.ts';
 import { isTerminalState } from '../../model/task-state.ts';
+import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { clusterLevel } from '../state/feature-levels.ts';
 import type { StateView } from '../state/view.ts';
-import type { PlanBuilder } from './plan-builder.ts';
 
 /** Characters kept of the replaced task's error. */
 const ERROR_LENGTH_MAX = 200;

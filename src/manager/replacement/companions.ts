@@ -1,13 +1,12 @@
 /** The tasks that cannot run without each other, and therefore yield together. */
 import type { NodeId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { countsAsLoad } from '../scheduler/node-info.ts';
-import { holdsPlace } from '../scheduler/usage.ts';
+import { holdsPlace, isDesired } from '../../model/task-state.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { isGang } from '../../model/workload/jobs.ts';
 
-const isPlaced = (task: Task): boolean => countsAsLoad(task) && holdsPlace(task);
+const isPlaced = (task: Task): boolean => isDesired(task) && holdsPlace(task);
 const uses = (a: Task, b: Task): boolean => a.providers?.some(({ taskId }) => taskId === b.id) === true;
 
 /** The task, and those that stop with it: its gang, all that it shares namespaces or volumes with, and theirs in turn. */

@@ -1,0 +1,115 @@
+/**
+ * Claims: a task that is fenced or has a stable identity is exclusive. It claims its slot and the volumes that it writes,
+ * from its release until it has certainly stopped (ADR 89).
+ * Invariant: the task's record is the claim. The reaper keeps it for as long as the claim lasts, also without its
+ * service and its node.
+ */
+import type { Service, Task } from '../../model/objects.ts';
+import { writtenSources, writtenVolumes } from '../../model/placement/local-volumes.ts';
+import { isJob } from '../../model/placement/service-mode.ts';
+import type { TaskSpec } from '../../model/spec.ts';
+import { NODE_REMOVED_MESSAGE } from '../../model/status/texts.ts';
+import { holdsPlace, isStopped } from '../../model/task-state.ts';
+import { isFenced } from '../../model/workload/exclusivity.ts';
+import { surelyDueAt } from '../orchestrator/deadline.ts';
+import { fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
+import type { Action } from '../state/actions.ts';
+import { claimIndex, ClaimIndex, claimKeys, mayBeExclusive } from '../state/claim-index.ts';
+import type { PlanTime } from '../state/planner.ts';
+import type { StateView } from '../state/view.ts';
+
+export function isExclusive(view: StateView, task: Task): boolean {
+  if (!mayBeExclusive(task)) return false;
+  const service = view.get('service', task.serviceId);
+  return isFenced(task.spec) || service === undefined || !isJob(service.spec);
+}
+
+/** Whether a new task of the service may have to wait for a claim, or take one. */
+export function mayMeetClaim(view: StateView, { spec }: Service, task: TaskSpec): boolean {
+  if (spec.identity !== undefined || isFenced(task)) return true;
+  const index = view.derived(claimIndex);
+  if (index.isEmpty) return false;
+  return writtenSources(task).length > 0 || index.holdersOf(claimKeys.service(spec.name)).size > 0;
+}
+
+/** The task's own volume, if every node can reach it, so that no affinity keeps a second writer away. */
+export function reachableVolume(task: Task): string | undefined {
+  const isRequired = task.spec.placement.volumeAffinity === 'required';
+  return writtenVolumes(task).find(({ isLocal, isPerSlot }) => !isLocal && (isPerSlot || isRequired))?.name;
+}
+
+/** Whether the loss of a node is not enough to end a claim of this task, or one that it waits for. */
+function needsProof(view: StateView, task: Task): boolean {
+  return isFenced(task.spec) || (isExclusive(view, task) && reachableVolume(task) !== undefined);
+}
+
+/**
+ * From when the task counts as stopped. Infinity if only its node or a person can tell.
+ * @param successor the task that waits for it.
+ */
+export function goneAt(view: StateView, task: Task, time: PlanTime, successor: Task = task): number {
+  if (isStopped(task)) return -Infinity;
+  const node = view.get('node', task.nodeId);
+  if (task.nodeId === '' || !isLost(node)) return Infinity;
+  if (!isFenced(task.spec))
+    return needsProof(view, task) || needsProof(view, successor) ? Infinity : -Infinity;
+  if (node !== undefined) return fenceEndsAt(view, node, task, time) ?? Infinity;
+  // The reaper notes when it finds the node removed. The node has had no contact since.
+  const { message, at } = task.status;
+  return message === NODE_REMOVED_MESSAGE ? surelyDueAt(at, fenceMs(view, task, at), time) : Infinity;
+}
+
+/**
+ * The tasks in `index` whose claims are in the way of `task`:
+ * - those of its slot, or of any slot if it is its service's only replica, whose number may change;
+ * - the writers of its volumes whose slot or service was removed, since it may be their heir under another name;
+ * - if it is exclusive itself, any other service's writer of a volume that belongs to a slot.
+ */
+export function rivalsOf(view: StateView, index: ClaimIndex, service: Service, task: Task): Task[] {
+  const { mode, identity, name } = service.spec;
+  const isSingle = mode.kind === 'replicated' && mode.replicas === 1 && identity === undefined;
+  const inSlot = index.holdersOf(isSingle ? claimKeys.service(name) : claimKeys.slot(task));
+  const rivals = [...inSlot.values()].flatMap((tasks) => [...tasks.values()]);
+  for (const { name: volume, isLocal, isPerSlot } of writtenVolumes(task)) {
+    for (const [id, writers] of index.holdersOf(claimKeys.volume(volume))) {
+      if (id === service.id) continue;
+      const isRemoved = view.get('service', id)?.pendingDelete !== false;
+      for (const writer of writers.values()) {
+        const isElsewhere = task.nodeId !== '' && writer.nodeId !== '' && task.nodeId !== writer.nodeId;
+        // Services that share run as one.
+        const isSecond = isPerSlot && isExclusive(view, task) && !(task.spec.shares ?? writer.spec.shares);
+        if ((isRemoved || writer.desiredState === 'remove' || isSecond) && !(isLocal && isElsewhere))
+          rivals.push(writer);
+      }
+    }
+  }
+  return rivals.filter((rival) => rival.id !== task.id && isExclusive(view, rival));
+}
+
+/** The action that records a task on a lost node as given up. */
+export function orphaning({ id, status }: Task, at: number, message: string): Action {
+  return {
+    kind: 'patch-task',
+    id,
+    patch: { status: { ...status, state: 'orphaned', at, message } },
+    expect: null,
+  };
+}
+
+/** Ends the claims on a volume that only a person's word can end: those on lost nodes, or on the one that is named. */
+export function releaseClaims(
+  view: StateView,
+  volume: string,
+  named: string | null,
+  nowMs: number,
+): Action[] {
+  return [...view.derived(claimIndex).holdersOf(claimKeys.volume(volume)).values()]
+    .flatMap((tasks) => [...tasks.values()])
+    .filter((task) => {
+      const node = view.get('node', task.nodeId);
+      const isMeant = [null, task.nodeId, node?.description.hostname].includes(named);
+      return isMeant && holdsPlace(task) && isLost(node) && goneAt(view, task, { nowMs }) === Infinity;
+    })
+    .map((task) => orphaning(task, nowMs, `its claim on volume ${volume} was abandoned`));
+}

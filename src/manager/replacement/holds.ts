@@ -1,0 +1,51 @@
+/** Shows why a task does not stop or does not start. That follows from other tasks, so it is computed for each read. */
+import type { Task } from '../../model/objects.ts';
+import { conditionsOf, type TaskCondition, type TaskView } from '../../model/status/conditions.ts';
+import { isDesired, isHeldBack } from '../../model/task-state.ts';
+import { isFenced } from '../../model/workload/exclusivity.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
+import { claimIndex } from '../state/claim-index.ts';
+import type { StateView } from '../state/view.ts';
+import { drainHold } from './budgets.ts';
+import { goneAt, isExclusive, reachableVolume, rivalsOf } from './claims.ts';
+
+export function withHolds(view: StateView, task: TaskView): TaskView {
+  const message = drainHold(view, task);
+  const hold: TaskCondition | null =
+    message === null
+      ? claimCondition(view, task)
+      : { type: 'DrainHeld', reason: 'DisruptionBudget', message };
+  if (hold === null) return task;
+  // Docker's clients know no conditions.
+  const status =
+    hold.type === 'Blocked' && task.status.error === ''
+      ? { ...task.status, error: hold.message }
+      : task.status;
+  return { ...task, status, conditions: [...conditionsOf(task), hold] };
+}
+
+/** What the task waits for because of a claim, and how to go on if that does not end by itself; null if nothing. */
+export function claimCondition(view: StateView, task: Task): TaskCondition | null {
+  const service = isHeldBack(task) ? view.get('service', task.serviceId) : undefined;
+  if (service === undefined) return null;
+  const rivals = rivalsOf(view, view.derived(claimIndex), service, task);
+  // An update may have made the slot exclusive only now.
+  const before = view.get('task', task.delayedStart?.afterTask ?? '');
+  if (before !== undefined && isExclusive(view, task)) rivals.push(before);
+  const time = { nowMs: task.meta.updatedAt };
+  const endOf = (one: Task): number => goneAt(view, one, time, task);
+  const holder =
+    rivals.find((one) => endOf(one) === Infinity) ?? rivals.find((one) => endOf(one) > time.nowMs);
+  if (holder === undefined) return null;
+  const node = view.get('node', holder.nodeId);
+  const where = node?.description.hostname ?? 'a removed node';
+  const who = `task ${holder.id.slice(0, 12)}`;
+  const blocked = (message: string): TaskCondition => ({ type: 'Blocked', reason: 'Claimed', message });
+  if (holder.serviceId !== service.id && isDesired(holder))
+    return blocked(`${who} of another service writes its volume; stop that one, or use another volume`);
+  if (holder.nodeId === '' || !isLost(node) || endOf(holder) < Infinity)
+    return { type: 'Waiting', reason: 'AwaitingPredecessor', message: `waiting for ${who} to stop` };
+  const volume = isExclusive(view, holder) && !isFenced(holder.spec) ? reachableVolume(holder) : undefined;
+  const command = volume === undefined ? `node rm ${where}` : `volume abandon ${volume}`;
+  return blocked(`${who} may still run on ${where}; once that machine is off, run "swarmd ${command}"`);
+}

@@ -1,0 +1,55 @@
+/** Every cause for which the managers stop a task, and the protections that apply to it (ADR 89). */
+
+export interface Rule {
+  /**
+   * What goes together. `followers`: the task's sharers and its gang are replaced after it, for causes of their own.
+   * `group`: its providers leave too, so all of them stop or none does.
+   */
+  readonly together: 'followers' | 'group';
+  /** Whether the disruption budgets of what goes together must allow the stop. */
+  readonly isBudgeted: boolean;
+  /**
+   * Whether the successor may start beside the old task, unless the slot is exclusive. `if-asked`: where the planner
+   * follows the service's update order. `if-harmless`: also where no volume gets a writer that it does not expect.
+   */
+  readonly overlap: 'never' | 'if-asked' | 'if-harmless';
+  /** The restart policy's say. `condition`: only `none` forbids a successor. `attempt`: it also counts as a restart. */
+  readonly policy: 'ignored' | 'condition' | 'attempt';
+  /** What the successor waits for, besides the old task and claims. `inherited`: the rest of the old task's own delay. */
+  readonly delay: 'none' | 'restart' | 'inherited';
+  /** Whether an update that was waiting for the old task to come up waits for the successor instead. */
+  readonly keepsUpdate: boolean;
+}
+
+const PLAIN: Rule = {
+  together: 'followers',
+  isBudgeted: false,
+  overlap: 'never',
+  policy: 'ignored',
+  delay: 'none',
+  keepsUpdate: false,
+};
+
+export const rules = {
+  /** It failed or exited. */
+  ended: { ...PLAIN, policy: 'attempt', delay: 'restart' },
+  /** Its node is down or was removed. */
+  'node-lost': { ...PLAIN, policy: 'condition' },
+  drain: { ...PLAIN, together: 'group', isBudgeted: true, overlap: 'if-harmless', policy: 'condition' },
+  /** Its node no longer suits it: labels, taints, runtimes or resources changed. */
+  eviction: { ...PLAIN, policy: 'condition', keepsUpdate: true },
+  preemption: { ...PLAIN, together: 'group', isBudgeted: true, keepsUpdate: true },
+  rebalance: { ...PLAIN, isBudgeted: true, overlap: 'if-harmless' },
+  /** An update, a rollback or a promotion. They have limits of their own instead of budgets. */
+  update: { ...PLAIN, overlap: 'if-asked' },
+  /** The task that it shares with was replaced, or their group has to move. */
+  sharing: { ...PLAIN, delay: 'inherited', keepsUpdate: true },
+  /** Another task of its gang needs a successor. */
+  gang: PLAIN,
+  /** It is not needed any more: a slot's second task, a canary that lost, an earlier run, a framework's kill. */
+  surplus: PLAIN,
+  /** Its slot or its service goes, and its record with them. */
+  removal: PLAIN,
+} as const satisfies Record<string, Rule>;
+
+export type StopCause = keyof typeof rules;

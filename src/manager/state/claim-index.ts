@@ -1,0 +1,71 @@
+/** An index of the tasks that may hold a claim, by what they claim. ../replacement/claims.ts has the rules. */
+import type { ServiceId, TaskId } from '../../model/ids.ts';
+import type { Task } from '../../model/objects.ts';
+import { writtenVolumes } from '../../model/placement/local-volumes.ts';
+import { mayHaveStarted } from '../../model/task-state.ts';
+import { isFenced } from '../../model/workload/exclusivity.ts';
+import type { Change } from './actions.ts';
+import type { Follower, StateView } from './view.ts';
+
+/** Whether the task is fenced or may have a stable identity. A task of a job's first run is numbered alike. */
+export function mayBeExclusive({ spec, firstOrdinal, jobIteration }: Task): boolean {
+  return isFenced(spec) || (firstOrdinal !== undefined && jobIteration === undefined);
+}
+
+/** Claims go by names, so that they outlast a service that is removed and created again. */
+export const claimKeys = {
+  service: (name: string): string => `service ${name}`,
+  slot: ({ serviceAnnotations, slot, firstOrdinal, nodeId }: Task): string =>
+    `slot ${serviceAnnotations.name} ${slot === 0 && firstOrdinal === undefined ? nodeId : slot}`,
+  volume: (name: string): string => `volume ${name}`,
+};
+
+function keysOf(task: Task | null): readonly string[] {
+  if (task === null || !mayBeExclusive(task) || !mayHaveStarted(task)) return [];
+  const volumes = writtenVolumes(task).map(({ name }) => claimKeys.volume(name));
+  return [claimKeys.service(task.serviceAnnotations.name), claimKeys.slot(task), ...volumes];
+}
+
+const NOBODY: ReadonlyMap<ServiceId, ReadonlyMap<TaskId, Task>> = new Map();
+
+/** Obtain with `view.derived(claimIndex)`. */
+export class ClaimIndex implements Follower {
+  readonly #holders = new Map<string, Map<ServiceId, Map<TaskId, Task>>>();
+
+  get isEmpty(): boolean {
+    return this.#holders.size === 0;
+  }
+
+  /** The tasks that were released to start and are not known to have stopped, by service. */
+  holdersOf(key: string): typeof NOBODY {
+    return this.#holders.get(key) ?? NOBODY;
+  }
+
+  add(task: Task): void {
+    for (const key of keysOf(task))
+      this.#holders.getOrInsert(key, new Map()).getOrInsert(task.serviceId, new Map()).set(task.id, task);
+  }
+
+  changed({ table, before, after }: Change): void {
+    if (table !== 'task') return;
+    if (before !== null) this.#remove(before);
+    if (after !== null) this.add(after);
+  }
+
+  #remove(task: Task): void {
+    for (const key of keysOf(task)) {
+      const services = this.#holders.get(key);
+      const tasks = services?.get(task.serviceId);
+      tasks?.delete(task.id);
+      if (tasks?.size === 0) services?.delete(task.serviceId);
+      if (services?.size === 0) this.#holders.delete(key);
+    }
+  }
+}
+
+/** Factory for `view.derived`. */
+export function claimIndex(view: StateView): ClaimIndex {
+  const index = new ClaimIndex();
+  for (const task of view.all('task')) index.add(task);
+  return index;
+}

@@ -1,0 +1,46 @@
+/** What a command says at the moment when a service gets settings that contradict each other or put its data at risk. */
+import { volumeAffinityWarning, writtenSources } from '../placement/local-volumes.ts';
+import type { ServiceSpec } from '../spec.ts';
+import { overlapObstacle } from './exclusivity.ts';
+import { asksToOverlap } from './rollout-limits.ts';
+
+function contradictions(spec: ServiceSpec): string[] {
+  const { name, task, update, rollback, canary } = spec;
+  const obstacle = overlapObstacle(spec);
+  const isOverlapAsked = canary !== undefined || asksToOverlap(spec, update) || asksToOverlap(spec, rollback);
+  const { local = [], shared = [] } = Object.groupBy(writtenSources(task), ({ isLocal }) =>
+    isLocal ? 'local' : 'shared',
+  );
+  const warnings: string[] = [];
+  if (isOverlapAsked && obstacle !== null) {
+    const why = obstacle === 'fence' ? 'must never run twice (when-cut-off: stop)' : 'has a static address';
+    warnings.push(
+      `${name} ${why}, so it is updated stop-first: start-first, a surge and canaries have no effect`,
+    );
+  }
+  if (obstacle !== null) return warnings;
+  const [own] = [...local, ...shared.filter(({ isPerSlot }) => isPerSlot)];
+  if (isOverlapAsked && own !== undefined)
+    warnings.push(
+      `an update of ${name} runs two tasks that both write volume ${own.name}. If it must have one writer, use stop-first`,
+    );
+  if (task.placement.volumeAffinity === 'required' && shared[0] !== undefined && local.length === 0)
+    warnings.push(
+      `the volume affinity of ${name} has no effect, since volume ${shared[0].name} is not local. If it must have one writer, set when-cut-off to stop`,
+    );
+  return warnings;
+}
+
+/**
+ * The warnings that are new with this change.
+ * @param setting how the user asks for `required` volume affinity: a flag or a compose key.
+ */
+export function specWarnings(
+  specs: readonly ServiceSpec[],
+  previous: readonly ServiceSpec[],
+  setting: string,
+): string[] {
+  const known = new Set(previous.flatMap(contradictions));
+  const added = specs.flatMap(contradictions).filter((warning) => !known.has(warning));
+  return added.concat(volumeAffinityWarning(specs, previous, setting) ?? []);
+}

@@ -1,0 +1,160 @@
+/** One writer: every way to a new task, against every kind of claim. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { releaseClaims } from '../../../../src/manager/replacement/claims.ts';
+import { withHolds } from '../../../../src/manager/replacement/holds.ts';
+import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
+import type { Mount, ServiceSpec } from '../../../../src/model/spec.ts';
+import { specWarnings } from '../../../../src/model/workload/warnings.ts';
+import { type FakeCluster, withImage } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
+import { changeNode, currentCluster, replicated } from '../../../support/fixtures/rollout.ts';
+
+const DAY_MS = 86_400_000;
+const placement = { constraints: ['node.labels.db==yes'] };
+const nfs = (source: string): Mount[] => [
+  { type: 'volume', source, target: '/data', volume: { driverOptions: { type: 'nfs' } } },
+];
+const fenced = { task: makeTaskSpec({ placement, whenCutOff: 'stop', container: { mounts: nfs('data') } }) };
+const member = {
+  identity: { start: 'parallel' },
+  task: makeTaskSpec({ placement, container: { mounts: nfs('data-{{.Task.Slot}}') } }),
+} as const;
+const startFirst = { ...defaultUpdateConfig, order: 'start-first' } as const;
+
+/** The service runs on n1, and its task stops only when the test lets it. */
+function start(spec: Partial<ServiceSpec>) {
+  const cluster = currentCluster();
+  const started = new Set<string>();
+  cluster.afterApply = () => {
+    for (const { id, status } of cluster.store.all('task')) if (status.state === 'running') started.add(id);
+  };
+  cluster.setNode('n2', 'ready', 'pause');
+  cluster.create({ mode: replicated(1), ...spec });
+  cluster.settle();
+  cluster.setNode('n2', 'ready', 'active');
+  cluster.stopsAtOnce = false;
+  return { cluster, started };
+}
+
+function recreate(cluster: FakeCluster, change: Partial<ServiceSpec> = {}): void {
+  const { spec } = cluster.service();
+  cluster.remove();
+  cluster.settle();
+  cluster.create({ ...spec, ...change }, 'next');
+}
+
+const update = (change: Partial<ServiceSpec>) => (cluster: FakeCluster) =>
+  cluster.update((spec) => withImage({ ...spec, ...change }, 'new'));
+
+const actions: Record<string, (cluster: FakeCluster) => void> = {
+  'an update': update({}),
+  'a start-first update': update({ update: startFirst }),
+  'a surge': update({ update: { ...defaultUpdateConfig, maxSurge: 1 } }),
+  'a canary': update({ canary: { replicas: 1 } }),
+  'an update that drops the fence': update({ update: startFirst, task: makeTaskSpec() }),
+  'a canary that drops the fence': update({ canary: { replicas: 1 }, task: makeTaskSpec() }),
+  'a rollback in mid-update': (cluster) => {
+    cluster.updateImage('new');
+    cluster.settle();
+    cluster.rollback();
+  },
+  'a label change': (cluster) => changeNode(cluster, 'n1', { spec: { labels: {} } }),
+  'a taint': (cluster) =>
+    changeNode(cluster, 'n1', { spec: { taints: [{ key: 'out', effect: 'no-execute' }] } }),
+  'a drain': (cluster) => changeNode(cluster, 'n1', { spec: { availability: 'drain' } }),
+  'scaling to 0 and back': (cluster) => {
+    cluster.scale(0);
+    cluster.settle();
+    cluster.scale(1);
+  },
+  'removal and creation': recreate,
+  'creation under another name': (cluster) => recreate(cluster, { name: 'other' }),
+};
+
+for (const [kind, spec] of Object.entries({ fenced, member })) {
+  describe(`the successor of a ${kind} task waits after`, () => {
+    for (const [name, act] of Object.entries(actions)) {
+      for (const isCut of [false, true]) {
+        it(isCut ? `${name} during a partition` : name, () => {
+          const { cluster, started } = start(spec);
+          if (isCut) {
+            changeNode(cluster, 'n1', { description: { fencedRuntimes: [] } });
+            cluster.setNode('n1', 'down');
+            cluster.settle();
+          }
+          act(cluster);
+          cluster.failOver();
+          cluster.advance(2 * DAY_MS);
+          cluster.setNode('n1', 'ready');
+          cluster.settle();
+          assert.equal(started.size, 1);
+          cluster.finishStopping();
+          cluster.settle();
+          assert.equal(started.size, 2);
+        });
+      }
+    }
+  });
+}
+
+it('rebalancing stops a fenced task first', () => {
+  const rebalance = { margin: 2, maxMoves: 2, cooldownMs: 1_000 };
+  const { cluster, started } = start({ ...fenced, mode: replicated(2), rebalance });
+  cluster.advance(DAY_MS);
+  assert.equal(started.size, 2);
+  cluster.finishStopping();
+  cluster.settle();
+  assert.deepEqual(
+    cluster.up().map(({ nodeId }) => nodeId),
+    ['n1', 'n2'],
+  );
+});
+
+const errorOf = (cluster: FakeCluster, id = 'svc'): string =>
+  withHolds(cluster.store, cluster.active(id)[0] ?? assert.fail()).status.error;
+
+it('a node that cannot enforce its fence holds the claim until it is removed', () => {
+  const { cluster, started } = start(fenced);
+  changeNode(cluster, 'n1', { description: { fencedRuntimes: [] } });
+  cluster.setNode('n1', 'down');
+  cluster.advance(DAY_MS);
+  assert.match(errorOf(cluster), /may still run on host-n1.*swarmd node rm host-n1/);
+  cluster.removeNode('n1');
+  cluster.advance(10_000);
+  assert.equal(started.size, 1);
+  cluster.advance(60_000);
+  assert.equal(started.size, 2);
+  assert.equal(cluster.tasks().length, 1);
+});
+
+it('the claim of an unfenced writer outlasts its node', () => {
+  const { cluster, started } = start(member);
+  cluster.removeNode('n1');
+  cluster.advance(2 * DAY_MS);
+  assert.equal(started.size, 1);
+  assert.match(errorOf(cluster), /swarmd volume abandon data-1/);
+  cluster.apply(releaseClaims(cluster.store, 'data-1', null, cluster.nowMs));
+  cluster.settle();
+  assert.equal(started.size, 2);
+});
+
+it("a second service waits for a slot's volume, but may share one with a fixed name", () => {
+  for (const [spec, writers] of [
+    [member, 1],
+    [fenced, 2],
+  ] as const) {
+    const { cluster, started } = start(spec);
+    cluster.create({ ...cluster.service().spec, name: 'other' }, 'next');
+    cluster.advance(DAY_MS);
+    assert.equal(started.size, writers);
+    assert.equal(errorOf(cluster, 'next').includes('another service'), writers === 1);
+  }
+});
+
+it('settings that contradict the fence get a warning, once', () => {
+  const before = start(fenced).cluster.service().spec;
+  const after = { ...before, update: startFirst };
+  assert.match(specWarnings([after], [before], '').join(), /updated stop-first/);
+  assert.deepEqual([specWarnings([after], [after], ''), specWarnings([before], [], '')], [[], []]);
+});

@@ -1,0 +1,109 @@
+/** What keeps a healthy task running: the budgets of its group, and a successor that no node could take. */
+import assert from 'node:assert/strict';
+import { globSync, readFileSync } from 'node:fs';
+import { it } from 'node:test';
+import { endpointOf } from '../../../../src/manager/dispatcher/core/assignments.ts';
+import { drainHold } from '../../../../src/manager/replacement/budgets.ts';
+import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
+import type { ServiceSpec } from '../../../../src/model/spec.ts';
+import { projectRoot } from '../../../../tools/imports/check.ts';
+import type { FakeCluster } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
+import { changeNode, currentCluster, images, replicated } from '../../../support/fixtures/rollout.ts';
+
+it('no other module changes a desired state or records an end', () => {
+  const writes =
+    /patch(?::| =) \{[^}]*(desiredState|state: '(rejected|failed|shutdown|orphaned)')|\.\.\.(\w+\.)?status,\s+state: '(rejected|failed|shutdown|orphaned)'/;
+  const writers = globSync('src/**/*.ts', { cwd: projectRoot, exclude: ['src/worker'] }).filter((file) =>
+    writes.test(readFileSync(`${projectRoot}/${file}`, 'utf8')),
+  );
+  assert.deepEqual(
+    writers.sort(),
+    ['claims', 'replace', 'starts'].map((name) => `src/manager/replacement/${name}.ts`),
+  );
+});
+
+const nodesOf = (cluster: FakeCluster): string =>
+  ['vpn', 'web'].flatMap((id) => cluster.up(id).map(({ nodeId }) => nodeId)).join(' ');
+
+function drainedGroup(budgeted: string): FakeCluster {
+  const cluster = currentCluster();
+  cluster.setNode('n2', 'ready', 'pause');
+  const tasks = { vpn: makeTaskSpec(), web: makeTaskSpec({ shares: [{ kind: 'network', service: 'vpn' }] }) };
+  for (const [name, task] of Object.entries(tasks))
+    cluster.create(
+      {
+        name,
+        task,
+        mode: replicated(1),
+        ...(name === budgeted && { disruptionBudget: { minAvailable: 1 } }),
+      },
+      name,
+    );
+  cluster.advance(1_000);
+  cluster.setNode('n1', 'ready', 'drain');
+  cluster.advance(3_600_000);
+  return cluster;
+}
+
+for (const budgeted of ['vpn', 'web']) {
+  it(`the budget of ${budgeted} holds its whole group in a drain, until the group runs elsewhere`, () => {
+    const cluster = drainedGroup(budgeted);
+    assert.equal(nodesOf(cluster), 'n1 n1');
+    for (const task of [...cluster.up('vpn'), ...cluster.up('web')])
+      assert.match(drainHold(cluster.store, task) ?? '', new RegExp(`budget of service ${budgeted}`));
+    cluster.afterApply = () => assert.notEqual(cluster.up(budgeted).length, 0);
+    cluster.setNode('n2', 'ready', 'active');
+    cluster.advance(60_000);
+    assert.equal(nodesOf(cluster), 'n2 n2');
+  });
+}
+
+it('a forced drain stops a group whatever its budgets', () => {
+  const cluster = drainedGroup('web');
+  changeNode(cluster, 'n1', { spec: { forceDrain: true } });
+  cluster.settle();
+  assert.equal(nodesOf(cluster), '');
+});
+
+const kinds: Record<string, Partial<ServiceSpec>> = {
+  'stop-first': {},
+  limited: { update: { ...defaultUpdateConfig, maxUnavailable: 1 } },
+  ordered: { identity: { start: 'ordered' } },
+};
+
+for (const [kind, settings] of Object.entries(kinds)) {
+  it(`a ${kind} update stops nothing until a node can take the new task`, () => {
+    const cluster = currentCluster();
+    cluster.create({ mode: replicated(3), ...settings });
+    cluster.settle();
+    const old = cluster.up();
+    const change = (task: ServiceSpec['task']): void => {
+      cluster.update((spec) => ({ ...spec, task }));
+      cluster.advance(90_000);
+      assert.deepEqual(cluster.up(), old);
+      const [waiting, ...more] = cluster.active().filter((one) => !old.includes(one));
+      assert.match(waiting?.status.error ?? '', /no suitable node/);
+      assert.deepEqual(more, []);
+    };
+    change(makeTaskSpec({ resources: { reservations: { memoryBytes: 1e15 } } }));
+    change(makeTaskSpec({ container: { image: 'new' }, placement: { constraints: ['node.labels.a==b'] } }));
+    cluster.afterApply = () => {
+      assert.ok(cluster.up().length >= 2);
+      assert.ok(cluster.tasks().filter(({ status }) => status.state === 'running').length <= 3);
+    };
+    changeNode(cluster, 'n1', { spec: { labels: { a: 'b' } } });
+    cluster.advance(90_000);
+    assert.deepEqual(images(cluster), ['new', 'new', 'new']);
+  });
+}
+
+it('the running tasks of a job have endpoints', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode: { kind: 'replicated-job', totalCompletions: 2, maxConcurrent: 2 } });
+  cluster.settle();
+  assert.deepEqual(
+    cluster.tasks().map((task) => endpointOf(cluster.store, task)?.slot),
+    [0, 1],
+  );
+});
