@@ -6,7 +6,7 @@
  */
 import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
-import { compareTaskStates, isTerminalState } from '../model/task-state.ts';
+import { compareTaskStates, hasFailed, isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
@@ -54,7 +54,7 @@ export class ProgressDeadline {
         own.filter((task) => !isTerminalState(task.status.state)).map((task) => slotOf(service, task)),
       );
       const abandoned = own.find(
-        (task) => task.finished === true && hasFailed(task) && !alive.has(slotOf(service, task)),
+        (task) => task.finished === true && isFailedOrLost(task) && !alive.has(slotOf(service, task)),
       );
       if (abandoned !== undefined)
         return taskProblem(
@@ -86,7 +86,7 @@ export class ProgressDeadline {
     for (const task of own) {
       if (!endedEarly(task) || this.#endedBefore.has(task.id)) continue;
       // A task that completes for good is marked so a moment later.
-      if (!hasFailed(task) && !restartsCompleted(service)) continue;
+      if (!isFailedOrLost(task) && !restartsCompleted(service)) continue;
       const slot = slotOf(service, task);
       const failed = this.#failures.get(slot) ?? new Set();
       this.#failures.set(slot, failed);
@@ -124,14 +124,16 @@ function awaitsRoom({ spec, updateStatus }: ServiceView, tasks: readonly Task[])
   );
 }
 
-function hasFailed({ status: { state } }: Task): boolean {
-  return isTerminalState(state) && state !== 'complete' && state !== 'shutdown';
+function isFailedOrLost(task: Task): boolean {
+  return hasFailed(task) || task.status.state === 'orphaned';
 }
 
 /** Whether the task failed, or exited with 0 although its service is meant to keep running. */
 function endedEarly(task: Task): boolean {
   const { status, finished, jobIteration } = task;
-  return hasFailed(task) || (status.state === 'complete' && finished !== true && jobIteration === undefined);
+  return (
+    isFailedOrLost(task) || (status.state === 'complete' && finished !== true && jobIteration === undefined)
+  );
 }
 
 function restartsCompleted({ spec, runsOnce }: ServiceView): boolean {

@@ -18,7 +18,7 @@ import type { AutoscaleView } from '../model/api.ts';
 import { isAsleep, scaledResources, usesTraffic } from '../model/autoscale.ts';
 import type { NodeId, ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
-import { isActive, isUp } from '../model/task-state.ts';
+import { isActive, isServing, isUp } from '../model/task-state.ts';
 import { withAdmission } from './admission/admission.ts';
 import { commitLatest } from './api/commit.ts';
 import type { NodeApiContext } from './api/context.ts';
@@ -161,10 +161,10 @@ export class Autoscaler {
     for (const id of ids) {
       if (this.#abort.signal.aborted) return;
       const sample = samples.get(id);
-      const isServing = [...view.tasksOfService(id)].some((task) => isActive(task) && isUp(task));
+      const hasServer = [...view.tasksOfService(id)].some(isServing);
       await this.#scale(
         id,
-        sample === undefined ? null : { ...sample, rps: sample.requestsPerSecond, isServing },
+        sample === undefined ? null : { ...sample, rps: sample.requestsPerSecond, isServing: hasServer },
       );
     }
   }

@@ -3,7 +3,7 @@ import type { AutoscaleView } from '../model/api.ts';
 import type { ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
 import type { MetricValues, Sample } from '../model/metrics.ts';
-import { taskStateRank } from '../model/task-state.ts';
+import { isDesired, taskStateRank } from '../model/task-state.ts';
 import { taskCountsOf } from './api/services.ts';
 import { certificateMetrics } from './certificates/core/metrics.ts';
 import { isRunning } from './orchestrator/schedules.ts';
@@ -163,9 +163,9 @@ interface Progress {
 function progressOf({ specVersion }: Service, tasks: Iterable<Task>): Progress {
   let [waiting, starting, done] = [0, 0, 0];
   for (const task of tasks) {
-    const { desiredState, status } = task;
+    const { status } = task;
     if (task.finished === true && status.state === 'complete' && task.specVersion === specVersion) done++;
-    if (desiredState === 'shutdown' || desiredState === 'remove') continue;
+    if (!isDesired(task)) continue;
     const rank = taskStateRank[status.state];
     if (rank < taskStateRank.assigned) waiting++;
     else if (rank < taskStateRank.running) starting++;

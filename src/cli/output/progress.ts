@@ -6,7 +6,7 @@ import type { ServiceView } from '../../model/api.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { splitUpdateWait } from '../../model/status/texts.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { isActive, isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { findCondition, type TaskReason, waitingFor } from '../../model/status/conditions.ts';
 import { serviceConditionsOf } from '../../model/status/service-conditions.ts';
 import { taskWarnings } from './rows.ts';
@@ -153,16 +153,12 @@ function newestFirst(a: Task, b: Task): number {
   return b.meta.createdAt - a.meta.createdAt || b.meta.version - a.meta.version;
 }
 
-function shouldRun(task: Task): boolean {
-  return task.desiredState === 'running' || task.desiredState === 'ready';
-}
-
 function slotOf(name: string, tasks: readonly Task[]): Slot {
   const sorted = [...tasks].sort(newestFirst);
   return {
     name,
     current:
-      sorted.find((task) => shouldRun(task) && !isTerminalState(task.status.state)) ??
+      sorted.find((task) => isActive(task) && !isTerminalState(task.status.state)) ??
       sorted.find((task) => task.status.state === 'complete' && task.finished === true),
     lastFailed: sorted.find((task) => task.status.error !== '' && isTerminalState(task.status.state)),
   };
@@ -175,7 +171,7 @@ function replicatedSlots(tasks: readonly Task[], replicas: number): Slot[] {
     bySlot.set(task.slot, [...(bySlot.get(task.slot) ?? []), task]);
   }
   // Slots are usually 1..n, but the lowest may be gone for a moment while a removed one stops.
-  const used = [...bySlot.keys()].filter((slot) => bySlot.get(slot)?.some(shouldRun)).sort((a, b) => a - b);
+  const used = [...bySlot.keys()].filter((slot) => bySlot.get(slot)?.some(isActive)).sort((a, b) => a - b);
   const slots = used.slice(0, replicas);
   for (let next = 1; slots.length < replicas; next++) if (!slots.includes(next)) slots.push(next);
   return slots.sort((a, b) => a - b).map((slot, i) => slotOf(String(i + 1), bySlot.get(slot) ?? []));
@@ -188,7 +184,7 @@ function globalSlots(tasks: readonly Task[], nodes: readonly ClusterNode[], runs
       byNode.set(task.nodeId, [...(byNode.get(task.nodeId) ?? []), task]);
   }
   return [...byNode]
-    .filter(([, own]) => own.some((task) => shouldRun(task) || (runsOnce && task.finished === true)))
+    .filter(([, own]) => own.some((task) => isActive(task) || (runsOnce && task.finished === true)))
     .map(([nodeId, own]) => {
       const hostname = nodes.find((node) => node.id === nodeId)?.description.hostname;
       return slotOf(hostname ?? nodeId.slice(0, 12), own);

@@ -3,7 +3,7 @@ import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
 import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.ts';
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { isLive, isTerminalState } from '../../model/task-state.ts';
 import { autoscaleText } from '../../cli/output/autoscale.ts';
 import { humanDuration, naturalCompare } from '../../cli/output/format.ts';
 import { nodeLines, serviceLines } from '../../cli/output/pretty.ts';
@@ -16,7 +16,7 @@ import type { ClusterLists } from '../../model/summary/lists.ts';
 import { changedAt, servicePortsText } from '../../model/summary/service.ts';
 import type { ServiceHealth } from '../../model/summary/service-health.ts';
 import { compareSeverities } from '../../model/summary/severity.ts';
-import { isActive, mayRun, taskReason, taskSeverity } from '../../model/summary/task.ts';
+import { isListed, taskReason, taskSeverity } from '../../model/summary/task.ts';
 import { placementHelp } from '../shared/placement-help.ts';
 import type {
   ActionOffer,
@@ -39,7 +39,7 @@ const PAST_TASKS = 20;
 
 export function overviewOf(lists: ClusterLists, nowMs: number): Overview {
   const healths = assessServices(lists, nowMs);
-  const live = lists.tasks.filter(isActive);
+  const live = lists.tasks.filter(isLive);
   const onNode = Map.groupBy(live, (task) => task.nodeId);
   const services = Array.from(healths, ([service, health]) => serviceRow(service, health, nowMs));
   const running = live.filter((task) => task.status.state === 'running').length;
@@ -142,7 +142,7 @@ function taskRows(nodes: readonly NodeView[], nowMs: number): (task: Task) => Ta
       severity: taskSeverity(task),
       state: isTerminalState(status.state)
         ? `${status.state} ${age} ago`
-        : `${status.state} for ${age}${isActive(task) ? '' : ', to be stopped'}`,
+        : `${status.state} for ${age}${isLive(task) ? '' : ', to be stopped'}`,
       reason: taskReason(task),
     };
   };
@@ -163,7 +163,7 @@ export function servicePageOf(facts: ServiceFacts, nowMs: number): ServicePage {
   const health = healths.get(service) as ServiceHealth;
   const rowOf = taskRows(nodes, nowMs);
   const explained = new Map(explanation.tasks.map((task) => [task.taskId, task]));
-  const isNow = (task: Task): boolean => mayRun(task) || explained.has(task.id);
+  const isNow = (task: Task): boolean => isListed(task) || explained.has(task.id);
   return {
     row: serviceRow(service, health, nowMs),
     findings: findingsOf([], healths).map((finding) =>
@@ -210,9 +210,9 @@ export function nodePageOf(
   tasks: readonly Task[],
   nowMs: number,
 ): NodePage {
-  const live = tasks.filter(mayRun);
+  const live = tasks.filter(isListed);
   return {
-    row: nodeRow(node, live.filter(isActive), nowMs),
+    row: nodeRow(node, live.filter(isLive), nowMs),
     findings: findingsOf([node], new Map()).filter((finding) => finding.subjects.length > 0),
     tasks: live.map(taskRows(nodes, nowMs)).toSorted((a, b) => naturalCompare(a.name, b.name)),
     facts: factsOf(nodeLines(node), ['Hostname']),

@@ -5,16 +5,14 @@
  * Invariant: an unmarked node has exactly the addresses that it needs.
  */
 import type { Task } from '../../model/objects.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { holdsPlace } from '../../model/task-state.ts';
 import type { Change } from '../state/actions.ts';
 import { ingressChoiceOf } from '../state/ingress-nodes.ts';
 import type { Follower, StateView } from '../state/view.ts';
 
 /** Whether the task requires its node to be attached to networks. */
 export function needsGateways(task: Task | null): task is Task {
-  if (task === null || task.networks.length === 0) return false;
-  const { state } = task.status;
-  return taskStateRank[state] >= taskStateRank.assigned && !isTerminalState(state);
+  return holdsPlace(task) && task.networks.length > 0;
 }
 
 /** Obtain with `view.derived(dirtyNodes)`. */

@@ -4,7 +4,7 @@ import type { Service, Task } from '../../model/objects.ts';
 import { isGlobal, isJob } from '../../model/placement/service-mode.ts';
 import type { DependencyCondition } from '../../model/stack/dependencies.ts';
 import { findCondition } from '../../model/status/conditions.ts';
-import { isActive, isTerminalState, isUp } from '../../model/task-state.ts';
+import { isActive, isReleased, isTerminalState, isUp } from '../../model/task-state.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { restartCause } from '../orchestrator/restart.ts';
@@ -144,8 +144,7 @@ function hasStarted({ status: { state, healthy } }: Task): boolean {
 }
 
 function isHealthy(view: StateView, task: Task): boolean {
-  const isDesired = task.desiredState === 'running' || task.desiredState === 'complete';
-  return isDesired && isUp(task) && restartCause(view, task) === null;
+  return isReleased(task) && isUp(task) && restartCause(view, task) === null;
 }
 
 /** Whether a slot that is not ready is failing, or only needs time. `last` is its newest task. */

@@ -18,7 +18,7 @@ import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isGlobal, isJob } from '../../model/placement/service-mode.ts';
-import { holdsPlace, taskStateRank } from '../../model/task-state.ts';
+import { holdsPlace, isDesired } from '../../model/task-state.ts';
 import { findCondition } from '../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { awaitsDependency } from '../../model/status/texts.ts';
@@ -72,11 +72,6 @@ function tasksOfRun(view: StateView, service: Service): Task[] {
     .filter((task) => (task.jobIteration ?? 0) === (service.jobIteration ?? 0))
     .filter((task) => isDesired(task) || task.finished === true)
     .toSorted((a, b) => a.slot - b.slot || byCreation(a, b));
-}
-
-/** Whether the task's desired state is `complete` or earlier. */
-function isDesired({ desiredState }: Task): boolean {
-  return taskStateRank[desiredState] <= taskStateRank.complete;
 }
 
 /** Explains one task, evaluating the nodes as if it were not placed yet. */

@@ -3,6 +3,7 @@ import { maskedPath, maskNetworkSpec, maskServiceSpec } from '../../model/access
 import type { ChangedObject, ChangedTasks, ClusterDifference } from '../../model/history/past.ts';
 import { type ClusterNode, STACK_LABEL, type Tables, type Task } from '../../model/objects.ts';
 import type { FieldChange } from '../../model/stack/api.ts';
+import { hasFailed, keepsRunning } from '../../model/task-state.ts';
 import { changedFields, serviceFields } from '../../stack/fields.ts';
 import { namedSpec } from '../stacks/snapshot.ts';
 import type { StateView } from '../state/view.ts';
@@ -99,10 +100,8 @@ function changedObjects(
 }
 
 /** As `service ls` counts: a task on a lost node stays `running`, but is no longer wanted. */
-const isRunning = (task: Task | undefined): boolean =>
-  task?.status.state === 'running' && (task.desiredState === 'running' || task.desiredState === 'complete');
-const hasFailed = (task: Task | undefined): boolean =>
-  task?.status.state === 'failed' || task?.status.state === 'rejected';
+const isRunning = (task: Task | undefined): boolean => task !== undefined && keepsRunning(task);
+const isFailure = (task: Task | undefined): boolean => task !== undefined && hasFailed(task);
 
 function changedTasks(before: StateView, after: StateView, selection: Selection): ChangedTasks[] {
   const counts = new Map<string, { -readonly [K in keyof ChangedTasks]: ChangedTasks[K] }>();
@@ -116,7 +115,7 @@ function changedTasks(before: StateView, after: StateView, selection: Selection)
     own.runningAfter += Number(isRunning(next));
     own.started += Number(isRunning(next) && !isRunning(old));
     own.stopped += Number(isRunning(old) && !isRunning(next));
-    own.failed += Number(hasFailed(next) && !hasFailed(old));
+    own.failed += Number(isFailure(next) && !isFailure(old));
   };
   for (const task of after.all('task')) count(task, before.get('task', task.id), task);
   for (const task of before.all('task'))

@@ -5,8 +5,8 @@
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { isEmptyClaim, type ResourceClaim, resourceClaim } from '../../model/placement/resource-claims.ts';
-import { holdsPlace } from '../../model/task-state.ts';
-import { countsAsLoad, hostPortKeys } from '../scheduler/node-info.ts';
+import { holdsPlace, isDesired } from '../../model/task-state.ts';
+import { hostPortKeys } from '../scheduler/node-info.ts';
 import { effectivePriority } from '../scheduler/queue.ts';
 import type { Change } from '../state/actions.ts';
 import { groupSpec, type SharerIndex, sharerIndex } from '../state/sharer-index.ts';
@@ -50,7 +50,7 @@ export class ResidentIndex implements Follower {
     for (const task of this.#view.tasksOfNode(nodeId)) {
       const claim = resourceClaim(task);
       if ((isEmptyClaim(claim) && hostPortKeys(task).length === 0) || !holdsPlace(task)) continue;
-      const priority = countsAsLoad(task) ? this.priorityOf(task.serviceId) : STOPPING;
+      const priority = isDesired(task) ? this.priorityOf(task.serviceId) : STOPPING;
       const { nanoCpus, memoryBytes, generic } = claim;
       residents.push({ nanoCpus, memoryBytes, generic, task, priority });
     }

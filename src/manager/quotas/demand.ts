@@ -10,7 +10,7 @@ import { earlySidecars, podContainers } from '../../model/pod.ts';
 import type { ServiceMode, TaskSpec } from '../../model/spec.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { isLive } from '../../model/task-state.ts';
 import { placementCheck } from '../orchestrator/node-fit.ts';
 import type { StateView } from '../state/view.ts';
 import { canaryCount, stableService } from '../../model/canary/status.ts';
@@ -87,10 +87,6 @@ function taskCount(view: StateView, mode: ServiceMode, { placement }: TaskSpec):
       // Nodes that are down or drained count, because they return without a change that could be refused.
       return Math.max(1, [...view.all('node')].filter(placementCheck(placement)).length);
   }
-}
-
-function isLive({ desiredState, status }: Task): boolean {
-  return taskStateRank[desiredState] <= taskStateRank.complete && !isTerminalState(status.state);
 }
 
 /**

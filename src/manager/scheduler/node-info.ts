@@ -15,6 +15,7 @@ import {
   type AvailableResources,
 } from '../../model/placement/resource-claims.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
+import { isDesired } from '../../model/task-state.ts';
 
 /** How long a failure of a service version counts against a node. */
 export const FAILURE_WINDOW_MS = 5 * 60_000;
@@ -132,11 +133,6 @@ export function updateNodeInfo(info: NodeInfo, node: ClusterNode, tasks: Iterabl
   for (const task of tasks) takeClaim(info.available, resourceClaim(task));
 }
 
-/** Whether the task counts as load: its desired state is not `shutdown` or `remove`. */
-export function countsAsLoad(task: Task): boolean {
-  return task.desiredState !== 'shutdown' && task.desiredState !== 'remove';
-}
-
 function countNames({ namesTaken }: NodeInfo, named: NonNullable<Task['genericNames']>, by: 1 | -1): void {
   for (const [kind, names] of Object.entries(named)) {
     for (const name of names) {
@@ -151,7 +147,7 @@ export function countTask(info: NodeInfo, task: Task, by: 1 | -1): void {
   takeClaim(info.available, resourceClaim(task), by);
   if (task.endpointPorts.length > 0) for (const key of hostPortKeys(task)) tally(info.hostPorts, key, by);
   if (task.genericNames !== undefined) countNames(info, task.genericNames, by);
-  if (!countsAsLoad(task)) return;
+  if (!isDesired(task)) return;
   info.activeTasks += by;
   tally(info.activeByService, task.serviceId, by);
 }

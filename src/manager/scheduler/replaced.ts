@@ -16,7 +16,7 @@ import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import type { Filter } from './filters.ts';
 import { preparePipeline } from './pipeline.ts';
-import { countsAsLoad, type NodeInfo } from './node-info.ts';
+import type { NodeInfo } from './node-info.ts';
 import { effectivePriority } from './queue.ts';
 import { clusterUsage } from './usage.ts';
 import { volumeBinding } from './volume-affinity.ts';
@@ -33,7 +33,7 @@ export function replacedTasks(
   if (service?.spec.mode.kind !== 'replicated') return counts;
   const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
   if (!isUpdating && !startsFirst(service.spec)) return counts;
-  const active = [...view.tasksOfService(serviceId)].filter(countsAsLoad);
+  const active = [...view.tasksOfService(serviceId)].filter(isDesired);
   const renewed = new Set(
     active.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),
   );

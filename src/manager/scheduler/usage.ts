@@ -9,7 +9,7 @@ import type { ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { containersOf } from '../../model/pod.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
-import { holdsPlace } from '../../model/task-state.ts';
+import { hasFailed, holdsPlace, isDesired } from '../../model/task-state.ts';
 import { isNewerTemplate } from '../../model/workload/level.ts';
 import { isRequired } from '../../model/workload/network-policy.ts';
 import type { Taint } from '../../model/workload/taints.ts';
@@ -18,7 +18,6 @@ import type { Follower, StateView } from '../state/view.ts';
 import {
   compareIds,
   countTask,
-  countsAsLoad,
   newNodeInfo,
   updateNodeInfo,
   versionKey,
@@ -35,12 +34,12 @@ function hasSameUsage(before: Task, after: Task): boolean {
     before.spec === after.spec &&
     before.genericResources === after.genericResources &&
     before.endpointPorts === after.endpointPorts &&
-    countsAsLoad(before) === countsAsLoad(after)
+    isDesired(before) === isDesired(after)
   );
 }
 
 function isFailure(task: Task | null): task is Task {
-  return task !== null && (task.status.state === 'failed' || task.status.state === 'rejected');
+  return task !== null && hasFailed(task);
 }
 
 function namesOf({ node }: NodeInfo): readonly string[] {

@@ -18,17 +18,15 @@ import {
   volumeName,
 } from '../../model/placement/local-volumes.ts';
 import { isNodeUp, type Task, type VolumeLocation } from '../../model/objects.ts';
-import { holdsPlace } from '../../model/task-state.ts';
-import type { PlanContext } from '../state/planner.ts';
+import { holdsPlace, isDesired } from '../../model/task-state.ts';
+import type { PlanTime } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { constraintsOf, requiredOf } from './filters.ts';
 import { preparePipeline } from './pipeline.ts';
-import { countsAsLoad, type NodeInfo, tasksOf } from './node-info.ts';
+import { type NodeInfo, tasksOf } from './node-info.ts';
 import { clusterUsage } from './usage.ts';
 import { holderOf, isDeleted, placedAt, requiredData } from './volume-data.ts';
 import { volumeIndex } from '../state/volume-index.ts';
-
-type Time = Pick<PlanContext, 'nowMs' | 'steadySinceMs'>;
 
 /** The nodes that a task is currently restricted to. */
 export interface VolumeBinding {
@@ -71,7 +69,7 @@ export function hasKnownVolumes(view: StateView, task: Task): boolean {
 }
 
 /** The task's restriction at this time; null if it may go anywhere. Tasks of global services are never restricted. */
-export function volumeBinding(view: StateView, task: Task, time: Time): VolumeBinding | null {
+export function volumeBinding(view: StateView, task: Task, time: PlanTime): VolumeBinding | null {
   if (!hasKnownVolumes(view, task)) return null;
   const { mode, task: spec = task.spec } = view.get('service', task.serviceId)?.spec ?? {};
   if (mode?.kind === 'global' || mode?.kind === 'global-job') return null;
@@ -94,7 +92,7 @@ export function volumeBinding(view: StateView, task: Task, time: Time): VolumeBi
 interface Search {
   readonly view: StateView;
   readonly task: Task;
-  readonly time: Time;
+  readonly time: PlanTime;
   readonly isRequired: boolean;
 }
 
@@ -163,7 +161,7 @@ function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | 
 /** The node on which a record's task is about to start without its data. */
 function destinationOf(view: StateView, { displaced }: VolumeLocation): NodeInfo | undefined {
   const task = view.get('task', displaced?.taskId ?? '') ?? null;
-  return holdsPlace(task) && countsAsLoad(task) ? view.derived(clusterUsage).get(task.nodeId) : undefined;
+  return holdsPlace(task) && isDesired(task) ? view.derived(clusterUsage).get(task.nodeId) : undefined;
 }
 
 /**
@@ -217,7 +215,7 @@ function canTake({ view, task }: Search, nodes: readonly NodeInfo[]): boolean {
 }
 
 /** A jump of the leader's clock restarts the wait: ending it early would lose data. */
-function deadline({ meta }: Task, { nowMs, steadySinceMs = -Infinity }: Time): number {
+function deadline({ meta }: Task, { nowMs, steadySinceMs = -Infinity }: PlanTime): number {
   const isAhead = meta.createdAt > nowMs + VOLUME_WAIT_MS && steadySinceMs > -Infinity;
   return VOLUME_WAIT_MS + (isAhead ? steadySinceMs : Math.max(meta.createdAt, steadySinceMs));
 }
@@ -226,7 +224,7 @@ function deadline({ meta }: Task, { nowMs, steadySinceMs = -Infinity }: Time): n
 export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except = ''): Task | undefined {
   if (localVolumes(task).length === 0) return undefined;
   for (const old of view.tasksOfNode(info.node.id)) {
-    if (old.slot !== task.slot || old.id === except || countsAsLoad(old) || !holdsPlace(old)) continue;
+    if (old.slot !== task.slot || old.id === except || isDesired(old) || !holdsPlace(old)) continue;
     // By name: a service may be created again while its former tasks are stopping.
     if (old.serviceAnnotations.name === task.serviceAnnotations.name && sharesLocalVolume(task, old))
       return old;

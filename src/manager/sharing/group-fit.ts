@@ -20,14 +20,12 @@ import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
 import { volumeBinding } from '../scheduler/volume-affinity.ts';
-import { earlier, type PlanContext } from '../state/planner.ts';
+import { earlier, type PlanTime } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { type Groups, type Member, memberName, usableTask } from './groups.ts';
 
 /** The most members and reasons that a status names. */
 const NAMED_MAX = 4;
-
-type Time = Pick<PlanContext, 'nowMs' | 'steadySinceMs'>;
 
 /** A member, prepared for the checks of many nodes. */
 export interface Candidate {
@@ -59,7 +57,7 @@ export interface GroupFit {
 
 /** Runs `use` with the group's checks. `waiting` is the task that needs a node. */
 export function withGroupFit<T>(
-  { view, groups, time }: { readonly view: StateView; readonly groups: Groups; readonly time: Time },
+  { view, groups, time }: { readonly view: StateView; readonly groups: Groups; readonly time: PlanTime },
   members: readonly Member[],
   waiting: Task,
   use: (fit: GroupFit) => T,

@@ -8,9 +8,8 @@ import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
 import { needsRunning, providerNames } from '../../model/placement/sharing.ts';
-import { isLive } from '../../model/task-state.ts';
+import { isDesired, isLive } from '../../model/task-state.ts';
 import { byCreation, isOccupied, slotsOf } from '../orchestrator/slots.ts';
-import { countsAsLoad } from '../scheduler/node-info.ts';
 import { groupSpec, type SharerIndex, sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -43,7 +42,7 @@ function firstSlot({ spec }: Service): number {
 
 function memberOf(service: Service, slot: number, tasks: readonly Task[]): Member {
   const last = tasks.at(-1);
-  const isDone = last?.status.state === 'complete' && (last.finished === true || countsAsLoad(last));
+  const isDone = last?.status.state === 'complete' && (last.finished === true || isDesired(last));
   return { service, slot, tasks, current: tasks.findLast(isLive) ?? (isDone ? last : undefined) };
 }
 

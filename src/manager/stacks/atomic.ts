@@ -8,7 +8,7 @@ import { isJob } from '../../model/placement/service-mode.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
 import type { AtomicDeployment } from '../../model/stack/objects.ts';
 import { runSameTasks } from '../../model/task-currency.ts';
-import { isActive, isUp } from '../../model/task-state.ts';
+import { hasFailed, isActive, isUp } from '../../model/task-state.ts';
 import { readinessOf } from '../dependencies/readiness.ts';
 import { owesRestart } from '../dependencies/restarts.ts';
 import { isDue } from '../orchestrator/deadline.ts';
@@ -91,10 +91,6 @@ function currentTasks(view: StateView, service: Service): Task[] {
   return [...view.tasksOfService(service.id)]
     .filter((task) => task.desiredState !== 'remove' && isCurrent(task))
     .sort(byCreation);
-}
-
-function hasFailed({ status }: Task): boolean {
-  return status.state === 'failed' || status.state === 'rejected';
 }
 
 function reasonOf(task: Task | undefined): string {

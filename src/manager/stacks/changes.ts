@@ -5,6 +5,7 @@ import type { Service, Task } from '../../model/objects.ts';
 import { isJob } from '../../model/placement/service-mode.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ObjectChange, StackTarget } from '../../model/stack/api.ts';
+import { keepsRunning } from '../../model/task-state.ts';
 import { payloadFields, serviceFields } from '../../stack/fields.ts';
 import { fileIdsOf, fileKinds, type StackFile } from '../../stack/file-versions.ts';
 import type { DeploymentPlan } from '../../stack/plan.ts';
@@ -38,7 +39,7 @@ export function describeChanges(
     const { name } = change.spec;
     if (change.kind === 'create') return { kind: 'service', name, action: 'create', fields: [] };
     const { id, spec } = change.existing;
-    const all = restarting.has(name) ? { restarts: taskNames(view, change.existing, isRunning) } : null;
+    const all = restarting.has(name) ? { restarts: taskNames(view, change.existing, keepsRunning) } : null;
     if (change.kind === 'unchanged') return { kind: 'service', name, action: 'keep', id, fields: [], ...all };
     const fields = serviceFields(namedSpec(view, spec), withNamesOf(named.get(name), change.spec));
     return {
@@ -96,7 +97,7 @@ function prerequisiteChanges(plan: DeploymentPlan): ObjectChange[] {
 
 export function serviceRemoval(view: StateView, service: Service): ObjectChange {
   const { id, spec } = service;
-  const restarts = taskNames(view, service, isRunning);
+  const restarts = taskNames(view, service, keepsRunning);
   return { kind: 'service', name: spec.name, action: 'remove', id, fields: [], restarts };
 }
 
@@ -104,19 +105,15 @@ export function serviceRemoval(view: StateView, service: Service): ObjectChange 
 function restartsOf(view: StateView, before: Service, after: Service): string[] {
   if (isJob(after.spec)) {
     if (after.jobIteration === before.jobIteration) return [];
-    return taskNames(view, before, (task) => isRunning(task) || task.jobIteration === before.jobIteration);
+    return taskNames(view, before, (task) => keepsRunning(task) || task.jobIteration === before.jobIteration);
   }
   const [wasDirty, isDirty] = [dirtyCheck(view, before), dirtyCheck(view, after)];
   // No old task restarts before the promotion.
   if (awaitsPromotion(after))
-    return taskNames(view, before, (task) => isRunning(task) && isCanary(after, task) && isDirty(task));
+    return taskNames(view, before, (task) => keepsRunning(task) && isCanary(after, task) && isDirty(task));
   const hasEnded = (task: Task): boolean =>
     task.finished === true && task.desiredState !== 'remove' && !wasDirty(task);
-  return taskNames(view, before, (task) => (isRunning(task) || hasEnded(task)) && isDirty(task));
-}
-
-function isRunning({ status, desiredState }: Task): boolean {
-  return status.state === 'running' && !['shutdown', 'remove'].includes(desiredState);
+  return taskNames(view, before, (task) => (keepsRunning(task) || hasEnded(task)) && isDirty(task));
 }
 
 function taskNames(view: StateView, { id, spec }: Service, isAffected: (task: Task) => boolean): string[] {

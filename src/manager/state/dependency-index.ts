@@ -3,6 +3,7 @@ import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { prerequisitesOf } from '../../model/stack/dependencies.ts';
 import { awaitsDependency } from '../../model/status/texts.ts';
+import { isDesired } from '../../model/task-state.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 import { selectorsOfSpec } from './selector-index.ts';
@@ -79,8 +80,7 @@ export class DependencyIndex implements Follower {
   }
 
   #indexTask({ id, serviceId, status, desiredState }: Task, isMember: boolean): void {
-    if (awaitsDependency(status) && desiredState !== 'shutdown' && desiredState !== 'remove')
-      this.heldTasks.set(serviceId, id, isMember);
+    if (awaitsDependency(status) && isDesired({ desiredState })) this.heldTasks.set(serviceId, id, isMember);
   }
 }
 

@@ -1,6 +1,7 @@
 /** An incrementally maintained index of the tasks that wait for allocation or scheduling. */
 import type { Task } from '../../model/objects.ts';
 import { awaitsDependency } from '../../model/status/texts.ts';
+import { isDesired } from '../../model/task-state.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 
@@ -24,7 +25,7 @@ export class WaitingTasks implements Follower {
   }
 
   #mapOf(task: Task | null): Map<string, Task> | undefined {
-    if (task === null || task.desiredState === 'shutdown' || task.desiredState === 'remove') return undefined;
+    if (task === null || !isDesired(task)) return undefined;
     if (awaitsDependency(task.status)) return undefined;
     const { state } = task.status;
     return state === 'new' ? this.new : state === 'pending' ? this.pending : undefined;

@@ -19,9 +19,9 @@ import type {
   Task,
   TaskStatus,
 } from '../objects.ts';
-import { taskStateRank } from '../task-state.ts';
 import type { CertificateRecord, RoutedService, RouterRecord } from '../routes/records.ts';
 import type { MemberRecord } from '../network/policy-members.ts';
+import { isDesired } from '../task-state.ts';
 import type { NetworkPolicy } from '../workload/network-policy.ts';
 import type { Draining } from '../routes/task-ports.ts';
 import type { Selection, SelectorRecord } from '../network/selector-records.ts';
@@ -236,8 +236,7 @@ export interface HeartbeatResponse {
  * managers' `state` may lag behind the worker's, so they include every state that can become RUNNING.
  */
 export function awaitsUnrouting(task: Task): boolean {
-  const ends = taskStateRank[task.desiredState] > taskStateRank.complete;
-  return ends && task.nodeId !== '' && task.endpointPorts.length + task.networks.length > 0;
+  return !isDesired(task) && task.nodeId !== '' && task.endpointPorts.length + task.networks.length > 0;
 }
 
 export interface StatusReport {

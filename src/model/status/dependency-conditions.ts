@@ -1,5 +1,6 @@
 /** The conditions of a service that waits for a dependency, and of its tasks. */
-import type { Service, Task } from '../objects.ts';
+import type { Service } from '../objects.ts';
+import { keepsRunning } from '../task-state.ts';
 import type { HealthCondition, TaskView } from './conditions.ts';
 import { holdsNewTasks } from './dependency-status.ts';
 import { AWAITS_DEPENDENCIES_MESSAGE } from './texts.ts';
@@ -34,13 +35,10 @@ export function dependencyHealth(service: Service, isJob: boolean): HealthCondit
 /** The task, with a condition if it keeps running only because its service's update or restart waits. */
 export function withHeldUpdate(task: TaskView, service: Service | undefined): TaskView {
   const wait = service?.dependencyStatus?.wait;
-  if (service === undefined || wait === undefined || holdsNewTasks(service) || !isServing(task)) return task;
+  if (service === undefined || wait === undefined || holdsNewTasks(service) || !keepsRunning(task))
+    return task;
   const subject = service.dependencyStatus?.hold === undefined ? 'restart' : 'update';
   const message = wait.problem === '' ? `${subject} ${wait.message}` : `${subject} held: ${wait.problem}`;
   const condition = { type: 'Waiting', reason: 'AwaitingDependency', message } as const;
   return { ...task, conditions: [...(task.conditions ?? []), condition] };
-}
-
-function isServing({ desiredState, status }: Task): boolean {
-  return desiredState === 'running' && status.state === 'running';
 }

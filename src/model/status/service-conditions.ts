@@ -14,7 +14,7 @@ import {
 import type { ClusterNode, Service, Task } from '../objects.ts';
 import { failedTaskIn, isPortWarning, isRouterPortWarning, READ_OUTPUT_HINT } from './texts.ts';
 import { isUpToDate } from '../task-currency.ts';
-import { isTerminalState } from '../task-state.ts';
+import { foundNoNode, isDesired, isTerminalState, isUp, keepsRunning } from '../task-state.ts';
 import { dependencyHealth } from './dependency-conditions.ts';
 import { holdsNewTasks } from './dependency-status.ts';
 import { canaryHealth } from '../canary/conditions.ts';
@@ -80,7 +80,7 @@ export function nextHealthChangeMs({ updateStatus }: Service, tasks: readonly Ta
   };
   if (updateStatus?.state === 'rollback_completed')
     consider((updateStatus.completedAt ?? 0) + ROLLBACK_WINDOW_MS);
-  if (tasks.every(({ status }) => status.state === 'running' && status.healthy !== false)) return next;
+  if (tasks.every(isUp)) return next;
   for (const { status } of tasks) {
     consider(status.at + GRACE_PERIOD_MS);
     if (isTerminalState(status.state)) consider(status.at + FAILURE_WINDOW_MS);
@@ -122,7 +122,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
   const keepsSlot = slotKeeperCheck(service, tasks);
   const versions = [service.specVersion, stableService(service).specVersion];
   for (const task of tasks) {
-    const { state, error, healthy, at } = task.status;
+    const { state, healthy, at } = task.status;
     const isWanted = versions.includes(task.specVersion) || isBelowPartition(service.spec, task);
     const isCurrent = isWanted && task.jobIteration === service.jobIteration;
     const hasEnded = state !== 'running' && isTerminalState(state);
@@ -132,7 +132,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     if (task.finished === true && (isCurrent || keepsSlot(task)))
       (hasFailed ? evidence.abandoned : evidence.done).push(task);
     if (hasEnded || !isDesired(task)) continue;
-    if (state === 'pending' && error !== '') evidence.unschedulable.push(task);
+    if (foundNoNode(task)) evidence.unschedulable.push(task);
     if (nowMs - at <= GRACE_PERIOD_MS) continue;
     if (state !== 'running' && findCondition(task, 'Waiting')?.reason !== 'AwaitingTurn')
       evidence.slow.push(task);
@@ -155,10 +155,6 @@ function slotKeeperCheck(service: Service, tasks: readonly Task[]): (task: Task)
 
 function slotOf({ slot, nodeId }: Task): number | string {
   return slot > 0 ? slot : nodeId;
-}
-
-function isDesired({ desiredState }: Task): boolean {
-  return desiredState !== 'shutdown' && desiredState !== 'remove';
 }
 
 function health(evidence: Evidence): HealthCondition {
@@ -225,10 +221,7 @@ function problemOf(evidence: Evidence): HealthCondition | null {
 function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
   const failing = new Set(recentFailures.map(slotOf));
   return tasks.filter(
-    (task) =>
-      task.status.state === 'running' &&
-      isDesired(task) &&
-      (nowMs - task.status.at > GRACE_PERIOD_MS || !failing.has(slotOf(task))),
+    (task) => keepsRunning(task) && (nowMs - task.status.at > GRACE_PERIOD_MS || !failing.has(slotOf(task))),
   ).length;
 }
 

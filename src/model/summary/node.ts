@@ -2,14 +2,14 @@
 import type { NodeView } from '../api.ts';
 import type { Task } from '../objects.ts';
 import { resourceClaim } from '../placement/resource-claims.ts';
+import { isLive } from '../task-state.ts';
 import type { NodeSummary, Problem } from './api.ts';
 import { worstOf } from './severity.ts';
-import { isActive } from './task.ts';
 
 /** `tasks` are those that are assigned to the node. */
 export function nodeSummary(node: NodeView, tasks: Iterable<Task>): NodeSummary {
   const { id, meta, spec, status, description, managerStatus: manager } = node;
-  const claims = [...tasks].filter(isActive).map(resourceClaim);
+  const claims = [...tasks].filter(isLive).map(resourceClaim);
   const problems = nodeProblems(node, claims.length > 0);
   return {
     id,

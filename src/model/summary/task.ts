@@ -3,7 +3,7 @@ import { isCanary } from '../canary/status.ts';
 import { type Service, STACK_LABEL, type Task } from '../objects.ts';
 import { conditionsOf, findCondition, type TaskView, waitingFor } from '../status/conditions.ts';
 import { isUpToDate } from '../task-currency.ts';
-import { isTerminalState } from '../task-state.ts';
+import { isLive, isTerminalState } from '../task-state.ts';
 import type { Severity, TaskFilter, TaskSummary } from './api.ts';
 
 /** `service` is undefined if it is being removed. */
@@ -26,27 +26,22 @@ export function taskSummary(task: TaskView, service: Service | undefined): TaskS
 
 export function matchesFilter({ service, node, stack, ended }: TaskFilter, task: Task): boolean {
   return (
-    (ended === true || mayRun(task)) &&
+    (ended === true || isListed(task)) &&
     (service === undefined || task.serviceId === service) &&
     (node === undefined || task.nodeId === node) &&
     (stack === undefined || task.serviceAnnotations.labels[STACK_LABEL] === stack)
   );
 }
 
-/** Whether a task is not known to have ended. One on a node that is down may have. */
-export function mayRun({ status, desiredState }: Task): boolean {
+/** Whether lists show the task by default: it was not removed, and is not known to have ended. */
+export function isListed({ status, desiredState }: Task): boolean {
   return !isTerminalState(status.state) && desiredState !== 'remove';
-}
-
-/** Whether a task may run and is not being stopped. */
-export function isActive(task: Task): boolean {
-  return mayRun(task) && task.desiredState !== 'shutdown';
 }
 
 export function taskSeverity(task: TaskView): Severity {
   const { state } = task.status;
   const conditions = conditionsOf(task);
-  if (mayRun(task) && !isActive(task)) return 'notice';
+  if (isListed(task) && !isLive(task)) return 'notice';
   if (conditions.some(({ type, reason }) => type === 'Failed' || reason === 'NodeLost')) return 'broken';
   if (conditions.some(({ type, reason }) => type === 'Unhealthy' || reason === 'Unschedulable'))
     return 'troubled';

@@ -3,10 +3,9 @@
  * Invariant: a task has one exactly while it is assigned and has not ended, and its service has a policy or is a peer in
  * one. A cluster without policies sends none.
  */
-import type { NodeId } from '../../../model/ids.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { AssignmentItem, SessionMessage } from '../../../model/session/messages.ts';
-import { compareTaskStates } from '../../../model/task-state.ts';
+import { holdsPlace } from '../../../model/task-state.ts';
 import { peerServices } from '../../../model/workload/network-policy.ts';
 import type { Change } from '../../state/actions.ts';
 import type { Follower, StateView } from '../../state/view.ts';
@@ -45,16 +44,8 @@ function concernedBy(service: Service | null): Set<string> {
   return peerServices(service.spec.networkPolicy).add(service.spec.name);
 }
 
-function mayRun(task: Task | null): task is Task & { readonly nodeId: NodeId } {
-  if (task === null || task.nodeId === '') return false;
-  return (
-    compareTaskStates(task.status.state, 'assigned') >= 0 &&
-    compareTaskStates(task.status.state, 'running') <= 0
-  );
-}
-
 export function memberOf(view: StateView, task: Task | null): AssignmentItem | null {
-  if (!mayRun(task)) return null;
+  if (!holdsPlace(task)) return null;
   const {
     id,
     serviceId,
@@ -79,7 +70,7 @@ export function changedMembers(view: StateView, changes: readonly Change[]): Tas
   }
   return [...names].flatMap((name) => {
     const service = view.byName('service', name);
-    return service === undefined ? [] : [...view.tasksOfService(service.id)].filter(mayRun);
+    return service === undefined ? [] : [...view.tasksOfService(service.id)].filter(holdsPlace);
   });
 }
 

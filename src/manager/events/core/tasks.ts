@@ -3,7 +3,7 @@ import type { EventCause } from '../../../model/history/event.ts';
 import type { Task } from '../../../model/objects.ts';
 import { taskConditions } from '../../../model/status/conditions.ts';
 import { EXIT_UNCONFIRMED, exitIn, withoutNodeCounts } from '../../../model/status/texts.ts';
-import { holdsPlace, isTerminalState, taskStateRank } from '../../../model/task-state.ts';
+import { holdsPlace, isDesired, isTerminalState } from '../../../model/task-state.ts';
 import { brief, emit, type Entry, stackOf, type Subject } from './entry.ts';
 import {
   endCause,
@@ -32,10 +32,6 @@ export function taskEvents(entry: Entry, before: Task | null, after: Task | null
   }
   if (after.finished === true && before.finished !== true && state !== 'complete')
     emit(entry, subject, 'abandoned', `${name} not restarted, by its restart policy`);
-}
-
-function isDesired({ desiredState }: Task): boolean {
-  return taskStateRank[desiredState] < taskStateRank.shutdown;
 }
 
 /** The node of the task that this one replaces; '' if there is none. */

@@ -5,8 +5,8 @@
  */
 import type { Resources } from '../../../model/frameworks/api.ts';
 import type { Task } from '../../../model/objects.ts';
+import { isDesired } from '../../../model/task-state.ts';
 import { barringTaint } from '../../../model/workload/taints.ts';
-import { countsAsLoad } from '../../scheduler/node-info.ts';
 import { clusterUsage } from '../../scheduler/usage.ts';
 import type { StateView } from '../../state/view.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
@@ -77,7 +77,7 @@ export class Capacity {
 
   #countNomination(task: Task | null, change: typeof plus): string {
     const nodeId = task?.status.nominatedNodeId;
-    if (task === null || nodeId === undefined || task.status.state !== 'pending' || !countsAsLoad(task))
+    if (task === null || nodeId === undefined || task.status.state !== 'pending' || !isDesired(task))
       return '';
     this.#nominated.set(nodeId, change(this.#nominated.get(nodeId) ?? NOTHING, reservationOf(task.spec)));
     return nodeId;

@@ -6,21 +6,33 @@ import { endpointOf } from '../../../../src/manager/dispatcher/core/assignments.
 import { drainHold } from '../../../../src/manager/replacement/budgets.ts';
 import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
+import * as taskState from '../../../../src/model/task-state.ts';
 import { projectRoot } from '../../../../tools/imports/check.ts';
 import type { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, images, replicated } from '../../../support/fixtures/rollout.ts';
 
+const sourcesWith = (pattern: RegExp): string[] =>
+  globSync('src/**/*.ts', { cwd: projectRoot }).filter((file) =>
+    pattern.test(readFileSync(`${projectRoot}/${file}`, 'utf8')),
+  );
+
 it('no other module changes a desired state or records an end', () => {
   const writes =
     /patch(?::| =) \{[^}]*(desiredState|state: '(rejected|failed|shutdown|orphaned)')|\.\.\.(\w+\.)?status,\s+state: '(rejected|failed|shutdown|orphaned)'/;
-  const writers = globSync('src/**/*.ts', { cwd: projectRoot, exclude: ['src/worker'] }).filter((file) =>
-    writes.test(readFileSync(`${projectRoot}/${file}`, 'utf8')),
-  );
+  const writers = sourcesWith(writes).filter((file) => !file.startsWith('src/worker/'));
   assert.deepEqual(
     writers.sort(),
     ['claims', 'replace', 'starts'].map((name) => `src/manager/replacement/${name}.ts`),
   );
+});
+
+it('no other module defines a predicate of task-state.ts again', () => {
+  const again = new RegExp(
+    `^(export )?(function|const) (${Object.keys(taskState).join('|')})\\b.*: Task\\b`,
+    'm',
+  );
+  assert.deepEqual(sourcesWith(again), []);
 });
 
 const nodesOf = (cluster: FakeCluster): string =>

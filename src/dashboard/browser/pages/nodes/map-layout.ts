@@ -1,6 +1,7 @@
 /** Arranges summaries as the cards and tiles of the map. A card that did not change keeps its identity. */
 import { naturalCompare, shortId } from '../../../../cli/output/format.ts';
 import type { NodeSummary, ServiceSummary, TaskSummary } from '../../../../model/summary/api.ts';
+import { isDesired } from '../../../../model/task-state.ts';
 
 /** A card counts its further tasks. It shows those that need attention. */
 export const TILES_MAX = 200;
@@ -45,7 +46,7 @@ export interface MapInput {
 
 /** In a crash loop, a slot spends most of its time waiting to start again. */
 export function phaseOf({ state, desiredState, severity }: TaskSummary, isCrashLoop = false): Phase {
-  if (desiredState === 'shutdown' || desiredState === 'remove') return 'stopping';
+  if (!isDesired({ desiredState })) return 'stopping';
   if (severity === 'broken' || severity === 'troubled') return 'failing';
   if (state === 'running') return 'running';
   return isCrashLoop ? 'failing' : 'starting';

@@ -1,7 +1,7 @@
 /** Names, orders and selects the rows of a task table. */
 import type { Task } from '../../../../model/objects.ts';
 import type { NodeSummary, ServiceSummary, TaskSummary } from '../../../../model/summary/api.ts';
-import { isTerminalState } from '../../../../model/task-state.ts';
+import { isDesired, isTerminalState } from '../../../../model/task-state.ts';
 import { compareSeverities } from '../../../../model/summary/severity.ts';
 
 export type Phase = 'running' | 'waiting' | 'stopping' | 'failed' | 'ended';
@@ -23,7 +23,7 @@ interface Names {
 export function phaseOf({ state, desiredState }: Pick<TaskSummary, 'state' | 'desiredState'>): Phase {
   if (state === 'failed' || state === 'rejected' || state === 'orphaned') return 'failed';
   if (isTerminalState(state)) return 'ended';
-  if (desiredState === 'shutdown' || desiredState === 'remove') return 'stopping';
+  if (!isDesired({ desiredState })) return 'stopping';
   return state === 'running' ? 'running' : 'waiting';
 }
 
