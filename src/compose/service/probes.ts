@@ -186,5 +186,9 @@ function sourceOf(
     const near = didYouMean(key, configs.keys());
     throw composeError(mark, `${path}: "${key}" is not declared under top-level \`configs\`.${near}`);
   }
-  return /^(?:https?:|file:)/.test(source) ? source : absolutePath(context, source);
+  if (/^(?:https?:|file:)/.test(source)) return source;
+  // As a path, it would show its password to viewers.
+  if (/^\w+:\/\//.test(source))
+    throw composeError(mark, `${path}: a URL must start with http://, https:// or file://`);
+  return absolutePath(context, source);
 }

@@ -98,6 +98,7 @@ test('contradictions are refused', () => {
     ['image: a, volumes: ["data:/a"], x-artifacts-directory: /a', /target of a task volume/],
     [`${PROCESS}, volumes: [${own('../a')}]`, /inside the task's directory/],
     [`${PROCESS}, volumes: [${own('a', ', subpath: x')}]`, /plain directory/],
+    [`${PROCESS}, x-artifacts: ["ftp://ann:pw@host/a"]`, /a URL must start with http/],
   ];
   for (const [keys, message] of cases) assert.throws(() => load(keys), { code: 'COMPOSE', message }, keys);
 });

@@ -3,6 +3,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { createWriteStream } from 'node:fs';
 import { mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { unescape as percentDecoded } from 'node:querystring';
 import { Readable, Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
@@ -67,7 +68,7 @@ async function download(
   const { sha256 } = artifact;
   // Viewers read the status of a task.
   const source = maskUrl(artifact.source);
-  const response = await fetch(artifact.source, { signal }).catch((cause: unknown) => {
+  const response = await fetch(requestOf(artifact), { signal }).catch((cause: unknown) => {
     signal.throwIfAborted();
     throw new SwarmdError('UNAVAILABLE', `${source} cannot be fetched: ${reasonOf(cause)}`, { cause });
   });
@@ -104,6 +105,21 @@ async function download(
     reporter.stop();
   }
   requireDigest(source, sha256, hash.digest('hex'));
+}
+
+/** `fetch` refuses a URL with credentials. It takes them as a header, which it drops at a redirect to another origin. */
+function requestOf({ source }: Artifact): Request {
+  const url = URL.parse(source);
+  if (url === null)
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `${maskUrl(source)} is not a valid URL; in a password, write / as %2F, ? as %3F and # as %23`,
+    );
+  if (url.username === '' && url.password === '') return new Request(url);
+  const login = Buffer.from(percentDecoded(`${url.username}:${url.password}`)).toString('base64');
+  url.username = '';
+  url.password = '';
+  return new Request(url, { headers: { authorization: `Basic ${login}` } });
 }
 
 /** The error's cause, since `fetch failed` alone is useless. */
