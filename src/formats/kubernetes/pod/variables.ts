@@ -1,15 +1,15 @@
 /**
  * A container's variables, and the command and arguments that refer to them.
  *
- * `$(NAME)` is replaced here wherever the value is known. The node expands only what it alone knows: a secret, a
- * discovery variable, or a placeholder in a command. So no secret value is ever in a spec.
+ * In a variable, `$(NAME)` is replaced here if the value is known, and else by the node. So no secret value is ever in a
+ * spec. In the command and arguments, which viewers read, it is always left to the node.
  */
 import { Buffer } from 'node:buffer';
 import type { Field } from '../../field.ts';
 import type { PayloadKind, PayloadReference } from '../payloads.ts';
 import type { PodContext } from './context.ts';
 import { readFieldRef, readResourceFieldRef } from './downward.ts';
-import { expand, hasVariable, ORDINAL, plainText, type Text, written } from './text.ts';
+import { expand, hasVariable, ORDINAL, type Text, written } from './text.ts';
 
 /** A variable whose value is the content of a secret or config. */
 export interface StoredVariable {
@@ -53,10 +53,7 @@ export class Variables {
 
   /** `env`, `command`, `args` and `expandVariables` of the container's spec. */
   settings(): { env: string[]; command?: string[]; args?: string[]; expandVariables?: true } {
-    const inCommand = (name: string): Text | undefined => {
-      const value = this.valueOf(name);
-      return value === undefined || plainText(value) !== undefined ? value : [{ variable: name }];
-    };
+    const inCommand = (name: string): Text | undefined => this.valueOf(name) && [{ variable: name }];
     const [command = [], args = []] = ['command', 'args'].map((key) =>
       (this.#container.get(key)?.allItems() ?? []).map((word) => this.#expand(word, inCommand)),
     );

@@ -21,7 +21,7 @@ const fromSecret = (name: string, key = 'password', optional = false) => ({
 const web = (container: object, pod: object = {}) =>
   workload('Deployment', 'web', {}, podSpec(container, pod));
 
-test('known variables are expanded at once, and braces stay text', () => {
+test('known variables are expanded at once but not into arguments, and braces stay text', () => {
   const env = [
     { name: 'A', value: '$(MODE)-$(B)-$$(MODE)-$$' },
     { name: 'B', value: '{{.Task.ID}}' },
@@ -33,12 +33,12 @@ test('known variables are expanded at once, and braces stay text', () => {
     settings,
   );
   assert.deepEqual(container.env, [
-    'A=fast-$(B)-$(MODE)-$',
+    'A=fast-$$(B)-$$(MODE)-$',
     'B={{"{{"}}.Task.ID}}',
     'MODE=slow',
     'app.ini=a=1',
   ]);
-  assert.deepEqual([container.args, container.expandVariables], [['slow $(date) $(', ''], undefined]);
+  assert.deepEqual([container.args, container.expandVariables], [['$(MODE) $$(date) $$(', ''], true]);
 });
 
 test('the node expands secrets and placeholders, and nothing else', () => {
