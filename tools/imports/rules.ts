@@ -182,7 +182,7 @@ export const importRules: readonly ImportRule[] = [
   { files: ['manager/images/{plan,records}.ts'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
   {
     files: ['manager/events/*.ts'],
-    mayImport: [...LEAVES, 'manager/api/**', 'manager/events/core/**'],
+    mayImport: [...LEAVES, 'manager/access/caller-scope.ts', 'manager/api/**', 'manager/events/core/**'],
     mayImportTypes: ['manager/history/event-log.ts'],
   },
   { files: ['manager/events/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },

@@ -17,6 +17,7 @@ import {
 import type { Annotations } from '../../model/spec.ts';
 import type { NamedTable, StateView } from '../state/view.ts';
 import { routeFileIds } from '../../model/routes/files.ts';
+import { StoredMessages, type Topic } from './hidden-values.ts';
 
 type SharedTable = 'network' | 'secret' | 'config';
 
@@ -38,6 +39,7 @@ export class CallerScope {
   readonly seesValues: boolean;
   #used: ReadonlySet<string> | null = null;
   #granted: readonly string[] | null = null;
+  #messages: StoredMessages | null = null;
 
   constructor(caller: Caller, view: StateView) {
     this.caller = caller;
@@ -149,6 +151,15 @@ export class CallerScope {
       `${name} (${role}) may not reach ${kind} ${ref.slice(0, 200)}: it has access only to the stacks ${stacks?.join(', ')}`,
       { details: { kind, ref: ref.slice(0, 200) } },
     );
+  }
+
+  /** Stored messages as the caller gets them: without hidden values, and without the names of neighbours. */
+  messages<T>(topic: Topic, value: T): T {
+    return this.redact(this.withoutValues(topic, value));
+  }
+
+  withoutValues<T>(topic: Topic, value: T): T {
+    return this.seesValues ? value : (this.#messages ??= new StoredMessages(this.view)).clean(topic, value);
   }
 
   /** A copy in whose texts the names and ids of neighbours are replaced, except those that `isKnown` to the caller. */

@@ -14,13 +14,15 @@ import { type CallerScope, HIDDEN_NAME } from './caller-scope.ts';
 import type { RouteView } from '../../model/routes/api.ts';
 
 export function shownService(scope: CallerScope, service: ServiceView): ServiceView {
-  const { conditions, dependencyStatus: status } = service;
+  const { conditions, dependencyStatus: status, updateStatus, launch } = service;
+  const topic = { serviceId: service.id };
   const shown = {
     ...service,
-    ...(conditions === undefined ? {} : { conditions: scope.redact(conditions) }),
+    ...scope.withoutValues(topic, { ...(updateStatus && { updateStatus }), ...(launch && { launch }) }),
+    ...(conditions === undefined ? {} : { conditions: scope.messages(topic, conditions) }),
     ...(status?.wait === undefined
       ? {}
-      : { dependencyStatus: { ...status, wait: scope.redact(status.wait) } }),
+      : { dependencyStatus: { ...status, wait: scope.messages(topic, status.wait) } }),
   };
   return scope.seesValues ? shown : maskService(shown);
 }
@@ -42,7 +44,7 @@ export function shownTask(scope: CallerScope, task: TaskView): TaskView {
   const shown = hasProse
     ? {
         ...task,
-        ...scope.redact({
+        ...scope.messages(task, {
           status,
           ...(conditions && { conditions }),
           ...(origin && { origin }),
@@ -100,7 +102,8 @@ function volumesInUse({ visible }: CallerScope, { id }: NodeView): Set<string | 
 /** The messages about a repository's files may quote their values. */
 export function shownStack(scope: CallerScope, stack: StackView): StackView {
   const { source, atomic } = stack;
-  const shown = atomic === undefined ? stack : { ...stack, atomic: scope.redact(atomic) };
+  const shown =
+    atomic === undefined ? stack : { ...stack, atomic: scope.messages({ stack: stack.id }, atomic) };
   if (source === undefined) return shown;
   const text = (message: string): string => (scope.seesValues ? scope.redact(message) : MASK);
   const { applied, problem } = source;
@@ -108,6 +111,7 @@ export function shownStack(scope: CallerScope, stack: StackView): StackView {
     ...shown,
     source: {
       ...source,
+      drift: scope.messages({ stack: stack.id }, source.drift),
       applied: { ...applied, warnings: applied.warnings.map(text) },
       ...(problem && { problem: { ...problem, message: text(problem.message) } }),
     },
@@ -159,5 +163,5 @@ export function shownEvent(scope: CallerScope, event: HistoryEvent): HistoryEven
   // A node's event names no other object, and a host may have the name of a service.
   if (event.kind === 'node') return event;
   const { message, attributes, cause } = event;
-  return { ...event, ...scope.redact({ message, attributes, ...(cause && { cause }) }) };
+  return { ...event, ...scope.messages(event, { message, attributes, ...(cause && { cause }) }) };
 }

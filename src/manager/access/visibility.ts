@@ -109,10 +109,6 @@ function ownTarget<P extends StackTarget>(scope: CallerScope, params: P): P {
   return params;
 }
 
-function redacted<R>(scope: CallerScope, result: R): R {
-  return scope.redact(result);
-}
-
 /** The visible objects of a list, each as it is shown. */
 function listOf<T>(
   isVisible: (scope: CallerScope, object: T) => boolean,
@@ -203,7 +199,11 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
         Object.entries(byId).filter(([id]) => scope.visible.get('service', id) !== undefined),
       ),
   },
-  'service.explain': { params: own('service'), result: redacted },
+  'service.explain': {
+    params: own('service'),
+    result: (scope, result) =>
+      scope.messages({ serviceId: scope.view.byName('service', result.service)?.id ?? '' }, result),
+  },
   'service.forecast': { params: ownService, result: shownForecast },
   'service.create': { result: shownService },
   'service.update': { params: own('service'), result: shownService },
@@ -241,7 +241,10 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
     result: listOf((scope, task) => scope.ownsTask(task), shownTask),
   },
   'task.inspect': { params: ownTask, result: shownTask },
-  'task.explain': { params: ownTask, result: redacted },
+  'task.explain': {
+    params: ownTask,
+    result: (scope, result) => scope.messages(scope.view.get('task', result.task.taskId) ?? {}, result),
+  },
   'task.stats': {
     params: (scope, { service: ref }) => ({
       service: ref === null ? null : scope.find('service or task', ref, serviceOrTaskId),
@@ -258,7 +261,10 @@ const rules: { readonly [M in ApiMethod]: Rule<ApiParams<M>, ApiResult<M>> } = {
 
   'stack.list': { result: listOf((scope, { id }) => scope.seesStack(id), shownStack) },
   'stack.inspect': { params: existingStack, result: shownStack },
-  'stack.history': { params: existingStack, result: redacted },
+  'stack.history': {
+    params: existingStack,
+    result: (scope, result, { stack }) => scope.messages({ stack }, result),
+  },
   'stack.revision': { params: existingStack },
   'stack.plan': { params: ownTarget, result: shownChanges },
   'stack.forecast': { params: ownTarget, result: shownForecast },

@@ -34,6 +34,7 @@ import { type Directions, directionsOf, hasRoomForKeepalive, scanIntervalMs } fr
 import { type ListenProbe, probeManagers } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
 import { BroadcastPace } from './core/pace.ts';
+import { cleanStatus } from '../access/hidden-values.ts';
 import { StatusBatcher } from './status-batcher.ts';
 import { KeepaliveResponder } from './keepalives.ts';
 import { type OpenSession, SessionWriter } from './session-writer.ts';
@@ -326,10 +327,11 @@ export class DispatcherServer {
     const nodeId = requirePeer(context);
     if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
     const { store } = this.#dependencies;
-    const actions = parseReports(nodeId, params).filter(({ id }) => {
-      const task = store.get('task', id);
+    const actions = parseReports(nodeId, params).flatMap((report) => {
+      const task = store.get('task', report.id);
       // A global service's task names its node before the scheduler admits it. A report must not skip that step.
-      return task?.nodeId === nodeId && compareTaskStates(task.status.state, 'assigned') >= 0;
+      if (task?.nodeId !== nodeId || compareTaskStates(task.status.state, 'assigned') < 0) return [];
+      return { ...report, status: cleanStatus(store, task, report.status) };
     });
     if (actions.length > 0) await this.#reports.commit(actions);
     return null;

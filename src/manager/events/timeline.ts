@@ -3,6 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import type { Coverage, Timeline, TimeRange } from '../../model/history/event-api.ts';
 import type { HistoryEvent } from '../../model/history/event.ts';
+import { CallerScope } from '../access/caller-scope.ts';
 import { nearest } from '../api/lookup.ts';
 import type { EventQuery } from '../history/event-log.ts';
 import { stackOf } from './core/entry.ts';
@@ -33,6 +34,7 @@ export async function timelineOf(
   const [{ kind, name }] = found;
   const ids = found.map(({ id }) => id);
   const matches = (event: HistoryEvent): boolean => isVisible(context.caller, event);
+  const scope = new CallerScope(context.caller, context.view);
   const story = new Story();
   const gaps = new Map<number, Coverage['gaps'][number]>();
   for (let after: string | undefined; ; ) {
@@ -40,7 +42,7 @@ export async function timelineOf(
       { ...range, after, about: ids, matches, limit: PAGE_EVENTS },
       signal,
     );
-    for (const event of page.events) story.add(event);
+    for (const event of page.events) story.add(scope.withoutValues(event, event));
     for (const gap of page.gaps) gaps.set(gap.fromMs, gap);
     after = page.cursor;
     if (page.hasMore) continue;

@@ -17,7 +17,7 @@ import { nodeSummary } from '../../model/summary/node.ts';
 import { serviceSummary } from '../../model/summary/service.ts';
 import { matchesFilter, taskSummary } from '../../model/summary/task.ts';
 import type { RaftStatus } from '../../raft/types.ts';
-import type { CallerScope } from '../access/caller-scope.ts';
+import { type CallerScope, isRestricted } from '../access/caller-scope.ts';
 import { shownWarnings } from '../access/shown.ts';
 import { nodeView } from '../api/node-view.ts';
 import { healthViewOf } from '../api/services.ts';
@@ -77,10 +77,10 @@ export class Rows {
   service(scope: CallerScope, service: Service): ServiceSummary | undefined {
     if (service.pendingDelete || !scope.owns(service)) return undefined;
     const { row } = this.#services.getOrInsertComputed(service.id, () => this.#entryOf(service));
-    if (!scope.isScoped || row.problems.length === 0) return row;
+    if (!isRestricted(scope.caller) || row.problems.length === 0) return row;
     const problems = row.problems.map(({ what, why, help, ...codes }) => ({
       ...codes,
-      ...scope.redact({ what, why, help }),
+      ...scope.messages({ serviceId: service.id }, { what, why, help }),
     }));
     return { ...row, problems };
   }
@@ -91,7 +91,7 @@ export class Rows {
     const service = this.#source.view.get('service', task.serviceId);
     const viewed = withHeldUpdate(withConditions(task), service);
     const row = taskSummary(viewed, service?.pendingDelete === true ? undefined : service);
-    return scope.isScoped && row.reason !== '' ? { ...row, reason: scope.redact(row.reason) } : row;
+    return row.reason === '' ? row : { ...row, reason: scope.messages(task, row.reason) };
   }
 
   forget(nodeIds: Iterable<string>, serviceIds: Iterable<string>): void {

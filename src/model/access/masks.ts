@@ -6,19 +6,24 @@ import type {
   ContainerSpec,
   DockerEcho,
   HookAction,
-  Mount,
   NetworkSpec,
   Probe,
+  ProbeAction,
   ServiceSpec,
   TaskSpec,
 } from '../spec.ts';
 import type { DependencyStatus } from '../status/dependency-status.ts';
+import { indexValues, MASK, withoutValues } from './value-search.ts';
 
-/** Stands for a hidden value. The cluster accepts no spec that has it. */
-export const MASK = '<hidden by swarmd>';
+export { MASK };
 
-function maskValues(options: Labels): Labels {
-  return Object.fromEntries(Object.keys(options).map((name) => [name, MASK]));
+/** Gets each hidden value, and returns what is shown for it. */
+type Hide = (value: string) => string;
+
+const mask: Hide = () => MASK;
+
+function hidingValues(hide: Hide): (options: Labels) => Labels {
+  return (options) => Object.fromEntries(Object.entries(options).map(([name, value]) => [name, hide(value)]));
 }
 
 /** The object with `change` applied to one member, if it has that. */
@@ -32,53 +37,109 @@ function changing<T extends object, K extends keyof T>(
 }
 
 /** Hides the user, the password and the query of a URL. */
-export function maskUrl(url: string): string {
-  return url.replace(/^(\w+:\/\/)[^/]*@/, `$1${MASK}@`).replace(/^(\w+:\/\/[^?]*\?).*/s, `$1${MASK}`);
+export function maskUrl(url: string, hide: Hide = mask): string {
+  // A password with a bare `/` makes the URL invalid, and is still a password.
+  const user = URL.canParse(url) ? /^(\w+:\/\/)([^/?]*)(?=@)/ : /^(\w+:\/\/)(.*)(?=@)/s;
+  const replace = (_all: string, start: string, value: string): string => start + hide(value);
+  return url.replace(user, replace).replace(/^(\w+:\/\/[^?]*\?)(.+)/s, replace);
 }
 
-function maskMount(mount: Mount): Mount {
-  return changing(mount, 'volume', (volume) => changing(volume, 'driverOptions', maskValues));
+function changingProbes(
+  container: ContainerSpec,
+  change: (action: ProbeAction) => ProbeAction,
+): ContainerSpec {
+  return changing(container, 'probes', (probes) =>
+    Object.fromEntries(
+      Object.entries(probes).map(([name, probe]) => [name, changing(probe as Probe, 'action', change)]),
+    ),
+  );
 }
 
-function maskProbe(probe: Probe): Probe {
-  const { action } = probe;
-  return action.kind === 'http' ? { ...probe, action: changing(action, 'headers', maskValues) } : probe;
-}
-
-function maskHook(action: HookAction): HookAction {
-  if (action.kind === 'exec')
-    return { ...action, command: action.command.map((word, i) => (i > 0 ? MASK : word)) };
-  return action.kind === 'http' ? changing(action, 'headers', maskValues) : action;
-}
-
-function maskContainer(container: ContainerSpec): ContainerSpec {
+function hideInContainer(container: ContainerSpec, hide: Hide): ContainerSpec {
+  const values = hidingValues(hide);
+  const hook = (action: HookAction): HookAction => {
+    if (action.kind === 'exec')
+      return { ...action, command: action.command.map((word, i) => (i > 0 ? hide(word) : word)) };
+    return action.kind === 'http' ? changing(action, 'headers', values) : action;
+  };
   let masked: ContainerSpec = {
     ...container,
-    env: container.env.map((entry) => entry.replace(/=.*/s, `=${MASK}`)),
-    mounts: container.mounts.map(maskMount),
+    env: container.env.map((entry) => entry.replace(/(?<==).*/s, hide)),
+    mounts: container.mounts.map((mount) =>
+      changing(mount, 'volume', (volume) => changing(volume, 'driverOptions', values)),
+    ),
   };
-  masked = changing(masked, 'probes', (probes) =>
-    Object.fromEntries(Object.entries(probes).map(([name, probe]) => [name, maskProbe(probe as Probe)])),
-  );
+  masked = changingProbes(masked, (one) => (one.kind === 'http' ? changing(one, 'headers', values) : one));
   masked = changing(masked, 'hooks', (hooks) =>
-    changing(changing(hooks, 'postStart', maskHook), 'preStop', maskHook),
+    changing(changing(hooks, 'postStart', hook), 'preStop', hook),
   );
-  masked = changing(masked, 'deviceRequests', (all) =>
-    all.map((one) => changing(one, 'options', maskValues)),
+  masked = changing(masked, 'deviceRequests', (all) => all.map((one) => changing(one, 'options', values)));
+  return changing(masked, 'artifacts', (all) =>
+    all.map((one) => ({ ...one, source: maskUrl(one.source, hide) })),
   );
-  return changing(masked, 'artifacts', (all) => all.map((one) => changing(one, 'source', maskUrl)));
+}
+
+/** The one list of a task's hidden settings, for masking them and for finding them in messages. */
+function hideInTask(spec: TaskSpec, hide: Hide): TaskSpec {
+  const values = hidingValues(hide);
+  const masked = mapContainers(spec, (container) => hideInContainer(container, hide));
+  return {
+    ...changing(masked, 'logDriver', (log) => changing(log, 'options', values)),
+    networks: spec.networks.map((network) => changing(network, 'driverOptions', values)),
+  };
+}
+
+/** A value as it is written, and without the escapes of templates and of `$(NAME)`. */
+function spellingsOf(value: string): string[] {
+  const filled = value.replace(/\{\{"(\{\{?)"\}\}/g, '$1');
+  return [...new Set([value, filled, filled.replaceAll('$$', '$')])];
+}
+
+/** The values that {@link maskTaskSpec} hides. */
+export function hiddenValuesOf(spec: TaskSpec): string[] {
+  const values: string[] = [];
+  hideInTask(spec, (value) => {
+    values.push(value);
+    return MASK;
+  });
+  return values.flatMap(spellingsOf);
+}
+
+const COMMON_WORD =
+  /^(?:true|false|none|null|auto|default|local|localhost|127\.0\.0\.1|0\.0\.0\.0|https?|bind|tmpfs|error|warn|warning|info|debug)$/i;
+
+/** Whether so many settings have this value that its appearance elsewhere is no copy. */
+export function isCommonWord(word: string): boolean {
+  return COMMON_WORD.test(word) || MASK.includes(word);
+}
+
+/** Hides the values of variables where a file's `$(NAME)` or `${NAME}` copied them into settings that are shown. */
+function maskCopies(container: ContainerSpec): ContainerSpec {
+  const values = container.env.flatMap((entry) => /(?<==).*/s.exec(entry)?.[0] ?? []);
+  if (values.length === 0) return container;
+  const index = indexValues(values.flatMap(spellingsOf));
+  const text = (one: string): string => withoutValues(one, [index], { isKnown: isCommonWord });
+  const words = (all: readonly string[]): string[] => all.map(text);
+  let masked = changing(changing(container, 'command', words), 'args', words);
+  masked = changing(masked, 'healthCheck', (check) => changing(check, 'test', words));
+  masked = changing(masked, 'mounts', (all) =>
+    all.map((mount) =>
+      mount.type === 'bind'
+        ? changing(mount, 'source', text)
+        : changing(mount, 'volume', (volume) => changing(volume, 'subpath', text)),
+    ),
+  );
+  return changingProbes(masked, (action) => {
+    if (action.kind === 'exec') return changing(action, 'command', words);
+    return action.kind === 'http' ? changing(action, 'path', text) : action;
+  });
 }
 
 /** The tasks of a service share their spec, and the serializers of lists cache by identity. */
 const maskedTasks = new WeakMap<TaskSpec, TaskSpec>();
 
 export function maskTaskSpec(spec: TaskSpec): TaskSpec {
-  return maskedTasks.getOrInsertComputed(spec, () => ({
-    ...changing(mapContainers(spec, maskContainer), 'logDriver', (log) =>
-      changing(log, 'options', maskValues),
-    ),
-    networks: spec.networks.map((network) => changing(network, 'driverOptions', maskValues)),
-  }));
+  return maskedTasks.getOrInsertComputed(spec, () => hideInTask(mapContainers(spec, maskCopies), mask));
 }
 
 /** A client may have stored anything in an echo. */
@@ -106,7 +167,7 @@ export function maskService<T extends Service>(service: T): T {
 }
 
 export function maskNetworkSpec(spec: NetworkSpec): NetworkSpec {
-  return changing(withoutEcho(spec), 'driverOptions', maskValues);
+  return changing(withoutEcho(spec), 'driverOptions', hidingValues(mask));
 }
 
 /** The path of a value that is, or has, the mask; null if there is none. */

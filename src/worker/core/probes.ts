@@ -132,6 +132,9 @@ export function probeName(action: ProbeAction): string {
     case 'grpc':
       return `gRPC :${action.port}${action.service ? `/${action.service}` : ''}`;
     case 'exec':
-      return action.command.join(' ').slice(0, 60);
+      // A word that was cut may be the start of a hidden value, too short to be recognized and removed.
+      return action.command
+        .join(' ')
+        .replace(/^(.{60}).+/s, (_all, start: string) => start.replace(/\S*$/, '…'));
   }
 }

@@ -9,7 +9,7 @@ import type { HookAction } from '../../model/spec.ts';
 import { namedContainers, runningNames } from '../core/pod-checks.ts';
 import type { ProbeResult } from '../core/probes.ts';
 import type { Runtime } from '../types.ts';
-import { inContainer, type Probed, runAction } from './probe-actions.ts';
+import { inContainer, named, type Probed, runAction } from './probe-actions.ts';
 
 /** How long a start hook waits for its port to open. */
 export const HOOK_CONNECT_WAIT_MS = 30_000;
@@ -33,7 +33,9 @@ async function runHook(action: HookAction, limitMs: number | null, run: HookRun)
   // As in Kubernetes, the request only has to be answered.
   const isAnyStatus = action.kind === 'http' && (action.statusMin ?? action.statusMax) === undefined;
   const lenient = isAnyStatus ? { ...action, statusMin: 100, statusMax: 999 } : action;
-  return await runAction(runtime, taskId, lenient, limitMs, clock, signal);
+  // The arguments of a hook are hidden from viewers.
+  const shown = action.kind === 'exec' ? { ...action, command: action.command.slice(0, 1) } : action;
+  return named(shown, await runAction(runtime, taskId, lenient, limitMs, clock, signal));
 }
 
 /** Runs a start hook, without a time limit. Never rejects. An outage of the runtime is no failure of the hook. */

@@ -16,14 +16,15 @@ const OUTPUT_CHARACTERS_MAX = 200;
 export type Probed = Pick<Runtime, 'open' | 'addressOf'>;
 
 /** Runs a probe against a task. Never rejects. */
-export function runProbe(
+export async function runProbe(
   runtime: Probed,
   taskId: TaskId,
   probe: Probe,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<ProbeResult> {
-  return runAction(runtime, taskId, probe.action, probe.timeoutMs ?? PROBE_TIMEOUT_MS, clock, signal);
+  const { action, timeoutMs = PROBE_TIMEOUT_MS } = probe;
+  return named(action, await runAction(runtime, taskId, action, timeoutMs, clock, signal));
 }
 
 /** Makes commands run in one container of a pod. The main container's name is ''. */
@@ -39,7 +40,7 @@ export function inContainer(runtime: Probed, container: string): Probed {
   };
 }
 
-/** Like {@link runProbe}. A `timeoutMs` of null sets no limit. */
+/** Like {@link runProbe}, but the output does not name the action. A `timeoutMs` of null sets no limit. */
 export async function runAction(
   runtime: Probed,
   taskId: TaskId,
@@ -72,13 +73,13 @@ export async function runAction(
   };
   try {
     const failure = await Promise.race([act(watched, taskId, action, inner.signal), ended]);
-    return failure === '' ? { passed: true, output: '' } : { passed: false, output: named(action, failure) };
+    return { passed: failure === '', output: failure };
   } catch (error) {
     const reason = inner.signal.aborted ? inner.signal.reason : error;
     const isOutage =
       (inner.signal.aborted && !hasResponded) ||
       (reason instanceof SwarmdError && reason.details['waits'] === true);
-    return { passed: false, output: named(action, errorMessage(reason)), ...(isOutage && { isOutage }) };
+    return { passed: false, output: errorMessage(reason), ...(isOutage && { isOutage }) };
   } finally {
     timer?.cancel();
     signal.removeEventListener('abort', onAbort);
@@ -87,8 +88,9 @@ export async function runAction(
   }
 }
 
-function named(action: ProbeAction, failure: string): string {
-  return `${probeName(action)}: ${failure}`;
+/** Starts the output of a failure with what failed. */
+export function named(action: ProbeAction, result: ProbeResult): ProbeResult {
+  return result.passed ? result : { ...result, output: `${probeName(action)}: ${result.output}` };
 }
 
 /** Returns why the action failed, or '' on success. */

@@ -10,7 +10,8 @@ import type { AssignedNetwork, ServiceRecord } from '../../../src/model/session/
 import type { ContainerSpec, PortConfig } from '../../../src/model/spec.ts';
 import { hasPlainBraces, templateProblem } from '../../../src/model/task-template.ts';
 import { validateServiceSpec } from '../../../src/model/validation/service.ts';
-import { CONCEALED, CONCEALED_LABEL, withoutValues } from '../../../src/model/variables/concealed.ts';
+import { indexValues, MASK, withoutValues } from '../../../src/model/access/value-search.ts';
+import { CONCEALED_LABEL } from '../../../src/model/variables/concealed.ts';
 import { discoveredServices, type ServiceVariables } from '../../../src/worker/core/variables/discovery.ts';
 import { DISCOVERY_BYTES_MAX, resolveVariables } from '../../../src/worker/core/variables/environment.ts';
 import { makeTask } from '../../support/fixtures/worker.ts';
@@ -193,14 +194,14 @@ test("the engine's descriptions of a container lose the values and nothing else"
       State: { Health: { Log: [{ Output: `denied: ${pass}` }] } },
       Config: { Labels, Env: [`PASS=${pass}`, 'A=1'], Entrypoint: ['run'], Cmd: ['-p', word] },
     }).replace(/\}$/, ',"Limit":9223372036854775807}\n');
-  assert.equal(withoutConcealed(described('sesame', 'u:sesame')), described(CONCEALED, CONCEALED));
+  assert.equal(withoutConcealed(described('sesame', 'u:sesame')), described(MASK, MASK));
   assert.doesNotMatch(
     withoutConcealed(JSON.stringify([{ Id: 'c', Labels, Command: 'run -p u:sesame' }])),
     /sesame/,
   );
   assert.ok(['/containers/json', '/containers/a/json', '/system/df'].every(describesContainers));
   assert.equal(
-    withoutValues('exec: "a\\"bcd": line two', ['a"bcd', 'one\nline two']),
-    `exec: "${CONCEALED}": ${CONCEALED}`,
+    withoutValues('exec: "a\\"bcd": line two', [indexValues(['a"bcd', 'one\nline two'])]),
+    `exec: "${MASK}": ${MASK}`,
   );
 });

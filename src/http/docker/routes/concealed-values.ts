@@ -1,10 +1,6 @@
 /** Hides the values of variables from secrets and configs in the engine's descriptions of containers (ADR 75). */
-import {
-  CONCEALED,
-  CONCEALED_LABEL,
-  type Concealed,
-  withoutValues,
-} from '../../../model/variables/concealed.ts';
+import { indexValues, MASK, withoutValues } from '../../../model/access/value-search.ts';
+import { CONCEALED_LABEL, type Concealed } from '../../../model/variables/concealed.ts';
 
 type Labels = Readonly<Record<string, string>> | null;
 
@@ -56,24 +52,25 @@ function conceal(container: Container): void {
   const concealed = concealedOf(config?.Labels ?? container.Labels);
   if (concealed === null) return;
   if (container.Command !== undefined && concealed.command.length + concealed.args.length > 0)
-    container.Command = CONCEALED;
+    container.Command = MASK;
   if (config === undefined) return;
   const values: string[] = [];
   const hide = (value: string): string => {
     values.push(value);
-    return CONCEALED;
+    return MASK;
   };
   const hideAt = (words: string[], indexes: readonly number[]): string[] =>
     words.map((word, index) => (indexes.includes(index) ? hide(word) : word));
   config.Entrypoint &&= hideAt(config.Entrypoint, concealed.command);
   config.Cmd &&= hideAt(config.Cmd, concealed.args);
-  const shown = (word: string): string => (values.includes(word) ? CONCEALED : word);
+  const shown = (word: string): string => (values.includes(word) ? MASK : word);
   container.Path &&= shown(container.Path);
   container.Args &&= container.Args.map(shown);
   config.Env &&= config.Env.map((entry) => {
     const name = entry.split('=', 1)[0] ?? '';
     return concealed.env.includes(name) ? `${name}=${hide(entry.slice(name.length + 1))}` : entry;
   });
-  if (state?.Error) state.Error = withoutValues(state.Error, values);
-  for (const run of state?.Health?.Log ?? []) run.Output &&= withoutValues(run.Output, values);
+  const indexes = [indexValues(values)];
+  if (state?.Error) state.Error = withoutValues(state.Error, indexes);
+  for (const run of state?.Health?.Log ?? []) run.Output &&= withoutValues(run.Output, indexes);
 }

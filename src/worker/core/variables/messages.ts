@@ -1,8 +1,8 @@
-/** Removes the values of variables from secrets and configs from the texts that become a task's status. */
+/** Removes the values of variables from secrets and configs from what a node logs and stores of its tasks. */
 import { Buffer } from 'node:buffer';
 import type { TaskId } from '../../../model/ids.ts';
 import { containersOf } from '../../../model/pod.ts';
-import { CONCEALED, withoutValues } from '../../../model/variables/concealed.ts';
+import { indexValues, MASK, withoutValues } from '../../../model/access/value-search.ts';
 import type { AssignmentTables } from '../assignments.ts';
 import type { Observation, WorkerEvent, WorkerState } from '../local-task.ts';
 
@@ -22,11 +22,9 @@ export function concealedEvent(
       ),
     );
     // A restarted daemon has no payloads until it reaches the managers. Only the start of a message is swarmd's own.
-    if (payloads.includes(undefined)) return text.replace(/: .*/s, `: ${CONCEALED}`);
-    return withoutValues(
-      text,
-      payloads.map((data = '') => Buffer.from(data, 'base64').toString()),
-    );
+    if (payloads.includes(undefined)) return text.replace(/: .*/s, `: ${MASK}`);
+    const values = payloads.map((data = '') => Buffer.from(data, 'base64').toString());
+    return withoutValues(text, [indexValues(values)]);
   };
   const observation = (seen: Observation): Observation => {
     const { taskId, error, reason } = seen;

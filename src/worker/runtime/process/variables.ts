@@ -2,7 +2,8 @@
 import { chmod, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
-import { CONCEALED, type Concealed } from '../../../model/variables/concealed.ts';
+import { MASK } from '../../../model/access/value-search.ts';
+import type { Concealed } from '../../../model/variables/concealed.ts';
 import type { ProcessRecord } from './task-directory.ts';
 
 /** Ends the name of a task's file of concealed values. It is beside the directory of its secrets, which the task owns. */
@@ -27,7 +28,7 @@ export async function storeConcealed(
   await writeFile(path, JSON.stringify(values), { mode: 0o600 });
   return {
     ...record,
-    argv: hasWords ? [CONCEALED] : record.argv,
+    argv: hasWords ? [MASK] : record.argv,
     env: Object.fromEntries(entries.filter(([name]) => !concealed.env.includes(name))),
     variablesFile: path,
   };

@@ -1,0 +1,130 @@
+/**
+ * Removes from messages the values that viewers do not get. Engines, probes and hooks quote them when they fail.
+ *
+ * The leader cleans each status that a node reports, so whatever is composed of statuses is clean too: conditions,
+ * explanations, events, alerts and the notes of revisions. A viewer's reads are cleaned again, for what older leaders stored.
+ */
+import { Buffer } from 'node:buffer';
+import { hiddenValuesOf, isCommonWord, maskTaskSpec, maskUrl } from '../../model/access/masks.ts';
+import { indexValues, type ValueIndex, withoutValues } from '../../model/access/value-search.ts';
+import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
+import { type Service, STACK_LABEL, type Task, type TaskStatus } from '../../model/objects.ts';
+import type { TaskSpec } from '../../model/spec.ts';
+import { AWAITS_PORT_MESSAGE, EXIT_UNCONFIRMED } from '../../model/status/texts.ts';
+import { taskStateOwner } from '../../model/task-state.ts';
+import type { StateView } from '../state/view.ts';
+
+/** Conditions are derived from these words of a status, so they stay whatever a value is. */
+const PARSED_WORDS = [
+  'task: non-zero exit',
+  'out of memory',
+  EXIT_UNCONFIRMED,
+  AWAITS_PORT_MESSAGE,
+  ...Object.keys(taskStateOwner),
+].join('\n');
+
+/** By the spec that holds the values. */
+const indexes = new WeakMap<object, ValueIndex>();
+const shownTexts = new WeakMap<TaskSpec, string>();
+
+/** A message may quote one part of a value: the password in a URL, an option of a mount, a word of a script. */
+function withParts(value: string): string[] {
+  const words = value.split(/[^\w.+%~-]+/).filter((word) => !/^[A-Z]?[a-z]{0,11}$/.test(word));
+  return [value, ...words, ...(value.match(/(?<=[=:])[^\s,;&@:"']+/g) ?? [])];
+}
+
+function indexesOf(view: StateView, spec: TaskSpec): ValueIndex[] {
+  const cached = (owner: object, values: () => string[]): ValueIndex =>
+    indexes.getOrInsertComputed(owner, () => indexValues(values()));
+  const networks = spec.networks.flatMap(({ target }) => view.get('network', target)?.spec ?? []);
+  const payloads = [
+    ...secretIdsOf(spec).flatMap((id) => view.get('secret', id)?.spec ?? []),
+    ...configIdsOf(spec).flatMap((id) => view.get('config', id)?.spec ?? []),
+  ];
+  return [
+    cached(spec, () => hiddenValuesOf(spec).flatMap(withParts)),
+    ...networks.map((one) => cached(one, () => Object.values(one.driverOptions).flatMap(withParts))),
+    ...payloads.map((one) => cached(one, () => [Buffer.from(one.data, 'base64').toString()])),
+  ];
+}
+
+function leavesOf(value: unknown): unknown[] {
+  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(leavesOf) : [value];
+}
+
+type Cleaner = (message: string) => string;
+
+/** A word that viewers read in the specs or `names` stays: a gap in an image's name would tell the value. */
+function cleanerOf(view: StateView, specs: readonly TaskSpec[], names: readonly string[]): Cleaner {
+  const all = [...new Set(specs.flatMap((spec) => indexesOf(view, spec)))];
+  const shownText = (spec: TaskSpec): string =>
+    shownTexts.getOrInsertComputed(spec, () => leavesOf(maskTaskSpec(spec)).join('\n'));
+  const isKnown = (words: string): boolean =>
+    isCommonWord(words) ||
+    [PARSED_WORDS, ...names, ...specs.map(shownText)].some((one) => one.includes(words));
+  return (message) =>
+    withoutValues(message, all, { mayBeCut: true, isKnown }).replace(/\bhttps?:\/\/[^\s"<]+/gi, (url) =>
+      maskUrl(url),
+    );
+}
+
+/** The status that a node reported for the task, as it may be stored. */
+export function cleanStatus(view: StateView, task: Task, status: TaskStatus): TaskStatus {
+  // Most statuses are one word.
+  if (status.error === '' && !status.message.includes(' ')) return status;
+  const clean = cleanerOf(view, [task.spec], [task.serviceAnnotations.name]);
+  return { ...status, message: clean(status.message), error: clean(status.error) };
+}
+
+/** What a message is about: a service, or else a stack. */
+export interface Topic {
+  readonly serviceId?: string;
+  readonly stack?: string;
+}
+
+/** Cleans stored messages by the specs that one state still has. */
+export class StoredMessages {
+  readonly #view: StateView;
+  readonly #cleaners = new Map<string, Cleaner>();
+  #stacks: ReadonlyMap<string | undefined, Service[]> | null = null;
+
+  constructor(view: StateView) {
+    this.#view = view;
+  }
+
+  /** A copy with every message in it cleaned. Ids, names and codes have no space, and stay. */
+  clean<T>(topic: Topic, value: T): T {
+    if (Array.isArray(value)) return value.map((item: unknown) => this.clean(topic, item)) as T;
+    if (typeof value === 'object' && value !== null)
+      return Object.fromEntries(
+        Object.entries(value).map(([key, one]) => [key, this.clean(topic, one)]),
+      ) as T;
+    if (typeof value !== 'string' || !value.includes(' ')) return value;
+    const key = topic.serviceId ?? `/${topic.stack ?? ''}`;
+    return this.#cleaners.getOrInsertComputed(key, () => this.#cleanerOf(topic))(value) as T;
+  }
+
+  #cleanerOf(topic: Topic): Cleaner {
+    const services = this.#servicesOf(topic);
+    const specs = services.flatMap(({ id, spec, previousSpec = spec }) => {
+      const versions = new Map<number, TaskSpec>();
+      for (const task of this.#view.tasksOfService(id)) versions.set(task.specVersion, task.spec);
+      return [spec.task, previousSpec.task, ...versions.values()];
+    });
+    const names = services.map(({ spec }) => spec.name);
+    return cleanerOf(this.#view, specs, names);
+  }
+
+  #servicesOf({ serviceId, stack }: Topic): Service[] {
+    const view = this.#view;
+    if (serviceId === undefined) {
+      this.#stacks ??= Map.groupBy(view.all('service'), ({ spec }) => spec.labels[STACK_LABEL]);
+      return stack === undefined ? [] : (this.#stacks.get(stack) ?? []);
+    }
+    // A service that waits quotes the error of its dependency, which may wait too.
+    const found = new Set([view.get('service', serviceId)]);
+    for (const one of found)
+      for (const { service } of one?.spec.dependsOn ?? []) found.add(view.byName('service', service));
+    return [...found].filter((one) => one !== undefined);
+  }
+}

@@ -1,0 +1,88 @@
+/** Finds hidden values in text and replaces them. The cost of a search grows with the text, not with the values. */
+
+/** Stands for a hidden value. The cluster accepts no spec that has it. */
+export const MASK = '<hidden by swarmd>';
+
+/** Shorter values are not searched for: they occur in any text, and the gaps would give them away. */
+const SEARCHED_LENGTH_MIN = 4;
+/** This much of a value's start counts as the value where a message may have been cut. */
+const CUT_LENGTH_MIN = 6;
+/** This much counts anywhere, which also bounds the work at each place of a text. */
+const CERTAIN_LENGTH = 64;
+
+/** What is searched for, sorted. */
+export interface ValueIndex {
+  readonly forms: readonly string[];
+}
+
+/** Indexes the values: whole, by lines, and as programs quote them. */
+export function indexValues(values: readonly string[]): ValueIndex {
+  const forms = values.flatMap((value) => [
+    value,
+    JSON.stringify(value).slice(1, -1),
+    ...value.split('\n').map((line) => line.trim()),
+  ]);
+  return { forms: [...new Set(forms)].filter((form) => form.length >= SEARCHED_LENGTH_MIN).sort() };
+}
+
+export interface SearchOptions {
+  /** The text may quote something that was cut, at its end or before `…` or `: `. */
+  readonly mayBeCut?: boolean;
+  /** Whether a match stays. It gets the match with the rest of the words in which that starts and ends. */
+  readonly isKnown?: (words: string) => boolean;
+}
+
+/** The text with one mask for each run of values. Values that overlap leave nothing of each other. */
+export function withoutValues(
+  text: string,
+  indexes: readonly ValueIndex[],
+  { mayBeCut = false, isKnown }: SearchOptions = {},
+): string {
+  let result = '';
+  let done = 0;
+  for (let at = 0; at < text.length; ) {
+    let length = 0;
+    for (const index of indexes) length = Math.max(length, matchLength(index, text, at, mayBeCut));
+    if (length > 0 && at + length > done && isKnown?.(wordsAround(text, at, at + length)) !== true) {
+      if (at > done || result === '') result += text.slice(done, at) + MASK;
+      done = at + length;
+    }
+    at += length >= CERTAIN_LENGTH ? length : 1;
+  }
+  return result + text.slice(done);
+}
+
+/** The length of the longest value that starts at `at`; 0 if none does. */
+function matchLength({ forms }: ValueIndex, text: string, at: number, mayBeCut: boolean): number {
+  let found = 0;
+  // The forms from `low` to `high` begin with the characters read so far.
+  let [low, high] = [0, forms.length];
+  for (let length = 1; at + length <= text.length; length++) {
+    const end = at + length;
+    const code = text.charCodeAt(end - 1);
+    low = lowerBound(forms, low, high, length - 1, code);
+    high = lowerBound(forms, low, high, length - 1, code + 1);
+    if (low === high) break;
+    const isCut = mayBeCut && length >= CUT_LENGTH_MIN && /^(?:$|…|: )/.test(text.slice(end, end + 2));
+    if (isCut || length >= CERTAIN_LENGTH || forms[low]?.length === length) found = length;
+  }
+  return found;
+}
+
+/** The first form in the range whose character at `place` is at least `code`. */
+function lowerBound(forms: readonly string[], from: number, to: number, place: number, code: number): number {
+  let [low, high] = [from, to];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((forms[middle] ?? '').charCodeAt(place) >= code) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
+function wordsAround(text: string, start: number, end: number): string {
+  let [from, to] = [start, end];
+  while (start - from < CERTAIN_LENGTH && /\w/.test(text.charAt(from - 1))) from--;
+  while (to - end < CERTAIN_LENGTH && /\w/.test(text.charAt(to))) to++;
+  return text.slice(from, to);
+}
