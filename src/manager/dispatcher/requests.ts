@@ -165,7 +165,7 @@ export function sessionIdOf(params: unknown): string {
 }
 
 const names = z.array(z.string()).max(NEEDS_NAMES_MAX);
-const neededNames = z.object({ images: names, services: names });
+const neededNames = z.object({ images: names, services: names, volumes: names.optional() });
 
 /** Never truncates: a name that went unanswered would count as not needed. */
 export function parseNeededNames(params: unknown): NeededNames {
@@ -173,7 +173,7 @@ export function parseNeededNames(params: unknown): NeededNames {
   if (parsed.success) return parsed.data;
   throw new SwarmdError(
     'INVALID_ARGUMENT',
-    `images and services must be lists of at most ${NEEDS_NAMES_MAX} names`,
+    `images, services and volumes must be lists of at most ${NEEDS_NAMES_MAX} names`,
   );
 }
 

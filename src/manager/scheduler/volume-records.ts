@@ -38,6 +38,9 @@ import {
   requiredData,
 } from './volume-data.ts';
 import { currentHolder, existingVolumes, reportsVolume, volumeIndex } from '../state/volume-index.ts';
+import { constraintsHold } from '../../model/placement/constraint.ts';
+import { waitingTasks } from '../state/waiting-tasks.ts';
+import { requiredOf } from './filters.ts';
 
 function write(before: VolumeLocation | undefined, object: VolumeLocation): Action {
   return before === undefined
@@ -173,7 +176,26 @@ export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
       }
     }
   }
+  for (const task of view.derived(waitingTasks).pending.values()) {
+    for (const volume of localVolumes(task)) {
+      const record = actions.has(volume.id) ? null : awaitedData(view, volume, task);
+      if (record !== null) actions.set(volume.id, write(undefined, record));
+    }
+  }
   return { actions: [...actions.values()], wakeAt: null, notes: [] };
+}
+
+/** A record for required data that is older than its service, while the first task waits for the one node that has it. */
+function awaitedData(view: StateView, volume: LocalVolume, task: Task): VolumeLocation | null {
+  const index = view.derived(volumeIndex);
+  if (task.nodeId !== '' || (task.slot > 1 && !volume.isPerSlot) || index.records(volume.name).length > 0)
+    return null;
+  const [node, other] = index.reporters
+    .get(volume.name)
+    .filter((one) => constraintsHold(requiredOf(task), one));
+  if (node === undefined || other !== undefined) return null;
+  const record = recordOf(view, volume, task, node.id);
+  return isRequiredData(record) ? record : null;
 }
 
 /** The service's records, of any slot, whose volumes its spec may still mount. */

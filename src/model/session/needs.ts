@@ -10,4 +10,6 @@ export interface NeededNames {
   readonly images: readonly string[];
   /** Ids; needed while the service exists. */
   readonly services: readonly string[];
+  /** Needed while a service exists under the name that used them. Older nodes and leaders omit it. */
+  readonly volumes?: readonly string[] | undefined;
 }

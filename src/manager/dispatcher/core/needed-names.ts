@@ -1,9 +1,10 @@
-/** Answers which of a node's images and services are still needed, at a cost that grows only with the question. */
+/** Answers which of a node's images, services and volumes are still needed, at a cost that grows only with the question. */
 import type { Service } from '../../../model/objects.ts';
 import type { NeededNames } from '../../../model/session/needs.ts';
 import type { Change } from '../../state/actions.ts';
 import type { Follower, StateView } from '../../state/view.ts';
 import { imagesOf } from './assignments.ts';
+import { volumeIndex } from '../../state/volume-index.ts';
 
 /** Counts the services that need each image. */
 class ImageIndex implements Follower {
@@ -31,10 +32,16 @@ class ImageIndex implements Follower {
 
 const imageIndex = (view: StateView): ImageIndex => new ImageIndex(view);
 
-export function neededAmong(view: StateView, { images, services }: NeededNames): NeededNames {
+export function neededAmong(view: StateView, { images, services, volumes }: NeededNames): NeededNames {
   const { counts } = view.derived(imageIndex);
+  const hasUser = (name: string): boolean =>
+    view
+      .derived(volumeIndex)
+      .records(name)
+      .some(({ user }) => view.byName('service', user?.service ?? '') !== undefined);
   return {
     images: images.filter((image) => counts.has(image)),
     services: services.filter((id) => view.get('service', id) !== undefined),
+    ...(volumes && { volumes: volumes.filter(hasUser) }),
   };
 }

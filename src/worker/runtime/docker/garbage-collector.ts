@@ -64,9 +64,14 @@ async function withClusterNeeds(leftovers: readonly Leftover[], needs: Needs): P
     const needed = await needs.neededAmong({
       images: some.flatMap(({ kind, name }) => (kind === 'image' ? name : [])),
       services: some.flatMap(({ kind, serviceId }) => (kind === 'volume' ? serviceId : [])),
+      volumes: some.flatMap(({ kind, name }) => (kind === 'volume' ? name : [])),
     });
     for (const image of needed.images) images.add(image);
     for (const id of needed.services) services.add(id);
+    // A service that was created again has a new id, and may not have had a task here since.
+    const volumes = new Set(needed.volumes);
+    for (const { kind, name, serviceId } of some)
+      if (kind === 'volume' && volumes.has(name)) services.add(serviceId);
   }
   return { ...needs, images, services };
 }

@@ -17,6 +17,8 @@ import {
   specWith,
   warnings,
 } from '../../../support/fixtures/volumes.ts';
+import { SUPPORTED_FEATURE_LEVEL } from '../../../../src/base/feature-level.ts';
+import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
 
 const required = { placement: { volumeAffinity: 'required' } } as const;
 const job = { mode: { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 } } as const;
@@ -115,6 +117,16 @@ for (const [name, options] of [
       assert.deepEqual([places(cluster), warnings(cluster), cluster.store.count('volume')], [['n4'], [], 1]);
     });
 
+    it('if the data is older than the service', () => {
+      const cluster = new FakeCluster();
+      report(cluster, 'n3', listing([name]));
+      cluster.setNode('n3', 'down');
+      cluster.create(specWith(options));
+      expectWait(cluster, name);
+      removeNode(cluster, 'n3');
+      expectWait(cluster, name);
+    });
+
     it('if an earlier release wrote the record', () => {
       const cluster = database(options);
       cluster.scale(0);
@@ -166,6 +178,24 @@ it('other services and jobs that mount the volume wait too', () => {
   for (const id of ['svc', 'reader', 'dump']) expectWait(cluster, 'data', id);
   abandon(cluster, 'data');
   assert.deepEqual([places(cluster), places(cluster, 'reader')], [['n1'], ['n1']]);
+});
+
+it("a stack's rollback to preferred does not end it, nor does a later deployment", async () => {
+  const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  const deploy = async (affinity: string, web: number): Promise<unknown> => {
+    const db = `{image: good, volumes: ["data:/data"], deploy: {x-volume-affinity: ${affinity}}}`;
+    const file = `{services: {db: ${db}, web: {image: good, deploy: {replicas: ${web}}}}, volumes: {data: {}}}`;
+    await cluster.apply(target(file));
+    await cluster.run(8);
+    return cluster.store.get('volume', 'shop_data/shop_db/1')?.required;
+  };
+  await cluster.elect();
+  assert.equal(await deploy('required', 1), true);
+  assert.equal(await deploy('preferred', 1), false);
+  assert.equal(await deploy('required', 1), true);
+  await cluster.call('stack.apply', { stack: 'shop', revision: 2 });
+  await cluster.run(8);
+  assert.equal(await deploy('preferred', 2), true);
 });
 
 it('a node may create the volume only for its first task, and once after it was abandoned', () => {

@@ -171,6 +171,14 @@ test('a new sharer pulls two running services to one node, and moves only one', 
   assert.equal(cluster.one('gate').id, gate.id);
 });
 
+test("a group waits as a whole for a member's required volume, and says how to go on", () => {
+  const mounts = [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/d', readOnly: false }] as const;
+  const cluster = new Cluster().deploy({ gate: {}, store: { task: { container: { mounts } } }, reader });
+  cluster.setNode(cluster.one('store').nodeId, 'down');
+  assert.equal(cluster.nodes('gate', 'store', 'reader'), '- - -');
+  assert.match(cluster.one('reader').status.error, /swarmd volume abandon data-1/);
+});
+
 test('a running task is never moved away from its local volume', () => {
   const withData = (source: string): Options => ({
     task: { container: { mounts: [{ type: 'volume', source, target: '/data', readOnly: false }] } },

@@ -8,13 +8,14 @@ import { neededAmong } from '../../../../../src/manager/dispatcher/core/needed-n
 import { parseNeededNames } from '../../../../../src/manager/dispatcher/requests.ts';
 import { type NeededNames, NEEDS_NAMES_MAX } from '../../../../../src/model/session/needs.ts';
 import { aService } from '../../../../support/fixtures/builders.ts';
-import { makeStore } from '../../../../support/fixtures/planner.ts';
+import { applyAll } from '../../../../support/fixtures/planner.ts';
 import type { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
 import {
   GarbageCollector,
   type Leftover,
   sweep,
 } from '../../../../../src/worker/runtime/docker/garbage-collector.ts';
+import { database } from '../../../../support/fixtures/volumes.ts';
 
 const keep = { imageMs: 100, volumeMs: null };
 const needs = { images: new Set(['now']), services: new Set(['alive']), tasks: new Set<string>() };
@@ -91,13 +92,15 @@ test('what a service of other nodes needs stays, and everything does if the lead
     image('web:1', 0),
     image('web:0', 0),
     volume('last', 'elsewhere'),
+    volume('data', 'former-id-of-svc'),
     volume('old', 'gone'),
   ]);
   const { signal } = new AbortController();
   const unanswered = { ...needs, neededAmong: () => Promise.reject(new Error('no leader')) };
   await assert.rejects(garbage.collect(unanswered, 1_000, signal), /no leader/);
   assert.equal(removed.length, 0);
-  const store = makeStore({ services: [aService('elsewhere')] });
+  const { store } = database();
+  applyAll(store, [{ kind: 'create', table: 'service', object: aService('elsewhere') }]);
   const ask = (names: NeededNames) => Promise.resolve(neededAmong(store, parseNeededNames(names)));
   // The volume's service may have existed until the unanswered question, so its time counts from there.
   await garbage.collect({ ...needs, neededAmong: ask }, 1_100, signal);
