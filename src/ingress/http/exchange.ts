@@ -21,6 +21,7 @@ import { failures } from './failures.ts';
 import { CLIENT_SHARE, isOverShare, type RouterLimits, SERVICE_SHARE } from './limits.ts';
 import { type BodyObserver, RequestBody } from './request-body.ts';
 import { endToEnd, type HeaderList, type HeaderTable } from './response-headers.ts';
+import { SignIns } from './sign-ins.ts';
 import type { Call, CallFailure, CallObserver } from './tasks/call.ts';
 import type { Target } from './tasks/target.ts';
 import type { HeldRequest, Upstream } from './tasks/upstream.ts';
@@ -294,7 +295,10 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
     if (this.#phase !== 'choosing' && this.#phase !== 'held') return;
     try {
       const upstream = this.#upstream as Upstream;
-      const target = upstream.choose(nowMs, this.#token, this.#target);
+      const { peer } = this.#client;
+      if (this.#forward.signsInConnection) peer.signIns ??= new SignIns();
+      const token = peer.signIns?.tokenFor(this.#forward) ?? this.#token;
+      const target = upstream.choose(nowMs, token, this.#target);
       if (target === null) return this.#hold(upstream, nowMs);
       this.#endHold();
       this.#phase = 'sent';
@@ -304,7 +308,8 @@ export class Exchange implements CallObserver, ClientObserver, BodyObserver, Hel
       const { target: path, headers } = this.#forward;
       const body = this.#body?.open() ?? null;
       const request = { method: this.#client.method, path, headers, body, upgrade: this.#upgrade };
-      this.#call = target.pool(this.#isHttp2).send(request, this);
+      const reserved = peer.signIns?.poolsFor(this.#forward, target);
+      this.#call = target.pool(this.#isHttp2, reserved).send(request, this);
       target.load++;
     } catch (error) {
       this.#crash(error);

@@ -27,6 +27,8 @@ export const routerLimits = {
   unsentBytesMax: 128 * 1_024 * 1_024,
   /** HTTP/1.1 requests that wait behind another on their connection. */
   pipelinedMax: 128,
+  /** Sign-ins by NTLM or Negotiate that one client connection keeps; a further one ends the oldest. */
+  signInsMax: 8,
   /** Allows for one lost SYN. */
   connectMs: 2_000,
   /** Tasks that may receive one request. It bounds the damage of a request that crashes them. */

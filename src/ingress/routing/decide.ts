@@ -180,6 +180,7 @@ function forward(visit: Visit, route: Route, target: string, user: string | unde
     clientAddress: client.address.text,
     isHttps: client.isHttps,
     upgrade: headers.upgrade,
+    signsInConnection: headers.signsInConnection,
     cookie: headers.cookie,
     contentType: headers.contentType,
     contentLength: headers.contentLength === undefined ? undefined : Number(headers.contentLength),

@@ -14,6 +14,8 @@ const HOP_BY_HOP = [
 const DROPPED = new Set([...HOP_BY_HOP, 'expect', 'proxy']);
 /** Some frameworks take the last two for the request's path, which would bypass the guards of that path. */
 const FROM_PROXIES = new Set(['forwarded', 'x-real-ip', 'x-request-id', 'x-original-url', 'x-rewrite-url']);
+/** The schemes of `Authorization` that authenticate a connection, in any of several joined headers. */
+const CONNECTION_SCHEME = /(?:^|,)\s*(?:ntlm|negotiate|nego2|kerberos)/i;
 const READ = [
   'host',
   'connection',
@@ -102,6 +104,10 @@ export class RequestHeaders {
     }
     if (connection === undefined || connection === 'keep-alive') this.upgrade = undefined;
     else this.#dropNamed(new Set(tokensOf(connection)));
+  }
+
+  get signsInConnection(): boolean {
+    return this.authorization !== undefined && CONNECTION_SCHEME.test(this.authorization);
   }
 
   #take(kind: Exclude<Kind, 'passed' | 'connection' | 'from-proxies'>, name: string, value: string): void {

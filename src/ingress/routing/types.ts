@@ -56,6 +56,8 @@ export interface Forward {
   readonly isHttps: boolean;
   /** The protocol that the client asks to switch to. */
   readonly upgrade: string | undefined;
+  /** Whether the task may take its credentials for those of the whole connection. */
+  readonly signsInConnection: boolean;
   /** All `Cookie` headers, joined. */
   readonly cookie: string | undefined;
   readonly contentType: string | undefined;

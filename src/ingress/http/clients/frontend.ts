@@ -89,6 +89,7 @@ export class Frontend {
   }
 
   #serve(connection: Connection, socket: Socket, peer: CountedPeer, isHttp2: boolean): void {
+    socket.on('close', () => peer.signIns?.close());
     try {
       if (isHttp2) connection.speak(new Http2Connection(socket, peer, this.#deps));
       else this.#http1.serve(connection, socket, peer);

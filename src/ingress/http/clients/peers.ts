@@ -1,6 +1,7 @@
 /** What each client holds of the node's limits. A client is an IPv4 address or an IPv6 /64, as for rate limits. */
 import { clientKey, readAddress } from '../../routing/addresses.ts';
 import { Peer } from '../../routing/peer.ts';
+import type { SignIns } from '../sign-ins.ts';
 
 export interface Usage {
   readonly key: string;
@@ -13,6 +14,8 @@ export interface Usage {
 export class CountedPeer extends Peer {
   /** Shared by all connections of the client. */
   readonly usage: Usage;
+  /** Of this connection alone; null until its first. */
+  signIns: SignIns | null = null;
 
   constructor(usage: Usage, ...peer: ConstructorParameters<typeof Peer>) {
     super(...peer);

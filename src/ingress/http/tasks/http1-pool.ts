@@ -14,22 +14,32 @@ import type { HeaderTable } from '../response-headers.ts';
 import { acceptBareLineFeeds } from './bare-line-feeds.ts';
 import type { Call, CallFailure, CallObserver, Dial, Pool, TaskRequest } from './call.ts';
 
+/** How long a pool keeps idle connections, and how many. */
+interface Idling {
+  readonly ms: number;
+  readonly connectionsMax: number;
+}
+
 /**
  * A request that crosses the task's closing of an idle connection looks like one that crashed the task, so a POST
  * would be lost. The router therefore closes first: the shortest common default of servers is Gunicorn's 2 s.
  */
-const IDLE_MS = 1_000;
+export const SHARED: Idling = { ms: 1_000, connectionsMax: Infinity };
+/** A sign-in ends with its connection, which therefore outlasts a client's pauses, unless the task announces less. */
+export const RESERVED: Idling = { ms: 60_000, connectionsMax: 4 };
 const CANCELLED = new Error('the request was cancelled');
 const USUALLY_WITHOUT_BODY = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE']);
 const INVALID_REQUEST = new Set(['UND_ERR_INVALID_ARG', 'UND_ERR_NOT_SUPPORTED']);
 
 export class Http1Pool implements Pool {
   readonly dial: Dial;
+  readonly idling: Idling;
   readonly #idle: Connection[] = [];
   #isDraining = false;
 
-  constructor(dial: Dial) {
+  constructor(dial: Dial, idling: Idling) {
     this.dial = dial;
+    this.idling = idling;
   }
 
   send(request: TaskRequest, observer: CallObserver): Call {
@@ -44,7 +54,7 @@ export class Http1Pool implements Pool {
   }
 
   release(connection: Connection): void {
-    if (this.#isDraining) connection.cancel();
+    if (this.#isDraining || this.#idle.length >= this.idling.connectionsMax) connection.cancel();
     else this.#idle.push(connection);
   }
 
@@ -69,9 +79,9 @@ class Connection implements Call, Dispatcher.DispatchHandler {
     this.#pool = pool;
     this.#client = new Client('http://task', {
       connect: (_, done) => this.#connect(done),
-      keepAliveTimeout: IDLE_MS,
-      keepAliveMaxTimeout: IDLE_MS,
-      keepAliveTimeoutThreshold: IDLE_MS / 2,
+      keepAliveTimeout: pool.idling.ms,
+      keepAliveMaxTimeout: pool.idling.ms,
+      keepAliveTimeoutThreshold: SHARED.ms / 2,
       // The exchange has the route's timeouts.
       headersTimeout: 0,
       bodyTimeout: 0,

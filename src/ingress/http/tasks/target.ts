@@ -11,8 +11,9 @@ import { systemErrorCode } from '../../../base/errors.ts';
 import { KEEP_ALIVE_S, outcomeOf, type Target as Address } from '../../tcp-sockets.ts';
 import { ignore } from '../guard.ts';
 import type { Pool } from './call.ts';
-import { Http1Pool } from './http1-pool.ts';
+import { Http1Pool, RESERVED, SHARED } from './http1-pool.ts';
 import { Http2Pool } from './http2-pool.ts';
+import { Pools } from './pools.ts';
 
 const EJECT_MIN_MS = 50;
 const EJECT_MAX_MS = 1_000;
@@ -43,8 +44,8 @@ export class Target {
   failingSinceMs = Infinity;
   #ejectMs = EJECT_MIN_MS;
   readonly #deps: TargetDependencies;
-  #http1: Pool | null = null;
-  #http2: Pool | null = null;
+  readonly #shared = this.#createPools(false);
+  readonly #reserved = new Set<Pools>();
   readonly #connected = new Set<Socket>();
 
   constructor(taskId: string, address: Address, deps: TargetDependencies) {
@@ -55,11 +56,22 @@ export class Target {
   }
 
   /** The pool for a request that has chosen this target. */
-  pool(isHttp2: boolean): Pool {
+  pool(isHttp2: boolean, pools: Pools = this.#shared): Pool {
     const { clock, connectMs } = this.#deps;
     if (this.ejectedUntilMs !== 0) this.ejectedUntilMs = clock.monotonicMs() + connectMs;
-    if (isHttp2) return (this.#http2 ??= new Http2Pool((done) => this.#dial(connect, done), clock));
-    return (this.#http1 ??= new Http1Pool((done) => this.#dial(connectBuffered, done)));
+    return pools.get(isHttp2);
+  }
+
+  /** Pools for one client alone, until {@link release}. */
+  reserve(): Pools {
+    const pools = this.#createPools(true);
+    this.#reserved.add(pools);
+    return pools;
+  }
+
+  release(pools: Pools): void {
+    this.#reserved.delete(pools);
+    pools.drain();
   }
 
   /** The task has accepted a connection, or has answered on an older one. */
@@ -72,9 +84,16 @@ export class Target {
   }
 
   drain(): void {
-    this.#http1?.drain();
-    this.#http2?.drain();
+    for (const pools of [this.#shared, ...this.#reserved]) pools.drain();
     if (this.load > 0) this.#deps.clock.setTimer(CHECK_AFTER_MS, () => this.#checkHost());
+  }
+
+  #createPools(isReserved: boolean): Pools {
+    return new Pools((isHttp2) =>
+      isHttp2
+        ? new Http2Pool((done) => this.#dial(connect, done), this.#deps.clock)
+        : new Http1Pool((done) => this.#dial(connectBuffered, done), isReserved ? RESERVED : SHARED),
+    );
   }
 
   /** A refusal shows that the host is there. It is asked once, since a busy task's backlog would fill up with checks. */
