@@ -147,7 +147,12 @@ async function admit(
   return { status: 'signed-in', token, name, ...authority, expiresAt };
 }
 
-function noRole({ name, groups }: Person, { groupsClaim }: OidcProvider): SwarmdError {
+function noRole({ name, groups, unverified }: Person, { groupsClaim }: OidcProvider): SwarmdError {
+  if (unverified.length > 0)
+    return new SwarmdError(
+      'PERMISSION_DENIED',
+      `${name} has no role in this cluster: the provider has not verified their e-mail address; verify it there, or have the provider send the claim "email_verified" or "xms_edov"`,
+    );
   const why =
     groups === null
       ? `the provider sent no claim "${groupsClaim}"`

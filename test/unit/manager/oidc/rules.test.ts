@@ -9,7 +9,7 @@ import {
   SIGN_IN_CALLS_PER_ADDRESS,
   SignInLimits,
 } from '../../../../src/http/access/sign-in-limits.ts';
-import { personOf } from '../../../../src/manager/oidc/claims.ts';
+import { isComplete, personOf } from '../../../../src/manager/oidc/claims.ts';
 import { anonymousCaller } from '../../../../src/model/access/caller.ts';
 import { authorityOfGroups, coversAuthority } from '../../../../src/model/access/oidc.ts';
 import { isPermitted, permissions } from '../../../../src/model/access/permissions.ts';
@@ -34,6 +34,24 @@ it('groups come from the first source that has the claim, by name or by path', (
   assert.deepEqual(groupsOf('realm.roles', {}, { realm: { roles: ['a', 7] } }), ['a']);
   assert.deepEqual(groupsOf('https://example.com/g', { 'https://example.com/g': 'a' }), ['a']);
   assert.equal(groupsOf('constructor.name', {}), null);
+});
+
+it('an address counts as a group only if the provider has verified that address', () => {
+  const email = 'ann@example.com';
+  const counts = (claim, ...sources) => personOf('1', sources, claim).groups?.includes(email);
+  for (const flag of ['email_verified', 'xms_edov']) {
+    for (const value of [true, 'true']) assert.equal(counts('email', { email, [flag]: value }), true);
+    for (const value of [false, 'false', undefined, null, 0, '', []])
+      assert.equal(counts('email', { email, [flag]: value }), false);
+  }
+  assert.equal(isComplete({ email }, 'email'), false);
+  assert.equal(counts('email', { email }, { email, email_verified: true }), true);
+  assert.equal(counts('email', { email }, { email: 'eve@example.com', email_verified: true }), false);
+  assert.equal(counts('email', { email, email_verified: true }, { email, email_verified: false }), false);
+  assert.equal(counts('profile.email', { profile: { email } }), false);
+  assert.equal(counts('upn', { upn: email, email: email.toUpperCase(), email_verified: false }), false);
+  assert.equal(counts('upn', { upn: email, email }), true);
+  assert.equal(counts('groups', { groups: [email], email: 'eve@example.com', email_verified: false }), true);
 });
 
 it("a lower role's stacks do not widen a higher one's", () => {

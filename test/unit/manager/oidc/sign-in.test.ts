@@ -105,6 +105,18 @@ it('the audit log has each change of the provider, and never its client secret',
 });
 
 describe('a sign-in', () => {
+  it('gives no role for an unverified address, from the ID token or the userinfo', async () => {
+    for (const at of [provider, second]) {
+      await set({
+        issuer: at.issuer,
+        groupsClaim: 'email',
+        groups: [{ group: 'ann@example.com', role: 'admin' }],
+      });
+      assert.equal((await signIn('1', at)).role, 'admin');
+      await assert.rejects(signIn('3', at), { code: 'PERMISSION_DENIED', message: /has not verified/ });
+    }
+  });
+
   it('gives the highest role with the stacks of its groups, and is recorded under the name', async () => {
     const { token, ...result } = await signIn('1');
     const granted = { name: 'ann@example.com', role: 'deployer', stacks: ['shop-*', 'blog'] };
