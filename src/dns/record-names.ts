@@ -2,7 +2,8 @@
 import { formatIpAddress, parseIpAddress } from '../model/network/ip-address.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
 import type { PortConfig } from '../model/spec.ts';
-import type { EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
+import type { AssignedNetwork, ContainerRecord, EndpointRecord } from '../model/session/messages.ts';
+import { RecordIndex } from './record-index.ts';
 
 /** What a name resolves to: a task, a container, or a service's virtual IP. */
 export interface NameTarget {
@@ -49,13 +50,6 @@ export function addressesOf({
   return [four, address6 === '' ? '' : canonicalAddress(address6)].filter((one) => one !== '');
 }
 
-/** Service name, and the short name within its stack. */
-export function serviceNames(service: ServiceRecord): string[] {
-  const name = service.name.toLowerCase();
-  const prefix = `${service.stack.toLowerCase()}_`;
-  return service.stack !== '' && name.startsWith(prefix) ? [name, name.slice(prefix.length)] : [name];
-}
-
 /** A task's addresses in a network. A task without networks, or without an address there, uses its node's address. */
 export function addressesIn(endpoint: EndpointRecord, networkId: string): readonly string[] {
   if (endpoint.networks.length === 0) return [endpoint.nodeAddress];
@@ -63,4 +57,25 @@ export function addressesIn(endpoint: EndpointRecord, networkId: string): readon
   if (attachment === undefined) return [];
   const own = addressesOf(attachment);
   return own.length === 0 ? [endpoint.nodeAddress] : own;
+}
+
+const containerIndexes = new WeakMap<AssignedNetwork, RecordIndex<ContainerRecord>>();
+
+/** The containers that are attached to a network on any node, by name and by `@address`. */
+export function containersOn(network: AssignedNetwork): RecordIndex<ContainerRecord> {
+  const known = containerIndexes.get(network);
+  if (known !== undefined) return known;
+  const index = new RecordIndex<ContainerRecord>((record) => [
+    ...containerNames(record),
+    ...addressesOf(record).map((address) => `@${address}`),
+  ]);
+  for (const { containers = [] } of [network, ...network.peers.filter(({ down }) => down !== true)])
+    for (const record of containers) index.add(record);
+  containerIndexes.set(network, index);
+  return index;
+}
+
+/** A container's names, with its primary name first. */
+export function containerNames({ container, names = [] }: ContainerRecord): string[] {
+  return [...names.map((name) => canonicalName(name)), container.slice(0, 12)];
 }

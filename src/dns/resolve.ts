@@ -5,15 +5,16 @@
  * - Negative responses have no SOA record, so resolvers do not cache them (RFC 2308 §5).
  * - A name without an address of the requested family gets an empty NOERROR, because NXDOMAIN for AAAA would make
  *   resolvers give up on A.
- * - If several services share a name, those in the client's stack take precedence.
+ * - If several stacks have a name, only those that hold it for the client answer (name-claims.ts).
  * - Records are returned in random order.
  */
 import { isIP } from 'node:net';
 import { type Random, randomBelow } from '../base/random.ts';
 import { formatIpAddress, parseIpAddress, prefixContains } from '../model/network/ip-address.ts';
 import { marathonTasksName } from '../model/network/endpoint-names.ts';
+import { type ClaimScope, holdersOf, serviceOfTaskName } from '../model/network/name-claims.ts';
 import { canonicalName, type NameTarget } from './record-names.ts';
-import type { KnownClient, NameScope, Names } from './table.ts';
+import type { Asker, KnownClient, NameScope, Names } from './table.ts';
 
 /** TTL of cluster DNS records, seconds. It is short because an address disappears with its task. */
 export const ANSWER_TTL_S = 1;
@@ -39,6 +40,8 @@ export type QueryClient =
       /** The local task or container with that address; null if the node does not know it. */
       readonly client: KnownClient | null;
     };
+
+type ContainerClient = Extract<QueryClient, { kind: 'container' }>;
 
 export type AnswerRecord =
   | { readonly type: 'A' | 'AAAA'; readonly name: string; readonly address: string }
@@ -162,19 +165,25 @@ function addressRecord(name: string, address: string): AnswerRecord[] {
   return version === 0 ? [] : [{ type: version === 4 ? 'A' : 'AAAA', name, address }];
 }
 
-function scopesOf(names: Names, client: QueryClient): readonly NameScope[] {
-  if (client.kind === 'host') return [names.host];
+function networksOf(names: Names, client: ContainerClient): readonly (NameScope & ClaimScope)[] {
   const known = (client.client ?? names.clientAt(client.address))?.networkIds ?? [client.networkId];
   return [...new Set(known)].flatMap((id) => names.scope(id) ?? []);
 }
 
+function scopesOf(names: Names, client: QueryClient): readonly NameScope[] {
+  return client.kind === 'host' ? [names.host] : networksOf(names, client);
+}
+
+function askerOf(names: Names, client: ContainerClient, name: string): Asker {
+  const stack = (client.client ?? names.clientAt(client.address))?.stack ?? '';
+  return { stack, holders: holdersOf(name, stack, networksOf(names, client)) };
+}
+
 function targetsOf(names: Names, client: QueryClient, name: string): readonly NameTarget[] {
-  const scopes = scopesOf(names, client);
-  const [only] = scopes;
-  if (only === undefined) return [];
-  const found = scopes.length === 1 ? only.targets(name) : scopes.flatMap((scope) => scope.targets(name));
-  const stack =
-    client.kind === 'host' ? '' : ((client.client ?? names.clientAt(client.address))?.stack ?? '');
+  if (client.kind === 'host') return names.host.targets(name);
+  const asker = askerOf(names, client, name);
+  const { stack } = asker;
+  const found = networksOf(names, client).flatMap((scope) => scope.targets(name, asker));
   if (stack === '' || found.every((target) => target.stack === stack)) return found;
   const own = found.filter((target) => target.stack === stack);
   return own.length > 0 ? own : found;
@@ -191,13 +200,14 @@ function tasksOf(names: Names, client: QueryClient, base: string): readonly Name
 /** The response for a name without a target in the client's scope. */
 function resolveMissing(names: Names, client: QueryClient, name: string): Resolution {
   const service = name.replace(/^tasks\./, '');
+  const stateOf = (base: string): ReturnType<Names['serviceState']> =>
+    names.serviceState(base, client.kind === 'host' ? undefined : askerOf(names, client, name));
   // A name with a dot may be a real domain, which a service outside the client's scope must not hide.
-  const state = service.includes('.') ? undefined : names.serviceState(service);
+  const state = service.includes('.') ? undefined : stateOf(service);
   // A service without tasks still exists.
   if (state === 'empty') return EMPTY;
-  // No top-level domain looks like a slot or a node id.
-  const [, ofTask] = /^(.+)\.(?:\d+|[0-9a-z]{25})$/.exec(name) ?? [];
-  if (ofTask !== undefined && names.serviceState(ofTask) !== undefined) return { kind: 'unknown-name' };
+  const ofTask = serviceOfTaskName(name);
+  if (ofTask !== undefined && stateOf(ofTask) !== undefined) return { kind: 'unknown-name' };
   // The host's own resolver may delegate these to this server, and would send them back.
   const isDelegated = client.kind === 'host' && (state !== undefined || /^tasks\.[^.]+$/.test(name));
   return isDelegated ? { kind: 'unknown-name' } : FORWARD;

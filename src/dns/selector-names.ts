@@ -2,6 +2,7 @@
  * The names of selector services: `NAME`, `tasks.NAME`, and `HOSTNAME.NAME` for one task, where `NAME` is the service's
  * own name or one of its aliases. `NAME` exists whether or not the service has an endpoint.
  */
+import { serviceNames } from '../model/network/name-claims.ts';
 import { type SelectedEndpoint, selectedEndpoints, targetOf } from '../model/network/selected-endpoints.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
 import type { EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
@@ -12,7 +13,6 @@ import {
   canonicalAddress,
   canonicalName,
   type NameTarget,
-  serviceNames,
 } from './record-names.ts';
 
 /** How one scope sees services and tasks. */
@@ -55,9 +55,14 @@ export class SelectorNames {
     selectedEndpoints(endpoint).flatMap((one) => [one.serviceId, `${one.serviceId} ${labelOf(one)}`]),
   );
 
-  inNetwork(name: string, networkId: string, virtualIp: Viewpoint['virtualIp']): NameTarget[] {
+  inNetwork(
+    name: string,
+    networkId: string,
+    virtualIp: Viewpoint['virtualIp'],
+    answers: (service: ServiceRecord) => boolean,
+  ): NameTarget[] {
     return this.#targets(name, {
-      named: (base) => [...this.services.get(`${networkId} ${base}`)],
+      named: (base) => [...this.services.get(`${networkId} ${base}`)].filter(answers),
       virtualIp,
       addresses: (endpoint) => addressesIn(endpoint, networkId),
       stack: ({ stack }) => stack.toLowerCase(),

@@ -9,17 +9,27 @@
  * - Every lookup has a scope: one network, or the whole cluster for the host's listener.
  */
 import { type IpPrefix, parseIpPrefix } from '../model/network/ip-address.ts';
+import {
+  claimOf,
+  type ClaimScope,
+  type NameClaim,
+  serviceNames,
+  STACKLESS_CLAIM,
+  unqualified,
+} from '../model/network/name-claims.ts';
 import { UNREADY } from '../model/network/selected-endpoints.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
-import type {
-  AssignedNetwork,
-  ContainerRecord,
-  EndpointRecord,
-  ServiceRecord,
-} from '../model/session/messages.ts';
+import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { updateIndexes, RecordIndex } from './record-index.ts';
-import { addressesIn, addressesOf, canonicalName, type NameTarget, serviceNames } from './record-names.ts';
+import {
+  addressesIn,
+  addressesOf,
+  canonicalName,
+  containerNames,
+  containersOn,
+  type NameTarget,
+} from './record-names.ts';
 import { primaryName, SelectorNames } from './selector-names.ts';
 import { ownerOf } from '../model/canary/endpoints.ts';
 
@@ -29,10 +39,28 @@ export interface KnownClient {
   readonly stack: string;
 }
 
+/** Who asks for a name, and the stacks that hold it for them (name-claims.ts). Without one, every stack answers. */
+export interface Asker {
+  readonly stack: string;
+  readonly holders: ReadonlySet<string>;
+}
+
+function answers({ stack }: { readonly stack: string }, asker: Asker | undefined): boolean {
+  if (asker === undefined || asker.holders.size === 0) return true;
+  const lower = stack.toLowerCase();
+  return asker.holders.has(lower) || (lower !== '' && lower === asker.stack);
+}
+
+/** Whether a service has this name for an asker that shares no network with it. A short or dotted one may be an outside name. */
+function isKnownAs(service: ServiceRecord, name: string, asker: Asker | undefined): boolean {
+  if (asker === undefined || ['', asker.stack].includes(service.stack.toLowerCase())) return true;
+  return service.name.toLowerCase() === name && !name.includes('.');
+}
+
 /** Names within one network, or those that the host sees. */
 export interface NameScope {
   /** The targets of `name`, in no particular order. */
-  targets(name: string): readonly NameTarget[];
+  targets(name: string, asker?: Asker): readonly NameTarget[];
   /** The name for a PTR record: `web.1.<task id>.<network>` in a network, `web.1` for the host, `web` for a virtual IP. */
   nameOf(address: string): string | undefined;
 }
@@ -40,11 +68,11 @@ export interface NameScope {
 /** Read access to the name table. */
 export interface Names {
   /** Undefined for unknown networks, and for the ingress network, which has no names of its own. */
-  scope(networkId: string): NameScope | undefined;
+  scope(networkId: string): (NameScope & ClaimScope) | undefined;
   /** The scope of the host's listener. */
   readonly host: NameScope;
   /** Whether any service with this name has an endpoint; undefined if there is no such service. */
-  serviceState(name: string): 'reachable' | 'empty' | undefined;
+  serviceState(name: string, asker?: Asker): 'reachable' | 'empty' | undefined;
   /** The networks and stack of the task with this address. */
   clientAt(address: string): KnownClient | undefined;
   /** The overlay subnets, whose reverse lookups are never forwarded. */
@@ -66,7 +94,8 @@ interface Reading {
 function readingsOf(name: string): Reading[] {
   const readings = [{ base: name, tasks: '' }];
   const dot = name.lastIndexOf('.');
-  if (dot > 0) readings.push({ base: name.slice(0, dot), tasks: name.slice(dot + 1) });
+  if (dot > 0 && !name.endsWith('.tasks'))
+    readings.push({ base: name.slice(0, dot), tasks: name.slice(dot + 1) });
   if (name.startsWith('tasks.')) readings.push({ base: name.slice('tasks.'.length), tasks: 'tasks' });
   return readings;
 }
@@ -83,35 +112,6 @@ function hasAlias(endpoint: EndpointRecord, networkId: string, name: string): bo
 
 function aliasesOf({ networks }: EndpointRecord): string[] {
   return networks.flatMap(({ aliases }) => aliases.map((alias) => canonicalName(alias)));
-}
-
-/** `name` without its network qualifier: `.app`, or the engine's name for that network, which its PTR records end in. */
-function unqualified(name: string, network: AssignedNetwork): string | null {
-  const suffix = `.${network.name.toLowerCase()}`;
-  if (name.endsWith(suffix)) return name.slice(0, -suffix.length);
-  const engineName = name.endsWith(`-${network.id.slice(0, 8)}`) ? name.lastIndexOf('.sw-') : -1;
-  return engineName > 0 ? name.slice(0, engineName) : null;
-}
-
-const containerIndexes = new WeakMap<AssignedNetwork, RecordIndex<ContainerRecord>>();
-
-/** The containers that are attached to a network on any node, by name and by `@address`. */
-function containersOn(network: AssignedNetwork): RecordIndex<ContainerRecord> {
-  const known = containerIndexes.get(network);
-  if (known !== undefined) return known;
-  const index = new RecordIndex<ContainerRecord>((record) => [
-    ...containerNames(record),
-    ...addressesOf(record).map((address) => `@${address}`),
-  ]);
-  for (const { containers = [] } of [network, ...network.peers.filter(({ down }) => down !== true)])
-    for (const record of containers) index.add(record);
-  containerIndexes.set(network, index);
-  return index;
-}
-
-/** A container's names, with its primary name first. */
-function containerNames({ container, names = [] }: ContainerRecord): string[] {
-  return [...names.map((name) => canonicalName(name)), container.slice(0, 12)];
 }
 
 function least(names: readonly string[]): string | undefined {
@@ -134,6 +134,11 @@ export class NameTable implements Names {
   readonly #selectors = new SelectorNames();
   readonly #servicesByName = new RecordIndex<ServiceRecord>((service) =>
     service.selector === undefined ? serviceNames(service) : [],
+  );
+  readonly #servicesByClaim = new RecordIndex<ServiceRecord>((service) =>
+    (service.networkNames ?? []).flatMap(({ networkId, names }) =>
+      [...serviceNames(service), ...names].map((name) => `${networkId} ${name}`),
+    ),
   );
   readonly #servicesByAddress = new RecordIndex<ServiceRecord>(({ virtualIps }) =>
     virtualIps.flatMap(addressesOf),
@@ -158,6 +163,7 @@ export class NameTable implements Names {
     this.#hasVirtualIps = hasVirtualIps;
     updateIndexes(services, routing.services, [
       this.#servicesByName,
+      this.#servicesByClaim,
       this.#servicesByAddress,
       this.#selectors.services,
     ]);
@@ -170,14 +176,16 @@ export class NameTable implements Names {
     ]);
   }
 
-  scope(networkId: string): NameScope | undefined {
+  scope(networkId: string): (NameScope & ClaimScope) | undefined {
     const network = this.#routing.networks.get(networkId);
     if (network === undefined || network.ingress || network.driver !== undefined) return undefined;
     return {
-      targets: (name) => {
-        const found = this.#networkTargets(network, name);
+      network,
+      claims: (name) => this.#claims(network, name),
+      targets: (name, asker) => {
+        const found = this.#networkTargets(network, name, asker);
         const short = found.length === 0 ? unqualified(name, network) : null;
-        return short === null ? found : this.#networkTargets(network, short);
+        return short === null ? found : this.#networkTargets(network, short, asker);
       },
       nameOf: (address) =>
         this.#serviceAt(address, networkId) ??
@@ -186,8 +194,10 @@ export class NameTable implements Names {
     };
   }
 
-  serviceState(name: string): 'reachable' | 'empty' | undefined {
-    const services = [...this.#servicesByName.get(name)];
+  serviceState(name: string, asker?: Asker): 'reachable' | 'empty' | undefined {
+    const services = [...this.#servicesByName.get(name)].filter((service) =>
+      asker?.holders.size === 0 ? isKnownAs(service, name, asker) : answers(service, asker),
+    );
     if (services.length === 0) return undefined;
     return services.some(({ id }) => this.#endpointsByService.get(id).size > 0) ? 'reachable' : 'empty';
   }
@@ -209,12 +219,51 @@ export class NameTable implements Names {
     );
   }
 
+  /** Tasks add the names that their service's spec does not show: expanded host names, and those of an earlier spec. */
+  #claims(network: AssignedNetwork, name: string): NameClaim[] {
+    const services = new Set([
+      ...this.#servicesByClaim.get(`${network.id} ${name}`),
+      ...this.#selectors.services.get(`${network.id} ${name}`),
+    ]);
+    const isHere = (endpoint: EndpointRecord): boolean =>
+      endpoint.networks.some(({ networkId }) => networkId === network.id);
+    for (const service of this.#servicesByName.get(name)) {
+      const hasTask = this.#endpointsByService
+        .get(service.id)
+        .values()
+        .some((one) => isHere(one) || (service.stack === '' && one.networks.length === 0));
+      if (hasTask || this.#virtualIp(service, network.id) !== undefined) services.add(service);
+    }
+    for (const endpoint of [
+      ...this.#endpointsByAlias
+        .get(name)
+        .values()
+        .filter((one) => hasAlias(one, network.id, name)),
+      ...this.#endpointsByName.get(name).values().filter(isHere),
+    ]) {
+      const owner = this.#ownerOf(endpoint);
+      if (owner !== undefined) services.add(owner);
+    }
+    const claims = Array.from(services, (service) =>
+      claimOf(
+        service,
+        name,
+        service.networkNames?.find(({ networkId }) => networkId === network.id)?.joinedAt,
+      ),
+    );
+    return containersOn(network).get(name).size > 0 ? [...claims, STACKLESS_CLAIM] : claims;
+  }
+
   /** A service that is called `php7.4` or `tasks.web` hides the tasks that this name would otherwise mean in its stack. */
-  #targetsOfReadings(name: string, find: (reading: Reading) => NameTarget[]): NameTarget[] {
+  #targetsOfReadings(name: string, find: (reading: Reading) => NameTarget[], asker?: Asker): NameTarget[] {
     const [whole = [], ...others] = readingsOf(name).map(find);
     if (others.length === 0) return whole;
-    const hiding = this.#servicesByName.get(name).size > 0 ? whole : [];
+    const hiding = this.#named(name, asker).length > 0 ? whole : [];
     return [...whole, ...others.flat().filter(({ stack }) => !hiding.some((one) => one.stack === stack))];
+  }
+
+  #named(name: string, asker: Asker | undefined): ServiceRecord[] {
+    return [...this.#servicesByName.get(name)].filter((service) => answers(service, asker));
   }
 
   #ownerOf(endpoint: EndpointRecord): ServiceRecord | undefined {
@@ -222,12 +271,9 @@ export class NameTable implements Names {
   }
 
   /** A service's full name is its own, whatever aliases a selector service has. */
-  #preferring(name: string, selected: NameTarget[], others: NameTarget[]): NameTarget[] {
+  #preferring(name: string, selected: NameTarget[], others: NameTarget[], asker?: Asker): NameTarget[] {
     if (selected.length === 0) return others;
-    const isFullName = this.#servicesByName
-      .get(name)
-      .values()
-      .some((one) => one.name.toLowerCase() === name);
+    const isFullName = this.#named(name, asker).some((one) => one.name.toLowerCase() === name);
     if (isFullName && others.length > 0) return others;
     const stacks = new Set(selected.map(({ stack }) => stack));
     return [...selected, ...others.filter(({ stack }) => !stacks.has(stack))];
@@ -259,11 +305,17 @@ export class NameTable implements Names {
   }
 
   /** Names of services come first: a task whose host name is its service's name must not bypass the virtual IP. */
-  #networkTargets(network: AssignedNetwork, name: string): NameTarget[] {
+  #networkTargets(network: AssignedNetwork, name: string, asker: Asker | undefined): NameTarget[] {
     const services = this.#preferring(
       name,
-      this.#selectors.inNetwork(name, network.id, (service) => this.#virtualIp(service, network.id)),
-      this.#targetsOfReadings(name, (reading) => this.#targets(network.id, reading)),
+      this.#selectors.inNetwork(
+        name,
+        network.id,
+        (service) => this.#virtualIp(service, network.id),
+        (service) => answers(service, asker),
+      ),
+      this.#targetsOfReadings(name, (reading) => this.#targets(network.id, reading, asker), asker),
+      asker,
     );
     if (services.length > 0 || name.startsWith('@')) return services;
     const tasks = this.#tasksNamed(name).flatMap((endpoint) => {
@@ -275,7 +327,7 @@ export class NameTable implements Names {
     return [
       ...tasks,
       ...containers.map((one) => ({ addresses: addressesOf(one), endpoint: null, ports: [], stack: '' })),
-    ];
+    ].filter((target) => answers(target, asker));
   }
 
   /** By container name (`web.1.<task id>`), host name or short container id. */
@@ -303,10 +355,11 @@ export class NameTable implements Names {
     return service === undefined ? undefined : `${service.name.toLowerCase()}.${taskSuffix(endpoint)}`;
   }
 
-  #targets(networkId: string, { base, tasks }: Reading): NameTarget[] {
+  #targets(networkId: string, { base, tasks }: Reading, asker: Asker | undefined): NameTarget[] {
     const found: NameTarget[] = [];
     const add = (endpoint: EndpointRecord, service: ServiceRecord): void => {
       if (!isMeant(endpoint, tasks)) return;
+      if (endpoint.networks.length === 0 && !isKnownAs(service, base, asker)) return;
       const addresses = addressesIn(endpoint, networkId);
       const { ports, stack } = service;
       if (addresses.length > 0) found.push({ addresses, endpoint, ports, stack: stack.toLowerCase() });
@@ -334,7 +387,7 @@ export class NameTable implements Names {
       if (service === undefined || named.has(service) || !hasAlias(endpoint, networkId, base)) continue;
       if (!resolvesToVip(service)) add(endpoint, service);
     }
-    return found;
+    return found.filter((target) => answers(target, asker));
   }
 
   /** A service's full name always resolves; an alias or short name only if exactly one service has it. */

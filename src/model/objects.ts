@@ -210,6 +210,8 @@ export interface Service {
   readonly previousSpec?: ServiceSpec;
   readonly previousSpecVersion?: number;
   readonly endpoint: ServiceEndpoint;
+  /** When updates added networks, by their ids. It has been on the others since its creation. */
+  readonly joinedAt?: Readonly<Record<string, number>>;
   readonly updateStatus?: UpdateStatus;
   /** Present while the update has canaries. */
   readonly canaryStatus?: CanaryStatus;

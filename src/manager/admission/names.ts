@@ -5,6 +5,7 @@
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { need, type Need } from './needs.ts';
+import type { NeighbourNames } from './neighbour-names.ts';
 import { mayOverlap, namePattern, stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
 import { unpublishedPorts } from '../../model/routes/task-ports.ts';
@@ -50,7 +51,7 @@ function shortName(spec: ServiceSpec): string {
   return (spec.name.startsWith(prefix) ? spec.name.slice(prefix.length) : spec.name).toLowerCase();
 }
 
-/** The DNS names of a service on a network, besides its full name, with their settings. */
+/** The DNS names of a service on a network, with their settings. */
 function dnsNames(spec: ServiceSpec, networkId: string): Map<string, string> {
   const index = spec.task.networks.findIndex(({ target }) => target === networkId);
   const { hostname = '' } = taskSpecOf(spec).container;
@@ -60,6 +61,7 @@ function dnsNames(spec: ServiceSpec, networkId: string): Map<string, string> {
     ...(hostname === '' ? [] : [[namePattern(hostname, spec).toLowerCase(), HOSTNAME] as const]),
     ...aliases.map((alias) => [alias.toLowerCase(), `task.networks[${index}].aliases`] as const),
     [shortName(spec), 'name'],
+    [spec.name.toLowerCase(), 'name'],
   ]);
 }
 
@@ -82,7 +84,12 @@ function sharedNetwork(state: ProposedState, stack: string, id: string): string 
  * What a host name needs that is new on a network with other stacks, such as the ingress network. The engine answers for
  * it before swarmd's DNS server is asked, so it would take any name from the tasks on its node, even a private one.
  */
-export function hostnameNeeds(state: ProposedState, before: Service | null, spec: ServiceSpec): Need[] {
+export function hostnameNeeds(
+  state: ProposedState,
+  neighbours: NeighbourNames,
+  before: Service | null,
+  spec: ServiceSpec,
+): Need[] {
   const stack = stackOf(spec);
   const networksOf = ({ task, endpoint, routes }: ServiceSpec): string[] => [
     ...(routes !== undefined ||
@@ -94,19 +101,27 @@ export function hostnameNeeds(state: ProposedState, before: Service | null, spec
   ];
   const { hostname = '' } = taskSpecOf(spec).container;
   const name = namePattern(hostname, spec).toLowerCase();
-  if (hostname === '' || isOwnDnsName(state, stack, name)) return [];
+  if (hostname === '') return [];
   const kept =
     before !== null && taskSpecOf(before.spec).container.hostname === hostname ? networksOf(before.spec) : [];
   const network = networksOf(spec).find((one) => !kept.includes(one));
-  const why = `other stacks on ${network} would resolve it; omit it, or start it with ${stack}_`;
-  return network === undefined ? [] : [{ ...need('name', name), setting: HOSTNAME, why }];
+  const isOwn = isOwnDnsName(state, stack, name);
+  if (network === undefined || (isOwn && !neighbours.isUsedOutside(stack, name))) return [];
+  const advice = isOwn ? 'choose one that no other stack uses' : `start it with ${stack}_`;
+  const why = `other stacks on ${network} would resolve it; omit it, or ${advice}`;
+  return [{ ...need('name', name), setting: HOSTNAME, why }];
 }
 
 /**
  * The DNS names that a service newly takes on networks with other stacks, and that could answer for a neighbour. Stacks
- * may have the same short name, such as `web`: each resolves its own.
+ * may have the same short name, such as `web`: each resolves its own, and others keep the first.
  */
-export function shadowingNeeds(state: ProposedState, before: Service | null, spec: ServiceSpec): Need[] {
+export function shadowingNeeds(
+  state: ProposedState,
+  neighbours: NeighbourNames,
+  before: Service | null,
+  spec: ServiceSpec,
+): Need[] {
   const stack = stackOf(spec);
   return spec.task.networks.flatMap(({ target }) => {
     const network = sharedNetwork(state, stack, target);
@@ -114,6 +129,9 @@ export function shadowingNeeds(state: ProposedState, before: Service | null, spe
     const others = state.neighboursOn(target, stack);
     const kept = before === null ? new Map<string, string>() : dnsNames(before.spec, target);
     const isShadowing = (name: string): boolean => {
+      if (neighbours.wouldTake(spec, target, name)) return true;
+      // `nameNeeds` judges the form of a full name.
+      if (name === spec.name.toLowerCase() && name !== shortName(spec)) return false;
       const isShort = name === shortName(spec);
       // A selector service's names win over the short names of others.
       const mayShare = isShort && spec.selector === undefined;

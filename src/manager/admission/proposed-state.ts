@@ -24,7 +24,7 @@ export interface VolumeUse {
   readonly readOnly: boolean;
 }
 
-function lazy<T>(create: () => T): () => T {
+export function lazy<T>(create: () => T): () => T {
   let value: T | undefined;
   return () => (value ??= create());
 }

@@ -13,12 +13,14 @@ import { serviceAccess } from './host-access.ts';
 import { lentMountNeeds, podBorrowers, writesVolume } from './mounts.ts';
 import { hostnameNeeds, shadowingNeeds } from './names.ts';
 import { below, each, need, type Need } from './needs.ts';
+import { NeighbourNames } from './neighbour-names.ts';
 import { stackOf } from './patterns.ts';
 import type { ProposedState } from './proposed-state.ts';
 import { foreignReferences, indirectAccess, inVolumes } from './references.ts';
 
 export class ServiceNeeds {
   readonly #state: ProposedState;
+  readonly #neighbours: NeighbourNames;
   readonly #isScoped: boolean;
   readonly #running = new Map<Service, readonly ServiceSpec[]>();
   readonly #hostAccess = new Map<ServiceSpec, readonly Need[]>();
@@ -28,6 +30,7 @@ export class ServiceNeeds {
   /** @param isScoped whether other stacks are out of the caller's reach. */
   constructor(state: ProposedState, isScoped: boolean) {
     this.#state = state;
+    this.#neighbours = new NeighbourNames(state);
     this.#isScoped = isScoped;
   }
 
@@ -97,7 +100,10 @@ export class ServiceNeeds {
       );
     });
     const names = this.#isScoped
-      ? [...shadowingNeeds(state, before, spec), ...hostnameNeeds(state, before, spec)]
+      ? [
+          ...shadowingNeeds(state, this.#neighbours, before, spec),
+          ...hostnameNeeds(state, this.#neighbours, before, spec),
+        ]
       : [];
     return state.ungranted(stack, [...below('task.networks', networks), ...volumes, ...names]);
   }

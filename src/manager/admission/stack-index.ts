@@ -21,6 +21,8 @@ export class StackIndex implements Follower {
   readonly sharers = new Set<string>();
   /** The services on each network: by network id, stack and service id. */
   readonly networkUsers = new Map<string, Map<string, Map<string, Service>>>();
+  /** The lower-case names of the services without a stack or a network, by id. */
+  readonly unattached = new Map<string, string>();
   readonly #objectsByStack = new Map<string, number>();
 
   constructor(view: StateView) {
@@ -38,6 +40,9 @@ export class StackIndex implements Follower {
     if (table !== 'service') return;
     if (after !== null && providersOf(after).length > 0) this.sharers.add(id);
     else this.sharers.delete(id);
+    if (after?.spec.task.networks.length === 0 && stackOf(after.spec) === '')
+      this.unattached.set(id, after.spec.name.toLowerCase());
+    else this.unattached.delete(id);
     if (before !== null) this.#useNetworks(before, false);
     if (after !== null) this.#useNetworks(after, true);
   }

@@ -7,6 +7,7 @@ import { ok, refuse, type Result } from '../../base/result.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { withRejectedDigest } from '../../model/follow/auto-update.ts';
+import { joinTimes } from '../../model/network/name-claims.ts';
 import type { Service } from '../../model/objects.ts';
 import { isJob } from '../../model/placement/service-mode.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
@@ -37,6 +38,7 @@ function withSpec(service: Service, spec: ServiceSpec, nowMs: number): Service {
     ...rest,
     meta: { ...service.meta, updatedAt: nowMs },
     spec,
+    ...joinTimes(service, spec, nowMs),
     specVersion: service.specVersion + 1,
     previousSpec: service.spec,
     previousSpecVersion: service.specVersion,

@@ -8,6 +8,7 @@
  * Invariant: within a session, assignment sequence numbers increase by one and the first set is `complete`. On a gap,
  * the worker opens a new session.
  */
+import type { NetworkNames } from '../network/name-claims.ts';
 import type { EndpointSpec, Labels, NetworkDriver, NodeSpec, PortConfig } from '../spec.ts';
 import type { NetworkId, NodeId, ServiceId, TaskId, SecretId, ConfigId } from '../ids.ts';
 import type {
@@ -114,6 +115,8 @@ export interface ServiceRecord {
   readonly images?: readonly string[];
   /** Set if it has routes. */
   readonly draining?: Draining;
+  /** Absent without networks, and from older leaders. */
+  readonly networkNames?: readonly NetworkNames[];
   /** Set for a selector service. Its endpoints are those that name it in `selectedBy`. */
   readonly selector?: SelectorRecord;
   readonly networkPolicy?: NetworkPolicy;

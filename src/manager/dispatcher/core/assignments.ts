@@ -21,6 +21,7 @@ import {
 } from '../../../model/task-state.ts';
 import { isEncrypted } from '../../../model/defaults.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../model/ids.ts';
+import { networkNamesOf } from '../../../model/network/name-claims.ts';
 import { STACK_LABEL, type ClusterNode, type Service, type Task } from '../../../model/objects.ts';
 import { configIdsOf, secretIdsOf } from '../../../model/file-references.ts';
 import type {
@@ -149,6 +150,7 @@ export function serviceItem(service: Service): AssignmentItem {
 function serviceRecordOf(service: Service): ServiceRecord {
   const { sessionAffinity } = service.spec.endpoint;
   const { networkPolicy } = service.spec;
+  const networkNames = networkNamesOf(service);
   const draining = drainingOf(service.spec);
   return {
     id: service.id,
@@ -161,6 +163,7 @@ function serviceRecordOf(service: Service): ServiceRecord {
     images: imagesOf(service),
     ...(networkPolicy && { networkPolicy }),
     ...(draining === null ? {} : { draining }),
+    ...(networkNames.length > 0 && { networkNames }),
     ...selectorRecordOf(service.spec),
   };
 }

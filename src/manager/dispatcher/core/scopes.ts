@@ -184,7 +184,12 @@ export function visiblePart({ item, ingressId }: Publication, common: readonly S
     const selector = open.selector && { ...open.selector, networks: visible(open.selector.networks) };
     return {
       ...item,
-      value: { ...open, virtualIps: visible(open.virtualIps), ...(selector && { selector }) },
+      value: {
+        ...open,
+        virtualIps: visible(open.virtualIps),
+        ...(selector && { selector }),
+        ...(open.networkNames && { networkNames: visible(open.networkNames) }),
+      },
     };
   }
   if (item.kind !== 'endpoint' && item.kind !== 'member') return item;
