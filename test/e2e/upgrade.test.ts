@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { afterEach, test, type TestContext } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { version } from '../../src/system/program.ts';
@@ -19,6 +20,8 @@ import { stopForRestart } from './lib/rich-state.ts';
 
 const SERVICES = { web: 4, sleeper: 4 };
 const WRITES_BETWEEN_STEPS = 10;
+/** Between the requests of a client, to leave CPU time to the cluster. */
+const PAUSE_MS = 10;
 
 let bed: TestBed;
 let hosts: readonly [Host, Host, Host, Host];
@@ -115,6 +118,7 @@ async function write(acknowledged: string[], signal: AbortSignal): Promise<void>
         // A manager that is restarting acknowledges nothing.
         () => {},
       );
+await pause(PAUSE_MS);
   }
 }
 
@@ -127,7 +131,7 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
   for (const url of urls) await waitFor(url, async () => (await bed.client.fetch(url)).status === 200);
   const placed = await placement();
   const loadScript = join(import.meta.dirname, 'lib/steady-load.ts');
-  const load = bed.client.spawn([process.execPath, loadScript, ...urls.map((url) => `new=${url}`)], 'load');
+  const load = bed.client.spawn([process.execPath, loadScript, ...urls.map((url) => `new=${url}`)], 'load', { env: { PAUSE_MS: `${PAUSE_MS}` } });
   const acknowledged: string[] = [];
   const writing = new AbortController();
   t.after(() => writing.abort());

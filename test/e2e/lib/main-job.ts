@@ -21,6 +21,7 @@ services:
     command: [sh, -c, 'echo "hello from $$SWARMD_SLOT" > index.html; exec busybox httpd -f -p $$PORT']
     ports: ["8000:80"]
     stop_grace_period: 1s
+    deploy: {update_config: {monitor: 500ms}}
 `;
 
 function environmentOf({ env }: Installed, dataDir: string): Record<string, string> {

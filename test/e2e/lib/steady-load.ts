@@ -2,10 +2,11 @@
  * Load generators of several kinds. On SIGTERM the program prints the outcomes as JSON and exits.
  *
  * Arguments: `new=URL` (a connection per request), `kept=URL` (one persistent connection), `name=NAME` (an SRV lookup
- * and a connection per request).
+ * and a connection per request). With PAUSE_MS in the environment, each client pauses between requests.
  */
 import { promises as dns } from 'node:dns';
 import { Agent, get } from 'node:http';
+import { setTimeout as pause } from 'node:timers/promises';
 
 interface Outcome {
   answered: number;
@@ -13,6 +14,7 @@ interface Outcome {
   readonly failures: Record<string, number>;
 }
 
+const pauseMs = Number(process.env['PAUSE_MS'] ?? 0);
 let stopping = false;
 const outcomes: Record<string, Outcome> = {};
 
@@ -53,6 +55,7 @@ async function client(way: string, target: string): Promise<void> {
       const reason = error instanceof Error ? error.message : String(error);
       outcome.failures[reason] = (outcome.failures[reason] ?? 0) + 1;
     }
+    if (pauseMs > 0) await pause(pauseMs);
   }
   if (agent !== false) agent.destroy();
 }
