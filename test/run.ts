@@ -7,7 +7,7 @@
  * that did not run. All suites end in one summary.
  *
  * End-to-end tests and files with `@needs binary` run the executable, which is built once. Integration tests run it too when
- * the same run builds it, because it starts faster; otherwise they run the checkout.
+ * the same run builds it, as a run without a selection does, because it starts faster; otherwise they run the checkout.
  * SWARMD_TEST_BINARY names an executable for all of them instead.
  */
 import { spawnSync } from 'node:child_process';
@@ -105,7 +105,9 @@ async function main(argv: readonly string[]): Promise<number> {
         !otherPart.includes(path) && (filters.length === 0 || filters.some((part) => path.includes(part))),
     ),
   );
-  if (files.some(runsBinary)) binary();
+  const isWorthBuilding =
+    positionals.length === 0 && files.some(({ suite }) => suite.prefersBinary) && thisMachine.isGlibcLinux();
+  if (isWorthBuilding || files.some(runsBinary)) binary();
   for (const batch of [
     files.filter(({ path }) => path === ALONE),
     files.filter(({ path }) => path !== ALONE),

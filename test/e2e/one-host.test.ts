@@ -3,10 +3,11 @@
  * @needs hosts
  */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { readlinkSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fetchMetrics, readMetrics } from '../support/metrics-text.ts';
+import { builtBinary } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import type { Daemon } from './lib/daemon.ts';
 import type { Engine } from './lib/engine.ts';
@@ -48,6 +49,25 @@ async function noContainers(): Promise<void> {
     return true;
   });
 }
+
+test('the engine has the version in SWARMD_TEST_ENGINE, or else that of dockerd on the PATH', async (t) => {
+  const expected =
+    process.env['SWARMD_TEST_ENGINE'] ||
+    /version ([\d.]+)/.exec(await host.run(['dockerd', '--version']))?.[1];
+  const version = await waitFor('the node to report its engine', async () => {
+    const [node] = await daemon.call('node.list', {});
+    return node?.description?.engineVersion || undefined;
+  });
+  t.diagnostic(`Docker Engine ${version}`);
+  assert.ok(
+    version.replaceAll(/\D+/g, '.').concat('.').startsWith(`${expected}.`),
+    `the tests run on Docker Engine ${version}, not ${expected}`,
+  );
+});
+
+test('the daemon is the executable', () => {
+  assert.equal(readlinkSync(`/proc/${daemon.pid}/exe`), realpathSync(builtBinary()));
+});
 
 test('the stop signal comes first; SIGKILL only after the grace period', async () => {
   await create(

@@ -118,7 +118,7 @@ async function write(acknowledged: string[], signal: AbortSignal): Promise<void>
         // A manager that is restarting acknowledges nothing.
         () => {},
       );
-await pause(PAUSE_MS);
+    await pause(PAUSE_MS);
   }
 }
 
@@ -131,7 +131,9 @@ async function upgradeUnderLoad(t: TestContext, release: Release): Promise<void>
   for (const url of urls) await waitFor(url, async () => (await bed.client.fetch(url)).status === 200);
   const placed = await placement();
   const loadScript = join(import.meta.dirname, 'lib/steady-load.ts');
-  const load = bed.client.spawn([process.execPath, loadScript, ...urls.map((url) => `new=${url}`)], 'load', { env: { PAUSE_MS: `${PAUSE_MS}` } });
+  const load = bed.client.spawn([process.execPath, loadScript, ...urls.map((url) => `new=${url}`)], 'load', {
+    env: { PAUSE_MS: `${PAUSE_MS}` },
+  });
   const acknowledged: string[] = [];
   const writing = new AbortController();
   t.after(() => writing.abort());

@@ -35,7 +35,7 @@ export const QUICK: readonly string[] = [
 ];
 
 /** It looks at what tests leave on the machine, and so runs by itself. */
-export const ALONE = 'test/e2e/test-bed.test.ts';
+export const ALONE = 'test/e2e/leftovers.test.ts';
 
 export interface TestFile {
   readonly path: string;
