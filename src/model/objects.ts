@@ -4,6 +4,7 @@
  * Invariants: `meta.version` is the log index of the entry that last changed the object; ids and times are
  * stamped once, by the leader; objects are replaced, never mutated.
  */
+import type { Authority } from './access/caller.ts';
 import type { Identity } from './access/identity.ts';
 import type { OidcProvider } from './access/oidc.ts';
 import type { StackGrant, VolumeOrigin } from './access/grant.ts';
@@ -209,6 +210,10 @@ export interface Service {
   readonly specVersion: number;
   readonly previousSpec?: ServiceSpec;
   readonly previousSpecVersion?: number;
+  /** The rights of the non-admin who last updated it, within which the leader continues or rolls back that update. */
+  readonly updater?: Authority;
+  /** Digests of the task specs that a service with canaries has run, oldest first. */
+  readonly provenVersions?: readonly string[];
   readonly endpoint: ServiceEndpoint;
   /** When updates added networks, by their ids. It has been on the others since its creation. */
   readonly joinedAt?: Readonly<Record<string, number>>;

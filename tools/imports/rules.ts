@@ -116,7 +116,7 @@ export const importRules: readonly ImportRule[] = [
   // The updater uses the orchestrators' slots and task factory.
   {
     files: ['manager/update/**'],
-    mayImport: ORCHESTRATION,
+    mayImport: [...ORCHESTRATION, 'manager/admission/spec-checks.ts'],
     pure: true,
   },
   // A start-first update asks the scheduler whether the old task keeps the new one out.
@@ -134,7 +134,7 @@ export const importRules: readonly ImportRule[] = [
   // Dependencies are judged by the orchestrators' slots and the updater's view of outdated tasks.
   {
     files: ['manager/dependencies/**'],
-    mayImport: [...ORCHESTRATION, 'manager/update/**'],
+    mayImport: [...ORCHESTRATION, 'manager/update/**', 'manager/admission/spec-checks.ts'],
     pure: true,
   },
   // The chain of all planners, run by the control loop and on a tentative copy.
@@ -150,7 +150,7 @@ export const importRules: readonly ImportRule[] = [
   },
   {
     files: ['manager/admission/**'],
-    mayImport: [...LEAVES, 'manager/state/**', 'manager/certificates/core/**'],
+    mayImport: [...LEAVES, 'manager/quotas/check.ts', 'manager/state/**', 'manager/certificates/core/**'],
     pure: true,
   },
   // It wraps the proposer.

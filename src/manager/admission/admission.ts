@@ -4,7 +4,6 @@
  * Plans and dry runs call `admit` with the actions that the change would propose.
  */
 import type { Caller } from '../../model/access/caller.ts';
-import { quotaRefusal } from '../quotas/check.ts';
 import { withReservation } from '../quotas/reservation.ts';
 import type { Action, Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
@@ -13,7 +12,7 @@ import { refuseChangedLaunches } from './launches.ts';
 import { refuseMaskedValues } from './masked-values.ts';
 import { type AdmissionCheck, type Proposal, proposalOf } from './proposal.ts';
 import { refuseWaitingSharers } from './waiting-sharers.ts';
-import { checkNetworkPolicies } from './network-policy.ts';
+import { specChecks } from './spec-checks.ts';
 import { checkRoutes } from './route-claims.ts';
 
 /** In order; the first refusal ends the call. */
@@ -23,8 +22,7 @@ const checks: readonly AdmissionCheck[] = [
   refuseWaitingSharers,
   refuseMaskedValues,
   checkRoutes,
-  checkNetworkPolicies,
-  quotaRefusal,
+  ...specChecks,
 ];
 
 interface AdmissionContext {

@@ -10,7 +10,8 @@ import { deployedServiceSchema } from '../../model/validation/rpc-schema.ts';
 import type { Action } from '../state/actions.ts';
 import { commitLatest, rejectionError } from './commit.ts';
 import { credentialActions } from './credentials.ts';
-import { requireNoCycle } from './dependency-cycles.ts';
+import { requireNoCycle } from '../admission/service-conflicts.ts';
+import { withUpdater } from '../admission/spec-checks.ts';
 import { findService } from './lookup.ts';
 import type { NodeApiContext } from './context.ts';
 import { newService, removal, updatedService } from './services.ts';
@@ -52,7 +53,11 @@ function change(context: NodeApiContext, { spec, specVersion, registryAuth }: De
   const object =
     current === undefined
       ? newService(context, { spec })
-      : updatedService(context, current, withUnknownSettings(spec, current.spec), true);
+      : withUpdater(
+          current,
+          updatedService(context, current, withUnknownSettings(spec, current.spec), true),
+          context.caller,
+        );
   const action: Action =
     current === undefined
       ? { kind: 'create', table: 'service', object }

@@ -9,13 +9,13 @@ import { type ClusterNode, STACK_LABEL, type Service, type Tables, type Task } f
 import { withExactImages } from '../../model/images/resolve.ts';
 import { namesOnlyProblem } from '../../model/network/names-only.ts';
 import { mapContainers } from '../../model/pod.ts';
-import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts';
+import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
 import { isHeldBack, isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
 import { type ServiceConditions, type TaskView, withConditions } from '../../model/status/conditions.ts';
 import { scalingConditions, serviceConditions } from '../../model/status/service-conditions.ts';
-import { ingressByNameText, portInUseText } from '../../model/status/texts.ts';
+import { ingressByNameText } from '../../model/status/texts.ts';
 import type { Parsed } from '../../model/validation/schema.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
 import { holdStart } from '../orchestrator/hold.ts';
@@ -30,7 +30,8 @@ import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from './commit.ts';
 import type { ApiContext } from './context.ts';
 import { credentialActions } from './credentials.ts';
-import { requireNoCycle } from './dependency-cycles.ts';
+import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts.ts';
+import { withUpdater } from '../admission/spec-checks.ts';
 import { findNode, findService, findTask, requireFreeName } from './lookup.ts';
 import { withVolumeWarnings } from './volume-views.ts';
 import { mapRouteFiles } from '../../model/routes/files.ts';
@@ -304,7 +305,8 @@ async function replace(
 ): Promise<ServiceView> {
   requireNoCycle(context.view, [next.spec]);
   const expect = current.meta.version;
-  await commit(context, [{ kind: 'update', table: 'service', object: next, expect }, ...others], signal);
+  const object = withUpdater(current, next, context.caller);
+  await commit(context, [{ kind: 'update', table: 'service', object, expect }, ...others], signal);
   return viewOf(context, context.view.get('service', current.id) ?? next);
 }
 
@@ -442,24 +444,4 @@ function resolveFiles(view: StateView, container: ContainerSpec): ContainerSpec 
           },
         };
   return { ...container, secrets, configs, ...privileges };
-}
-
-/**
- * Throws if a published port conflicts with another service's. An ingress port is exclusive on every node; only
- * host-mode ports may be shared, on different nodes.
- */
-export function requireFreePorts(view: StateView, spec: ServiceSpec, own: ServiceId | null): void {
-  const key = (port: PortConfig): string => `${port.publishedPort}/${port.protocol}`;
-  const wanted = new Map(
-    spec.endpoint.ports.filter((port) => port.publishedPort !== 0).map((port) => [key(port), port]),
-  );
-  if (wanted.size === 0) return;
-  for (const other of view.all('service')) {
-    if (other.id === own || other.pendingDelete) continue;
-    for (const port of [...other.endpoint.ports, ...other.spec.endpoint.ports]) {
-      const found = wanted.get(key(port));
-      if (found === undefined || (found.publishMode === 'host' && port.publishMode === 'host')) continue;
-      throw new SwarmdError('FAILED_PRECONDITION', portInUseText(port, other.spec.name, other.id));
-    }
-  }
 }

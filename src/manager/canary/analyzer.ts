@@ -22,7 +22,8 @@ import type { TrafficSample } from '../traffic/samples.ts';
 import { startPromotion } from '../update/canary-changes.ts';
 import { rejectCanaries } from '../update/start.ts';
 import { analyzeCanaries, type Observation, type Verdict } from './verdict.ts';
-import { withRestorableRoutes } from '../update/restored-routes.ts';
+import { rollBackOrPause } from '../update/failure-action.ts';
+import { automaticRefusal } from '../admission/spec-checks.ts';
 
 export interface AnalyzerDependencies {
   readonly view: StateView;
@@ -93,9 +94,10 @@ export class CanaryAnalyzer {
   /** Never rejects: a failure is retried at the next poll. */
   async #decide(id: ServiceId, readyAt: number, observation: Observation): Promise<void> {
     const { view, proposer, random, clock, log } = this.#dependencies;
-    const { spec } = view.get('service', id) ?? {};
-    if (spec?.canary?.analysis === undefined) return;
-    const verdict = analyzeCanaries(spec.canary.analysis, observation);
+    const current = view.get('service', id);
+    if (current?.spec.canary?.analysis === undefined) return;
+    const { spec } = current;
+    const verdict = admitted(view, current, analyzeCanaries(current.spec.canary.analysis, observation));
     const build = (): readonly Action[] => {
       const service = view.get('service', id);
       if (service === undefined || analyzedSince(service) !== readyAt) return [];
@@ -104,7 +106,6 @@ export class CanaryAnalyzer {
         ? []
         : [{ kind: 'update', table: 'service', object, expect: service.meta.version }];
     };
-    // Like the rollback of a failed update, this is not subject to admission: both specs were admitted.
     const context = { caller: clusterCaller('updater'), view, proposer, random, nowMs: () => clock.nowMs() };
     const audited = verdict.kind === 'wait' ? context : withAudit(context, `service.${verdict.kind}`);
     try {
@@ -139,16 +140,31 @@ function withSample(
   };
 }
 
+/** A promotion that fails the checks of a new spec waits. */
+function admitted(view: StateView, service: Service, verdict: Verdict): Verdict {
+  const promoted = verdict.kind === 'promote' ? startPromotion(service) : null;
+  const refusal = promoted?.ok === true ? automaticRefusal(view, service, promoted.value) : null;
+  return refusal === null ? verdict : { kind: 'wait', reason: refusal };
+}
+
 function withVerdict(view: StateView, service: Service, { kind, reason }: Verdict, nowMs: number): Service {
+  const { canaryStatus: status, updateStatus } = service;
+  if (status?.state !== 'ready' || updateStatus === undefined) return service;
   if (kind === 'rollback') {
     const rejected = rejectCanaries(service, reason, nowMs);
-    return rejected === null ? service : withRestorableRoutes(view, service, rejected);
+    if (rejected === null) return service;
+    // Canaries of a paused update are not ready, which ends their analysis.
+    const unready: Service = {
+      ...service,
+      canaryStatus: { state: 'starting', stableVersion: status.stableVersion },
+    };
+    const message = `update paused because its canaries failed their analysis: ${reason}`;
+    return rollBackOrPause(view, unready, rejected, { ...updateStatus, message });
   }
   if (kind === 'promote') {
     const promoted = startPromotion(service, reason);
     return promoted.ok ? promoted.value : service;
   }
-  const status = service.canaryStatus;
-  if (status?.state !== 'ready' || status.waitsFor === reason) return service;
+  if (status.waitsFor === reason) return service;
   return { ...service, canaryStatus: { ...status, waitsFor: reason } };
 }

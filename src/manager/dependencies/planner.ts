@@ -11,8 +11,15 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service } from '../../model/objects.ts';
-import { withDependencyStatus } from '../../model/status/dependency-status.ts';
-import { finishPlan, newPlanBuilder, patchTask, updateService } from '../orchestrator/plan-builder.ts';
+import { type DependencyWait, withDependencyStatus } from '../../model/status/dependency-status.ts';
+import { automaticRefusal } from '../admission/spec-checks.ts';
+import {
+  finishPlan,
+  newPlanBuilder,
+  patchTask,
+  updateService,
+  wakeBy,
+} from '../orchestrator/plan-builder.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { initialStatus } from '../replacement/task-factory.ts';
 import { dependencyIndex } from '../state/dependency-index.ts';
@@ -23,6 +30,8 @@ import { currentDigests, owesRestart, restarted } from './restarts.ts';
 
 /** How often one plan looks at a service. The next plan continues, because a changed service marks its watchers. */
 const VISITS_MAX = 4;
+/** No change marks a service whose release was refused, so it is checked again at this interval. */
+const RECHECK_MS = 5_000;
 
 /** Must precede the orchestrators and the updater, so that they act on a release in the same iteration. */
 export function planDependencies(view: StateView, context: PlanContext): Plan {
@@ -59,7 +68,7 @@ function nextState(survey: Survey, service: Service): Service {
   if (hold === undefined && !owesRestart(view, service)) return caughtUp();
   // A restart must not supersede the service's own update, nor resume a paused one.
   if (hold === undefined && isUpdateOpen(service)) return withDependencyStatus(service, { wait: undefined });
-  const wait = blockerOf(survey, service);
+  const wait = blockerOf(survey, service) ?? refusedRelease(survey, service);
   if (wait !== undefined) {
     const known = hold && {
       ...hold,
@@ -74,6 +83,21 @@ function nextState(survey: Survey, service: Service): Service {
   }
   builder.notes.push({ message: 'dependencies are ready', fields });
   return caughtUp();
+}
+
+/** A held update is checked again before its release, because the cluster may have changed since it was admitted. */
+function refusedRelease({ view, builder }: Survey, service: Service): DependencyWait | undefined {
+  const task = service.dependencyStatus?.hold?.released?.task;
+  if (task === undefined) return undefined;
+  const problem = automaticRefusal(view, { ...service, spec: { ...service.spec, task } }, service);
+  if (problem === null) return undefined;
+  wakeBy(builder, builder.context.nowMs + RECHECK_MS);
+  return {
+    state: 'failed',
+    service: service.spec.name,
+    message: 'waiting until its tasks can start',
+    problem,
+  };
 }
 
 function isUpdateOpen({ updateStatus, spec, specVersion, dependencyStatus }: Service): boolean {

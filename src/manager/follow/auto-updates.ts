@@ -10,11 +10,12 @@ import {
 import { newId, type ServiceId } from '../../model/ids.ts';
 import { withoutDigest } from '../../model/image-reference.ts';
 import { type Service, STACK_LABEL } from '../../model/objects.ts';
+import { automaticRefusal } from '../admission/spec-checks.ts';
 import type { FollowContext } from '../api/context.ts';
 import { stackAction } from '../stacks/deployment.ts';
 import { commitPrepared } from '../stacks/methods.ts';
 import { addRevisions, definitionOf, revisionOf } from '../stacks/revisions.ts';
-import type { Action } from '../state/actions.ts';
+import type { Action, Change } from '../state/actions.ts';
 import { startUpdate } from '../update/start.ts';
 import { decideAutoUpdate, storedAuth, waitingDependants } from './core/auto-update.ts';
 import { lookUpImage } from './image-lookup.ts';
@@ -54,6 +55,7 @@ function actionsOf(
   const { view } = context;
   const actions: Action[] = [];
   const updated: Service[] = [];
+  const accepted: Change[] = [];
   const following = [...images].flatMap(([id, image]) => {
     const service = view.get('service', id);
     const follows = service?.spec.autoUpdate !== undefined && !service.pendingDelete;
@@ -63,16 +65,16 @@ function actionsOf(
   for (const service of following) {
     const step = decideAutoUpdate(view, service, found, waiting);
     const status = service.autoUpdateStatus ?? { rejected: [], problem: '' };
+    const next = step.kind === 'update' ? startUpdate(service, step.spec, context.nowMs()) : service;
+    const problem = step.kind === 'update' ? automaticRefusal(view, service, next, accepted) : step.problem;
     let object: Service;
-    if (step.kind === 'update') {
-      const last = { at: context.nowMs(), digest: digestOf(step.spec.task.container.image) };
-      object = {
-        ...startUpdate(service, step.spec, last.at),
-        autoUpdateStatus: { ...status, last, problem: '' },
-      };
+    if (problem === null) {
+      const last = { at: context.nowMs(), digest: digestOf(next.spec.task.container.image) };
+      object = { ...next, autoUpdateStatus: { ...status, last, problem: '' } };
       updated.push(object);
-    } else if (step.problem === status.problem) continue;
-    else object = { ...service, autoUpdateStatus: { ...status, problem: step.problem } };
+      accepted.push({ table: 'service', id: service.id, before: service, after: object });
+    } else if (problem === status.problem) continue;
+    else object = { ...service, autoUpdateStatus: { ...status, problem } };
     actions.push({ kind: 'update', table: 'service', object, expect: service.meta.version });
   }
   const byStack = Map.groupBy(updated, ({ spec }) => spec.labels[STACK_LABEL] ?? '');

@@ -6,29 +6,17 @@
  *    ready come back together.
  */
 import type { Service, Task } from '../../model/objects.ts';
-import { containersOf } from '../../model/pod.ts';
 import { withDependencyStatus } from '../../model/status/dependency-status.ts';
 import { isBelowPartition } from '../../model/workload/identity.ts';
+import { missingReference } from '../state/missing-references.ts';
 import type { StateView } from '../state/view.ts';
 import { isAvailable, mayBeRunning } from './slots.ts';
 
 /** The service as it applies to the replacement of `task`: below the partition, that runs the same spec again. */
 export function asPartitioned(view: StateView, service: Service, task: Task): Service {
-  if (!isBelowPartition(service.spec, task) || !hasReferences(view, task)) return service;
+  if (!isBelowPartition(service.spec, task) || missingReference(view, task.spec) !== null) return service;
   const { specVersion, endpointSpec: endpoint = service.spec.endpoint } = task;
   return withDependencyStatus(service, { hold: { released: { specVersion, task: task.spec, endpoint } } });
-}
-
-/** Whether the networks, secrets and configs of the task's spec still exist. */
-function hasReferences(view: StateView, { spec }: Task): boolean {
-  return (
-    spec.networks.every(({ target }) => view.get('network', target) !== undefined) &&
-    containersOf(spec).every(
-      ({ secrets, configs }) =>
-        secrets.every(({ id }) => view.get('secret', id) !== undefined) &&
-        configs.every(({ id }) => view.get('config', id) !== undefined),
-    )
-  );
 }
 
 /** The highest slot whose first task may start: the lowest one without a ready task. */

@@ -22,7 +22,8 @@ import { type StackFile, unusedFiles } from '../../stack/file-versions.ts';
 import { type DeploymentPlan, planDeployment } from '../../stack/plan.ts';
 import { rejectionError } from '../api/commit.ts';
 import { credentialActions } from '../api/credentials.ts';
-import { requireNoCycle } from '../api/dependency-cycles.ts';
+import { requireNoCycle } from '../admission/service-conflicts.ts';
+import { withUpdater } from '../admission/spec-checks.ts';
 import { removal, serviceOf } from '../api/services.ts';
 import { cancelRemovals } from '../dependencies/networks.ts';
 import type { DraftStore } from '../forecast/forecast.ts';
@@ -108,7 +109,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
   // A removed service ends every chain that leads to it.
   const removed = plan.removed.map(({ spec }) => ({ ...spec, dependsOn: [] }));
   requireNoCycle(view, [...removed, ...plan.definition.services]);
-  const written = writtenServices(context, plan, request.definition === null);
+  const written = writtenServices(context, plan, request);
   const pruned = plan.superseded.length === 0 ? [] : unusedFiles(plan.superseded, [], [...view.all('task')]);
   const described: StackChanges = {
     stack,
@@ -175,8 +176,9 @@ function restored(view: StateView, stack: string, number: number | null): StackD
 function writtenServices(
   context: DeploymentContext,
   plan: DeploymentPlan,
-  isRollback: boolean,
+  { definition, by }: DeploymentRequest,
 ): Map<string, Service> {
+  const isRollback = definition === null;
   const nowMs = context.nowMs();
   const written = new Map<string, Service>();
   for (const change of plan.services) {
@@ -184,7 +186,7 @@ function writtenServices(
     if (change.kind === 'create')
       written.set(spec.name, serviceOf(newId<ServiceId>(context.random), spec, nowMs));
     else if (change.kind === 'update') {
-      const updated = startUpdate(change.existing, spec, nowMs, isRollback);
+      const updated = withUpdater(change.existing, startUpdate(change.existing, spec, nowMs, isRollback), by);
       written.set(spec.name, isRollback ? withRejectedDigest(change.existing, updated) : updated);
     }
   }

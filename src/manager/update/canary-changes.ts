@@ -4,11 +4,13 @@ import { SwarmdError } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { awaitsPromotion, canaryCount, stableService } from '../../model/canary/status.ts';
 import type { Service, UpdateStatus } from '../../model/objects.ts';
+import { isScaling } from '../../model/placement/service-mode.ts';
 import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { holdsNewTasks, releasedTemplate } from '../../model/status/dependency-status.ts';
 import { taskEndpoint } from '../../model/task-currency.ts';
 import { overlapObstacle } from '../../model/workload/exclusivity.ts';
 import { laterThan } from '../orchestrator/deadline.ts';
+import { withProvenVersions } from './proven-versions.ts';
 
 export const STARTING_MESSAGE = 'starting canaries';
 
@@ -18,19 +20,26 @@ function isSameProgram(a: TaskSpec, b: TaskSpec): boolean {
 }
 
 /**
- * `after`, which has another spec than `before`, with the canaries that the change begins, keeps or ends.
- * @param isReturn the spec is an earlier one. It needs no trial if it ran last; any other may never have been promoted.
+ * `changed`, which has another spec than `before`, with the canaries that the change begins, keeps or ends.
+ * @param isReturn the spec is that of an earlier revision. It needs a trial only if it was never promoted.
  * @throws FAILED_PRECONDITION if the old tasks could not go on serving beside the canaries.
  */
-export function withCanaries(before: Service, after: Service, nowMs: number, isReturn: boolean): Service {
-  if (awaitsPromotion(before)) return continued(before, after, nowMs);
-  const isProven = isReturn && isSameProgram((before.previousSpec ?? before.spec).task, after.spec.task);
+export function withCanaries(before: Service, changed: Service, nowMs: number, isReturn: boolean): Service {
+  const { service: after, isProven } = withProvenVersions(before, changed, isReturn);
+  if (awaitsPromotion(before)) return continued(before, after, nowMs, isProven);
+  const isUndo = isReturn && isSameProgram((before.previousSpec ?? before.spec).task, after.spec.task);
   const { mode } = before.spec;
   const { task, endpoint, specVersion } = releasedTemplate(withoutPromotion(before));
   // No canary could run beside an exclusive task.
   if (overlapObstacle({ ...before.spec, task }) !== null) return withoutPromotion(after);
   const hasOldTasks = mode.kind === 'replicated' && mode.replicas > 0 && !holdsNewTasks(before);
-  if (isProven || !hasOldTasks || canaryCount(after.spec) === 0 || isSameProgram(task, after.spec.task))
+  if (
+    isProven ||
+    isUndo ||
+    !hasOldTasks ||
+    canaryCount(after.spec) === 0 ||
+    isSameProgram(task, after.spec.task)
+  )
     return withoutPromotion(after);
   const { routedPorts: _ofTasks, ...ownEndpoint } = endpoint;
   const stable = { ...before.spec, task, endpoint: ownEndpoint };
@@ -45,22 +54,18 @@ function withoutPromotion(service: Service): Service {
   return canaryStatus?.state === 'promoted' ? rest : service;
 }
 
-function continued(before: Service, after: Service, nowMs: number): Service {
+function continued(before: Service, after: Service, nowMs: number, isProven: boolean): Service {
   const { spec } = after;
   const { previousSpec = before.spec, updateStatus } = before;
   const { specVersion: stableVersion } = stableService(before);
   if (isSameProgram(previousSpec.task, spec.task)) return abandoned(before, after);
   // Scaling is not part of what is on trial, so a rollback keeps it.
-  const isScaled = deepEqual(
-    { ...before.spec, mode: spec.mode, dockerEcho: '' },
-    { ...spec, dockerEcho: '' },
-  );
-  const stable = isScaled ? { ...previousSpec, mode: spec.mode } : previousSpec;
+  const stable = isScaling(before.spec, spec) ? { ...previousSpec, mode: spec.mode } : previousSpec;
   const next = { ...after, previousSpec: stable, previousSpecVersion: stableVersion };
   const keepsCanaries = isSameProgram(before.spec.task, spec.task);
   if (spec.canary === undefined && keepsCanaries)
     return { ...next, canaryStatus: { state: 'promoted', stableVersion } };
-  if (spec.canary === undefined || overlapObstacle(spec) !== null) return abandoned(before, next);
+  if (spec.canary === undefined || isProven || overlapObstacle(spec) !== null) return abandoned(before, next);
   requireSameReach(stable, spec);
   if (!keepsCanaries || updateStatus?.state !== 'updating')
     return withNewCanaries(next, stableVersion, startingStatus(before, nowMs));

@@ -3,6 +3,7 @@ import { assertDefined } from '../../base/assert.ts';
 import type { Service, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
 import { updateFailureText } from '../../model/status/texts.ts';
+import { automaticRefusal } from '../admission/spec-checks.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import type { UpdateProgress } from './progress.ts';
 import { automaticRollback } from './start.ts';
@@ -11,6 +12,20 @@ import { withRestorableRoutes } from './restored-routes.ts';
 
 export function isRollback(status: UpdateStatus): boolean {
   return status.state.startsWith('rollback');
+}
+
+/** `rolledBack` if its spec passes the checks. Otherwise the update pauses with `status`, and says why. */
+export function rollBackOrPause(
+  view: StateView,
+  service: Service,
+  rolledBack: Service,
+  status: UpdateStatus,
+): Service {
+  const restored = withRestorableRoutes(view, service, rolledBack);
+  const refusal = automaticRefusal(view, service, restored);
+  if (refusal === null) return restored;
+  const message = `cannot roll back (${refusal}): ${status.message}`;
+  return { ...service, updateStatus: { ...status, state: 'paused', message } };
 }
 
 /** The service as paused or rolled back if the failure ratio is exceeded; otherwise null. */
@@ -31,8 +46,15 @@ export function failureAction(
   if (config.failureAction === 'rollback' && !rollback) {
     const rolledBack = automaticRollback(service, task, builder.context.nowMs);
     if (rolledBack !== null) {
-      builder.notes.push({ message: 'update rolled back', fields });
-      return withRestorableRoutes(view, service, rolledBack);
+      const next = rollBackOrPause(view, service, rolledBack, {
+        ...status,
+        message: updateFailureText('update paused', task),
+      });
+      builder.notes.push({
+        message: next.spec === service.spec ? 'update paused' : 'update rolled back',
+        fields,
+      });
+      return next;
     }
   }
   const subject = rollback ? 'rollback' : 'update';

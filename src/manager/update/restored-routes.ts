@@ -1,4 +1,4 @@
-/** The routes that an automatic rollback can restore. Unlike a manual one it cannot be refused, so it omits the others. */
+/** The routes that an automatic rollback can restore. It omits the others, because its tasks can start without them. */
 import { type Service, STACK_LABEL } from '../../model/objects.ts';
 import { filesOfRoute } from '../../model/routes/files.ts';
 import { wildcardOver } from '../../model/routes/normalize.ts';

@@ -9,7 +9,7 @@ import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { withRejectedDigest } from '../../model/follow/auto-update.ts';
 import { joinTimes } from '../../model/network/name-claims.ts';
 import type { Service } from '../../model/objects.ts';
-import { isJob } from '../../model/placement/service-mode.ts';
+import { isJob, isScaling } from '../../model/placement/service-mode.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
@@ -58,6 +58,20 @@ function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: S
   };
 }
 
+/** Scaling during an unfinished update keeps its rollback target. Otherwise a failure would restore the failing spec. */
+function withOpenTarget(service: Service, changed: Service): Service {
+  const { spec, previousSpec, updateStatus } = service;
+  const isOpen = updateStatus?.state === 'updating' || updateStatus?.state === 'paused';
+  if (!isOpen || previousSpec === undefined || isRestart(service) || !isScaling(spec, changed.spec))
+    return changed;
+  return withFormerOf({ ...service, previousSpec: { ...previousSpec, mode: changed.spec.mode } }, changed);
+}
+
+/** A restart after an updated dependency changed no spec, so the previous one is not what ran before it. */
+function isRestart({ dependencyStatus, specVersion }: Service): boolean {
+  return dependencyStatus?.restartVersion === specVersion;
+}
+
 /**
  * The service as updated to `spec`. If the spec is unchanged, a paused update or rollback resumes, a job runs again,
  * and anything else is left as it is, including an update in progress. A scheduled job runs now only if forced. The
@@ -71,7 +85,12 @@ export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number, 
   if (!deepEqual(service.spec, spec)) {
     const changed = holdChange(service, withSpec(service, spec, nowMs), 'update');
     const isScaled = deepEqual(service.spec, keepScaledReplicas(spec, service.spec));
-    const next = withCanaries(service, isScaled ? withFormerOf(service, changed) : changed, nowMs, isReturn);
+    const next = withCanaries(
+      service,
+      isScaled ? withFormerOf(service, changed) : withOpenTarget(service, changed),
+      nowMs,
+      isReturn,
+    );
     const isForced = spec.task.forceUpdate > service.spec.task.forceUpdate;
     return isForced && next.scheduleStatus !== undefined ? withRun(next, nowMs) : next;
   }
@@ -117,9 +136,7 @@ export function rejectCanaries(service: Service, reason: string, nowMs: number):
 }
 
 function rolledBack(service: Service, message: string, nowMs: number, analysis?: string): Service | null {
-  // A restart after an updated dependency changed no spec, so the previous one is not what ran before it.
-  const isRestart = service.dependencyStatus?.restartVersion === service.specVersion;
-  if (service.previousSpec === undefined || isRestart) return null;
+  if (service.previousSpec === undefined || isRestart(service)) return null;
   const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
   return withRejectedDigest(service, {
     ...abandoned(service, rest, analysis),

@@ -159,7 +159,9 @@ function maskDependencies({ seen: _seen, ...status }: DependencyStatus): Depende
 }
 
 export function maskService<T extends Service>(service: T): T {
-  const masked = changing<Service, 'previousSpec'>(service, 'previousSpec', maskServiceSpec);
+  // A value could be guessed against these digests.
+  const { provenVersions: _digests, ...rest }: Service = service;
+  const masked = changing<Service, 'previousSpec'>(rest, 'previousSpec', maskServiceSpec);
   return {
     ...(changing(masked, 'dependencyStatus', maskDependencies) as T),
     spec: maskServiceSpec(service.spec),

@@ -28,3 +28,14 @@ export function platformMatches(image: Platform, node: Platform): boolean {
     normalArchitecture(image.architecture) === normalArchitecture(node.architecture);
   return osFits && archFits;
 }
+
+/** Why an image of these platforms runs on none of the `nodes`, as a predicate of its name; null if it does. */
+export function platformProblem(image: readonly Platform[], nodes: readonly Platform[]): string | null {
+  if (image.length === 0 || image.some((one) => nodes.some((node) => platformMatches(one, node))))
+    return null;
+  const names = (all: readonly Platform[]): string =>
+    [...new Set(all.map(({ os, architecture }) => `${os}/${normalArchitecture(architecture)}`))]
+      .sort()
+      .join(', ');
+  return `is for the platform ${names(image)}, but the nodes have ${names(nodes)}; build it for them, or add such a node`;
+}

@@ -1,4 +1,5 @@
 /** The two questions that a service's mode answers. */
+import { deepEqual } from '../../base/deep-equal.ts';
 import type { ServiceSpec } from '../spec.ts';
 
 /** Whether the service has one task per node, instead of numbered slots. */
@@ -9,4 +10,9 @@ export function isGlobal({ spec: { mode } }: { readonly spec: ServiceSpec }): bo
 /** Whether the service's tasks run to completion. */
 export function isJob({ mode }: ServiceSpec): boolean {
   return mode.kind === 'replicated-job' || mode.kind === 'global-job';
+}
+
+/** Whether the specs differ at most in their number of tasks. */
+export function isScaling(before: ServiceSpec, after: ServiceSpec): boolean {
+  return deepEqual({ ...before, mode: after.mode, dockerEcho: '' }, { ...after, dockerEcho: '' });
 }

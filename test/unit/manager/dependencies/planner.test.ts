@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { requireNoCycle } from '../../../../src/manager/api/dependency-cycles.ts';
+import { requireNoCycle } from '../../../../src/manager/admission/service-conflicts.ts';
 import { inspectService, listTasks } from '../../../../src/manager/api/services.ts';
 import { replicasText } from '../../../../src/cli/output/rows.ts';
 import { progressView } from '../../../../src/cli/output/progress.ts';

@@ -6,6 +6,7 @@ import {
   serviceSpecFromDocker,
   serviceSpecToDocker,
 } from '../../../../src/http/docker/convert/service-spec.ts';
+import { maskService } from '../../../../src/model/access/masks.ts';
 import { target } from '../../../support/fixtures/stack-cluster.ts';
 import { EventCluster } from '../events/event-cluster.ts';
 
@@ -170,4 +171,52 @@ test('a quota counts canaries, and old tasks without the limit that it requires 
   await promote(cluster);
   await cluster.run(8);
   await cluster.apply(limited(5));
+});
+
+async function release(cluster: EventCluster, image: string): Promise<void> {
+  await cluster.apply(file(image));
+  await cluster.run(8);
+  await promote(cluster);
+  await cluster.run(8);
+}
+
+type Step = (cluster: EventCluster) => Promise<unknown>;
+
+const interludes: Readonly<Record<string, Step>> = {
+  scaling: (cluster) =>
+    cluster.update('shop_web', (spec) => ({ ...spec, mode: { kind: 'replicated', replicas: 3 } })),
+  'a forced restart': (cluster) =>
+    cluster.update('shop_web', (spec) => ({ ...spec, task: { ...spec.task, forceUpdate: 1 } })),
+  'the canaries of a fix': (cluster) => cluster.apply(file('fix')),
+};
+const returns: Readonly<Record<string, Step>> = {
+  'a stack rollback': (cluster) => cluster.rollBack(1),
+  'deploying the old file': (cluster) => cluster.apply(file('v1')),
+};
+
+for (const [interlude, between] of Object.entries(interludes)) {
+  for (const [way, goBack] of Object.entries(returns)) {
+    test(`${way} is no trial after ${interlude}, and the bad version gets one again`, async () => {
+      const cluster = await deployed();
+      await release(cluster, 'bad');
+      await between(cluster);
+      await cluster.run(8);
+      await goBack(cluster);
+      await cluster.run(10);
+      assert.equal(images(cluster), 'v1 v1');
+      await cluster.apply(file('bad'));
+      await cluster.run(8);
+      assert.equal(images(cluster), 'bad v1 v1');
+    });
+  }
+}
+
+test('a stack rollback past two bad releases is no trial, and viewers get no digests of them', async () => {
+  const cluster = await deployed();
+  await release(cluster, 'bad');
+  await release(cluster, 'worse');
+  assert.equal(maskService(cluster.service('shop_web')).provenVersions, undefined);
+  await cluster.rollBack(1);
+  await cluster.run(10);
+  assert.equal(images(cluster), 'v1 v1');
 });
