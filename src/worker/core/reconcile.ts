@@ -25,6 +25,7 @@ import {
 import { rebuildAfter, withEvidence } from './rebuild.ts';
 import { advance, afterFailure } from './task-step.ts';
 import { waitingForOthers } from './sharing.ts';
+import { isFenced } from '../../model/workload/exclusivity.ts';
 
 /** The error of a task that was stopped on a partition, as its service requires. */
 export const PARTITIONED_VERDICT = 'the node lost all managers';
@@ -328,7 +329,7 @@ function applyProgress(draft: Draft, { taskId, note }: Extract<WorkerEvent, { ki
 function applyPartition(draft: Draft, cutOffAt: number): Iterable<TaskId> {
   const affected: TaskId[] = [];
   for (const [id, local] of draft.tasks) {
-    if (local.task?.spec.whenCutOff !== 'stop' || isTerminalState(local.status.state)) continue;
+    if (local.task === null || !isFenced(local.task.spec) || isTerminalState(local.status.state)) continue;
     draft.tasks.set(id, {
       ...(local.verdict === null && { cutOffAt }),
       ...local,

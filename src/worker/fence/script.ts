@@ -1,6 +1,6 @@
 /**
- * The watchdog of one fenced task. It is a shell script so that it shares no fate with swarmd's other processes: it
- * needs no executable of ours, is too small for the OOM killer, and is not hit by a kill by name.
+ * The watchdog of one fenced task. It is a shell script so that it survives swarmd's other processes: it
+ * needs no executable of ours, is of no use to the OOM killer, and is not hit by a kill by name.
  *
  * It runs in the task's fence directory, with the delay and the task's stop time as arguments. Times are centiseconds
  * of /proc/uptime. A running watchdog outlives upgrades, so these formats never change:

@@ -12,6 +12,7 @@ import { FIRST_CONTACT_MS } from '../connection/manager-link.ts';
 import type { LocalTask, Operation, WorkerEffect } from '../core/local-task.ts';
 import type { Watchdog } from './types.ts';
 import type { Runtime } from '../types.ts';
+import { isFenced } from '../../model/workload/exclusivity.ts';
 
 export class TaskFence {
   /** Whether the latest session has delivered its complete set of assignments. */
@@ -28,7 +29,7 @@ export class TaskFence {
   /** Returns the end of the lease with which this daemon begins. Restarting does not extend it. */
   adopt(stored: readonly { readonly task: Task; readonly status: TaskStatus }[]): number {
     const tasks = stored
-      .filter(({ task, status }) => task.spec.whenCutOff === 'stop' && !isTerminalState(status.state))
+      .filter(({ task, status }) => isFenced(task.spec) && !isTerminalState(status.state))
       .map(({ task, status }) => ({ ...task, status }));
     const firstEndMs = this.#clock.monotonicMs() + FIRST_CONTACT_MS;
     return this.#watchdog?.adopt(tasks, firstEndMs) ?? firstEndMs;
@@ -41,7 +42,7 @@ export class TaskFence {
 
   /** Call right before an operation. Throws if it must not run now. */
   admit(task: Task, operation: Operation): void {
-    if (task.spec.whenCutOff !== 'stop') return;
+    if (!isFenced(task.spec)) return;
     if (operation === 'stop') this.#watchdog?.stopping(task.id);
     if (operation !== 'create' && operation !== 'start') return;
     if (!this.isInformed || this.#clock.monotonicMs() >= this.#leaseEndMs) {
@@ -54,7 +55,7 @@ export class TaskFence {
   /** Follows the reconciler's records. */
   observe(effect: WorkerEffect): void {
     if (effect.kind === 'forget') this.#watchdog?.forget(effect.taskId);
-    if (effect.kind !== 'persist' || effect.task.spec.whenCutOff !== 'stop') return;
+    if (effect.kind !== 'persist' || !isFenced(effect.task.spec)) return;
     const { task, status } = effect;
     if (isTerminalState(status.state)) this.#watchdog?.release(task.id);
     // Its record on this node may have been lost.
@@ -67,7 +68,7 @@ export function unfencedWarning(tasks: readonly LocalTask[], runtimes: readonly 
   const kinds = runtimes.filter((runtime) => runtime.canFence?.() === false).map(({ kind }) => kind);
   const hasOne = tasks.some(
     ({ task, status, runtime }) =>
-      task?.spec.whenCutOff === 'stop' && status.state === 'running' && kinds.includes(runtime),
+      task !== null && isFenced(task.spec) && status.state === 'running' && kinds.includes(runtime),
   );
   return hasOne
     ? "its containers with --when-cut-off stop are not replaced if it is lost, because it cannot end them without the engine; run swarmd as root on the engine's host, without userns-remap"
