@@ -3,6 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { releaseClaims } from '../replacement/claims.ts';
 import { planAbandonment } from '../scheduler/volume-abandon.ts';
+import { recordReleasedClaim } from '../scheduler/volume-records.ts';
 import type { Action } from '../state/actions.ts';
 import { commitLatest } from './commit.ts';
 import type { ApiContext } from './context.ts';
@@ -12,11 +13,18 @@ export async function abandonVolume(
   { name, node }: ApiParams<'volume.abandon'>,
   signal: AbortSignal,
 ): Promise<null> {
+  const { view } = context;
   const build = (): readonly Action[] => {
-    const plan = planAbandonment(context.view, name, node);
+    const plan = planAbandonment(view, name, node);
     if (!plan.ok) throw new SwarmdError('FAILED_PRECONDITION', plan.reason);
-    const actions = [...plan.value, ...releaseClaims(context.view, name, node, context.nowMs())];
-    if (actions.length > 0) return actions;
+    // Only the volume's record still knows the host name of a removed node.
+    const [chosen = node] = plan.value.flatMap((one) =>
+      'object' in one && one.table === 'volume' ? one.object.nodeId : [],
+    );
+    const released = releaseClaims(view, name, chosen, context.nowMs());
+    if (plan.value.length > 0) return [...plan.value, ...released];
+    const [holder] = released.flatMap((one) => (one.kind === 'patch-task' && view.get('task', one.id)) || []);
+    if (holder !== undefined) return [recordReleasedClaim(view, name, holder), ...released];
     throw new SwarmdError(
       'NOT_FOUND',
       `no data of volume ${name} is recorded${node === null ? '' : ` on node ${node}`}; "swarmd service ps" names the volume that a task waits for`,

@@ -13,6 +13,7 @@ import {
   type LocalVolume,
   localVolumes,
   localVolumeSources,
+  locationId,
   removedId,
   volumeName,
 } from '../../model/placement/local-volumes.ts';
@@ -269,6 +270,14 @@ export function retireRecord(
     { kind: 'delete', table: 'volume', id: record.id, expect: record.meta.version },
     write(view.get('volume', id), { ...rest, id, name: volumeName(record), ...end }),
   ];
+}
+
+/** Notes that a volume without local data was abandoned. The audit log and idempotency keys go by this write. */
+export function recordReleasedClaim(view: StateView, name: string, holder: Task): Action {
+  const id = removedId(locationId(name, '', 0));
+  const nodeId = holder.nodeId as NodeId;
+  const removedFrom = view.get('node', nodeId)?.description.hostname ?? nodeId;
+  return write(view.get('volume', id), { id, meta: NEW_META, nodeId, name, removedFrom, abandoned: true });
 }
 
 /** The effect of removing a node on its volume records. */

@@ -233,3 +233,20 @@ it('abandoning gives up one copy, and never one that is in use', () => {
     [2, 3],
   );
 });
+
+it('abandoning the claim on a volume of another driver is audited, and can be retried', async () => {
+  const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  const db =
+    '{image: good, volumes: ["data:/data"], deploy: {x-identity: ordered, x-volume-affinity: required}}';
+  await cluster.elect();
+  await cluster.apply(
+    target(`{services: {db: ${db}}, volumes: {data: {driver_opts: {type: nfs, device: ":/a"}}}}`),
+  );
+  await cluster.run(8);
+  const [task] = cluster.store.all('task');
+  cluster.log.apply([{ kind: 'delete', table: 'node', id: task.nodeId, expect: null }]);
+  for (let attempt = 0; attempt < 2; attempt++)
+    await cluster.call('volume.abandon', { name: 'shop_data', once: 'k'.repeat(16) });
+  assert.equal(cluster.store.get('task', task.id)?.status.state, 'orphaned');
+  assert.equal(cluster.store.count('audit'), 2);
+});
