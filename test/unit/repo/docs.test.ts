@@ -115,10 +115,21 @@ function loadExample(text: string): void {
 const invalidExamples: Check = ({ text }) =>
   composeExamples(text).flatMap((example) => failureOf(() => loadExample(example)));
 
+/** The table rows that lack a limit or a link to a test. `brokenLinks` checks that the test exists. */
+const incompletePromises: Check = ({ text }) =>
+  captures(text, /^\| (?!promise \|)(.*) \|$/gm).filter(
+    (row) => !/^[^|]+ \| \S[^|]* \| \[[^|]+\.test\.ts\)$/.test(row),
+  );
+
 describe('the documentation', () => {
   it('has no broken link or anchor', () => assert.deepEqual(problems(brokenLinks), []));
 
   it('names only paths that exist', () => assert.deepEqual(problems(missingPaths), []));
+
+  it('gives each guarantee a limit and a test', () => {
+    const page = pages.find(({ path }) => path === 'docs/GUARANTEES.md') ?? assert.fail();
+    assert.deepEqual(incompletePromises(page), []);
+  });
 
   it('shows only command lines that parse', () => {
     assert.ok(pages.flatMap(({ text }) => commandLines(text)).length > 100);
@@ -149,6 +160,8 @@ describe('the documentation checks', () => {
     ['an anchor that is only a shell comment', brokenLinks, `[a](#comment)\n${sh('# comment')}`],
     ['a missing path', missingPaths, 'Run `node bench/missing.ts --runs 1`.'],
     ['a missing file name', missingPaths, 'See `state/missing.ts`.'],
+    ['a promise without a limit', incompletePromises, '| It holds. | | [a](a.test.ts) |'],
+    ['a promise without a test', incompletePromises, '| It holds. | For a day. | [a](a.md) |'],
     ['an unknown command', invalidCommands, sh('sudo swarmd service launch web')],
     ['an unknown flag', invalidCommands, sh('swarmd service ls \\\n  --missing')],
     ['a missing argument', invalidCommands, sh('swarmd service rm   # web')],
