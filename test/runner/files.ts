@@ -16,9 +16,9 @@ export interface Suite {
 
 /** Long files start first, so that the short ones keep the processors busy until the end. */
 export const suites: readonly Suite[] = [
+  { name: 'sim', timeoutMs: 300_000 },
   { name: 'e2e', needs: ['binary'], timeoutMs: 600_000 },
   { name: 'integration', prefersBinary: true, timeoutMs: 300_000 },
-  { name: 'sim', timeoutMs: 300_000 },
   { name: 'compliance', timeoutMs: 300_000 },
   { name: 'raft', timeoutMs: 180_000 },
   { name: 'unit', timeoutMs: 180_000 },
@@ -34,6 +34,16 @@ export const QUICK: readonly string[] = [
   'test/e2e/stacks/container-settings.test.ts',
 ];
 
+/** The exceptions: unit tests that take many seconds. */
+export const SLOW: readonly string[] = [
+  'test/unit/cli/commands/package',
+  'test/unit/compatibility/flags.test.ts',
+  'test/unit/compose/export.test.ts',
+  'test/unit/formats/bad-input.test.ts',
+  'test/unit/formats/public-',
+  'test/unit/repo/shared-data.test.ts',
+];
+
 /** It looks at what tests leave on the machine, and so runs by itself. */
 export const ALONE = 'test/e2e/leftovers.test.ts';
 
@@ -44,7 +54,8 @@ export interface TestFile {
 }
 
 export function isQuick({ path }: TestFile): boolean {
-  return QUICK.some((start) => path.startsWith(start));
+  const matches = (start: string): boolean => path.startsWith(start);
+  return QUICK.some(matches) && !SLOW.some(matches);
 }
 
 export function filesOf(suite: Suite): TestFile[] {

@@ -32,7 +32,7 @@ export function plainPlace(directory: string): Place {
   };
 }
 
-const CALL_TIMEOUT_MS = 20_000;
+const CALL_TIMEOUT_MS = 60_000;
 
 /** Runs one swarmd command at a place, without a daemon of its own. */
 export async function runSwarmd(

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ALONE, filesOf, QUICK, suites } from '../../runner/files.ts';
+import { ALONE, filesOf, QUICK, SLOW, suites } from '../../runner/files.ts';
 import { runPool } from '../../runner/pool.ts';
 
 test('every path that the runner names has test files', () => {
   const files = suites.flatMap(filesOf);
   assert.deepEqual(
-    [...QUICK, ALONE].filter((start) => !files.some(({ path }) => path.startsWith(start))),
+    [...QUICK, ...SLOW, ALONE].filter((start) => !files.some(({ path }) => path.startsWith(start))),
     [],
   );
 });
