@@ -12,6 +12,7 @@ import * as client from '../../../src/http/client.ts';
 import type { Decoder } from '../../../src/http/docker/go-json.ts';
 import * as dockerSchema from '../../../src/http/docker/schema.ts';
 import { metricDefinitions } from '../../../src/model/metrics.ts';
+import type { ServiceSpec } from '../../../src/model/spec.ts';
 import * as composeKeys from '../../../src/compose/service/keys.ts';
 import { TestCli } from '../../support/cli.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
@@ -104,6 +105,16 @@ async function exportFacts(tree: string): Promise<string[]> {
   ];
 }
 
+/** 0.2.0 replaced `$(NAME)` in arguments as it loaded a file, and later versions leave that to the node. */
+function withExpandedArguments(spec: ServiceSpec): ServiceSpec {
+  const { container } = spec.task;
+  if (!container.expandVariables) return spec;
+  const valueOf = (reference: string, name: string): string =>
+    container.env.find((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1) ?? reference;
+  const args = container.args.map((word) => word.replaceAll(/\$\((\w+)\)/g, valueOf));
+  return { ...spec, task: { ...spec.task, container: { ...container, args } } };
+}
+
 /** The stacks that the loaders of `tree` make of sample files of `released`, one of which has every compose key. */
 export async function loadedFiles(tree: string, released: string): Promise<unknown[]> {
   type Module = Record<string, (...args: unknown[]) => Record<string, unknown>>;
@@ -118,7 +129,7 @@ export async function loadedFiles(tree: string, released: string): Promise<unkno
     translateText(readKubernetes, text('programs/etcd.yaml')),
     translateText(readMarathon, text('programs/notes.json')),
   ].map(({ services, networks, secrets, configs }) => [
-    [...(services as unknown[])],
+    (services as ServiceSpec[]).map(withExpandedArguments),
     networks,
     secrets,
     configs,
