@@ -203,7 +203,7 @@ export interface TaskStatsView {
   }[];
 }
 
-/** The data that leaves with a node. `node.remove` returns null if there was none. */
+/** What leaves with a node. `node.remove` returns null if there is nothing to report. */
 export interface RemovedNode {
   /** Local volumes that stay on its machine, each with the services that used it there. */
   readonly volumes: readonly {
@@ -212,6 +212,8 @@ export interface RemovedNode {
     /** Its tasks wait until the machine joins again or the volume is abandoned. */
     readonly required?: true;
   }[];
+  /** About exclusive tasks that the machine may still run. */
+  readonly warnings?: readonly string[];
 }
 
 /** A user-visible change in the cluster. */

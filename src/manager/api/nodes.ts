@@ -9,6 +9,7 @@ import { parseClusterSpec, parseNodeSpec } from '../../model/validation/objects.
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../pki/join-token.ts';
 import { nodeCertificateLifetimeMs } from '../../pki/certificate-authority.ts';
 import { createUnlockKey } from '../../pki/unlock-key.ts';
+import { removalWarnings } from '../replacement/holds.ts';
 import { removeNodeVolumes } from '../scheduler/volume-records.ts';
 import type { Action } from '../state/actions.ts';
 import { levelOf } from '../state/feature-levels.ts';
@@ -80,12 +81,13 @@ export async function removeNode(
   const raftId = node.manager?.raftId ?? 0;
   if (node.manager !== undefined) requireRemovable(context, node, params.force);
   const left = dataLeftOn(view, node, removeNodeVolumes(view, node).left);
+  const warnings = removalWarnings(view, node);
   await context.leaving.during(raftId, async () => {
     if (node.manager !== undefined) await context.removeMember(raftId, signal);
     // Not cancellable: the member would be added back although its node is gone.
     await forgetNode(context, node.id, new AbortController().signal);
   });
-  return left;
+  return warnings.length === 0 ? left : { volumes: [], ...left, warnings };
 }
 
 /** Deletes the node and blocks its certificate. */

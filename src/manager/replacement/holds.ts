@@ -1,8 +1,9 @@
 /** Shows why a task does not stop or does not start. That follows from other tasks, so it is computed for each read. */
-import type { Task } from '../../model/objects.ts';
+import type { ClusterNode, Task } from '../../model/objects.ts';
 import { conditionsOf, type TaskCondition, type TaskView } from '../../model/status/conditions.ts';
-import { isDesired, isHeldBack } from '../../model/task-state.ts';
+import { isDesired, isHeldBack, mayHaveStarted } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
+import { enforcesFence } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
 import { claimIndex } from '../state/claim-index.ts';
 import type { StateView } from '../state/view.ts';
@@ -48,4 +49,22 @@ export function claimCondition(view: StateView, task: Task): TaskCondition | nul
   const volume = isExclusive(view, holder) && !isFenced(holder.spec) ? reachableVolume(holder) : undefined;
   const command = volume === undefined ? `node rm ${where}` : `volume abandon ${volume}`;
   return blocked(`${who} may still run on ${where}; once that machine is off, run "swarmd ${command}"`);
+}
+
+/** What the removal of a node means for the claims on it that no fence ends. */
+export function removalWarnings(view: StateView, node: ClusterNode): string[] {
+  const warnings = new Set<string>();
+  for (const task of view.tasksOfNode(node.id)) {
+    if (!mayHaveStarted(task) || !isExclusive(view, task)) continue;
+    const fact = `${task.serviceAnnotations.name} may still run on ${node.description.hostname}`;
+    const volume = reachableVolume(task);
+    if (isFenced(task.spec)) {
+      if (!enforcesFence(node, task))
+        warnings.add(`${fact}, and now starts elsewhere: turn that machine off at once`);
+    } else if (volume !== undefined)
+      warnings.add(
+        `${fact}, and keeps waiting: once that machine is off, run "swarmd volume abandon ${volume}"`,
+      );
+  }
+  return [...warnings];
 }

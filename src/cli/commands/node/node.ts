@@ -302,6 +302,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
           const node = await inspectNode(cli, api, ref);
           const removed = await api.call('node.remove', { ref: node.id, force }, { signal: cli.interrupt });
           printLine(cli, ref);
+          for (const warning of removed?.warnings ?? []) printError(cli, `warning: ${warning}`);
           for (const { name, services, required } of removed?.volumes ?? []) {
             const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
             printError(

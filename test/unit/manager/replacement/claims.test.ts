@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { releaseClaims } from '../../../../src/manager/replacement/claims.ts';
-import { withHolds } from '../../../../src/manager/replacement/holds.ts';
+import { removalWarnings, withHolds } from '../../../../src/manager/replacement/holds.ts';
 import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { Mount, ServiceSpec } from '../../../../src/model/spec.ts';
 import { specWarnings } from '../../../../src/model/workload/warnings.ts';
@@ -120,6 +120,7 @@ it('a node that cannot enforce its fence holds the claim until it is removed', (
   cluster.setNode('n1', 'down');
   cluster.advance(DAY_MS);
   assert.match(errorOf(cluster), /may still run on host-n1.*swarmd node rm host-n1/);
+  assert.match(removalWarnings(cluster.store, cluster.node('n1')).join(), /turn that machine off/);
   cluster.removeNode('n1');
   cluster.advance(10_000);
   assert.equal(started.size, 1);
@@ -130,6 +131,7 @@ it('a node that cannot enforce its fence holds the claim until it is removed', (
 
 it('the claim of an unfenced writer outlasts its node', () => {
   const { cluster, started } = start(member);
+  assert.match(removalWarnings(cluster.store, cluster.node('n1')).join(), /volume abandon data-1/);
   cluster.removeNode('n1');
   cluster.advance(2 * DAY_MS);
   assert.equal(started.size, 1);
