@@ -3,7 +3,7 @@ import type { ClusterSpec, NodeSpec } from '../../../src/model/spec.ts';
 import type { Dice } from '../draws.ts';
 
 export const nodeSettings = {
-  label: (dice) => ({ labels: { zone: dice.oneOf('a', 'a', 'b', 'c') } }),
+  label: (dice) => ({ labels: { zone: dice.oneOf('a', 'b', 'c') } }),
   taint: (dice) => ({
     taints: [
       { key: 'special', value: 'yes', effect: dice.oneOf('no-execute', 'no-schedule', 'prefer-no-schedule') },

@@ -24,6 +24,7 @@ export const actionNames = [
   'pause',
   'removeNode',
   'abandon',
+  'pruneVolume',
   'stopDaemon',
   'cluster',
 ] as const;
@@ -32,6 +33,8 @@ export type ActionName = (typeof actionNames)[number];
 type Feature = ServiceKind | ServiceSetting | ActionName;
 
 export interface Features {
+  /** Those that are used more often than the others. */
+  readonly theme: readonly Feature[];
   readonly kinds: readonly ServiceKind[];
   readonly settings: readonly ServiceSetting[];
   readonly actions: readonly ActionName[];
@@ -39,11 +42,12 @@ export interface Features {
 
 /** Features that put a promise to the test only together, which a uniform subset would seldom hold. */
 const themes: readonly (readonly Feature[])[] = [
-  ['fence', 'constraint', 'label', 'taint', 'startFirst', 'update'],
+  ['fence', 'constraint', 'label', 'taint'],
+  ['fence', 'startFirst', 'surge', 'canary', 'update', 'promote'],
   ['fence', 'slotVolume', 'bounce', 'recreate', 'stopDaemon', 'removeNode'],
   ['fence', 'rebalance', 'budget', 'drain', 'pause', 'scale'],
   ['identity', 'slotVolume', 'bounce', 'recreate', 'stopDaemon', 'cluster'],
-  ['volume', 'slotVolume', 'volumeAffinity', 'removeNode', 'abandon', 'drain'],
+  ['volume', 'slotVolume', 'volumeAffinity', 'removeNode', 'abandon', 'pruneVolume', 'drain'],
   ['budget', 'shares', 'drain', 'rebalance'],
   ['budget', 'priority', 'reservations', 'shares', 'scale'],
   ['secret', 'config', 'platform', 'autoRollback', 'rotateFile', 'rollback', 'reconfigure'],
@@ -59,6 +63,7 @@ export function drawFeatures(dice: Dice): Features {
   const some = <T extends Feature>(all: readonly T[], permille: number): T[] =>
     all.filter((feature) => theme.includes(feature) || dice.chance(permille));
   return {
+    theme,
     kinds: some(Object.keys(serviceKinds) as ServiceKind[], 300),
     settings: some(Object.keys(serviceSettings) as ServiceSetting[], dice.oneOf(50, 150, 400)),
     actions: some(actionNames, dice.oneOf(150, 300, 700)),

@@ -9,7 +9,7 @@ import type { Machines } from '../faults/membership.ts';
 import type { Client } from '../keyed-changes.ts';
 import { clusterSettings, nodeSettings } from './cluster-settings.ts';
 import { type ActionName, drawFeatures, type Features } from './features.ts';
-import type { Ledger } from './ledger.ts';
+import { isWanted, type Ledger } from './ledger.ts';
 import { cook, maybe, type Patch, type Recipe } from './recipe.ts';
 import { Repository, SOURCE } from './repository.ts';
 import {
@@ -26,6 +26,7 @@ import {
 const IN_STACK = [`${STACK}_a`, `${STACK}_b`] as const;
 /** Each refers to earlier ones only, so there is no cycle. */
 const SERVICES = [...IN_STACK, 'c'] as const;
+const ABANDON = /volume abandon (?:--node (\S+) )?([\w-]+)/g;
 
 export class Operator {
   readonly repository = new Repository();
@@ -49,7 +50,9 @@ export class Operator {
   async act(): Promise<void> {
     const name = this.#dice.oneOf(...SERVICES);
     if (this.#ledger.store?.byName('service', name) === undefined) return await this.#create(name);
-    const action = this.#dice.oneOf('update', ...this.#features.actions);
+    const { actions, theme } = this.#features;
+    const choices = this.#dice.chance(500) ? actions : actions.filter((one) => theme.includes(one));
+    const action = this.#dice.oneOf('update', ...choices);
     await this.#actions[action](name);
     this.#ledger.count(`action.${action}`);
   }
@@ -92,6 +95,7 @@ export class Operator {
     pause: () => this.#setNodeForAWhile(nodeSettings.pause(), { availability: 'active' }),
     removeNode: () => this.#removeNode(),
     abandon: () => this.#abandon(),
+    pruneVolume: () => Promise.resolve(this.#dice.pick(this.#machines().workers)?.engine.pruneVolume()),
     stopDaemon: () => Promise.resolve(this.#dice.pick(this.#machines().workers)?.stop(false)),
     cluster: async () => {
       const { meta, spec } = await this.#call('cluster.inspect', {});
@@ -119,7 +123,7 @@ export class Operator {
     const steps = [
       this.#call('network.create', { spec }),
       ...FILES.flatMap((name) => [this.#createFile('secret', name), this.#createFile('config', name)]),
-      ...nodes.map((node) => this.#setNode(node, nodeSettings.label(this.#dice))),
+      ...nodes.map((node) => this.#setNode(node, { labels: { zone: this.#dice.oneOf('a', 'a', 'b') } })),
       ...(this.#features.actions.includes('quota') ? [this.#setQuota()] : []),
     ];
     await Promise.all(steps.map((step) => step.catch(ignoreRefusal)));
@@ -132,13 +136,13 @@ export class Operator {
 
   #drawn(name: string): Recipe<ServiceSpec> {
     const dice = this.#dice;
-    const { kinds, settings } = this.#features;
+    const { kinds, settings, theme } = this.#features;
     const kind = dice.chance(400) ? dice.oneOf('replicated', ...kinds) : 'replicated';
     return newRecipe(
       dice,
       this.#subject(name),
       kind,
-      settings.filter(() => dice.chance(650)),
+      settings.filter((one) => dice.chance(theme.includes(one) ? 750 : 500)),
     );
   }
 
@@ -223,13 +227,14 @@ export class Operator {
     await this.#call(`${kind}.create`, { spec: { name, data: btoa(name) } });
   }
 
-  /** Gives the service another secret or config, and removes those that nothing uses. They return with other ids. */
+  /** Changes the service's secret or config, and removes those that nothing uses. They return with other ids. */
   async #rotate(name: string): Promise<void> {
     const kind = this.#dice.oneOf('secret', 'secret', 'config');
-    for (const ref of FILES) await this.#createFile(kind, ref).catch(ignoreRefusal);
     await this.#update(name, this.#reconfigured(name, kind));
-    await this.#client.sleep(this.#dice.below(10_000));
+    await this.#client.sleep(this.#dice.below(8_000));
     for (const ref of FILES) await this.#call(`${kind}.remove`, { ref }).catch(ignoreRefusal);
+    if (this.#dice.chance(500)) await this.#actions.rollback(name).catch(ignoreRefusal);
+    for (const ref of FILES) await this.#createFile(kind, ref).catch(ignoreRefusal);
   }
 
   async #anyNode(): Promise<NodeView> {
@@ -259,15 +264,19 @@ export class Operator {
     if (machines.workers.includes(host)) await machines.replaceWorker(host).catch(() => {});
   }
 
-  /** Switches a removed machine off, as the command asks for, and gives up one of its volumes. */
+  /** Gives up a volume that a task waits for. As the command asks, removed machines are switched off first. */
   async #abandon(): Promise<void> {
     const ledger = this.#ledger;
-    const removed = ledger.machines.filter(({ nodeId }) => ledger.store?.get('node', nodeId) === undefined);
-    const name = this.#dice.pick(removed.flatMap(({ engine }) => [...engine.volumes.keys()]));
+    const tasks = await this.#call('task.list', { service: null, node: null, stack: null });
+    const advice = tasks
+      .filter(isWanted)
+      .flatMap(({ status }) => [...`${status.error} ${status.message}`.matchAll(ABANDON)]);
+    const [, node = null, name] = this.#dice.pick(advice) ?? [];
     if (name === undefined) return;
-    for (const { engine } of removed) engine.reboot();
+    for (const { nodeId, engine } of ledger.machines)
+      if (ledger.store?.get('node', nodeId) === undefined) engine.reboot();
     ledger.abandoned.add(name);
-    await this.#client.call('volume.abandon', { name });
+    await this.#call('volume.abandon', { name, node });
   }
 }
 

@@ -3,6 +3,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
 import type { Mount, RuntimeKind } from '../../../src/model/spec.ts';
+import { requireExistingVolumes } from '../../../src/worker/runtime/existing-volumes.ts';
 import type { PodPlace, Runtime, RuntimeTaskState, TaskSetup } from '../../../src/worker/types.ts';
 import { type FakeCall, FakeRuntime } from '../../support/fakes/runtime.ts';
 import type { Dice } from '../draws.ts';
@@ -59,6 +60,8 @@ export class Engine {
   readonly #containers = new Map<TaskId, Container>();
   readonly volumes = new Map<string, Volume>();
   observer: EngineObserver | null = null;
+  /** False once the machine's watchdog has fenced the task. */
+  mayStart: (taskId: TaskId) => boolean = () => true;
   /** The chance, per 1,000, that a task started from now on is unhealthy. */
   sickness = 0;
 
@@ -77,6 +80,19 @@ export class Engine {
   /** The containers that have started and not yet exited. */
   running(): Container[] {
     return this.fake.held('running').flatMap((id) => this.#containers.get(id) ?? []);
+  }
+
+  /** Kills all containers of the task, also while the engine hangs. */
+  kill(id: TaskId): void {
+    for (const { taskId, member } of this.running()) if (taskId === id) this.fake.exit(member.id, 137);
+  }
+
+  /** Deletes a local volume, unless a container that has not exited mounts it. */
+  pruneVolume(): void {
+    const live = [...this.fake.held('created'), ...this.fake.held('running')];
+    const used = live.flatMap((id) => this.#containers.get(id) ?? []).flatMap(namedVolumes);
+    const [name = '', volume] = this.#dice.pick([...this.volumes]) ?? [];
+    if (volume?.isLocal === true && !used.some(({ source }) => source === name)) this.volumes.delete(name);
   }
 
   /** Makes one kind of call hang. */
@@ -136,6 +152,7 @@ export class Engine {
   }
 
   async #create(member: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    await requireExistingVolumes(member, (name) => Promise.resolve(this.volumes.has(name)));
     await this.fake.create(member, setup, signal);
     if (this.fake.starts(member.id) > 0) return;
     const { pod } = setup;
@@ -173,7 +190,9 @@ export class Engine {
 
   #started(taskId: TaskId): void {
     const container = this.#containers.get(taskId);
-    if ((container?.taskId ?? taskId) === taskId) this.#onStart(taskId);
+    const owner = container?.taskId ?? taskId;
+    if (!this.mayStart(owner)) return this.fake.exit(taskId, 128, 'the task is fenced');
+    if (owner === taskId) this.#onStart(taskId);
     if (container !== undefined) this.#run(container);
     const sick = this.sickness > 0 && this.#dice.chance(this.sickness);
     this.#time.after(this.#dice.between(50, 1_500), null, `health ${taskId.slice(0, 5)}`, () => {

@@ -199,9 +199,9 @@ export function driftingClock(
   owner: Process,
   drift: Drift,
   late: (max: number) => number,
-): Clock {
   // Fixed per process, so that the monotonic clock does not go backwards when the machine's rate changes.
-  const { rate } = drift;
+  rate = drift.rate,
+): Clock {
   const local = (): number => time.nowMs * rate;
   return {
     nowMs: () => Math.floor(EPOCH_MS + local() + drift.offsetMs),

@@ -14,6 +14,7 @@ import { snapshotOf, type StoredRouting } from '../../../src/worker/core/routing
 import { PodRuntime } from '../../../src/worker/runtime/pod-runtime.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { noTaskNetworks } from '../../support/fakes/runtime.ts';
+import { FakeWatchdog } from '../../support/fakes/watchdog.ts';
 import type { Dice } from '../draws.ts';
 import { CLUSTER_ID, type World } from './manager-host.ts';
 import { connect, dropConnections } from './rpc.ts';
@@ -96,6 +97,10 @@ export class WorkerHost {
   rpcAddress: string;
   /** Called with the role that a session announces. */
   onRole: (role: 'manager' | 'worker', raftId: number) => void = () => {};
+  /** It outlives the daemons of one boot, and runs while they are paused. */
+  #watchdog: FakeWatchdog;
+  /** The clock's rate is fixed for a boot, because daemons and watchdog share the monotonic clock. */
+  #rate = 1;
   #records = new Records();
   #receivedManagers: readonly string[] | null = null;
 
@@ -114,6 +119,14 @@ export class WorkerHost {
     this.rpcAddress = `${name}:2377`;
     this.engine = new Engine(world.time, this.#dice.fork(), onStart);
     this.engine.observer = world.observe?.(this) ?? null;
+    this.engine.mayStart = (taskId) => !this.#watchdog.hasFired(taskId);
+    this.#watchdog = this.#boot();
+  }
+
+  #boot(): FakeWatchdog {
+    this.#rate = this.drift.rate;
+    const clock = driftingClock(this.#world.time, new Process(`${this.name} watchdog`), this.drift, () => 0);
+    return new FakeWatchdog(clock, (taskId) => this.engine.kill(taskId));
   }
 
   get description(): NodeDescription {
@@ -122,6 +135,7 @@ export class WorkerHost {
       platform: { os: 'linux', architecture: 'x86_64' },
       resources: RESOURCES,
       runtimes: ['process'],
+      fencedRuntimes: ['docker', 'process'],
       engineVersion: '',
       engineLabels: {},
       plugins: [],
@@ -174,7 +188,7 @@ export class WorkerHost {
       world.time.after(lastWriteMs - world.time.nowMs, process, 'worker disk', write);
     };
     this.process = process;
-    const clock = driftingClock(world.time, process, this.drift, (max) => dice.below(max));
+    const clock = driftingClock(world.time, process, this.drift, (max) => dice.below(max), this.#rate);
     const agent = new Agent(
       {
         nodeId: this.nodeId,
@@ -192,6 +206,7 @@ export class WorkerHost {
             : (['docker', 'process'] as const).map(
                 (kind) => new PodRuntime(this.engine.runtime(process, kind), clock),
               ),
+        watchdog: this.#watchdog,
         networks: noTaskNetworks,
         connect: (address, handlers, signal) =>
           connect(
@@ -254,5 +269,7 @@ export class WorkerHost {
   reboot(): void {
     this.crash();
     this.engine.reboot();
+    this.#watchdog.close();
+    this.#watchdog = this.#boot();
   }
 }

@@ -55,7 +55,9 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
       for (const volume of volumes) take(volume, record, 'check.slotVolume');
       for (const other of ledger.runs()) {
         if (other.record === record) continue;
-        const both = `${describeRun(run)} starts beside ${describeRun(other)}`;
+        const { state, error } = other.record.task.status;
+        const verb = record.task.movedFrom === undefined ? 'starts' : 'is rebalanced to start';
+        const both = `${describeRun(run)} ${verb} beside ${describeRun(other)}, recorded as ${state} ${error}`;
         const areExclusive = isExclusive(record) && isExclusive(other.record);
         const shared = slotVolumes(other).find((volume) => volumes.includes(volume));
         if (slotOf(other.record) !== slotOf(record)) {

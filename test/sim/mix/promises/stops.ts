@@ -47,10 +47,8 @@ function startProblem(store: Store, { container, placement }: TaskSpec): string 
     : null;
 }
 
-function isBoundToNode({ container, placement }: TaskSpec): boolean {
-  return (
-    placement.volumeAffinity === 'required' && container.mounts.some(({ volume }) => volume === undefined)
-  );
+function isBoundToNode({ container }: TaskSpec): boolean {
+  return container.mounts.some(({ volume }) => volume === undefined);
 }
 
 export function stops(ledger: Ledger): PromiseCheck {
@@ -84,6 +82,12 @@ export function stops(ledger: Ledger): PromiseCheck {
       for (const { table, before, after } of changes)
         if (table === 'task' && before && after && isWanted(before) && !isWanted(after))
           givenUp.set(after, before.status.state === 'running' ? stopCause(store, after, causes) : 'forced');
+      for (const { table, before, after } of changes) {
+        if (table !== 'node' || !before || !after) continue;
+        if (after.description.runtimes.length >= before.description.runtimes.length) continue;
+        if ([...store.tasksOfNode(after.id)].some((task) => isWanted(task) && isBoundToNode(task.spec)))
+          ledger.count('check.engineLost');
+      }
       // The same entry may take another task for a cause that no budget limits.
       const serves = (task: Task): boolean =>
         ledger.records.get(task.id)?.main?.isHealthy === true &&
