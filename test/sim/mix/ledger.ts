@@ -110,7 +110,7 @@ export class Ledger {
       const { state, message, error } = after.status;
       const host = store.get('node', after.nodeId)?.description.hostname ?? '-';
       this.world.note(
-        `task ${slotOf(record)} ${id.slice(0, 5)} v${after.specVersion} on ${host}: ${state}, wanted ${after.desiredState} (${error || message})`,
+        `task ${slotOf(record)} ${id.slice(0, 5)} v${after.specVersion}${after.spec.whenCutOff === 'stop' ? ' fenced' : ''} on ${host}: ${state}, wanted ${after.desiredState} (${error || message})`,
       );
     } else if (table === 'service' && after !== null && after.specVersion !== before?.specVersion) {
       for (const { specs } of this.records.values())

@@ -2,7 +2,7 @@
  * One writer, checked whenever a container starts:
  * - A fenced task never runs beside another task of its slot.
  * - Nor does a task with stable identity, unless the other's node was lost and no volume binds the slot.
- * - The per-slot volume of such a task has one such writer, whatever their services are.
+ * - The per-slot volume of such a task has one such writer, whatever their services are, unless one of them shares.
  */
 import { containersOf } from '../../../../src/model/pod.ts';
 import { namedVolumes } from '../../world/runtime.ts';
@@ -28,6 +28,7 @@ function isExclusive(record: TaskRecord): boolean {
 
 /** The per-slot volumes that it writes. Local ones of the same name on two machines are two volumes. */
 function slotVolumes({ container, machine, record }: Run): string[] {
+  if (record.task.spec.shares !== undefined) return [];
   // All tasks of a global service have ordinal 0.
   const isGlobal = record.specs[0].mode.kind.startsWith('global');
   return namedVolumes(container)

@@ -15,6 +15,7 @@ const lastingForTasks = [
   'DependencyFailed',
   'AwaitingProvider',
   'DisruptionBudget',
+  'Claimed',
 ];
 const lastingForServices = [
   'TaskFailed',
