@@ -41,6 +41,7 @@ export class ClusterChecks {
   readonly #started = new Map<TaskId, string>();
   /** Services that may have two tasks in a slot. */
   readonly #startFirst = new Set<string>();
+  readonly #sharing = new Set<string>();
   /** The log index that wrote each register value and each idempotency key. */
   readonly #written = new Map<string, number>();
   /** The state was rewound, so the next one seen becomes the new baseline. */
@@ -235,6 +236,10 @@ export class ClusterChecks {
       (one) => one.order === 'start-first' || one.maxSurge !== undefined,
     );
     if (startsFirst || (rebalance ?? disruptionBudget) !== undefined) this.#startFirst.add(id);
+    // A budget holds all services that share.
+    for (const share of service.spec.task.shares ?? [])
+      this.#sharing.add(service.spec.name).add(share.service);
+    if (this.#sharing.has(service.spec.name)) return;
     if (mode.kind !== 'replicated' || this.#startFirst.has(id)) return;
     const taken = new Set<string>();
     for (const task of store.tasksOfService(service.id)) {

@@ -6,6 +6,7 @@ import { describeRun, Ledger, type MixWorld } from './ledger.ts';
 import { Operator } from './operator.ts';
 import { nameProblems } from './promises/names.ts';
 import { neverEmpty } from './promises/never-empty.ts';
+import { noTrial } from './promises/no-trial.ts';
 import { oneWriter } from './promises/one-writer.ts';
 import { quotas } from './promises/quotas.ts';
 import { unsettled } from './promises/settled.ts';
@@ -21,7 +22,9 @@ export class Mix {
 
   constructor(world: MixWorld, machines: () => Machines) {
     this.ledger = new Ledger(world);
-    this.ledger.checks.push(...[oneWriter, neverEmpty, stops, quotas].map((check) => check(this.ledger)));
+    this.ledger.checks.push(
+      ...[oneWriter, neverEmpty, stops, noTrial, quotas].map((check) => check(this.ledger)),
+    );
     this.operator = new Operator(this.ledger, machines);
     this.#machines = machines;
   }

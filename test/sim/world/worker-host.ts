@@ -99,7 +99,7 @@ export class WorkerHost {
   onRole: (role: 'manager' | 'worker', raftId: number) => void = () => {};
   /** It outlives the daemons of one boot, and runs while they are paused. */
   #watchdog: FakeWatchdog;
-  /** The clock's rate is fixed for a boot, because daemons and watchdog share the monotonic clock. */
+  /** Daemons and watchdog share the monotonic clock, so its rate changes only while no fenced task runs. */
   #rate = 1;
   #records = new Records();
   #receivedManagers: readonly string[] | null = null;
@@ -180,6 +180,8 @@ export class WorkerHost {
     if (this.process !== null || this.isRetired) return;
     const world = this.#world;
     const process = new Process(this.name);
+    const isGuarding = this.engine.running().some(({ member }) => member.spec.whenCutOff === 'stop');
+    if (this.#rate !== this.drift.rate && !isGuarding) this.#restartWatchdog();
     const dice = this.#dice.fork();
     const identity: PeerIdentity = { nodeId: this.nodeId, role: 'worker', clusterId: CLUSTER_ID };
     let lastWriteMs = 0;
@@ -269,6 +271,10 @@ export class WorkerHost {
   reboot(): void {
     this.crash();
     this.engine.reboot();
+    this.#restartWatchdog();
+  }
+
+  #restartWatchdog(): void {
     this.#watchdog.close();
     this.#watchdog = this.#boot();
   }

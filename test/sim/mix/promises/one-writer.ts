@@ -1,6 +1,6 @@
 /**
  * One writer, checked whenever a container starts:
- * - A fenced task never runs beside another task of its slot.
+ * - A fenced task never runs beside another task of its slot, except an unfenced one whose node was lost.
  * - Nor does a task with stable identity, unless the other's node was lost and no volume binds the slot.
  * - The per-slot volume of such a task has one such writer, whatever their services are, unless one of them shares.
  */
@@ -12,18 +12,30 @@ import { SLOT_PATH } from '../service-settings.ts';
 const isFenced = ({ task }: TaskRecord): boolean => task.spec.whenCutOff === 'stop';
 const hasIdentity = ({ specs }: TaskRecord): boolean => specs.every(({ identity }) => identity !== undefined);
 
-function isBoundByVolume({ task, specs }: TaskRecord): boolean {
-  const mounts = containersOf(task.spec).flatMap((one) => one.mounts);
-  const isRequired = [task.spec, ...specs.map((one) => one.task)].every(
-    ({ placement }) => placement.volumeAffinity === 'required',
+const isExclusive = (record: TaskRecord): boolean => isFenced(record) || hasIdentity(record);
+
+/** The volumes for which a slot waits without limit. */
+function bindingVolumes({ task, specs }: TaskRecord): string[] {
+  const affinities = [task.spec, ...specs.map((one) => one.task)].map(
+    ({ placement }) => placement.volumeAffinity,
   );
-  return mounts.some(
-    ({ target, volume }) => target === SLOT_PATH || (isRequired && volume?.scope !== 'task'),
-  );
+  return containersOf(task.spec)
+    .flatMap(({ mounts }) => mounts)
+    .filter(({ target, volume, readOnly }) =>
+      target === SLOT_PATH
+        ? volume !== undefined || !affinities.includes('preferred')
+        : volume === undefined && !readOnly && affinities.every((one) => one === 'required'),
+    )
+    .map(({ source }) => `${source} ${task.firstOrdinal}`);
 }
 
-function isExclusive(record: TaskRecord): boolean {
-  return isFenced(record) || (hasIdentity(record) && (!record.wasLost || isBoundByVolume(record)));
+/** The setting that forbids `next` to start while `old` of the same slot runs. */
+function slotRule(old: TaskRecord, next: TaskRecord): 'fence' | 'identity' | null {
+  // A lost node may still start the task that it had been given.
+  const pair = [old, next];
+  if (pair.some(isFenced) && pair.every((one) => isFenced(one) || !one.wasLost)) return 'fence';
+  const isBound = bindingVolumes(old).some((volume) => bindingVolumes(next).includes(volume));
+  return pair.every((one) => hasIdentity(one) && (!one.wasLost || isBound)) ? 'identity' : null;
 }
 
 /** The per-slot volumes that it writes. Local ones of the same name on two machines are two volumes. */
@@ -59,12 +71,11 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
         const { state, error } = other.record.task.status;
         const verb = record.task.movedFrom === undefined ? 'starts' : 'is rebalanced to start';
         const both = `${describeRun(run)} ${verb} beside ${describeRun(other)}, recorded as ${state} ${error}`;
-        const areExclusive = isExclusive(record) && isExclusive(other.record);
+        const rule = slotOf(other.record) === slotOf(record) ? slotRule(other.record, record) : null;
         const shared = slotVolumes(other).find((volume) => volumes.includes(volume));
-        if (slotOf(other.record) !== slotOf(record)) {
-          if (areExclusive && shared !== undefined) violation(`one writer, volume: ${both} on ${shared}`);
-        } else if (isFenced(record) || isFenced(other.record)) violation(`one writer, fence: ${both}`);
-        else if (areExclusive) violation(`one writer, identity: ${both}`);
+        if (rule !== null) violation(`one writer, ${rule}: ${both}`);
+        else if (shared !== undefined && isExclusive(other.record))
+          violation(`one writer, volume ${shared}: ${both}`);
       }
     },
   };

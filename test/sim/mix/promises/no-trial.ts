@@ -1,0 +1,39 @@
+/** Going back to the previous version is no canary trial, if all replicas were ready with it. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Store } from '../../../../src/manager/state/store.ts';
+import type { Service } from '../../../../src/model/objects.ts';
+import type { Ledger, PromiseCheck } from '../ledger.ts';
+import { readyRuns } from './settled.ts';
+
+const versionOf = ({ spec }: Service): unknown => [spec.task, spec.endpoint, spec.routes, spec.identity];
+
+export function noTrial(ledger: Ledger): PromiseCheck {
+  /** By service, if it was good. */
+  const previous = new Map<string, unknown>();
+  const isGood = (store: Store, { id, spec, updateStatus }: Service): boolean => {
+    const ready = readyRuns(ledger, store).filter(
+      ({ record: { task } }) => task.serviceId === id && isDeepStrictEqual(task.spec, spec.task),
+    );
+    return (
+      (updateStatus?.state ?? 'completed') === 'completed' &&
+      spec.mode.kind === 'replicated' &&
+      ready.length >= Math.max(1, spec.mode.replicas)
+    );
+  };
+  return {
+    committed(store, changes) {
+      for (const { table, id, before, after } of changes) {
+        if (table !== 'service' || !before || !after || ledger.hasLostEntries) continue;
+        if (isDeepStrictEqual(versionOf(before), versionOf(after))) continue;
+        if (after.spec.canary !== undefined && isDeepStrictEqual(previous.get(id), versionOf(after))) {
+          ledger.count('check.return');
+          if (after.canaryStatus !== undefined)
+            ledger.world.violation(
+              `no trial: ${after.spec.name} returns to its last good version with canaries`,
+            );
+        }
+        previous.set(id, isGood(store, before) ? versionOf(before) : null);
+      }
+    },
+  };
+}
