@@ -10,6 +10,7 @@ import { isHeldBack, isReleased, mayHaveStarted } from '../../model/task-state.t
 import { hasLimits } from '../../model/workload/rollout-limits.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import { slotInTurn } from '../orchestrator/identity.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
 import {
   eachService,
   finishPlan,
@@ -57,9 +58,13 @@ function needsEmptySlot(view: StateView, { spec, updateStatus }: Service, task: 
   return task.update !== undefined && task.delayedStart !== undefined && hasLimits(spec, config);
 }
 
-/** The tasks that were released to start and have not stopped, by slot. Those of a slot that was removed are among them. */
+/** The tasks that were released to start and have not stopped, by slot. Those of a removed slot or namesake are among them. */
 function startedTasks(view: StateView, service: Service): ReadonlyMap<string, readonly Task[]> {
-  const tasks = [...view.tasksOfService(service.id)].filter(mayHaveStarted);
+  // On a lost node, only a claim outlasts its service.
+  const inherited = [...view.derived(claimIndex).removedNamesakes(service.spec.name)]
+    .flatMap((id) => [...view.tasksOfService(id)])
+    .filter(({ nodeId }) => !isLost(view.get('node', nodeId)));
+  const tasks = [...view.tasksOfService(service.id), ...inherited].filter(mayHaveStarted);
   return Map.groupBy(tasks, (task) => slotKey(service, task));
 }
 

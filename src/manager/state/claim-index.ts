@@ -1,6 +1,6 @@
 /** An index of the tasks that may hold a claim, by what they claim. ../replacement/claims.ts has the rules. */
 import type { ServiceId, TaskId } from '../../model/ids.ts';
-import type { Task } from '../../model/objects.ts';
+import type { Service, Task } from '../../model/objects.ts';
 import { writtenVolumes } from '../../model/placement/local-volumes.ts';
 import { mayHaveStarted } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
@@ -31,6 +31,7 @@ const NOBODY: ReadonlyMap<ServiceId, ReadonlyMap<TaskId, Task>> = new Map();
 /** Obtain with `view.derived(claimIndex)`. */
 export class ClaimIndex implements Follower {
   readonly #holders = new Map<string, Map<ServiceId, Map<TaskId, Task>>>();
+  readonly #removed = new Map<string, Set<ServiceId>>();
 
   get isEmpty(): boolean {
     return this.#holders.size === 0;
@@ -41,15 +42,33 @@ export class ClaimIndex implements Follower {
     return this.#holders.get(key) ?? NOBODY;
   }
 
+  /** The removed services of this name that still wait for their tasks to stop. */
+  removedNamesakes(name: string): Iterable<ServiceId> {
+    return this.#removed.get(name) ?? [];
+  }
+
+  addService({ id, spec, pendingDelete }: Service): void {
+    if (pendingDelete) this.#removed.getOrInsert(spec.name, new Set()).add(id);
+  }
+
   add(task: Task): void {
     for (const key of keysOf(task))
       this.#holders.getOrInsert(key, new Map()).getOrInsert(task.serviceId, new Map()).set(task.id, task);
   }
 
   changed({ table, before, after }: Change): void {
+    if (table === 'service') {
+      if (before !== null) this.#removeService(before);
+      if (after !== null) this.addService(after);
+    }
     if (table !== 'task') return;
     if (before !== null) this.#remove(before);
     if (after !== null) this.add(after);
+  }
+
+  #removeService({ id, spec: { name } }: Service): void {
+    const ids = this.#removed.get(name);
+    if (ids?.delete(id) === true && ids.size === 0) this.#removed.delete(name);
   }
 
   #remove(task: Task): void {
@@ -67,5 +86,6 @@ export class ClaimIndex implements Follower {
 export function claimIndex(view: StateView): ClaimIndex {
   const index = new ClaimIndex();
   for (const task of view.all('task')) index.add(task);
+  for (const service of view.all('service')) index.addService(service);
   return index;
 }

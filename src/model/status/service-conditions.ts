@@ -44,6 +44,8 @@ interface Evidence {
   readonly abandoned: Task[];
   /** Tasks that ended without failure and that the restart policy does not replace. */
   readonly done: Task[];
+  /** The errors that tasks wait to restart after, if they are repeated. A short task history keeps no other trace. */
+  readonly repeatedErrors: string[];
   readonly unschedulable: Task[];
   /** Tasks that have been starting for longer than the grace period. */
   readonly slow: Task[];
@@ -115,6 +117,7 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     recentFailures: [],
     abandoned: [],
     done: [],
+    repeatedErrors: [],
     unschedulable: [],
     slow: [],
     unhealthy: [],
@@ -133,6 +136,13 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
       (hasFailed ? evidence.abandoned : evidence.done).push(task);
     if (hasEnded || !isDesired(task)) continue;
     if (foundNoNode(task)) evidence.unschedulable.push(task);
+    const origin = isCurrent && task.desiredState === 'ready' ? task.origin : undefined;
+    if (
+      origin?.kind === 'ended' &&
+      origin.state === 'failed' &&
+      (origin.failures?.count ?? 0) >= REPEATED_FAILURES
+    )
+      evidence.repeatedErrors.push(origin.error);
     if (nowMs - at <= GRACE_PERIOD_MS) continue;
     if (state !== 'running' && findCondition(task, 'Waiting')?.reason !== 'AwaitingTurn')
       evidence.slow.push(task);
@@ -190,12 +200,13 @@ function problemOf(evidence: Evidence): HealthCondition | null {
   const { state } = service.updateStatus ?? {};
   const pause = state === 'paused' || state === 'rollback_paused' ? PAUSES[state] : null;
   const isShort = running + done.length < desired;
-  const hasCause = [recentFailures, unschedulable, abandoned, slow].some((tasks) => tasks.length > 0);
+  const hasCause = [recentFailures, unschedulable, abandoned, slow, evidence.repeatedErrors].some(
+    (tasks) => tasks.length > 0,
+  );
   const sinceFailureMs = nowMs - (recentFailures[0]?.status.at ?? 0);
   // A paused update restarts nothing, so missing tasks are then no sign of a crash loop.
   const isCrashLoop =
-    recentFailures.length >= REPEATED_FAILURES &&
-    ((isShort && pause === null) || sinceFailureMs < GRACE_PERIOD_MS);
+    failsRepeatedly(evidence) && ((isShort && pause === null) || sinceFailureMs < GRACE_PERIOD_MS);
   const up = isCrashLoop ? stableTasks(evidence) : running;
   const isDown = up === 0 && (isCrashLoop || (isShort && hasCause));
   const parts: string[] = [];
@@ -215,6 +226,10 @@ function problemOf(evidence: Evidence): HealthCondition | null {
     ...causeOf(evidence),
     ...(pause === null ? hintOf(evidence) : { hint: pause.hint }),
   };
+}
+
+function failsRepeatedly({ recentFailures, repeatedErrors }: Evidence): boolean {
+  return recentFailures.length >= REPEATED_FAILURES || repeatedErrors.length > 0;
 }
 
 /** Counts running tasks, except those that just started in a slot that keeps failing. */
@@ -267,7 +282,7 @@ const RUNNING: HealthCondition = { type: 'Available', reason: 'Running', message
 const COMPLETE: HealthCondition = { type: 'Available', reason: 'Complete', message: 'is complete' };
 
 function jobHealth(evidence: Evidence): HealthCondition {
-  const { service, failed, recentFailures, unschedulable, abandoned } = evidence;
+  const { service, failed, unschedulable, abandoned } = evidence;
   const { spec, scheduleStatus, taskCounts } = service;
   const { lastRun, leftOut } = scheduleStatus ?? {};
   const degraded = (reason: ProblemReason, message: string, hint?: string): HealthCondition => ({
@@ -286,7 +301,7 @@ function jobHealth(evidence: Evidence): HealthCondition {
     (spec.mode.kind === 'replicated-job' && taskCounts.completed >= spec.mode.totalCompletions);
   if (!isOver && unschedulable.length > 0)
     return degraded('Unschedulable', 'has tasks that cannot be scheduled');
-  if (!isOver && recentFailures.length >= REPEATED_FAILURES) {
+  if (!isOver && failsRepeatedly(evidence)) {
     if (leftOut?.reason !== 'running') return degraded('CrashLoop', 'keeps failing');
     const hint = 'limit its restarts to end such a run: --restart-max-attempts';
     return degraded('CrashLoop', 'keeps failing, and scheduled runs are skipped meanwhile', hint);
@@ -307,12 +322,14 @@ function failureOf(task: Task | undefined): Cause {
 }
 
 /** The most specific cause that is known. */
-function causeOf({ unschedulable, recentFailures, abandoned, slow, unhealthy, service }: Evidence): Cause {
+function causeOf(evidence: Evidence): Cause {
+  const { unschedulable, recentFailures, abandoned, repeatedErrors, slow, unhealthy, service } = evidence;
   const [waiting] = slow;
   const causes: Cause[] = [
     { cause: unschedulable[0] === undefined ? '' : pendingCause(unschedulable[0]) },
     failureOf(recentFailures[0]),
     failureOf(abandoned[0]),
+    { cause: repeatedErrors[0] ?? '' },
     { cause: waiting === undefined ? '' : waitingFor(waiting) || waiting.status.message },
     { cause: unhealthy[0]?.status.message ?? '' },
     { cause: service.updateStatus?.message ?? '' },
