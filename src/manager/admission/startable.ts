@@ -19,6 +19,7 @@ import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { isServing } from '../../model/task-state.ts';
 import { taskSpecOf } from '../../model/workload/identity.ts';
 import { missingReference } from '../state/missing-references.ts';
+import { sharerIndex } from '../state/sharer-index.ts';
 import type { Proposal } from './proposal.ts';
 import { ProposedState } from './proposed-state.ts';
 
@@ -47,22 +48,36 @@ function rollsOut(before: Service, after: Service): boolean {
   return !taskSpecsInUse(before).some((task) => deepEqual(task, taskSpecOf(after.spec)));
 }
 
-function startProblem(state: ProposedState, { id, spec: { task, mode } }: Service): string | null {
+function startProblem(state: ProposedState, { id, spec: { name, task, mode } }: Service): string | null {
   const missing = missingReference(state, task);
   if (missing !== null) return `its ${missing} was removed; update the service with one that exists`;
   const serving = [...state.view.tasksOfService(id)].filter(isServing);
   if (serving.length === 0 || (mode.kind === 'replicated' && mode.replicas === 0)) return null;
-  const provider = providerNames(task).find(
-    (name) =>
-      state
-        .services()
-        .get(name)
-        ?.some(({ pendingDelete }) => !pendingDelete) !== true,
-  );
-  if (provider !== undefined)
-    return `it shares with service ${provider}, which does not exist; create that first`;
   const running = new Set([...new Set(serving.map(({ spec }) => spec))].flatMap(clusterDigestsOf));
-  return imageProblem(state, task, running);
+  return sharingProblem(state, name, task) ?? imageProblem(state, task, running);
+}
+
+function sharingProblem(state: ProposedState, name: string, task: TaskSpec): string | null {
+  const taskOf = (service: string): TaskSpec | undefined =>
+    state
+      .services()
+      .get(service)
+      ?.find(({ pendingDelete }) => !pendingDelete)?.spec.task;
+  for (const provider of providerNames(task)) {
+    const runtime = taskOf(provider)?.runtime;
+    if (runtime === undefined)
+      return `it shares with service ${provider}, which does not exist; create that first`;
+    if (runtime === 'process')
+      return `it shares with service ${provider}, which is a process; only containers share`;
+  }
+  if (task.runtime !== 'process') return null;
+  const sharer = state.view
+    .derived(sharerIndex)
+    .sharersOf(name)
+    .find(({ spec }) => providerNames(taskOf(spec.name) ?? {}).includes(name));
+  return sharer === undefined
+    ? null
+    : `service ${sharer.spec.name} shares with it, and only containers share; change that first`;
 }
 
 /** @param running the digests of the cluster images that the service runs now. */

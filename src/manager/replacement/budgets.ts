@@ -14,7 +14,7 @@ import { budgetGroupOf, budgetGroups } from '../state/budget-groups.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { withCompanions } from './companions.ts';
-import { rules, type StopCause } from './rules.ts';
+import { type Rule, rules, type StopCause } from './rules.ts';
 
 function readySlots(
   ledger: BudgetLedger,
@@ -82,21 +82,25 @@ export function spend(ledger: BudgetLedger, view: StateView, tasks: readonly Tas
 }
 
 /** The tasks whose budgets must allow that `task` stops for this cause. */
-export function chargedTasks(view: StateView, task: Task, cause: StopCause): readonly Task[] {
-  const { isBudgeted, together } = rules[cause];
-  if (!isBudgeted || !isLive(task)) return [];
+export function chargedTasks(
+  view: StateView,
+  task: Task,
+  cause: StopCause,
+  together: Rule['together'] = rules[cause].together,
+): readonly Task[] {
+  if (!rules[cause].isBudgeted || !isLive(task)) return [];
   if (cause === 'drain' && view.get('node', task.nodeId)?.spec.forceDrain === true) return [];
   // A gang has no budget, so only sharing can lead to another one.
   const service = view.get('service', task.serviceId);
   const isShared = service !== undefined && view.derived(sharerIndex).includes(service);
-  return together === 'group' && isShared ? withCompanions(view, task) : [task];
+  return isShared ? withCompanions(view, task, together) : [task];
 }
 
 /** Which budget keeps the task on its drained node, and why; null if none does. */
-export function drainHold(view: StateView, task: Task): string | null {
+export function drainHold(view: StateView, task: Task, together?: Rule['together']): string | null {
   const node = view.get('node', task.nodeId);
   if (!isDrained(node) || isLost(node)) return null;
-  const budget = exceededBudget(newLedger(), view, chargedTasks(view, task, 'drain'));
+  const budget = exceededBudget(newLedger(), view, chargedTasks(view, task, 'drain', together));
   if (budget === null) return null;
   const { owner, ready, total, required } = budget;
   return `the disruption budget of ${owner} holds the drain: ${ready} of ${total} tasks ready, ${required} required`;

@@ -5,12 +5,17 @@ import { holdsPlace, isDesired } from '../../model/task-state.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { isGang } from '../../model/workload/jobs.ts';
+import type { Rule } from './rules.ts';
 
 const isPlaced = (task: Task): boolean => isDesired(task) && holdsPlace(task);
 const uses = (a: Task, b: Task): boolean => a.providers?.some(({ taskId }) => taskId === b.id) === true;
 
-/** The task, and those that stop with it: its gang, all that it shares namespaces or volumes with, and theirs in turn. */
-export function withCompanions(view: StateView, task: Task): readonly Task[] {
+/** The task, and those that stop with it: its gang, its sharers, in a `group` its providers too, and theirs in turn. */
+export function withCompanions(
+  view: StateView,
+  task: Task,
+  together: Rule['together'] = 'group',
+): readonly Task[] {
   const sharers = view.derived(sharerIndex);
   const linked = new Map([[task.id, task]]);
   const gangs = new Set<Service>();
@@ -23,7 +28,8 @@ export function withCompanions(view: StateView, task: Task): readonly Task[] {
     }
     if (sharers.isEmpty || !sharers.includes(service)) continue;
     for (const other of view.tasksOfNode(one.nodeId as NodeId))
-      if (isPlaced(other) && (uses(one, other) || uses(other, one))) linked.set(other.id, other);
+      if (isPlaced(other) && (uses(other, one) || (together === 'group' && uses(one, other))))
+        linked.set(other.id, other);
   }
   return [...linked.values()];
 }

@@ -31,7 +31,8 @@ export function memberName({ service, slot }: Member): string {
 /** The task of `provider` that `sharer` can use now, if any. */
 export function usableTask(sharer: Task, provider: Member): Task | undefined {
   const { current, service } = provider;
-  if (current === undefined || isLive(current)) return current;
+  if (current?.spec.runtime !== 'docker') return undefined;
+  if (isLive(current)) return current;
   return needsRunning(sharer.spec, service.spec.name) ? undefined : current;
 }
 

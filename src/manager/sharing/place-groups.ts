@@ -4,7 +4,7 @@
  * - A sharer is assigned only to the node of its providers' tasks, and records them in `providers`.
  * - A group stays on a node that has some of it, if that node can take the rest.
  * - A running member is replaced only when another node can take the whole group. It is never replaced for a job, nor
- *   because its node is paused or restarting.
+ *   because its node is paused or restarting, nor while a budget holds it on a drained node.
  */
 import type { Task } from '../../model/objects.ts';
 import { isJob } from '../../model/placement/service-mode.ts';
@@ -12,6 +12,7 @@ import { providerNames } from '../../model/placement/sharing.ts';
 import { AWAITS_PLACE_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../model/status/texts.ts';
 import { holdsPlace, isLive } from '../../model/task-state.ts';
 import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
+import { drainHold } from '../replacement/budgets.ts';
 import { replaceTasks } from '../replacement/replace.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
@@ -113,6 +114,8 @@ function placeTogether(run: Run, members: readonly Member[]): string | null {
   for (const { member } of candidates) {
     const { service, tasks, current } = member;
     if (current === undefined || current.nodeId === '' || current.nodeId === home.node.id) continue;
+    const hold = drainHold(run.view, current, 'followers');
+    if (hold !== null) return hold;
     replaceTasks(builder, run.view, service, isLive(current) ? tasks.filter(isLive) : [current], {
       cause: 'sharing',
       reason: { kind: 'group' },
@@ -184,6 +187,7 @@ function describeProvider(
 ): string {
   if (view.byName('service', name) === undefined) return `${name} does not exist`;
   if (member === undefined) return `${name} has no replicas`;
+  if (member.current?.spec.runtime === 'process') return `${name} is a process, and only containers share`;
   return task === undefined ? `${memberName(member)} does not run` : `${memberName(member)} has no node yet`;
 }
 

@@ -239,3 +239,24 @@ test('a failed update that was scaled meanwhile rolls back to the version before
   assert.equal((await cluster.settled()).length, 3);
   assert.equal(cluster.service('shop_web').spec.task.container.image, 'v1');
 });
+
+test('no update makes a running service share with a process', async () => {
+  const shares = [{ kind: 'pid', service: 'shop_db' }] as const;
+  const share = (cluster: Cluster) =>
+    cluster.update('shop_web', (spec) => ({ ...spec, task: { ...spec.task, shares } }));
+  const toProcess = (cluster: Cluster) =>
+    cluster.update('shop_db', ({ task, ...spec }) => ({
+      ...spec,
+      task: { ...task, runtime: 'process', container: { ...task.container, image: '', command: ['db'] } },
+    }));
+  for (const [first, second] of [
+    [share, toProcess],
+    [toProcess, share],
+  ] as const) {
+    const cluster = new Cluster();
+    await cluster.deploy('image: v1', 'db: {image: v1}');
+    await cluster.settled();
+    await first(cluster);
+    await assert.rejects(second(cluster), /only containers share/);
+  }
+});

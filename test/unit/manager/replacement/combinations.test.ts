@@ -4,7 +4,7 @@ import { it } from 'node:test';
 import { taskCountsOf } from '../../../../src/manager/api/services.ts';
 import { serviceConditions } from '../../../../src/model/status/service-conditions.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
-import { currentCluster, replicated } from '../../../support/fixtures/rollout.ts';
+import { changeNode, currentCluster, replicated } from '../../../support/fixtures/rollout.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -38,3 +38,37 @@ for (const mode of [
     assert.deepEqual({ reason, cause }, { reason: 'CrashLoop', cause: 'task: failed' });
   });
 }
+
+const sharer = makeTaskSpec({ shares: [{ kind: 'pid', service: 'vpn' }] });
+
+it('a new member does not pull its group off a drained node against a budget', () => {
+  const cluster = currentCluster();
+  cluster.setNode('n2', 'ready', 'pause');
+  cluster.create({ name: 'vpn', mode: replicated(1), task: makeTaskSpec({ whenCutOff: 'stop' }) }, 'vpn');
+  cluster.create({ name: 'web', mode: replicated(1), task: sharer, disruptionBudget: { minAvailable: 1 } });
+  cluster.settle();
+  cluster.setNode('n2', 'ready', 'active');
+  cluster.setNode('n1', 'ready', 'drain');
+  cluster.scale(2);
+  cluster.advance(HOUR_MS);
+  const nodes = (): string =>
+    cluster
+      .up()
+      .map(({ nodeId }) => nodeId)
+      .join();
+  assert.equal(nodes(), 'n1');
+  assert.match(cluster.active().find(({ slot }) => slot === 2)?.status.error ?? '', /budget of service web/);
+  changeNode(cluster, 'n1', { spec: { forceDrain: true } });
+  cluster.advance(HOUR_MS);
+  assert.equal(nodes(), 'n2,n2');
+});
+
+it('a task that shares with a process waits, and says why', () => {
+  const cluster = currentCluster(1);
+  changeNode(cluster, 'n1', { description: { runtimes: ['docker', 'process'] } });
+  cluster.create({ name: 'vpn', mode: replicated(1), task: makeTaskSpec({ runtime: 'process' }) }, 'vpn');
+  cluster.create({ name: 'web', mode: replicated(1), task: sharer });
+  cluster.settle();
+  assert.equal(cluster.up('vpn').length, 1);
+  assert.match(cluster.active()[0]?.status.message ?? '', /vpn is a process/);
+});
