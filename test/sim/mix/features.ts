@@ -26,6 +26,7 @@ export const actionNames = [
   'abandon',
   'pruneVolume',
   'stopDaemon',
+  'stopEngine',
   'cluster',
 ] as const;
 export type ActionName = (typeof actionNames)[number];
@@ -47,9 +48,10 @@ const themes: readonly (readonly Feature[])[] = [
   ['fence', 'slotVolume', 'bounce', 'recreate', 'stopDaemon', 'removeNode'],
   ['fence', 'rebalance', 'budget', 'drain', 'pause', 'scale'],
   ['identity', 'slotVolume', 'bounce', 'recreate', 'stopDaemon', 'cluster'],
-  ['volume', 'slotVolume', 'volumeAffinity', 'removeNode', 'abandon', 'pruneVolume', 'drain'],
-  ['budget', 'shares', 'drain', 'rebalance'],
-  ['budget', 'priority', 'reservations', 'shares', 'scale'],
+  ['volume', 'slotVolume', 'volumeAffinity', 'removeNode', 'abandon', 'pruneVolume', 'stopEngine'],
+  ['budget', 'shares', 'drain'],
+  ['budget', 'rebalance', 'taint', 'drain'],
+  ['budget', 'priority', 'reservations', 'scale'],
   ['secret', 'config', 'platform', 'autoRollback', 'rotateFile', 'rollback', 'reconfigure'],
   ['canary', 'secret', 'promote', 'deploy', 'stackRollback', 'push', 'rotateFile'],
   ['quota', 'limits', 'autoscale', 'canary', 'scale', 'rollback', 'deploy'],

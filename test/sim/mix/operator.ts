@@ -97,6 +97,13 @@ export class Operator {
     abandon: () => this.#abandon(),
     pruneVolume: () => Promise.resolve(this.#dice.pick(this.#machines().workers)?.engine.pruneVolume()),
     stopDaemon: () => Promise.resolve(this.#dice.pick(this.#machines().workers)?.stop(false)),
+    stopEngine: async () => {
+      const engine = this.#dice.pick(this.#machines().workers)?.engine.fake;
+      if (engine === undefined) return;
+      engine.outage = true;
+      await this.#client.sleep(this.#dice.below(15_000));
+      engine.outage = false;
+    },
     cluster: async () => {
       const { meta, spec } = await this.#call('cluster.inspect', {});
       const change = this.#dice.pick(clusterSettings)?.(this.#dice);

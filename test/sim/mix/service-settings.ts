@@ -72,7 +72,7 @@ function file<Id extends string>(dice: Dice): { id: Id; name: string } {
 
 /** What a service is. It cannot change, so a service draws one of these when it is created. */
 export const serviceKinds = {
-  replicated: (dice) => ({ mode: { kind: 'replicated', replicas: dice.between(1, 4) } }),
+  replicated: (dice) => ({ mode: { kind: 'replicated', replicas: dice.oneOf(1, 2, 3, 3, 4) } }),
   global: () => ({ mode: { kind: 'global' } }),
   job: (dice) => ({
     mode: { kind: 'replicated-job', maxConcurrent: 2, totalCompletions: 3, indexed: maybe(dice, true) },
@@ -169,7 +169,7 @@ export const serviceSettings = {
   volumeAffinity: (dice) => placement({ volumeAffinity: dice.oneOf('required', 'required', 'preferred') }),
 
   reservations: (dice) =>
-    task({ resources: { reservations: { nanoCpus: dice.oneOf(1e9, 2e9), memoryBytes: 64 * MIB } } }),
+    task({ resources: { reservations: { nanoCpus: dice.oneOf(1e9, 2e9, 3e9), memoryBytes: 64 * MIB } } }),
   gpu: () => task({ resources: { reservations: { generic: { gpu: 1 } } } }),
   limits: (dice) =>
     task({
@@ -281,8 +281,8 @@ export const serviceSettings = {
   budget: (dice) => ({
     disruptionBudget: {
       ...(dice.chance(500)
-        ? { minAvailable: dice.oneOf(1, 2, '100%') }
-        : { maxUnavailable: dice.oneOf(0, 1, '25%') }),
+        ? { minAvailable: dice.oneOf(1, 1, 2, '100%') }
+        : { maxUnavailable: dice.oneOf(0, 1, 1, '25%') }),
       group: dice.chance(250) ? 'all' : undefined,
     },
   }),
