@@ -16,6 +16,8 @@ export interface PlanBuilder {
   /** The length of each service's streak of failures, with those that this plan has counted. */
   readonly failures: Map<ServiceId, number>;
   readonly budgets: BudgetLedger;
+  /** Caches by service and spec version whether any node could take a task. */
+  readonly placeable: Map<string, boolean>;
   /** @see Plan.blocked */
   readonly blocked: Set<ServiceId>;
 }
@@ -43,6 +45,7 @@ export function newPlanBuilder(context: PlanContext): PlanBuilder {
     wakes: new Map(),
     failures: new Map(),
     budgets: newLedger(),
+    placeable: new Map(),
     blocked: new Set(),
   };
 }

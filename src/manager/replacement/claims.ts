@@ -9,13 +9,14 @@ import { writtenSources, writtenVolumes } from '../../model/placement/local-volu
 import { isJob } from '../../model/placement/service-mode.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { NODE_REMOVED_MESSAGE } from '../../model/status/texts.ts';
-import { holdsPlace, isStopped } from '../../model/task-state.ts';
+import { holdsPlace, isDesired, isStopped } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
 import { surelyDueAt } from '../orchestrator/deadline.ts';
 import { fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
+import { slotKey } from '../orchestrator/slots.ts';
 import type { Action } from '../state/actions.ts';
-import { claimIndex, ClaimIndex, claimKeys, mayBeExclusive } from '../state/claim-index.ts';
+import { claimIndex, type ClaimIndex, claimKeys, mayBeExclusive } from '../state/claim-index.ts';
 import type { PlanTime } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -63,7 +64,7 @@ export function goneAt(view: StateView, task: Task, time: PlanTime, successor: T
 /**
  * The tasks in `index` whose claims are in the way of `task`:
  * - those of its slot, or of any slot if it is its service's only replica, whose number may change;
- * - the writers of its volumes whose slot or service was removed, since it may be their heir under another name;
+ * - the writers of its volumes whose slot or service was removed, since it may be their heir under another name or number;
  * - if it is exclusive itself, any other service's writer of a volume that belongs to a slot.
  */
 export function rivalsOf(view: StateView, index: ClaimIndex, service: Service, task: Task): Task[] {
@@ -73,18 +74,32 @@ export function rivalsOf(view: StateView, index: ClaimIndex, service: Service, t
   const rivals = [...inSlot.values()].flatMap((tasks) => [...tasks.values()]);
   for (const { name: volume, isLocal, isPerSlot } of writtenVolumes(task)) {
     for (const [id, writers] of index.holdersOf(claimKeys.volume(volume))) {
-      if (id === service.id) continue;
+      const isOwn = id === service.id;
+      if (isOwn && !isPerSlot) continue;
       const isRemoved = view.get('service', id)?.pendingDelete !== false;
       for (const writer of writers.values()) {
         const isElsewhere = task.nodeId !== '' && writer.nodeId !== '' && task.nodeId !== writer.nodeId;
         // Services that share run as one.
-        const isSecond = isPerSlot && isExclusive(view, task) && !(task.spec.shares ?? writer.spec.shares);
+        const isSecond =
+          !isOwn && isPerSlot && isExclusive(view, task) && !(task.spec.shares ?? writer.spec.shares);
         if ((isRemoved || writer.desiredState === 'remove' || isSecond) && !(isLocal && isElsewhere))
           rivals.push(writer);
       }
     }
   }
   return rivals.filter((rival) => rival.id !== task.id && isExclusive(view, rival));
+}
+
+/** The tasks on lost nodes that `task` may have to wait for, also those from before its slot became exclusive. */
+export function lostRivals(view: StateView, service: Service, task: Task): Task[] {
+  const earlier = needsProof(view, task)
+    ? [...view.tasksOfService(service.id)].filter(
+        (one) => !isDesired(one) && slotKey(service, one) === slotKey(service, task),
+      )
+    : [];
+  return [...rivalsOf(view, view.derived(claimIndex), service, task), ...earlier].filter(
+    (one) => holdsPlace(one) && isLost(view.get('node', one.nodeId)),
+  );
 }
 
 /** The action that records a task on a lost node as given up. */

@@ -8,7 +8,7 @@ import { isLost } from '../orchestrator/node-fit.ts';
 import { claimIndex } from '../state/claim-index.ts';
 import type { StateView } from '../state/view.ts';
 import { drainHold } from './budgets.ts';
-import { goneAt, isExclusive, reachableVolume, rivalsOf } from './claims.ts';
+import { goneAt, isExclusive, lostRivals, reachableVolume, rivalsOf } from './claims.ts';
 
 export function withHolds(view: StateView, task: TaskView): TaskView {
   const message = drainHold(view, task);
@@ -29,7 +29,10 @@ export function withHolds(view: StateView, task: TaskView): TaskView {
 export function claimCondition(view: StateView, task: Task): TaskCondition | null {
   const service = isHeldBack(task) ? view.get('service', task.serviceId) : undefined;
   if (service === undefined) return null;
-  const rivals = rivalsOf(view, view.derived(claimIndex), service, task);
+  const rivals = [
+    ...lostRivals(view, service, task),
+    ...rivalsOf(view, view.derived(claimIndex), service, task),
+  ];
   // An update may have made the slot exclusive only now.
   const before = view.get('task', task.delayedStart?.afterTask ?? '');
   if (before !== undefined && isExclusive(view, task)) rivals.push(before);

@@ -33,6 +33,8 @@ export interface SchedulingContext {
 /** An affinity term, prepared for one group of tasks. */
 export interface PreparedTerm {
   readonly term: AffinityTerm;
+  /** The services whose tasks count. */
+  readonly services: ReadonlySet<ServiceId>;
   /** Whether the term selects the group's own service. */
   readonly isOwn: boolean;
   /**
@@ -102,6 +104,7 @@ function prepareTerm(
   const domains = new Set(taken.map(domainOf));
   return {
     term,
+    services: ids,
     isOwn: own !== null,
     singledOut: topology === undefined ? taken : [],
     holds: (info) => {

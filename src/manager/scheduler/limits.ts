@@ -21,7 +21,8 @@ export interface PreparedLimit {
   readonly describe: (info: NodeInfo) => string;
 }
 
-function domainOf(key: string, { node }: NodeInfo): string {
+/** '' for a node without the attribute. */
+export function domainOf(key: string, { node }: NodeInfo): string {
   if (key === 'node.id') return node.id;
   return key === 'node.hostname' ? node.description.hostname : spreadValue(key, node);
 }

@@ -6,18 +6,11 @@
  */
 import { tally } from '../../base/tally.ts';
 import type { ServiceId, TaskId } from '../../model/ids.ts';
-import type { Service, Task } from '../../model/objects.ts';
-import { isGlobal } from '../../model/placement/service-mode.ts';
-import { releasedTemplate } from '../../model/status/dependency-status.ts';
-import type { FilterName } from '../../model/status/texts.ts';
+import type { Task } from '../../model/objects.ts';
 import { foundNoNode, holdsPlace, isDesired } from '../../model/task-state.ts';
-import { priorityOf } from '../../model/workload/priority.ts';
 import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import type { Filter } from './filters.ts';
 import { preparePipeline } from './pipeline.ts';
-import type { NodeInfo } from './node-info.ts';
-import { effectivePriority } from './queue.ts';
 import { clusterUsage } from './usage.ts';
 import { volumeBinding } from './volume-affinity.ts';
 import { startsFirst } from '../../model/workload/rollout-limits.ts';
@@ -66,54 +59,4 @@ export function blocksReplacement(view: StateView, old: Task, task: Task, contex
     // The task's error may be older than the room that another task has just left.
     !fits(true)
   );
-}
-
-/** The filters that a node may pass once other tasks have stopped or moved, as they do in an update. */
-const PASSING: ReadonlySet<FilterName> = new Set([
-  'host-port',
-  'max-replicas',
-  'replica-limit',
-  'spread-limit',
-  'affinity',
-]);
-
-/** Whether a node could take a task of the service's spec in the slot of `old`, once the service's old tasks are gone. */
-export function couldPlaceSuccessor(
-  view: StateView,
-  service: Service,
-  old: Task,
-  context: PlanContext,
-): boolean {
-  const usage = view.derived(clusterUsage);
-  const { task: spec, specVersion, endpoint: endpointSpec } = releasedTemplate(service);
-  const { genericResources: _claimed, genericNames: _names, ...slot } = old;
-  const meta = { ...old.meta, createdAt: context.nowMs };
-  const task: Task = {
-    ...slot,
-    meta,
-    spec,
-    specVersion,
-    endpointSpec,
-    nodeId: isGlobal(service) ? old.nodeId : '',
-  };
-  const binding = task.nodeId === '' ? volumeBinding(view, task, context) : null;
-  const pipeline = preparePipeline(task, usage, undefined, binding?.nodes);
-  const obstaclesOn = (info: NodeInfo): Filter[] =>
-    pipeline.failedFilters(info).filter(({ name }) => !PASSING.has(name));
-  const mayYield = (one: Task): boolean =>
-    one.serviceId === service.id
-      ? one.specVersion !== specVersion
-      : !isDesired(one) ||
-        (service.spec.preemption !== 'never' && effectivePriority(view, one.serviceId) < priorityOf(service));
-  const fits = (info: NodeInfo): boolean => {
-    const obstacles = obstaclesOn(info);
-    if (obstacles.length !== 1 || obstacles[0]?.name !== 'resources') return obstacles.length === 0;
-    return usage.attempt(() => {
-      for (const one of view.tasksOfNode(info.node.id))
-        if (holdsPlace(one) && mayYield(one)) usage.displace(info, one);
-      return obstaclesOn(info).length === 0;
-    });
-  };
-  const home = usage.get(old.nodeId);
-  return (home !== undefined && fits(home)) || (task.nodeId === '' && usage.nodes.some(fits));
 }

@@ -9,7 +9,7 @@
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
-import { foundNoNode, holdsPlace, isActive } from '../../model/task-state.ts';
+import { foundNoNode, isActive } from '../../model/task-state.ts';
 import { isZero, updateLimits } from '../../model/workload/rollout-limits.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
@@ -73,8 +73,7 @@ export function stepWithinLimits(
     const awaited = task && awaitedTask(view, service, slot, task);
     if (task === undefined || (awaited === undefined && !foundNoNode(task))) continue;
     const mayStop = !isReady(slot) || (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp);
-    const isKept =
-      awaited !== undefined && !holdsPlace(task) && isIrreplaceable(builder, view, service, awaited);
+    const isKept = awaited !== undefined && isIrreplaceable(builder, view, service, awaited, task);
     const old = mayStop && !isKept ? (awaited ?? blockingTask(builder, view, slot, task)) : undefined;
     if (old === undefined) {
       isUnplaced = true;

@@ -3,16 +3,18 @@
  *
  * Stop-first creates the new task in the same plan that stops the old ones, and starts it after they have stopped.
  * Start-first stops the old ones only once the new one is up, unless it cannot be placed beside them.
- * In either order, a ready task keeps running while no node could take the new one.
+ * In either order, a ready task keeps running while the new one could not start.
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
-import { hasEnded, holdsPlace, isHeldBack, isTerminalState, isUp } from '../../model/task-state.ts';
-import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
+import { hasEnded, holdsPlace, isHeldBack, isUp } from '../../model/task-state.ts';
+import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import { drainingTask } from '../orchestrator/drain.ts';
 import { awaitsTurn, byCreation, isAvailable, type Slot } from '../orchestrator/slots.ts';
+import { goneAt, lostRivals } from '../replacement/claims.ts';
 import { mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
-import { blocksReplacement, couldPlaceSuccessor } from '../scheduler/replaced.ts';
+import { blocksReplacement } from '../scheduler/replaced.ts';
+import { couldPlace, draftSuccessor } from '../scheduler/successor-fit.ts';
 import type { StateView } from '../state/view.ts';
 
 /** Creates the new task for a slot that has none yet. */
@@ -35,9 +37,27 @@ export function replaceSlot(
   });
 }
 
-/** Whether the task is ready, and no node could take its successor. */
-export function isIrreplaceable(builder: PlanBuilder, view: StateView, service: Service, old: Task): boolean {
-  if (!isAvailable(view, old) || couldPlaceSuccessor(view, service, old, builder.context)) return false;
+/**
+ * Whether the task is ready, and its successor could not start: no node could take it, or it waits for a lost node.
+ * @param successor absent if it has not been created yet.
+ */
+export function isIrreplaceable(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  old: Task,
+  successor?: Task,
+): boolean {
+  if (!isAvailable(view, old)) return false;
+  const { context } = builder;
+  const draft = draftSuccessor(service, old, context.nowMs);
+  const task = successor ?? draft;
+  const endMs = lostRivals(view, service, task)
+    .map((rival) => goneAt(view, rival, context, task))
+    .find((atMs) => atMs > context.nowMs);
+  if (endMs === undefined) {
+    if (holdsPlace(successor ?? null) || couldPlace(builder, view, service, draft)) return false;
+  } else if (endMs < Infinity) wakeBy(builder, endMs);
   builder.blocked.add(service.id);
   return true;
 }
@@ -65,8 +85,7 @@ export function blockingTask(
 /** Keeps and returns one task, preferring up, then not terminated, then oldest. Stops the others. */
 export function keepBest(builder: PlanBuilder, view: StateView, tasks: readonly Task[]): Task | undefined {
   const ordered = tasks.toSorted(byCreation);
-  const best =
-    ordered.find(isUp) ?? ordered.find((task) => !isTerminalState(task.status.state)) ?? ordered[0];
+  const best = ordered.find(isUp) ?? ordered.find((task) => !hasEnded(task)) ?? ordered[0];
   for (const task of ordered) if (task !== best) stopTask(builder, view, task, 'surplus');
   return best;
 }
@@ -102,8 +121,7 @@ export function clearSlot(
     order === 'stop-first' || (order !== 'limits' && awaitedTask(view, service, slot, keep) === old);
   if (isUp(keep) || hasEnded(old)) stopTask(builder, view, old, 'update');
   else if (isInTheWay) {
-    if (holdsPlace(keep) || !isIrreplaceable(builder, view, service, old))
-      stopTask(builder, view, old, 'update');
+    if (!isIrreplaceable(builder, view, service, old, keep)) stopTask(builder, view, old, 'update');
   } else if (order === 'start-first' && blocksReplacement(view, old, keep, builder.context)) {
     stopTask(builder, view, old, 'update');
     builder.notes.push({

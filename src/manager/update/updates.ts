@@ -139,7 +139,7 @@ function runUpdate(
   const config = isRollback(status) ? service.spec.rollback : service.spec.update;
   const isLimited = hasLimits(service.spec, config);
   // Plan the cleanup of slots separately, so that it can be discarded if the update stops here.
-  const clearing = { ...newPlanBuilder(builder.context), blocked: builder.blocked };
+  const clearing: PlanBuilder = { ...builder, actions: [], notes: [] };
   for (const slot of work.slots) {
     if (slot.active.length > 1)
       clearSlot(clearing, view, service, slot, work.isDirty, isLimited ? 'limits' : config.order);

@@ -8,7 +8,7 @@ import type { Mount, ServiceSpec } from '../../../../src/model/spec.ts';
 import { specWarnings } from '../../../../src/model/workload/warnings.ts';
 import { type FakeCluster, withImage } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
-import { changeNode, currentCluster, replicated } from '../../../support/fixtures/rollout.ts';
+import { changeNode, currentCluster, images, replicated } from '../../../support/fixtures/rollout.ts';
 
 const DAY_MS = 86_400_000;
 const placement = { constraints: ['node.labels.db==yes'] };
@@ -159,4 +159,35 @@ it('settings that contradict the fence get a warning, once', () => {
   const after = { ...before, update: startFirst };
   assert.match(specWarnings([after], [before], '').join(), /updated stop-first/);
   assert.deepEqual([specWarnings([after], [after], ''), specWarnings([before], [], '')], [[], []]);
+});
+
+for (const [kind, limits] of Object.entries({ 'stop-first': {}, limited: { maxUnavailable: 1 } })) {
+  it(`a ${kind} update keeps the ready task while an earlier one on a lost node holds up its successor`, () => {
+    const { cluster } = start({ update: { ...defaultUpdateConfig, ...limits } });
+    cluster.stopsAtOnce = true;
+    cluster.setNode('n1', 'down');
+    cluster.settle();
+    const [old] = cluster.active();
+    update(fenced)(cluster);
+    cluster.advance(60_000);
+    const tasks = cluster.active().map((task) => withHolds(cluster.store, task));
+    assert.ok(tasks.some(({ id, status }) => id === old?.id && status.state === 'running'));
+    assert.match(tasks.map(({ status }) => status.error).join(), /swarmd node rm host-n1/);
+    cluster.removeNode('n1');
+    cluster.advance(60_000);
+    assert.deepEqual(images(cluster), ['new']);
+  });
+}
+
+it('a member waits for the one that had its ordinal in another slot', () => {
+  const task = makeTaskSpec({ container: { mounts: nfs('data-{{.Task.Ordinal}}') } });
+  const { cluster, started } = start({ task, identity: { start: 'parallel', firstOrdinal: 1 } });
+  cluster.scale(0);
+  cluster.settle();
+  cluster.update((spec) => ({ ...spec, mode: replicated(2), identity: member.identity }));
+  cluster.advance(DAY_MS);
+  assert.equal(started.size, 1);
+  cluster.finishStopping();
+  cluster.settle();
+  assert.equal(started.size, 3);
 });

@@ -8,7 +8,7 @@ import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import * as taskState from '../../../../src/model/task-state.ts';
 import { projectRoot } from '../../../../tools/imports/check.ts';
-import type { FakeCluster } from '../../../support/fakes/cluster.ts';
+import { type FakeCluster, withImage } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, images, replicated } from '../../../support/fixtures/rollout.ts';
 
@@ -109,6 +109,54 @@ for (const [kind, settings] of Object.entries(kinds)) {
     assert.deepEqual(images(cluster), ['new', 'new', 'new']);
   });
 }
+
+const onPort = (publishedPort: number): Partial<ServiceSpec> => ({
+  endpoint: { mode: 'vip', ports: [{ protocol: 'tcp', targetPort: 80, publishedPort, publishMode: 'host' }] },
+});
+const onNode = (id: string, placement: Partial<ServiceSpec['task']['placement']> = {}, memoryBytes = 0) => ({
+  task: makeTaskSpec({
+    placement: { constraints: [`node.id==${id}`], ...placement },
+    resources: { reservations: { memoryBytes } },
+  }),
+});
+const apart = (service: string) =>
+  ({ affinities: [{ kind: 'anti-affinity', service, required: true }] }) as const;
+
+/** Runs the services `a` and `b`, on n1 unless they say otherwise, and then updates them at once. */
+function updated(cluster: FakeCluster, before: Partial<ServiceSpec>[], after: Partial<ServiceSpec>[]) {
+  const names = ['a', 'b'];
+  for (const [at, name] of names.entries())
+    cluster.create({ name, mode: replicated(1), ...onNode('n1'), ...before[at] }, name);
+  cluster.settle();
+  for (const [at, change] of after.entries())
+    cluster.update((spec) => withImage({ ...spec, ...change }, 'new'), names[at]);
+  cluster.advance(90_000);
+  return names.flatMap((name) => cluster.up(name).map(({ spec }) => spec.container.image === 'new'));
+}
+
+for (const [name, change] of Object.entries({
+  "another service's host port": onPort(81),
+  'an affinity to no service': onNode('n1', {
+    affinities: [{ kind: 'affinity', service: 'c', required: true }],
+  }),
+  'an anti-affinity to its neighbour': onNode('n1', apart('b')),
+  'a replica limit on no label': onNode('n1', { replicaLimits: [{ key: 'node.labels.x', max: 1 }] }),
+  'a spread limit on no label': onNode('n1', { spreadLimits: [{ key: 'node.labels.x', maxSkew: 1 }] }),
+})) {
+  it(`an update to ${name} stops nothing`, () => {
+    assert.deepEqual(updated(currentCluster(), [{}, onPort(81)], [change]), [false, false]);
+  });
+}
+
+it('two services swap their host ports, their full nodes, or nodes that they must not share', () => {
+  const { memoryBytes } = currentCluster().node('n1').description.resources;
+  const pairs: ((x: number, y: number) => Partial<ServiceSpec>[])[] = [
+    (x, y) => [onPort(x), onPort(y)],
+    (x, y) => [onNode(`n${x}`, {}, memoryBytes), onNode(`n${y}`, {}, memoryBytes)],
+    (x, y) => [onNode(`n${x}`, apart('b')), onNode(`n${y}`)],
+  ];
+  for (const pair of pairs) assert.deepEqual(updated(currentCluster(), pair(1, 2), pair(2, 1)), [true, true]);
+});
 
 it('the running tasks of a job have endpoints', () => {
   const cluster = currentCluster();
