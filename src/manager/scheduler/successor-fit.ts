@@ -11,6 +11,7 @@ import { releasedTemplate } from '../../model/status/dependency-status.ts';
 import { holdsPlace, isDesired, isLive } from '../../model/task-state.ts';
 import { priorityOf } from '../../model/workload/priority.ts';
 import type { PlanTime } from '../state/planner.ts';
+import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { type Filter, requiredOf } from './filters.ts';
 import { domainOf } from './limits.ts';
@@ -55,11 +56,42 @@ export function couldPlace(
   );
 }
 
+/** Whether one node could take a group of tasks that share. Those in `replaced` need a successor even on their own node. */
+export function couldPlaceGroup(
+  view: StateView,
+  time: PlanTime,
+  group: readonly Task[],
+  replaced: readonly Task[],
+): boolean {
+  const usage = view.derived(clusterUsage);
+  const members = group.flatMap((old) => {
+    const service = view.get('service', old.serviceId);
+    if (service?.spec.mode.kind !== 'replicated' || service.pendingDelete) return [];
+    // Its update may take it out of the group.
+    if (!view.derived(sharerIndex).includes(service)) return [];
+    const task = draftSuccessor(service, old, time.nowMs);
+    return {
+      old,
+      task,
+      fits: fitCheck(view, service, task, volumeBinding(view, task, time)?.nodes, replaced),
+    };
+  });
+  const takesAll = (info: NodeInfo): boolean =>
+    members.every(({ old, task, fits }) => {
+      if (old.nodeId === info.node.id && !replaced.includes(old)) return true;
+      if (!fits(info)) return false;
+      usage.place(info, task);
+      return true;
+    });
+  return usage.nodes.some((info) => usage.attempt(() => takesAll(info)));
+}
+
 function fitCheck(
   view: StateView,
   service: Service,
   task: Task,
   holders?: ReadonlySet<NodeInfo>,
+  leaving: readonly Task[] = [],
 ): (info: NodeInfo) => boolean {
   const usage = view.derived(clusterUsage);
   const pipeline = preparePipeline(task, usage, undefined, holders);
@@ -79,7 +111,7 @@ function fitCheck(
       return name !== 'max-replicas';
     });
   const mayYield = (one: Task): boolean => {
-    if (!isDesired(one)) return true;
+    if (!isDesired(one) || leaving.includes(one)) return true;
     if (one.serviceId === service.id) return one.specVersion !== task.specVersion;
     const isLower = effectivePriority(view, one.serviceId) < priorityOf(service);
     return (isLower && service.spec.preemption !== 'never') || givesUpPlace(view, one);

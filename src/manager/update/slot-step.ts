@@ -12,9 +12,10 @@ import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
 import { drainingTask } from '../orchestrator/drain.ts';
 import { awaitsTurn, byCreation, isAvailable, type Slot } from '../orchestrator/slots.ts';
 import { goneAt, lostRivals } from '../replacement/claims.ts';
+import { withCompanions } from '../replacement/companions.ts';
 import { mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
 import { blocksReplacement } from '../scheduler/replaced.ts';
-import { couldPlace, draftSuccessor } from '../scheduler/successor-fit.ts';
+import { couldPlace, couldPlaceGroup, draftSuccessor } from '../scheduler/successor-fit.ts';
 import type { StateView } from '../state/view.ts';
 
 /** Creates the new task for a slot that has none yet. */
@@ -56,10 +57,16 @@ export function isIrreplaceable(
     .map((rival) => goneAt(view, rival, context, task))
     .find((atMs) => atMs > context.nowMs);
   if (endMs === undefined) {
-    if (holdsPlace(successor ?? null) || couldPlace(builder, view, service, draft)) return false;
+    if (holdsPlace(successor ?? null)) return false;
+    if (couldPlace(builder, view, service, draft) && couldGroupFollow(builder, view, old)) return false;
   } else if (endMs < Infinity) wakeBy(builder, endMs);
   builder.blocked.add(service.id);
   return true;
+}
+
+function couldGroupFollow({ context }: PlanBuilder, view: StateView, old: Task): boolean {
+  const group = withCompanions(view, old);
+  return group.length === 1 || couldPlaceGroup(view, context, group, withCompanions(view, old, 'followers'));
 }
 
 /** The slot's older task that has to stop before `task` can start. */

@@ -18,6 +18,10 @@ function contradictions(spec: ServiceSpec): string[] {
       `${name} ${why}, so it is updated stop-first: start-first, a surge and canaries have no effect`,
     );
   }
+  if (spec.mode.kind === 'replicated-job' && local.some((volume) => volume.name.includes('.Task.Slot')))
+    warnings.push(
+      `in the first task of job ${name}, {{.Task.Slot}} is the node's id, so its volume is empty on another node. Use {{.Task.Ordinal}}`,
+    );
   if (obstacle !== null) return warnings;
   const [own] = [...local, ...shared.filter(({ isPerSlot }) => isPerSlot)];
   if (isOverlapAsked && own !== undefined)

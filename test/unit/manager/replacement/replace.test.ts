@@ -71,6 +71,21 @@ for (const budgeted of ['vpn', 'web']) {
   });
 }
 
+it("a provider's update stops nothing until one node can take its whole group", () => {
+  const cluster = currentCluster();
+  const on = (id: string) => ({ placement: { constraints: [`node.id==${id}`] } });
+  const shares = [{ kind: 'network', service: 'vpn' }] as const;
+  cluster.create({ name: 'vpn', mode: replicated(1) }, 'vpn');
+  cluster.create({ name: 'web', mode: replicated(1), task: makeTaskSpec({ shares, ...on('n1') }) }, 'web');
+  cluster.advance(1_000);
+  cluster.update((spec) => ({ ...spec, task: makeTaskSpec(on('n2')) }), 'vpn');
+  cluster.advance(90_000);
+  assert.equal(nodesOf(cluster), 'n1 n1');
+  cluster.update((spec) => ({ ...spec, task: makeTaskSpec({ shares, ...on('n2') }) }), 'web');
+  cluster.advance(90_000);
+  assert.equal(nodesOf(cluster), 'n2 n2');
+});
+
 it('a forced drain stops a group whatever its budgets', () => {
   const cluster = drainedGroup('web');
   changeNode(cluster, 'n1', { spec: { forceDrain: true } });
