@@ -48,6 +48,7 @@ import { taskMetrics } from '../worker/tasks/stats.ts';
 import { readListeners, TaskSockets } from '../worker/tasks/listening-sockets.ts';
 import type { RoutingState, Runtime } from '../worker/types.ts';
 import { nodeDescriber } from './describe.ts';
+import { emulatedArchitectures } from './emulators.ts';
 import type { Identity } from './identity/identity.ts';
 import { Predecessors } from './recovery/predecessors.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
@@ -278,6 +279,7 @@ export class WorkerAssembly {
         describe: async () => {
           const certificateAuthority = dependencies.certificateAuthority();
           const goneContainers = this.#networks.containers?.gone ?? [];
+          const emulates = await emulatedArchitectures();
           const description = await describe();
           this.#hadEngine ||= description.runtimes.includes('docker');
           return {
@@ -285,6 +287,7 @@ export class WorkerAssembly {
             fencedRuntimes: this.#runtimes
               .filter((runtime) => runtime.canFence?.() !== false && watchdog.covers(runtime.kind))
               .map(({ kind }) => kind),
+            ...(emulates.length === 0 ? {} : { emulates }),
             ...(options.dns === null ? {} : { servesHostDns: true }),
             ...(goneContainers.length === 0 ? {} : { goneContainers }),
             ...(certificateAuthority === null ? {} : { certificateAuthority }),

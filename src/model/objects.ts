@@ -138,6 +138,8 @@ export interface NodeDescription {
   readonly runsEarlySidecars?: true;
   /** The runtimes whose fenced tasks it ends even without its daemon and its engine. Absent before 0.3.0. */
   readonly fencedRuntimes?: readonly RuntimeKind[];
+  /** The architectures for which its kernel has an emulator that works in containers. */
+  readonly emulates?: readonly string[];
   /** Whether it mounts the subpaths of plain local volumes for an engine that cannot. */
   readonly mountsSubpaths?: true;
   /** Whether it dials all managers at once. Absent: it dials one at a time, and a new leader waits longer for it. */

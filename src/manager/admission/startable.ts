@@ -8,9 +8,9 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { awaitsPromotion } from '../../model/canary/status.ts';
 import { clusterDigest, clusterDigestsOf } from '../../model/images/reference.ts';
-import type { Platform, Service } from '../../model/objects.ts';
+import type { NodeDescription, Service } from '../../model/objects.ts';
 import { constraintsHold } from '../../model/placement/constraint.ts';
-import { platformProblem } from '../../model/placement/platform.ts';
+import { executablePlatforms, platformProblem } from '../../model/placement/platform.ts';
 import { requiredConstraints } from '../../model/placement/requirements.ts';
 import { providerNames } from '../../model/placement/sharing.ts';
 import { containersOf } from '../../model/pod.ts';
@@ -84,8 +84,9 @@ function sharingProblem(state: ProposedState, name: string, task: TaskSpec): str
 function imageProblem(state: ProposedState, task: TaskSpec, running: ReadonlySet<string>): string | null {
   const added = clusterDigestsOf(task).filter((digest) => !running.has(digest));
   if (added.length + task.placement.platforms.length === 0) return null;
-  const offered = nodePlatforms(state, task);
-  // A foreign image that runs shows that the nodes emulate its platform.
+  const nodes = candidateNodes(state, task);
+  const offered = nodes.map(({ platform }) => platform);
+  // A foreign image that runs shows an emulator that the nodes may not report.
   const emulated = [...running].flatMap((digest) => state.get('image', digest)?.platform ?? []);
   const executed = new Set(containersOf(task).map(({ image }) => clusterDigest(image)));
   for (const digest of added) {
@@ -93,7 +94,7 @@ function imageProblem(state: ProposedState, task: TaskSpec, running: ReadonlySet
     if (image?.holders.some((id) => (state.get('node', id)?.status.state ?? 'down') !== 'down') !== true)
       return `no node that is up has the image ${image?.pushedAs ?? digest}; push it again`;
     const problem = executed.has(digest)
-      ? platformProblem([image.platform], [...offered, ...emulated])
+      ? platformProblem([image.platform], offered, [...nodes.flatMap(executablePlatforms), ...emulated])
       : null;
     if (problem !== null) return `the image ${image.pushedAs} ${problem}`;
   }
@@ -101,10 +102,10 @@ function imageProblem(state: ProposedState, task: TaskSpec, running: ReadonlySet
   return problem === null ? null : `its image ${problem}`;
 }
 
-/** Those of the nodes that meet the constraints, or of all if none does: labels are easily added. */
-function nodePlatforms({ view }: ProposedState, { placement }: TaskSpec): Platform[] {
+/** The nodes that meet the constraints, or all if none does: labels are easily added. */
+function candidateNodes({ view }: ProposedState, { placement }: TaskSpec): NodeDescription[] {
   const constraints = requiredConstraints(placement);
   const nodes = [...view.all('node')];
   const allowed = nodes.filter((node) => constraints.ok && constraintsHold(constraints.value, node));
-  return (allowed.length > 0 ? allowed : nodes).map(({ description }) => description.platform);
+  return (allowed.length > 0 ? allowed : nodes).map(({ description }) => description);
 }

@@ -1,5 +1,5 @@
 /** Compares platform names, which kernels, images and Docker spell differently. */
-import type { Platform } from '../objects.ts';
+import type { NodeDescription, Platform } from '../objects.ts';
 
 /** Maps architecture aliases to the name that images use. */
 const architectureAliases: Readonly<Record<string, string>> = {
@@ -29,9 +29,27 @@ export function platformMatches(image: Platform, node: Platform): boolean {
   return osFits && archFits;
 }
 
+/** The 32-bit programs that most 64-bit machines run. */
+const narrower: ReadonlyMap<string, string> = new Map([
+  ['amd64', '386'],
+  ['arm64', 'arm'],
+]);
+
+/** The platforms whose programs the node can execute. The scheduler goes by its own alone. */
+export function executablePlatforms({ platform, emulates = [] }: NodeDescription): Platform[] {
+  const own = normalArchitecture(platform.architecture);
+  return [own, ...emulates]
+    .concat(narrower.get(own) ?? [])
+    .map((architecture) => ({ os: platform.os, architecture }));
+}
+
 /** Why an image of these platforms runs on none of the `nodes`, as a predicate of its name; null if it does. */
-export function platformProblem(image: readonly Platform[], nodes: readonly Platform[]): string | null {
-  if (image.length === 0 || image.some((one) => nodes.some((node) => platformMatches(one, node))))
+export function platformProblem(
+  image: readonly Platform[],
+  nodes: readonly Platform[],
+  executable: readonly Platform[] = nodes,
+): string | null {
+  if (image.length === 0 || image.some((one) => executable.some((node) => platformMatches(one, node))))
     return null;
   const names = (all: readonly Platform[]): string =>
     [...new Set(all.map(({ os, architecture }) => `${os}/${normalArchitecture(architecture)}`))]

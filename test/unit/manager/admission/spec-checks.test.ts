@@ -143,6 +143,20 @@ test('a service that runs is not updated to a platform, an image or a provider t
   assert.deepEqual(await cluster.settled(), before);
 });
 
+test('a service that runs moves to a pushed image of another architecture that its node executes', async () => {
+  const cluster = new Cluster();
+  await cluster.deploy('image: v1');
+  const node = cluster.store.get('node', 'n1') ?? assert.fail();
+  const object = { ...node, description: { ...node.description, emulates: ['aarch64'] } };
+  cluster.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  for (const [at, architecture] of ['386', 'arm64'].entries()) {
+    const before = await cluster.settled();
+    cluster.push(`app:${at}`, String(at), architecture);
+    await cluster.update('shop_web', withImage(`app:${at}`));
+    assert.notDeepEqual(await cluster.settled(), before);
+  }
+});
+
 test('a held update is checked again at its release, and continues once it passes', async () => {
   const cluster = new Cluster();
   await cluster.grant('privileged');
