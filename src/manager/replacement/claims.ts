@@ -6,7 +6,7 @@
  */
 import type { Service, Task } from '../../model/objects.ts';
 import { writtenSources, writtenVolumes } from '../../model/placement/local-volumes.ts';
-import { isJob } from '../../model/placement/service-mode.ts';
+import { isGlobal, isJob } from '../../model/placement/service-mode.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { NODE_REMOVED_MESSAGE } from '../../model/status/texts.ts';
 import { holdsPlace, isDesired, isStopped } from '../../model/task-state.ts';
@@ -61,9 +61,16 @@ export function goneAt(view: StateView, task: Task, time: PlanTime, successor: T
   return message === NODE_REMOVED_MESSAGE ? surelyDueAt(at, fenceMs(view, task, at), time) : Infinity;
 }
 
+/** Whether both go by nodes, or both by stable identities. The task's own service may be gone. */
+function hasSlotsLike(service: Service, { slot, firstOrdinal, jobIteration }: Task): boolean {
+  if (firstOrdinal === undefined) return slot === 0 && isGlobal(service);
+  return slot > 0 && jobIteration === undefined && service.spec.identity !== undefined;
+}
+
 /**
  * The tasks in `index` whose claims are in the way of `task`:
  * - those of its slot, or of any slot if it is its service's only replica, whose number may change;
+ * - all those of a former service of its name, unless their slots mean the same;
  * - the writers of its volumes whose slot or service was removed, since it may be their heir under another name or number;
  * - if it is exclusive itself, any other service's writer of a volume that belongs to a slot.
  */
@@ -72,6 +79,10 @@ export function rivalsOf(view: StateView, index: ClaimIndex, service: Service, t
   const isSingle = mode.kind === 'replicated' && mode.replicas === 1 && identity === undefined;
   const inSlot = index.holdersOf(isSingle ? claimKeys.service(name) : claimKeys.slot(task));
   const rivals = [...inSlot.values()].flatMap((tasks) => [...tasks.values()]);
+  for (const [id, former] of isSingle ? [] : index.holdersOf(claimKeys.service(name))) {
+    if (id === service.id) continue;
+    for (const one of former.values()) if (!hasSlotsLike(service, one)) rivals.push(one);
+  }
   for (const { name: volume, isLocal, isPerSlot } of writtenVolumes(task)) {
     for (const [id, writers] of index.holdersOf(claimKeys.volume(volume))) {
       const isOwn = id === service.id;

@@ -191,3 +191,19 @@ it('a member waits for the one that had its ordinal in another slot', () => {
   cluster.settle();
   assert.equal(started.size, 3);
 });
+
+for (const mode of [
+  replicated(2),
+  { kind: 'global' },
+  { kind: 'replicated-job', totalCompletions: 2, maxConcurrent: 2 },
+] as const) {
+  it(`a fenced service that is created again as ${mode.kind} waits in all its slots`, () => {
+    const { cluster, started } = start({ task: makeTaskSpec({ placement, whenCutOff: 'stop' }) });
+    recreate(cluster, { mode });
+    cluster.advance(DAY_MS);
+    assert.equal(started.size, 1);
+    cluster.finishStopping();
+    cluster.settle();
+    assert.equal(started.size, 3);
+  });
+}
