@@ -6,7 +6,7 @@
  */
 import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
-import { compareTaskStates, hasFailed, isTerminalState } from '../model/task-state.ts';
+import { compareTaskStates, hasEnded, hasFailed, isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
@@ -50,9 +50,7 @@ export class ProgressDeadline {
     const failing = this.#countFailures(service, own);
     const { state } = service.updateStatus ?? {};
     if (state !== 'updating' && state !== 'rollback_started') {
-      const alive = new Set(
-        own.filter((task) => !isTerminalState(task.status.state)).map((task) => slotOf(service, task)),
-      );
+      const alive = new Set(own.filter((task) => !hasEnded(task)).map((task) => slotOf(service, task)));
       const abandoned = own.find(
         (task) => task.finished === true && isFailedOrLost(task) && !alive.has(slotOf(service, task)),
       );

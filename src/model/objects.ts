@@ -483,5 +483,15 @@ export function isNodeUp({ status }: Pick<ClusterNode, 'status'>): boolean {
   return status.state === 'ready' || status.state === 'disconnected';
 }
 
+/** When the node entered its state. */
+export function stateSince({ status, meta }: ClusterNode): number {
+  return status.since ?? meta.updatedAt;
+}
+
+/** Whether the update, in progress or over, is a rollback. */
+export function isRollback(status: UpdateStatus | undefined): boolean {
+  return status?.state.startsWith('rollback') === true;
+}
+
 /** Service label with the image as written in the file, before it is pinned to a digest. */
 export const STACK_IMAGE_LABEL = 'com.docker.stack.image';

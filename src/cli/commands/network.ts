@@ -5,7 +5,7 @@ import { containerNames, type InspectedContainer } from '../../model/attached-co
 import type { Network } from '../../model/objects.ts';
 import type { NetworkSpec } from '../../model/spec.ts';
 import { FlagReader, keyValues, unwrap } from '../flags/values.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { hasEnded } from '../../model/task-state.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
 import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
@@ -199,7 +199,7 @@ async function usersOf(cli: CliEnv, api: ApiConnection, network: Network): Promi
       {
         virtualIp: endpoint.virtualIps.find((ip) => ip.networkId === network.id)?.address ?? '',
         tasks: tasks
-          .filter((task) => task.serviceId === id && !isTerminalState(task.status.state))
+          .filter((task) => task.serviceId === id && !hasEnded(task))
           .map((task) => ({
             id: task.id,
             name: taskName(task),

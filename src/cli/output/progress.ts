@@ -6,7 +6,7 @@ import type { ServiceView } from '../../model/api.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { splitUpdateWait } from '../../model/status/texts.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
-import { isActive, isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { hasEnded, isActive, isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { findCondition, type TaskReason, waitingFor } from '../../model/status/conditions.ts';
 import { serviceConditionsOf } from '../../model/status/service-conditions.ts';
 import { taskWarnings } from './rows.ts';
@@ -96,9 +96,7 @@ function slotsView(
   const desired =
     mode.kind === 'replicated' ? slots.length : Math.max(slots.length, service.taskCounts.desired);
   const done = slots.filter((slot) => slot.current !== undefined && isDone(service, slot.current)).length;
-  const surplus = tasks.filter(
-    (task) => task.desiredState === 'running' && !isTerminalState(task.status.state),
-  ).length;
+  const surplus = tasks.filter((task) => task.desiredState === 'running' && !hasEnded(task)).length;
   const settled = done === desired && surplus <= desired;
   const overall = `overall progress: ${done} out of ${desired} ${hasCanaries ? 'canaries' : 'tasks'}`;
   const lines = service.spec.selector === undefined ? [overall] : [];
@@ -158,9 +156,9 @@ function slotOf(name: string, tasks: readonly Task[]): Slot {
   return {
     name,
     current:
-      sorted.find((task) => isActive(task) && !isTerminalState(task.status.state)) ??
+      sorted.find((task) => isActive(task) && !hasEnded(task)) ??
       sorted.find((task) => task.status.state === 'complete' && task.finished === true),
-    lastFailed: sorted.find((task) => task.status.error !== '' && isTerminalState(task.status.state)),
+    lastFailed: sorted.find((task) => task.status.error !== '' && hasEnded(task)),
   };
 }
 
@@ -229,7 +227,7 @@ function jobView(service: ServiceView, tasks: readonly Task[]): ProgressView {
   const completed = own.filter((task) => task.status.state === 'complete');
   const done =
     mode.kind === 'replicated-job' ? new Set(completed.map(({ slot }) => slot)).size : completed.length;
-  const active = own.filter((task) => !isTerminalState(task.status.state)).length;
+  const active = own.filter((task) => !hasEnded(task)).length;
   const desired = mode.kind === 'replicated-job' ? mode.totalCompletions : service.taskCounts.desired;
   const failed = own.filter((task) => task.status.error !== '');
   return {

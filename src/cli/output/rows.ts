@@ -3,7 +3,7 @@ import { hostAndPath } from '../../compose/export/routes.ts';
 import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
 import type { ClusterNode, PortMapping, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { hasEnded } from '../../model/task-state.ts';
 import { conditionsOf, findCondition, type TaskView, waitingFor } from '../../model/status/conditions.ts';
 import { autoscaleText } from './autoscale.ts';
 import { humanDuration, naturalCompare, shortId, type Column, type Row } from './format.ts';
@@ -114,7 +114,7 @@ export function taskRows(
   const sorted = [...tasks].sort(
     (a, b) =>
       naturalCompare(taskName(a), taskName(b)) ||
-      Number(isTerminalState(a.status.state)) - Number(isTerminalState(b.status.state)) ||
+      Number(hasEnded(a)) - Number(hasEnded(b)) ||
       b.meta.createdAt - a.meta.createdAt ||
       b.meta.version - a.meta.version,
   );

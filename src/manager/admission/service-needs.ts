@@ -8,7 +8,7 @@ import { providerNames } from '../../model/placement/sharing.ts';
 import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { defaultServiceSpec } from '../../model/defaults.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { hasEnded } from '../../model/task-state.ts';
 import { serviceAccess } from './host-access.ts';
 import { lentMountNeeds, podBorrowers, writesVolume } from './mounts.ts';
 import { hostnameNeeds, shadowingNeeds } from './names.ts';
@@ -151,7 +151,7 @@ export class ServiceNeeds {
     return this.#running.getOrInsertComputed(service, () => {
       const tasks = new Set<TaskSpec>(taskSpecsInUse(service));
       for (const task of this.#state.view.tasksOfService(service.id))
-        if (!isTerminalState(task.status.state)) tasks.add(task.spec);
+        if (!hasEnded(task)) tasks.add(task.spec);
       return Array.from(tasks, (task) => ({ ...service.spec, task }));
     });
   }

@@ -8,7 +8,7 @@
  */
 import { tally, tallyIn } from '../../base/tally.ts';
 import type { ClusterNode, NetworkAttachment, Service, Task } from '../../model/objects.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { hasEnded, isTerminalState } from '../../model/task-state.ts';
 import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
 import { parseAttachmentAddress } from './ipv4.ts';
@@ -125,7 +125,7 @@ export class NetworkLeases {
 /** Whether a live task keeps its node and addresses, which is true of most changes. */
 function holdsSame(before: Task | null, after: Task | null): boolean {
   if (before === null || after === null) return false;
-  if (isTerminalState(before.status.state) || isTerminalState(after.status.state)) return false;
+  if (hasEnded(before) || hasEnded(after)) return false;
   return before.networks === after.networks && before.nodeId === after.nodeId;
 }
 

@@ -11,7 +11,7 @@ import { namesOnlyProblem } from '../../model/network/names-only.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
-import { isHeldBack, isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { hasEnded, isHeldBack, taskStateRank } from '../../model/task-state.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
 import { type ServiceConditions, type TaskView, withConditions } from '../../model/status/conditions.ts';
 import { scalingConditions, serviceConditions } from '../../model/status/service-conditions.ts';
@@ -214,9 +214,7 @@ function isRunInProgress(view: StateView, service: Service): boolean {
   if (service.scheduleStatus !== undefined) return isRunning(service.scheduleStatus);
   return [...view.tasksOfService(service.id)].some(
     (task) =>
-      task.jobIteration === service.jobIteration &&
-      task.desiredState !== 'shutdown' &&
-      !isTerminalState(task.status.state),
+      task.jobIteration === service.jobIteration && task.desiredState !== 'shutdown' && !hasEnded(task),
   );
 }
 

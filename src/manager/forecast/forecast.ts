@@ -8,7 +8,7 @@ import type { Forecast, ForecastMove, ForecastShortage } from '../../model/forec
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
-import { isActive, isTerminalState } from '../../model/task-state.ts';
+import { hasEnded, isActive } from '../../model/task-state.ts';
 import { slotKey, slotsOf, canarySlotsOf } from '../orchestrator/slots.ts';
 import { drainHold } from '../replacement/budgets.ts';
 import { volumeWarnings } from '../scheduler/volume-records.ts';
@@ -112,7 +112,7 @@ function placementsOf(view: StateView): Map<string, Placement> {
   for (const service of view.all('service')) {
     for (const slot of [...slotsOf(view, service), ...canarySlotsOf(view, service)]) {
       const task = slot.active.at(-1) ?? slot.tasks.findLast((one) => one.desiredState === 'complete');
-      if (task === undefined || isTerminalState(task.status.state)) continue;
+      if (task === undefined || hasEnded(task)) continue;
       const hostname = hostnameOf(view, task.nodeId);
       const role = isCanary(service, task) ? ' (canary)' : '';
       const name = `${service.spec.name}.${isGlobal(service) ? hostname : task.slot}${role}`;

@@ -11,7 +11,7 @@ import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../model/images/refer
 import { type ClusterNode, isNodeUp } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { hasEnded } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
 import { earlier } from '../state/planner.ts';
@@ -43,7 +43,7 @@ export function imageUsers(view: StateView): Map<string, Set<string>> {
     if ((updateStatus ?? dependencyStatus?.hold) === undefined) continue;
     // After a paused or held update, tasks may run a spec that is older still.
     for (const task of view.tasksOfService(id))
-      if (task.specVersion !== specVersion && !isTerminalState(task.status.state)) add(task.spec, spec.name);
+      if (task.specVersion !== specVersion && !hasEnded(task)) add(task.spec, spec.name);
   }
   for (const { id, services } of view.all('revision')) {
     for (const part of services) {

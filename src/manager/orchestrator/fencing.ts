@@ -6,7 +6,7 @@
  * may hold, plus the time to stop the task.
  */
 import { defaultClusterSpec, FENCE_MARGIN_MS } from '../../model/defaults.ts';
-import type { ClusterNode, Task } from '../../model/objects.ts';
+import { type ClusterNode, stateSince, type Task } from '../../model/objects.ts';
 import { stopTimeMs } from '../../model/pod.ts';
 import { LEASE_PERIODS_MAX, leasePeriodMs, RESTART_PERIODS_MAX } from '../../model/session/lease.ts';
 import type { PlanTime } from '../state/planner.ts';
@@ -38,11 +38,6 @@ export function fenceEndsAt(
   context: PlanTime,
 ): number | null {
   if (!enforcesFence(node, task)) return null;
-  const sinceMs = lostSince(node);
+  const sinceMs = stateSince(node);
   return surelyDueAt(sinceMs, fenceMs(view, task, sinceMs, node), context);
-}
-
-/** When the node was marked down. */
-export function lostSince(node: ClusterNode): number {
-  return node.status.since ?? node.meta.updatedAt;
 }

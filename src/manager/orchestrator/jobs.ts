@@ -9,7 +9,7 @@
  * - A scheduled job gets no tasks between runs.
  */
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
-import { isDesired, isTerminalState } from '../../model/task-state.ts';
+import { hasEnded, isDesired } from '../../model/task-state.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { addTask } from '../replacement/task-factory.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
@@ -122,7 +122,7 @@ function planGlobalJob(
       addTask(builder, view, service, { slot: 0, nodeId: node.id });
     } else {
       leaveNode(builder, view, run?.active ?? [], verdict);
-      if (run?.active.some((task) => !isTerminalState(task.status.state)) === true) isInProgress = true;
+      if (run?.active.some((task) => !hasEnded(task)) === true) isInProgress = true;
     }
   }
   for (const [key, run] of runs) if (!nodes.has(key)) leaveNode(builder, view, run.active, 'stop');

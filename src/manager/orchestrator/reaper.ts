@@ -9,10 +9,10 @@
  */
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { ServiceId } from '../../model/ids.ts';
-import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import { type ClusterNode, type Service, stateSince, type Task } from '../../model/objects.ts';
 import { localVolumeSources } from '../../model/placement/local-volumes.ts';
 import { NODE_REMOVED_MESSAGE } from '../../model/status/texts.ts';
-import { holdsPlace, isDesired, isStopped, isTerminalState } from '../../model/task-state.ts';
+import { hasEnded, holdsPlace, isDesired, isStopped } from '../../model/task-state.ts';
 import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { runsOnce } from '../state/dependency-index.ts';
@@ -114,7 +114,7 @@ function isDisposable(view: StateView, task: Task, service: Service | undefined)
   const leaves = service === undefined || task.desiredState === 'remove';
   if (!leaves && isDesired(task)) return false;
   if (leaves && isStopped(task)) return true;
-  if (isStopped(task) && !isTerminalState(task.status.state)) return task.update === undefined;
+  if (isStopped(task) && !hasEnded(task)) return task.update === undefined;
   if (task.nodeId === '' || view.get('node', task.nodeId) !== undefined) return false;
   // Without this record, a migration would run again because its node was removed.
   const isCompleted = task.finished === true && task.status.state === 'complete' && task.slot > 0;
@@ -178,7 +178,7 @@ function isCounted(service: Service, task: Task): boolean {
 function orphanTasks(builder: PlanBuilder, view: StateView, node: ClusterNode, orphanAfterMs: number): void {
   if (node.status.state !== 'down') return;
   const { nowMs } = builder.context;
-  const since = node.status.since ?? node.meta.updatedAt;
+  const since = stateSince(node);
   for (const task of view.tasksOfNode(node.id)) {
     // If the node returns, a successor must still know that it has to wait.
     if (!holdsPlace(task) || isExclusive(view, task) || localVolumeSources(task.spec).length > 0) continue;

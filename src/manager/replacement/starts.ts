@@ -3,7 +3,7 @@
  * node can prepare it. It starts once its delay has passed, its turn has come, its predecessor is gone and no claim is in its way.
  */
 import { STOP_WAIT_MS } from '../../model/defaults.ts';
-import type { Service, Task } from '../../model/objects.ts';
+import { isRollback, type Service, type Task } from '../../model/objects.ts';
 import { sharesLocalVolume } from '../../model/placement/local-volumes.ts';
 import { drainingOf, taskDraining } from '../../model/routes/task-ports.ts';
 import { isHeldBack, isReleased, mayHaveStarted } from '../../model/task-state.ts';
@@ -54,7 +54,7 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
 /** Whether the task waits for all earlier tasks of its slot, however long they take to stop. */
 function needsEmptySlot(view: StateView, { spec, updateStatus }: Service, task: Task): boolean {
   if (spec.identity !== undefined || isExclusive(view, task)) return true;
-  const config = updateStatus?.state.startsWith('rollback') === true ? spec.rollback : spec.update;
+  const config = isRollback(updateStatus) ? spec.rollback : spec.update;
   return task.update !== undefined && task.delayedStart !== undefined && hasLimits(spec, config);
 }
 

@@ -5,6 +5,7 @@ import { holdsNewTasks, releasedTemplate } from '../../model/status/dependency-s
 import type { TaskOrigin } from '../../model/status/task-origin.ts';
 import { AWAITS_DEPENDENCIES_MESSAGE } from '../../model/status/texts.ts';
 import { WORKLOADS_LEVEL } from '../../model/workload/level.ts';
+import { isJob } from '../../model/placement/service-mode.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { clusterLevel } from '../state/feature-levels.ts';
 import type { PlanContext } from '../state/planner.ts';
@@ -26,8 +27,7 @@ export interface TaskRequest extends Pick<Task, 'awaitsTurn'> {
 
 /** The desired state of the service's started tasks. */
 export function runningState(service: Service): 'running' | 'complete' {
-  const { kind } = service.spec.mode;
-  return kind === 'replicated-job' || kind === 'global-job' ? 'complete' : 'running';
+  return isJob(service.spec) ? 'complete' : 'running';
 }
 
 /** Adds a task to the plan. */

@@ -17,6 +17,7 @@ import {
 import {
   type ClusterNode,
   isNodeUp,
+  isRollback,
   type Service,
   STACK_LABEL,
   type Task,
@@ -88,7 +89,7 @@ export function isRequiredBy(view: StateView, service: Service, record: VolumeLo
 /** Whether the service's last change set its affinity, other than by going back to an earlier spec. */
 function choseAffinity(view: StateView, { spec, previousSpec, updateStatus }: Service): boolean {
   if (previousSpec?.task.placement.volumeAffinity === spec.task.placement.volumeAffinity) return false;
-  if (updateStatus?.state.startsWith('rollback') === true) return false;
+  if (isRollback(updateStatus)) return false;
   const stack = view.get('stack', spec.labels[STACK_LABEL] ?? '');
   const revision = stack && view.get('revision', `${stack.id}/${stack.revision}`);
   return revision?.cause !== 'rollback';

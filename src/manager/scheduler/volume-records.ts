@@ -21,6 +21,7 @@ import {
   type ClusterNode,
   isNodeUp,
   type Service,
+  stateSince,
   type Task,
   type VolumeLocation,
 } from '../../model/objects.ts';
@@ -40,6 +41,7 @@ import {
 } from './volume-data.ts';
 import { currentHolder, existingVolumes, reportsVolume, volumeIndex } from '../state/volume-index.ts';
 import { constraintsHold } from '../../model/placement/constraint.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
 import { requiredOf } from './filters.ts';
 
@@ -218,8 +220,7 @@ function hasStarted({ status }: Task): boolean {
 
 /** The newest task of each slot that has started. */
 function lastStarted(view: StateView, { id, spec }: Service): Iterable<Task> {
-  const isGlobal = spec.mode.kind === 'global' || spec.mode.kind === 'global-job';
-  if (isGlobal || localVolumeSources(spec.task).length === 0) return [];
+  if (isGlobal({ spec }) || localVolumeSources(spec.task).length === 0) return [];
   const slots = new Map<number, Task>();
   for (const task of view.tasksOfService(id)) {
     if (!hasStarted(task) || view.get('node', task.nodeId) === undefined) continue;
@@ -292,7 +293,7 @@ export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRem
   const actions: Action[] = [];
   const left: VolumeLocation[] = [];
   const { hostname, volumes } = node.description;
-  const lost = isNodeUp(node) ? {} : { lostAt: node.status.since ?? node.meta.updatedAt };
+  const lost = isNodeUp(node) ? {} : { lostAt: stateSince(node) };
   const machine = { engineId: volumes?.engineId ?? '', ...lost };
   for (const record of view.all('volume')) {
     if (record.nodeId !== node.id || record.removedFrom !== undefined) continue;

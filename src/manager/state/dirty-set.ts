@@ -7,7 +7,7 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, TableName, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { hasEnded, isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';
 import type { Plan, Scope } from './planner.ts';
@@ -34,8 +34,8 @@ function movesOnNetworks(before: Task | null, after: Task | null): boolean {
 
 /** Whether the task has released its node's resources. */
 function leavesRoom(before: Task | null, after: Task | null): boolean {
-  if (before === null || before.nodeId === '' || isTerminalState(before.status.state)) return false;
-  return after === null || isTerminalState(after.status.state);
+  if (before === null || before.nodeId === '' || hasEnded(before)) return false;
+  return after === null || hasEnded(after);
 }
 
 /** A node joins a network with nearly every task that it gets. Only the allocator cares, not the services on that node. */

@@ -5,7 +5,13 @@
  */
 import type { NodeId } from '../../model/ids.ts';
 import { isRequiredData, localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
-import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../model/objects.ts';
+import {
+  type ClusterNode,
+  isNodeUp,
+  stateSince,
+  type Task,
+  type VolumeLocation,
+} from '../../model/objects.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 
@@ -155,6 +161,6 @@ function isSameMachine(former: ClusterNode, later: ClusterNode): boolean {
   if (later.meta.createdAt <= former.meta.createdAt) return false;
   if (!isKnownAs(later, former.description.hostname, former.description.volumes?.engineId)) return false;
   // A machine can join again before the leader notices that it left.
-  const lostAt = former.status.since ?? former.meta.updatedAt;
+  const lostAt = stateSince(former);
   return later.status.address === former.status.address || later.meta.createdAt >= lostAt;
 }

@@ -1,6 +1,6 @@
 /** Applies an update's failure action. */
 import { assertDefined } from '../../base/assert.ts';
-import type { Service, UpdateStatus } from '../../model/objects.ts';
+import { isRollback, type Service, type UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
 import { updateFailureText } from '../../model/status/texts.ts';
 import { automaticRefusal } from '../admission/spec-checks.ts';
@@ -9,10 +9,6 @@ import type { UpdateProgress } from './progress.ts';
 import { automaticRollback } from './start.ts';
 import type { StateView } from '../state/view.ts';
 import { withRestorableRoutes } from './restored-routes.ts';
-
-export function isRollback(status: UpdateStatus): boolean {
-  return status.state.startsWith('rollback');
-}
 
 /** `rolledBack` if its spec passes the checks. Otherwise the update pauses with `status`, and says why. */
 export function rollBackOrPause(

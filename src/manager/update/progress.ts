@@ -10,7 +10,7 @@
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task, TaskUpdateMark, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
-import { hasFailed, isActive, isTerminalState, isUp, taskStateRank } from '../../model/task-state.ts';
+import { hasEnded, hasFailed, isActive, isUp, taskStateRank } from '../../model/task-state.ts';
 import { isDue, surelyDueAt } from '../orchestrator/deadline.ts';
 import type { PlanContext } from '../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
@@ -125,7 +125,7 @@ export function readProgress(
       busy++;
       resting++;
       wakeBy(builder, settled + config.delayMs);
-    } else if (isActive(task) && !ending.has(task.id) && !isTerminalState(task.status.state)) {
+    } else if (isActive(task) && !ending.has(task.id) && !hasEnded(task)) {
       busy++;
       wakeBy(builder, startDeadline(task, turnAt, builder.context));
     }

@@ -11,7 +11,7 @@
  * 5. No update begins or continues while dependencies hold the service.
  * 6. No slot is updated while the update has canaries (canaries.ts).
  */
-import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
+import { isRollback, type Service, type Task, type UpdateStatus } from '../../model/objects.ts';
 import { needsRunning } from '../../model/placement/sharing.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
@@ -34,7 +34,7 @@ import type { StateView } from '../state/view.ts';
 import { dirtyCheck, isDirtySlot } from './dirty.ts';
 import { readProgress, type UpdateProgress } from './progress.ts';
 import { clearSlot, replaceSlot } from './slot-step.ts';
-import { failureAction, isRollback } from './failure-action.ts';
+import { failureAction } from './failure-action.ts';
 import { isRejectionText, withUpdateWait } from '../../model/status/texts.ts';
 import { hasLimits } from '../../model/workload/rollout-limits.ts';
 import { stepWithinLimits } from './limited.ts';
@@ -114,7 +114,7 @@ function wasTried(slot: Slot, isDirty: (task: Task) => boolean): boolean {
 function begin(builder: PlanBuilder, status: UpdateStatus | undefined, dirtySlots: number): UpdateStatus {
   if (status !== undefined && isInProgress(status))
     return status.slots === undefined ? { ...status, slots: dirtySlots } : status;
-  const again = status !== undefined && isRollback(status);
+  const again = isRollback(status);
   return {
     state: again ? 'rollback_started' : 'updating',
     startedAt: laterThan(status?.startedAt, builder.context.nowMs),

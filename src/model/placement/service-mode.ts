@@ -1,4 +1,4 @@
-/** The two questions that a service's mode answers. */
+/** The questions that a service's mode answers. */
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { ServiceSpec } from '../spec.ts';
 

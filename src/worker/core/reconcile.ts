@@ -9,7 +9,7 @@ import { assertNever } from '../../base/assert.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
-import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';
+import { compareTaskStates, hasEnded } from '../../model/task-state.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
 import { EXIT_UNCONFIRMED, progressText } from '../../model/status/texts.ts';
 import {
@@ -329,7 +329,7 @@ function applyProgress(draft: Draft, { taskId, note }: Extract<WorkerEvent, { ki
 function applyPartition(draft: Draft, cutOffAt: number): Iterable<TaskId> {
   const affected: TaskId[] = [];
   for (const [id, local] of draft.tasks) {
-    if (local.task === null || !isFenced(local.task.spec) || isTerminalState(local.status.state)) continue;
+    if (local.task === null || !isFenced(local.task.spec) || hasEnded(local)) continue;
     draft.tasks.set(id, {
       ...(local.verdict === null && { cutOffAt }),
       ...local,

@@ -11,7 +11,7 @@
 import { assertNever } from '../../base/assert.ts';
 import { backoffMs } from '../../base/backoff.ts';
 import type { TaskStatus } from '../../model/objects.ts';
-import { compareTaskStates, isTerminalState, type TaskState } from '../../model/task-state.ts';
+import { compareTaskStates, hasEnded, isTerminalState, type TaskState } from '../../model/task-state.ts';
 import {
   isBefore,
   isRetriable,
@@ -60,7 +60,7 @@ export function advance(local: LocalTask, context: StepContext): Advance | null 
   }
   if (isBefore(local.retryAt, context.nowMs)) return null;
   if (local.task === null) return context.complete || context.leaving ? endStray(local) : null;
-  if (isTerminalState(local.status.state)) return settle(local, context);
+  if (hasEnded(local)) return settle(local, context);
   if (local.observed === 'unknown') return { kind: 'run', operation: 'inspect' };
   return down ? bringDown(local, local.observed, context) : bringUp(local, local.observed, context);
 }

@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
-import { compareTaskStates, isTerminalState } from '../../../model/task-state.ts';
+import { compareTaskStates, hasEnded } from '../../../model/task-state.ts';
 import { type AssignmentItem, awaitsUnrouting } from '../../../model/session/messages.ts';
 import type { Change } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -214,5 +214,5 @@ export function markNetwork(sink: ChangeSink, view: StateView, nodeId: NodeId, i
 
 /** Whether a task waits for its routes to be withdrawn. */
 export function isLeaving(task: Task): boolean {
-  return awaitsUnrouting(task) && !isTerminalState(task.status.state);
+  return awaitsUnrouting(task) && !hasEnded(task);
 }

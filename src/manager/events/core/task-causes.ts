@@ -1,6 +1,6 @@
 /** Why a task was created, and why it is stopped. */
 import { counted, type EventCause } from '../../../model/history/event.ts';
-import type { Service, Task, TaskStatus } from '../../../model/objects.ts';
+import { isRollback, type Service, type Task, type TaskStatus } from '../../../model/objects.ts';
 import { constraintsHold } from '../../../model/placement/constraint.ts';
 import { isGlobal, isJob } from '../../../model/placement/service-mode.ts';
 import { TASK_ORIGIN_LEVEL, type TaskOrigin } from '../../../model/status/task-origin.ts';
@@ -84,7 +84,7 @@ const CANARY: EventCause = { kind: 'canary', message: 'canary of an update' };
 const ROLLBACK: EventCause = { kind: 'rollback', message: 'rollback' };
 
 function updateCause({ updateStatus }: Service): EventCause {
-  return updateStatus?.state.startsWith('rollback') === true ? ROLLBACK : UPDATE;
+  return isRollback(updateStatus) ? ROLLBACK : UPDATE;
 }
 
 /** The cause that the task itself records, which therefore holds at any time of its life. */

@@ -3,7 +3,7 @@ import type { EventCause } from '../../../model/history/event.ts';
 import type { Task } from '../../../model/objects.ts';
 import { taskConditions } from '../../../model/status/conditions.ts';
 import { EXIT_UNCONFIRMED, exitIn, withoutNodeCounts } from '../../../model/status/texts.ts';
-import { holdsPlace, isDesired, isTerminalState } from '../../../model/task-state.ts';
+import { hasEnded, holdsPlace, isDesired, isTerminalState } from '../../../model/task-state.ts';
 import { brief, emit, type Entry, stackOf, type Subject } from './entry.ts';
 import {
   endCause,
@@ -75,7 +75,7 @@ function placementEvents(entry: Entry, subject: Subject, before: Task | null, ta
     });
 }
 
-/** The planner marks one replacement per streak of failures; see orchestrator/origins.ts. */
+/** The planner marks one replacement per streak of failures; see replacement/origins.ts. */
 function crashLoopEvent(
   entry: Entry,
   { stack, serviceName: name = '' }: Subject,
@@ -99,7 +99,7 @@ function statusEvents(entry: Entry, subject: Subject, before: Task | null, task:
   const { name, nodeName: where = 'no node' } = subject;
   const { state, error, healthy } = task.status;
   if (isTerminalState(state)) {
-    if (before === null || !isTerminalState(before.status.state)) endEvent(entry, subject, task);
+    if (before === null || !hasEnded(before)) endEvent(entry, subject, task);
   } else if (state !== 'running') {
     const wait = waitOf(task);
     if (wait === undefined) return;

@@ -6,7 +6,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { type Service, STACK_LABEL, type Task } from '../../../model/objects.ts';
 import type { Annotations } from '../../../model/spec.ts';
 import { TASK_ORIGIN_LEVEL } from '../../../model/status/task-origin.ts';
-import { isDesired, isTerminalState } from '../../../model/task-state.ts';
+import { hasEnded, isDesired } from '../../../model/task-state.ts';
 import type { Change } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
@@ -72,7 +72,7 @@ function slotOf({ serviceId, slot, nodeId }: Task): string {
 function endedTasks(changes: readonly Change[]): Map<string, Task> {
   const ended = new Map<string, Task>();
   for (const { table, before, after } of changes) {
-    if (table !== 'task' || before === null || !isTerminalState(before.status.state)) continue;
+    if (table !== 'task' || before === null || !hasEnded(before)) continue;
     const { desiredState, status } = before;
     if (isDesired(before) && desiredState !== status.state && after?.desiredState !== desiredState)
       ended.set(slotOf(before), before);
