@@ -6,7 +6,7 @@ import { sleep } from '../../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { ImageView } from '../../../model/images/objects.ts';
 import { hexOf } from '../../../model/images/reference.ts';
-import { executablePlatforms, platformProblem } from '../../../model/placement/platform.ts';
+import { platformProblem } from '../../../model/placement/platform.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -44,10 +44,11 @@ export function pushImages(cli: CliEnv, command: SwarmdCommand, images: readonly
       printLine(cli, view.reference);
       pushed.push(view);
     }
-    const nodes = (await api.call('node.list', {}, { signal })).map(({ description }) => description);
-    const platforms = nodes.map(({ platform }) => platform);
+    const platforms = (await api.call('node.list', {}, { signal })).map(
+      ({ description }) => description.platform,
+    );
     for (const { pushedAs, platform } of pushed) {
-      const problem = platformProblem([platform], platforms, nodes.flatMap(executablePlatforms));
+      const problem = platformProblem([platform], platforms);
       if (problem !== null) printError(cli, `warning: ${pushedAs} ${problem}`);
     }
     if (flags.detach !== true) for (const image of pushed) await waitForCopies(cli, api, image);

@@ -145,7 +145,7 @@ test('a service that runs is not updated to a platform, an image or a provider t
 
 test('a service that runs moves to a pushed image of another architecture that its node executes', async () => {
   const cluster = new Cluster();
-  await cluster.deploy('image: v1');
+  await cluster.deploy('image: v1, platform: linux/amd64');
   const node = cluster.store.get('node', 'n1') ?? assert.fail();
   const object = { ...node, description: { ...node.description, emulates: ['aarch64'] } };
   cluster.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
