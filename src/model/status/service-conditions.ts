@@ -256,6 +256,9 @@ function hintOf({ abandoned, recentFailures }: Evidence): Pick<HealthCondition, 
 function healthWithoutProblem({ service, failed, recentFailures, done, nowMs }: Evidence): HealthCondition {
   const { running, desired } = service.taskCounts;
   const { state, completedAt = 0 } = service.updateStatus ?? {};
+  // A trial may wait for a person, which matters more than failures that are over.
+  const trial = state === 'updating' ? canaryHealth(service) : null;
+  if (trial !== null) return trial;
   if (recentFailures.length >= REPEATED_FAILURES) {
     const message = `runs again; it failed ${recentFailures.length} times in the last 10 minutes`;
     return { type: 'Recovered', reason: 'RecentFailures', message, ...failureOf(failed[0]) };
@@ -264,8 +267,7 @@ function healthWithoutProblem({ service, failed, recentFailures, done, nowMs }: 
     const message = 'was rolled back: it runs with the settings before its last update';
     return { type: 'Recovered', reason: 'RolledBack', message, ...failureOf(failed[0]) };
   }
-  if (state === 'updating')
-    return canaryHealth(service) ?? { type: 'Progressing', reason: 'Updating', message: 'is updating' };
+  if (state === 'updating') return { type: 'Progressing', reason: 'Updating', message: 'is updating' };
   if (state === 'rollback_started')
     return { type: 'Progressing', reason: 'RollingBack', message: 'is rolling back' };
   if (running + done.length < desired)

@@ -51,7 +51,7 @@ const themes: readonly (readonly Feature[])[] = [
   ['volume', 'slotVolume', 'volumeAffinity', 'removeNode', 'abandon', 'pruneVolume', 'stopEngine'],
   ['budget', 'shares', 'drain'],
   ['budget', 'rebalance', 'taint', 'drain'],
-  ['budget', 'priority', 'reservations', 'scale'],
+  ['budget', 'priority', 'reservations', 'bounce', 'recreate'],
   ['secret', 'config', 'platform', 'autoRollback', 'rotateFile', 'rollback', 'reconfigure'],
   ['canary', 'secret', 'promote', 'deploy', 'stackRollback', 'push', 'rotateFile'],
   ['quota', 'limits', 'autoscale', 'canary', 'scale', 'rollback', 'deploy'],

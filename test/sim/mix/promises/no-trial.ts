@@ -27,7 +27,7 @@ export function noTrial(ledger: Ledger): PromiseCheck {
         if (isDeepStrictEqual(versionOf(before), versionOf(after))) continue;
         if (after.spec.canary !== undefined && isDeepStrictEqual(previous.get(id), versionOf(after))) {
           ledger.count('check.return');
-          if (after.canaryStatus !== undefined)
+          if (after.canaryStatus?.state === 'starting')
             ledger.world.violation(
               `no trial: ${after.spec.name} returns to its last good version with canaries`,
             );

@@ -8,7 +8,7 @@
  * stop signal.
  */
 import type { Store } from '../../../../src/manager/state/store.ts';
-import { type Service, STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
+import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
 import type { TaskSpec } from '../../../../src/model/spec.ts';
 import type { TaskCount } from '../../../../src/model/workload/rollout.ts';
 import { describeRun, isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
@@ -51,6 +51,18 @@ function isBoundToNode({ container }: TaskSpec): boolean {
   return container.mounts.some(({ volume }) => volume === undefined);
 }
 
+/** Counts the changes of a node that endanger a protected task. If the promise holds, no stop may follow. */
+function countThreats(ledger: Ledger, store: Store, before: ClusterNode, after: ClusterNode): void {
+  const losesEngine = after.description.runtimes.length < before.description.runtimes.length;
+  const isDrained = after.spec.availability === 'drain' && before.spec.availability !== 'drain';
+  for (const task of store.tasksOfNode(after.id)) {
+    if (!isWanted(task) || task.status.state !== 'running') continue;
+    const hasBudget = store.get('service', task.serviceId)?.spec.disruptionBudget !== undefined;
+    if (losesEngine && isBoundToNode(task.spec)) ledger.count('check.engineLost');
+    if (isDrained && hasBudget) ledger.count(task.providers ? 'check.sharerDrained' : 'check.budgetDrained');
+  }
+}
+
 export function stops(ledger: Ledger): PromiseCheck {
   const causes = new Map<string, StopCause>();
   const verdicts = new Map<string, string>();
@@ -82,12 +94,8 @@ export function stops(ledger: Ledger): PromiseCheck {
       for (const { table, before, after } of changes)
         if (table === 'task' && before && after && isWanted(before) && !isWanted(after))
           givenUp.set(after, before.status.state === 'running' ? stopCause(store, after, causes) : 'forced');
-      for (const { table, before, after } of changes) {
-        if (table !== 'node' || !before || !after) continue;
-        if (after.description.runtimes.length >= before.description.runtimes.length) continue;
-        if ([...store.tasksOfNode(after.id)].some((task) => isWanted(task) && isBoundToNode(task.spec)))
-          ledger.count('check.engineLost');
-      }
+      for (const { table, before, after } of changes)
+        if (table === 'node' && before && after) countThreats(ledger, store, before, after);
       // The same entry may take another task for a cause that no budget limits.
       const serves = (task: Task): boolean =>
         ledger.records.get(task.id)?.main?.isHealthy === true &&

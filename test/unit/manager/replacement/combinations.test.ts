@@ -3,10 +3,16 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { taskCountsOf } from '../../../../src/manager/api/services.ts';
 import { serviceConditions } from '../../../../src/model/status/service-conditions.ts';
+import type { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, replicated } from '../../../support/fixtures/rollout.ts';
 
 const HOUR_MS = 3_600_000;
+
+function healthOf(cluster: FakeCluster, tasks = cluster.tasks()) {
+  const service = { ...cluster.service(), taskCounts: taskCountsOf(cluster.store, cluster.service()) };
+  return serviceConditions(service, tasks, [], cluster.nowMs)[0];
+}
 
 it('a service that is created again with a fence waits for the unfenced task of its slot', () => {
   const cluster = currentCluster();
@@ -33,11 +39,22 @@ for (const mode of [
     cluster.fate = () => 'failed';
     cluster.create({ mode });
     cluster.advance(30_000);
-    const service = { ...cluster.service(), taskCounts: taskCountsOf(cluster.store, cluster.service()) };
-    const [{ reason, cause }] = serviceConditions(service, cluster.active(), [], cluster.nowMs);
+    const { reason, cause } = healthOf(cluster, cluster.active());
     assert.deepEqual({ reason, cause }, { reason: 'CrashLoop', cause: 'task: failed' });
   });
 }
+
+it('failures that are over do not hide that canaries await promotion', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode: replicated(2), canary: { replicas: 1 } });
+  cluster.settle();
+  for (const task of cluster.up()) cluster.report(task, 'failed');
+  cluster.advance(120_000);
+  assert.equal(healthOf(cluster).reason, 'RecentFailures');
+  cluster.updateImage('new');
+  cluster.advance(60_000);
+  assert.equal(healthOf(cluster).reason, 'AwaitingPromotion');
+});
 
 const sharer = makeTaskSpec({ shares: [{ kind: 'pid', service: 'vpn' }] });
 
