@@ -61,6 +61,8 @@ const SETUP_MS = 30_000;
 const CONVERGENCE_MS = 240_000;
 const CONVERGENCE_EVERY_MS = 1_000;
 const CONVERGENCE_EVENTS_MAX = 2_000_000;
+/** The mix has few tasks and few ticks, so more events mean that planners undo each other. */
+const MIX_CONVERGENCE_EVENTS_MAX = 60_000;
 /** Limit on pending events, far above what a cluster's bounded queues can produce. */
 const PENDING_EVENTS_MAX = 100_000;
 
@@ -279,10 +281,11 @@ class Simulation {
     const from = time.nowMs;
     let nextMs = from;
     let problems: readonly string[] = ['not checked yet'];
-    const firstEvent = time.events;
+    const lastEvent =
+      time.events + (this.#mix === null ? CONVERGENCE_EVENTS_MAX : MIX_CONVERGENCE_EVENTS_MAX);
     let index = 0;
     while (problems.length > 0 && this.failedAt === null) {
-      if (time.nowMs > from + CONVERGENCE_MS || time.events > firstEvent + CONVERGENCE_EVENTS_MAX) {
+      if (time.nowMs > from + CONVERGENCE_MS || time.events > lastEvent) {
         this.#fail(
           `liveness: ${Math.round(time.nowMs - from)} ms after healing:\n  ${problems.slice(0, 10).join('\n  ')}`,
         );

@@ -155,6 +155,31 @@ function obstacleOn(
   return null;
 }
 
+/**
+ * Why the members rule each other out on the node, by an anti-affinity, a host port or a limit; null if they do not.
+ * It places them one by one, which is too costly for every node.
+ */
+export function innerConflict(view: StateView, fit: GroupFit, info: NodeInfo): string | null {
+  const usage = view.derived(clusterUsage);
+  const arriving = fit.candidates.filter(({ home }) => home !== info);
+  return usage.attempt(() => {
+    for (const {
+      member: { current = null },
+      home,
+    } of arriving)
+      if (home !== undefined && holdsPlace(current)) usage.displace(home, current);
+    for (const { member, task } of arriving) {
+      const [filter] = preparePipeline(task, usage).failedFilters(info);
+      if (filter !== undefined) {
+        const describe = (count: number): string => `${filter.explain(count, task)} beside the others`;
+        return explainFit({ ...fit, obstacleOn: () => ({ member, kind: filter.name, describe }) }, [info]);
+      }
+      usage.place(info, task);
+    }
+    return null;
+  });
+}
+
 function missingGlobalProvider(
   view: StateView,
   groups: Groups,

@@ -20,7 +20,7 @@ import type { Placer } from '../scheduler/scheduler.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
 import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { explainFit, type GroupFit, withGroupFit } from './group-fit.ts';
+import { explainFit, type GroupFit, innerConflict, withGroupFit } from './group-fit.ts';
 import { GroupRanking } from './group-ranking.ts';
 import { Groups, type Member, memberName, usableTask } from './groups.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
@@ -143,10 +143,11 @@ function chooseNode(run: Run, fit: GroupFit): NodeInfo | string {
     fit.candidates.some(({ member }) => isPending(member) && !isJob(member.service.spec));
   const mustStay = homes.length > 0 && !mayMove;
   if (mustStay && homes.length > 1) return explainFit(fit, []);
-  const kept = homes.find(accepts);
-  if (kept !== undefined) return kept;
-  if (mustStay) return explainFit(fit, homes);
-  return run.ranking.best(fit) ?? explainFit(fit, usage.nodes);
+  const chosen = homes.find(accepts) ?? (mustStay ? undefined : run.ranking.best(fit));
+  if (!chosen) return explainFit(fit, mustStay ? homes : usage.nodes);
+  // Members that rule each other out would be moved again and again.
+  const moves = homes.some((home) => home !== chosen);
+  return (moves ? innerConflict(run.view, fit, chosen) : null) ?? chosen;
 }
 
 /** Assigns `task` if its providers are on the node and it has room now. `checked` is the task as the filters see it. */

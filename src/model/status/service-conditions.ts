@@ -253,7 +253,8 @@ function hintOf({ abandoned, recentFailures }: Evidence): Pick<HealthCondition, 
   return recentFailures.length > 0 ? { hint: READ_OUTPUT_HINT } : {};
 }
 
-function healthWithoutProblem({ service, failed, recentFailures, done, nowMs }: Evidence): HealthCondition {
+function healthWithoutProblem(evidence: Evidence): HealthCondition {
+  const { service, failed, recentFailures, done, nowMs } = evidence;
   const { running, desired } = service.taskCounts;
   const { state, completedAt = 0 } = service.updateStatus ?? {};
   // A trial may wait for a person, which matters more than failures that are over.
@@ -277,7 +278,16 @@ function healthWithoutProblem({ service, failed, recentFailures, done, nowMs }: 
   if (isAsleep(service.spec))
     return { type: 'Available', reason: 'ScaledToZero', message: 'is scaled to 0 until the next request' };
   if (desired === 0) return { type: 'Available', reason: 'ScaledToZero', message: 'is scaled to 0' };
-  return running === 0 && done.length > 0 ? COMPLETE : RUNNING;
+  return running === 0 && done.length > 0 ? COMPLETE : runningHealth(evidence);
+}
+
+/** The update of a global service skips the nodes that take no new task. */
+function runningHealth({ service, tasks }: Evidence): HealthCondition {
+  if (service.spec.mode.kind !== 'global') return RUNNING;
+  const outdated = tasks.filter((task) => isDesired(task) && !isUpToDate(service, task)).length;
+  if (outdated === 0) return RUNNING;
+  const hint = 'a node that is paused or ruled out by taints is updated once it takes new tasks';
+  return { ...RUNNING, message: `is running, with ${tasksText(outdated)} of an older version`, hint };
 }
 
 const RUNNING: HealthCondition = { type: 'Available', reason: 'Running', message: 'is running' };

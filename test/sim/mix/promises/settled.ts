@@ -47,12 +47,7 @@ export function readyRuns(ledger: Ledger, store: Store): Run[] {
 }
 
 /** What the engines lack; null if nothing. */
-function shortfall(
-  store: Store,
-  service: ServiceView,
-  wanted: readonly TaskView[],
-  runs: readonly Run[],
-): string | null {
+function shortfall(service: ServiceView, wanted: readonly TaskView[], runs: readonly Run[]): string | null {
   const { spec, updateStatus, taskCounts } = service;
   if (service.pendingDelete) return 'is not removed';
   const waiting = wanted.find(({ id }) => !runs.some(({ container }) => container.taskId === id));
@@ -70,14 +65,9 @@ function shortfall(
     return `runs ${runs.length} tasks in ${slots} of ${count} slots`;
   if (updateStatus?.state.endsWith('completed') === false)
     return `is ${updateStatus.state} (${updateStatus.message})`;
-  // An update does not reach a global task whose node takes no new one.
-  const isReached = ({ machine }: Run): boolean => {
-    const { availability, taints } = store.get('node', machine.nodeId)?.spec ?? {};
-    return spec.mode.kind !== 'global' || (availability === 'active' && taints === undefined);
-  };
   const isOutdated = ({ record: { task } }: Run): boolean =>
     task.slot > (spec.identity?.partition ?? -1) && task.spec.container.env[0] !== spec.task.container.env[0];
-  return runs.filter(isReached).some(isOutdated) ? 'runs an old version' : null;
+  return runs.some(isOutdated) ? 'runs an old version' : null;
 }
 
 /** Whether the task's program exits at once, or that of a task that it shares with. */
@@ -95,6 +85,11 @@ function explanation(store: Store, service: ServiceView, wanted: readonly TaskVi
   const [health] = service.conditions ?? [];
   if (lastingForServices.includes(health?.reason ?? '')) return health?.reason;
   if (health?.type !== 'Available' && wanted.some((task) => crashes(store, task))) return 'Crashing';
+  const isNodeClosed = [...store.all('node')].some(
+    ({ spec }) => spec.availability === 'pause' || spec.taints !== undefined,
+  );
+  const mayLag = health?.type === 'Recovered' || health?.message.includes('older version') === true;
+  if (service.spec.mode.kind === 'global' && isNodeClosed && mayLag) return 'NodeNotUpdated';
   const isGivenUp = ({ finished, spec: { restart } }: TaskView): boolean =>
     finished === true && (restart.condition !== 'any' || restart.maxAttempts > 0);
   if ([...store.tasksOfService(service.id)].some(isGivenUp)) return 'RestartPolicy';
@@ -113,7 +108,6 @@ export function unsettled(ledger: Ledger, store: Store, nowMs: number): string[]
     const service = healthViewOf(context as ReadContext, stored);
     const wanted = all.filter(({ serviceId }) => serviceId === service.id);
     const lack = shortfall(
-      store,
       service,
       wanted,
       ready.filter(({ record }) => record.task.serviceId === service.id),

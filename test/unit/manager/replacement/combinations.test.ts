@@ -89,3 +89,37 @@ it('a task that shares with a process waits, and says why', () => {
   assert.equal(cluster.up('vpn').length, 1);
   assert.match(cluster.active()[0]?.status.message ?? '', /vpn is a process/);
 });
+
+const conflicts = {
+  'an anti-affinity': { affinities: [{ kind: 'anti-affinity', service: 'vpn', required: true }] },
+  'a limit per node': { maxReplicasPerNode: 1 },
+} as const;
+for (const [name, placement] of Object.entries(conflicts)) {
+  it(`a provider is not moved for sharers that ${name} keeps from it anywhere`, () => {
+    const cluster = currentCluster();
+    cluster.create({ name: 'vpn', mode: replicated(1) }, 'vpn');
+    cluster.settle();
+    const before = cluster.tasks('vpn');
+    cluster.create({
+      name: 'web',
+      mode: replicated(2),
+      task: { ...sharer, placement: { ...sharer.placement, ...placement } },
+    });
+    cluster.advance(HOUR_MS);
+    assert.deepEqual(cluster.tasks('vpn'), before);
+    assert.match(cluster.active().at(-1)?.status.error ?? '', /web\.\d: .* beside the others/);
+  });
+}
+
+it('a global service says that a paused node keeps the old version', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode: { kind: 'global' } });
+  cluster.settle();
+  cluster.setNode('n2', 'ready', 'pause');
+  cluster.updateImage('new');
+  cluster.advance(HOUR_MS);
+  assert.equal(healthOf(cluster).message, 'is running, with 1 task of an older version');
+  cluster.setNode('n2', 'ready', 'active');
+  cluster.advance(HOUR_MS);
+  assert.equal(healthOf(cluster).message, 'is running');
+});
