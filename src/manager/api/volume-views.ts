@@ -39,12 +39,10 @@ export function dataLeftOn(
     }
   }
   const required = new Set(records.filter(isRequiredData).map(volumeName));
-  const volumes = [...users.keys()]
-    .toSorted()
-    .map((name) => ({
-      name,
-      services: [...(users.get(name) ?? [])].toSorted(),
-      ...(required.has(name) && { required: true as const }),
-    }));
+  const volumes = [...users.keys()].toSorted().map((name) => ({
+    name,
+    services: [...(users.get(name) ?? [])].toSorted(),
+    ...(required.has(name) && { required: true as const }),
+  }));
   return volumes.length === 0 ? null : { volumes };
 }

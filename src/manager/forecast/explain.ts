@@ -265,7 +265,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo, reason = ''): Deta
         reason: `has no data of volume ${localVolumes(task)
           .map(({ name }) => name)
           .join(', ')}`,
-        help: 'bring back the node that has it, or give the data up with "swarmd volume abandon"',
+        help: 'let the task run on the node that has it, or give the data up with "swarmd volume abandon"',
       };
     case 'max-replicas':
       return {
@@ -391,7 +391,7 @@ function dependencyHelp(service: Service | undefined): string[] {
 
 function delayOf(view: StateView, task: Task): string | null {
   const claim = claimCondition(view, task);
-  if (claim?.type === 'Blocked') return claim.message;
+  if (claim !== null) return claim.message;
   const waits = findCondition(task, 'Waiting');
   if (waits?.reason === 'AwaitingTurn' || waits?.reason === 'BackingOff') return waits.message;
   if (task.desiredState !== 'ready' || task.delayedStart === undefined) return null;

@@ -13,6 +13,7 @@ import { type ClusterNode, type Service, stateSince, type Task } from '../../mod
 import { localVolumeSources } from '../../model/placement/local-volumes.ts';
 import { NODE_REMOVED_MESSAGE } from '../../model/status/texts.ts';
 import { hasEnded, holdsPlace, isDesired, isStopped } from '../../model/task-state.ts';
+import { isFenced } from '../../model/workload/exclusivity.ts';
 import { goneAt, isExclusive, orphaning } from '../replacement/claims.ts';
 import { stopTask } from '../replacement/replace.ts';
 import { runsOnce } from '../state/dependency-index.ts';
@@ -180,12 +181,17 @@ function orphanTasks(builder: PlanBuilder, view: StateView, node: ClusterNode, o
   const { nowMs } = builder.context;
   const since = stateSince(node);
   for (const task of view.tasksOfNode(node.id)) {
-    // If the node returns, a successor must still know that it has to wait.
-    if (!holdsPlace(task) || isExclusive(view, task) || localVolumeSources(task.spec).length > 0) continue;
-    const dueMs = surelyDueAt(since, orphanAfterMs, builder.context);
+    if (!holdsPlace(task)) continue;
+    // Unless a fence has ended it, a successor must still know that it has to wait when the node returns.
+    const isAwaited = isExclusive(view, task) || localVolumeSources(task.spec).length > 0;
+    if (isAwaited && !isFenced(task.spec)) continue;
+    const dueMs = Math.max(
+      surelyDueAt(since, orphanAfterMs, builder.context),
+      goneAt(view, task, builder.context),
+    );
     if (nowMs < dueMs) {
-      wakeBy(builder, dueMs);
-      return;
+      if (dueMs < Infinity) wakeBy(builder, dueMs);
+      continue;
     }
     builder.actions.push(orphaning(task, nowMs, 'the node was down for too long; the task is given up'));
   }

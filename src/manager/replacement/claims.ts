@@ -74,14 +74,26 @@ function hasSlotsLike(service: Service, { slot, firstOrdinal, jobIteration }: Ta
  * - the writers of its volumes whose slot or service was removed, since it may be their heir under another name or number;
  * - if it is exclusive itself, any other service's writer of a volume that belongs to a slot.
  */
-export function rivalsOf(view: StateView, index: ClaimIndex, service: Service, task: Task): Task[] {
+export function rivalsOf(
+  view: StateView,
+  index: ClaimIndex,
+  service: Service,
+  task: Task,
+): IteratorObject<Task> {
+  return holdersInWay(view, index, service, task).filter(
+    (one) => one.id !== task.id && isExclusive(view, one),
+  );
+}
+
+/** Lazy, because the first one is usually reason enough to wait. */
+function* holdersInWay(view: StateView, index: ClaimIndex, service: Service, task: Task): Generator<Task> {
   const { mode, identity, name } = service.spec;
   const isSingle = mode.kind === 'replicated' && mode.replicas === 1 && identity === undefined;
   const inSlot = index.holdersOf(isSingle ? claimKeys.service(name) : claimKeys.slot(task));
-  const rivals = [...inSlot.values()].flatMap((tasks) => [...tasks.values()]);
+  for (const tasks of inSlot.values()) yield* tasks.values();
   for (const [id, former] of isSingle ? [] : index.holdersOf(claimKeys.service(name))) {
     if (id === service.id) continue;
-    for (const one of former.values()) if (!hasSlotsLike(service, one)) rivals.push(one);
+    for (const one of former.values()) if (!hasSlotsLike(service, one)) yield one;
   }
   for (const { name: volume, isLocal, isPerSlot } of writtenVolumes(task)) {
     for (const [id, writers] of index.holdersOf(claimKeys.volume(volume))) {
@@ -94,11 +106,10 @@ export function rivalsOf(view: StateView, index: ClaimIndex, service: Service, t
         const isSecond =
           !isOwn && isPerSlot && isExclusive(view, task) && !(task.spec.shares ?? writer.spec.shares);
         if ((isRemoved || writer.desiredState === 'remove' || isSecond) && !(isLocal && isElsewhere))
-          rivals.push(writer);
+          yield writer;
       }
     }
   }
-  return rivals.filter((rival) => rival.id !== task.id && isExclusive(view, rival));
 }
 
 /** The tasks on lost nodes that `task` may have to wait for, also those from before its slot became exclusive. */

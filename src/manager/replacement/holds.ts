@@ -22,7 +22,9 @@ export function withHolds(view: StateView, task: TaskView): TaskView {
     hold.type === 'Blocked' && task.status.error === ''
       ? { ...task.status, error: hold.message }
       : task.status;
-  return { ...task, status, conditions: [...conditionsOf(task), hold] };
+  // A task that waits for a claim may have had its turn already.
+  const others = conditionsOf(task).filter(({ reason }) => reason !== 'AwaitingTurn');
+  return { ...task, status, conditions: [...others, hold] };
 }
 
 /** What the task waits for because of a claim, and how to go on if that does not end by itself; null if nothing. */
@@ -47,6 +49,10 @@ export function claimCondition(view: StateView, task: Task): TaskCondition | nul
   const blocked = (message: string): TaskCondition => ({ type: 'Blocked', reason: 'Claimed', message });
   if (holder.serviceId !== service.id && isDesired(holder))
     return blocked(`${who} of another service writes its volume; stop that one, or use another volume`);
+  if (!isLost(node) && node?.description.runtimes.includes(holder.spec.runtime) === false)
+    return blocked(
+      `${who} cannot be stopped while the engine on ${where} does not respond; restart that engine`,
+    );
   if (holder.nodeId === '' || !isLost(node) || endOf(holder) < Infinity)
     return { type: 'Waiting', reason: 'AwaitingPredecessor', message: `waiting for ${who} to stop` };
   const volume = isExclusive(view, holder) && !isFenced(holder.spec) ? reachableVolume(holder) : undefined;

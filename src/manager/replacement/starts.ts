@@ -40,8 +40,9 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
       const earlier = needsEmptySlot(view, service, task)
         ? (started ??= startedTasks(view, service)).get(slotKey(service, task))
         : undefined;
-      const rivals = [view.derived(claimIndex), taken].flatMap((one) => rivalsOf(view, one, service, task));
-      if ([...(earlier ?? []), ...rivals].some((other) => awaits(builder, view, task, other))) continue;
+      const mayRun = (other: Task): boolean => awaits(builder, view, task, other);
+      const isClaimed = (index: ClaimIndex): boolean => rivalsOf(view, index, service, task).some(mayRun);
+      if (earlier?.some(mayRun) === true || isClaimed(view.derived(claimIndex)) || isClaimed(taken)) continue;
       if (isDelayed(builder, view, service, task)) continue;
       const desiredState = runningState(service);
       builder.actions.push({ kind: 'patch-task', id: task.id, patch: { desiredState }, expect: null });

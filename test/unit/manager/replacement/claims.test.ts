@@ -129,6 +129,29 @@ it('a node that cannot enforce its fence holds the claim until it is removed', (
   assert.equal(cluster.tasks().length, 1);
 });
 
+it('a task that its fence has ended is orphaned like any other, which frees its addresses', () => {
+  const { cluster } = start(fenced);
+  cluster.setNode('n1', 'down');
+  cluster.advance(DAY_MS);
+  assert.deepEqual(
+    cluster.tasks().map(({ status }) => status.state),
+    ['orphaned', 'running'],
+  );
+});
+
+it('a successor that waits for a hung engine says that, and not that it waits for its turn', () => {
+  const { cluster } = start({ ...member, identity: { start: 'ordered' } });
+  changeNode(cluster, 'n1', { description: { runtimes: [] } });
+  actions['scaling to 0 and back']?.(cluster);
+  cluster.settle();
+  const { conditions = [] } = withHolds(cluster.store, cluster.active()[0] ?? assert.fail());
+  assert.deepEqual(
+    conditions.map(({ reason }) => reason),
+    ['Claimed'],
+  );
+  assert.match(errorOf(cluster), /engine on host-n1 does not respond/);
+});
+
 it('the claim of an unfenced writer outlasts its node', () => {
   const { cluster, started } = start(member);
   assert.match(removalWarnings(cluster.store, cluster.node('n1')).join(), /volume abandon data-1/);

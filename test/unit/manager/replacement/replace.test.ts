@@ -86,6 +86,18 @@ it("a provider's update stops nothing until one node can take its whole group", 
   assert.equal(nodesOf(cluster), 'n2 n2');
 });
 
+it('a start-first provider does not pull a fenced sharer off a drained node past its budget', () => {
+  const cluster = currentCluster();
+  const task = makeTaskSpec({ whenCutOff: 'stop', shares: [{ kind: 'network', service: 'vpn' }] });
+  const mode = replicated(1);
+  cluster.create({ name: 'vpn', mode, update: { ...defaultUpdateConfig, order: 'start-first' } }, 'vpn');
+  cluster.create({ name: 'web', mode, task, disruptionBudget: { minAvailable: 1 } }, 'web');
+  cluster.advance(1_000);
+  cluster.setNode('n1', 'ready', 'drain');
+  cluster.advance(3_600_000);
+  assert.equal(nodesOf(cluster), 'n1 n1');
+});
+
 it('a forced drain stops a group whatever its budgets', () => {
   const cluster = drainedGroup('web');
   changeNode(cluster, 'n1', { spec: { forceDrain: true } });
