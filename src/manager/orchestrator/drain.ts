@@ -29,9 +29,10 @@ export function superviseOrDrain(
   else drainSlot(builder, view, service, active, leaving);
 }
 
-/** Whether a budget holds the task on a drained node, but all that goes with it can start elsewhere first. */
+/** Whether a budget holds the ready task on a drained node, but all that goes with it can start elsewhere first. */
 function movesAhead(builder: PlanBuilder, view: StateView, task: Task): boolean {
-  if (restartCause(view, task) !== 'drain' || !isHeld(builder, view, task, 'drain')) return false;
+  if (!isUp(task) || restartCause(view, task) !== 'drain' || !isHeld(builder, view, task, 'drain'))
+    return false;
   return chargedTasks(view, task, 'drain').every((one) => {
     const service = view.get('service', one.serviceId);
     return service?.spec.mode.kind !== 'replicated' || mayOverlap(view, service, one, 'drain');

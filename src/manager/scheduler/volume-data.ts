@@ -40,7 +40,8 @@ export function isInForce(view: StateView, record: VolumeLocation): boolean {
   // The task may have run on a node that could no longer report it.
   const node = view.get('node', record.nodeId);
   if (node === undefined || !isRequiredData(record)) return false;
-  return !isNodeUp(node) || reportsVolume(node, volumeName(record));
+  const isReportCurrent = isNodeUp(node) && node.description.runtimes.includes('docker');
+  return !isReportCurrent || reportsVolume(node, volumeName(record));
 }
 
 /** {@link isInForce}, unless the volume turned out not to be local. */

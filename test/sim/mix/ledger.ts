@@ -9,6 +9,9 @@ import type { ServiceSpec } from '../../../src/model/spec.ts';
 import type { Machine, World } from '../world/manager-host.ts';
 import type { Container } from '../world/runtime.ts';
 
+/** Above what crash loops can use up in one run. */
+const TASKS_MAX = 4_000;
+
 export type MixWorld = Pick<World, 'time' | 'dice' | 'violation' | 'note'>;
 
 /** Outlives the task and its service. */
@@ -107,6 +110,7 @@ export class Ledger {
       if (spec === undefined) return;
       const record = this.records.getOrInsert(id, { task: after, specs: [spec], wasLost: false });
       record.task = after;
+      if (this.records.size > TASKS_MAX) this.world.violation('the planners create tasks without end');
       const { state, message, error } = after.status;
       const host = store.get('node', after.nodeId)?.description.hostname ?? '-';
       this.world.note(

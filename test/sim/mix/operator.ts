@@ -271,18 +271,15 @@ export class Operator {
     if (machines.workers.includes(host)) await machines.replaceWorker(host).catch(() => {});
   }
 
-  /** Gives up a volume that a task waits for. As the command asks, removed machines are switched off first. */
+  /** Gives up a volume that a task waits for. */
   async #abandon(): Promise<void> {
-    const ledger = this.#ledger;
     const tasks = await this.#call('task.list', { service: null, node: null, stack: null });
     const advice = tasks
       .filter(isWanted)
       .flatMap(({ status }) => [...`${status.error} ${status.message}`.matchAll(ABANDON)]);
     const [, node = null, name] = this.#dice.pick(advice) ?? [];
     if (name === undefined) return;
-    for (const { nodeId, engine } of ledger.machines)
-      if (ledger.store?.get('node', nodeId) === undefined) engine.reboot();
-    ledger.abandoned.add(name);
+    this.#ledger.abandoned.add(name);
     await this.#call('volume.abandon', { name, node });
   }
 }

@@ -59,6 +59,17 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
     if (last !== record) ledger.count(last.wasLost ? `${occasion}AfterLoss` : occasion);
     holders.set(key, record);
   };
+  /** The operator vouched that its machine is off. */
+  const isReleased = ({ record }: Run): boolean =>
+    record.wasLost &&
+    !isFenced(record) &&
+    ledger
+      .runs()
+      .some(
+        (one) =>
+          one.record === record &&
+          namedVolumes(one.container).some(({ source }) => ledger.abandoned.has(source)),
+      );
   return {
     started(run) {
       const { record } = run;
@@ -67,7 +78,7 @@ export function oneWriter(ledger: Ledger): PromiseCheck {
         take(slotOf(record), record, isFenced(record) ? 'check.fencedSlot' : 'check.identitySlot');
       for (const volume of volumes) take(volume, record, 'check.slotVolume');
       for (const other of ledger.runs()) {
-        if (other.record === record) continue;
+        if (other.record === record || isReleased(other) || isReleased(run)) continue;
         const { state, error } = other.record.task.status;
         const verb = record.task.movedFrom === undefined ? 'starts' : 'is rebalanced to start';
         const both = `${describeRun(run)} ${verb} beside ${describeRun(other)}, recorded as ${state} ${error}`;

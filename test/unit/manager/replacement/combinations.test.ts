@@ -123,3 +123,37 @@ it('a global service says that a paused node keeps the old version', () => {
   cluster.advance(HOUR_MS);
   assert.equal(healthOf(cluster).message, 'is running');
 });
+
+it('a held group drains although one of its members is not ready', () => {
+  const cluster = currentCluster();
+  cluster.fate = ({ serviceId }) => (serviceId === 'svc' ? 'unhealthy' : 'run');
+  cluster.setNode('n2', 'ready', 'pause');
+  cluster.create({ name: 'vpn', mode: replicated(1), disruptionBudget: { minAvailable: 1 } }, 'vpn');
+  cluster.create({ name: 'web', mode: replicated(1), task: sharer });
+  cluster.advance(1_000);
+  cluster.afterApply = () => assert.notEqual(cluster.up('vpn').length, 0);
+  cluster.setNode('n1', 'ready', 'drain');
+  cluster.advance(HOUR_MS);
+  cluster.setNode('n2', 'ready', 'active');
+  cluster.advance(HOUR_MS);
+  assert.deepEqual(
+    [...cluster.active('vpn'), ...cluster.active()].map(({ nodeId }) => nodeId),
+    ['n2', 'n2'],
+  );
+});
+
+it('a task that may have written before it was removed binds its slot while the engine cannot tell', () => {
+  const cluster = currentCluster();
+  const mounts = [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data' }] as const;
+  cluster.fate = () => 'hang';
+  cluster.setNode('n2', 'ready', 'pause');
+  cluster.create({ mode: replicated(1), task: makeTaskSpec({ container: { mounts } }) });
+  cluster.settle();
+  cluster.scale(0);
+  cluster.settle();
+  changeNode(cluster, 'n1', { description: { runtimes: ['process'] } });
+  cluster.setNode('n2', 'ready', 'active');
+  cluster.scale(1);
+  cluster.advance(HOUR_MS);
+  assert.match(cluster.active()[0]?.status.error ?? '', /which has volume data-1/);
+});
