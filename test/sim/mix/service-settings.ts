@@ -175,7 +175,16 @@ export const serviceSettings = {
     task({
       resources: { limits: { nanoCpus: dice.oneOf(2e9, 3e9), memoryBytes: dice.oneOf(64, 256) * MIB } },
     }),
-  priority: (dice) => ({ priority: dice.between(-1, 2), preemption: dice.chance(200) ? 'never' : undefined }),
+  priority: (dice) => {
+    const priority = dice.between(-1, 2);
+    // An important task needs a whole node, so that it has to preempt.
+    const reservations = { nanoCpus: priority > 0 ? 4e9 : 1e9 };
+    return {
+      priority,
+      preemption: dice.chance(200) ? 'never' : undefined,
+      ...task({ resources: { reservations } }),
+    };
+  },
   constraint: (dice) => placement({ constraints: [inZone(dice)] }),
   anyOf: (dice) => placement({ anyOf: [[inZone(dice)], ['node.role==manager']] }),
   preferences: (dice) =>

@@ -1,0 +1,50 @@
+/** Fixed seeds of the mix keep every promise, and put each one to the test. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { describeFailure } from '../report.ts';
+import { simulate } from '../simulation.ts';
+import { MIX_EVENTS } from './mix.ts';
+
+/** A seed keeps its features when the product changes, but not its course. Several therefore aim at each occasion. */
+const SEEDS = [
+  12, 13, 35, 41, 46, 51, 80, 98, 110, 129, 142, 177, 184, 211, 245, 299, 300, 325, 346, 363, 373, 392, 401,
+  427, 447, 477,
+];
+const OCCASIONS = [
+  'fencedSlot',
+  'fencedSlotAfterLoss',
+  'identitySlot',
+  'slotVolume',
+  'volumeKept',
+  'volumeAbandoned',
+  'updateStop',
+  'engineLost',
+  'budget.drain',
+  'budget.preemption',
+  'sharerDrained',
+  'quotaFull',
+  'return',
+  'name',
+  'jobName',
+];
+const options = { mix: true, events: MIX_EVENTS };
+
+test('the promises hold in mixes of settings, actions and faults', async (t) => {
+  const counts = new Map(OCCASIONS.map((name) => [name, 0]));
+  for (const seed of SEEDS) {
+    const result = await simulate({ seed, ...options });
+    assert.deepEqual(result.problems, [], describeFailure(result, options));
+    for (const [name, count] of counts) counts.set(name, count + Number(result.facts[`check.${name}`] ?? 0));
+  }
+  t.diagnostic(JSON.stringify(Object.fromEntries(counts)));
+  for (const [name, count] of counts)
+    assert.ok(
+      count > 0,
+      `no seed has check.${name}; find one with: npm run sim -- --mix --from 1 --seeds 100 --verbose`,
+    );
+});
+
+test('a seed repeats its mix exactly', async () => {
+  const run = () => simulate({ seed: 1, mix: true, events: 2_000 });
+  assert.deepEqual(await run(), await run());
+});
