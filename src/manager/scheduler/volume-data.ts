@@ -9,6 +9,7 @@ import {
   isPerSlotRecord,
   isRequiredData,
   type LocalVolume,
+  localVolumes,
   locationId,
   REPORTED_VOLUMES_MAX,
   removedId,
@@ -23,7 +24,7 @@ import {
   type Task,
   type VolumeLocation,
 } from '../../model/objects.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { holdsPlace, isTerminalState } from '../../model/task-state.ts';
 import type { StateView } from '../state/view.ts';
 import { requiredOf } from './filters.ts';
 import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from '../state/volume-index.ts';
@@ -36,7 +37,11 @@ export function isInForce(view: StateView, record: VolumeLocation): boolean {
   if (record.abandoned === true) return false;
   if (record.unused !== true) return true;
   const state = view.get('task', record.user?.taskId ?? '')?.status.state ?? 'orphaned';
-  if (state !== 'orphaned') return !isTerminalState(state);
+  if (!isTerminalState(state)) return true;
+  // A successor may have been placed before that task ended.
+  for (const task of view.tasksOfNode(record.nodeId))
+    if (holdsPlace(task) && localVolumes(task).some(({ id }) => id === record.id)) return true;
+  if (state !== 'orphaned') return false;
   // The task may have run on a node that could no longer report it.
   const node = view.get('node', record.nodeId);
   if (node === undefined || !isRequiredData(record)) return false;

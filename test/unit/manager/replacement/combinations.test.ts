@@ -157,3 +157,18 @@ it('a task that may have written before it was removed binds its slot while the 
   cluster.advance(HOUR_MS);
   assert.match(cluster.active()[0]?.status.error ?? '', /which has volume data-1/);
 });
+
+it('a volume stays with a task that may be starting, although the first one never did', () => {
+  const cluster = currentCluster();
+  const mounts = [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data' }] as const;
+  cluster.fate = () => 'hang';
+  cluster.setNode('n2', 'ready', 'pause');
+  cluster.create({ mode: replicated(1), task: makeTaskSpec({ container: { mounts } }) });
+  cluster.advance(1_000);
+  cluster.updateImage('new');
+  cluster.advance(1_000);
+  cluster.setNode('n2', 'ready', 'active');
+  cluster.setNode('n1', 'down');
+  cluster.advance(1_000);
+  assert.match(cluster.active().at(-1)?.status.error ?? '', /which has volume data-1/);
+});
