@@ -5,6 +5,7 @@
 import { STOP_WAIT_MS } from '../../model/defaults.ts';
 import { isRollback, type Service, type Task } from '../../model/objects.ts';
 import { sharesLocalVolume } from '../../model/placement/local-volumes.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import { drainingOf, taskDraining } from '../../model/routes/task-ports.ts';
 import { isHeldBack, isReleased, mayHaveStarted } from '../../model/task-state.ts';
 import { hasLimits } from '../../model/workload/rollout-limits.ts';
@@ -38,7 +39,9 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
       if (!isHeldBack(task)) continue;
       if (task.awaitsTurn === true && task.slot > (turn ??= slotInTurn(view, service))) continue;
       const earlier = needsEmptySlot(view, service, task)
-        ? (started ??= startedTasks(view, service)).get(slotKey(service, task))
+        ? (started ??= startedTasks(view, service))
+            .get(placeOf(service, task))
+            ?.filter((other) => isExclusive(view, task) || slotKey(service, other) === slotKey(service, task))
         : undefined;
       const mayRun = (other: Task): boolean => awaits(builder, view, task, other);
       const isClaimed = (index: ClaimIndex): boolean => rivalsOf(view, index, service, task).some(mayRun);
@@ -66,7 +69,12 @@ function startedTasks(view: StateView, service: Service): ReadonlyMap<string, re
     .flatMap((id) => [...view.tasksOfService(id)])
     .filter(({ nodeId }) => !isLost(view.get('node', nodeId)));
   const tasks = [...view.tasksOfService(service.id), ...inherited].filter(mayHaveStarted);
-  return Map.groupBy(tasks, (task) => slotKey(service, task));
+  return Map.groupBy(tasks, (task) => placeOf(service, task));
+}
+
+/** Unlike `slotKey`, it is the same for a canary and the old task beside it. */
+function placeOf(service: Service, task: Task): string {
+  return isGlobal(service) ? task.nodeId : String(task.slot);
 }
 
 /** Whether `other` may still run. If so, the task's service is planned again when that may have changed. */

@@ -172,3 +172,15 @@ it('a volume stays with a task that may be starting, although the first one neve
   cluster.advance(1_000);
   assert.match(cluster.active().at(-1)?.status.error ?? '', /which has volume data-1/);
 });
+
+it('a fenced task of an earlier spec does not start beside the canary of its slot', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode: replicated(1), task: makeTaskSpec({ whenCutOff: 'stop' }) });
+  cluster.settle();
+  for (const task of cluster.up()) cluster.report(task, 'failed');
+  cluster.settle();
+  cluster.update((spec) => ({ ...spec, task: makeTaskSpec(), canary: { replicas: 1 } }));
+  cluster.updateImage('new');
+  cluster.advance(60_000);
+  assert.equal(cluster.up().length, 1);
+});
