@@ -171,7 +171,11 @@ export class ClusterChecks {
     const { mode, autoscale } = spec;
     const expected = { ...before, meta: after.meta, spec: { ...before.spec, mode }, autoscaleStatus: status };
     const isWithin = autoscale !== undefined && status.to >= autoscale.min && status.to <= autoscale.max;
-    const isUpdated = updateStatus !== undefined && !updateStatus.state.endsWith('completed');
+    // Ready canaries may wait for days, and do not stop autoscaling.
+    const isUpdated =
+      after.canaryStatus?.state !== 'ready' &&
+      updateStatus !== undefined &&
+      !updateStatus.state.endsWith('completed');
     const isRight = before.spec.mode.kind === 'replicated' && before.spec.mode.replicas === status.from;
     if (!isWithin || isUpdated || !isRight || !isDeepStrictEqual(after, expected))
       this.#violation(`service ${spec.name} was autoscaled incorrectly: ${JSON.stringify(status)}`);

@@ -7,6 +7,7 @@ import { awaitsDependency } from '../../src/model/status/texts.ts';
 import { isActive, isTerminalState, isUp } from '../../src/model/task-state.ts';
 import { neededRecords } from '../support/fixtures/needed-records.ts';
 import type { ManagerHost } from './world/manager-host.ts';
+import { crashes } from './mix/promises/settled.ts';
 import type { WorkerHost } from './world/worker-host.ts';
 
 /** Jobs run every minute, and a next time computed by a clock that was slightly ahead is kept. */
@@ -126,6 +127,8 @@ function workerProblems(store: Store, worker: WorkerHost): string[] {
   for (const task of store.tasksOfNode(nodeId)) {
     const isDesired = isActive(task) || task.desiredState === 'complete';
     if (isDesired && task.status.state === 'running') desired.add(task.id);
+    // The sharers of a crashing task are replaced without a pause.
+    if (task.providers !== undefined && crashes(store, task)) continue;
     if (!isDesired && !isTerminalState(task.status.state) && task.status.state !== 'pending')
       return [`${name}: ${describe(task)}`];
   }
@@ -135,8 +138,8 @@ function workerProblems(store: Store, worker: WorkerHost): string[] {
   for (const id of running) {
     if (desired.has(id)) continue;
     const task = store.get('task', id);
-    const crashes = task?.spec.container.command?.[0] === 'exit';
-    if (!crashes) problems.push(`${name} runs ${task === undefined ? `unknown task ${id}` : describe(task)}`);
+    if (task === undefined || !crashes(store, task))
+      problems.push(`${name} runs ${task === undefined ? `unknown task ${id}` : describe(task)}`);
   }
   return [...problems, ...endpointProblems(store, worker)];
 }

@@ -45,7 +45,8 @@ export function drainingTask(view: StateView, service: Service, active: readonly
   if (spec.mode.kind !== 'replicated') return undefined;
   // Its own budget, or that of a service that it shares with, may have made the replacement start first.
   const isAhead =
-    active.length > 1 && (spec.disruptionBudget !== undefined || view.derived(sharerIndex).includes(service));
+    active.length > 1 &&
+    (spec.disruptionBudget !== undefined || active.some((task) => view.derived(sharerIndex).mayLink(task)));
   if (!isAhead && !startsFirst(spec)) return undefined;
   return active.find(
     (task) => isUp(task) && restartCause(view, task) === 'drain' && mayOverlap(view, service, task, 'drain'),

@@ -91,9 +91,7 @@ export function chargedTasks(
   if (!rules[cause].isBudgeted || !isLive(task)) return [];
   if (cause === 'drain' && view.get('node', task.nodeId)?.spec.forceDrain === true) return [];
   // A gang has no budget, so only sharing can lead to another one.
-  const service = view.get('service', task.serviceId);
-  const isShared = service !== undefined && view.derived(sharerIndex).includes(service);
-  return isShared ? withCompanions(view, task, together) : [task];
+  return view.derived(sharerIndex).mayLink(task) ? withCompanions(view, task, together) : [task];
 }
 
 /** Which budget keeps the task on its drained node, and why; null if none does. */

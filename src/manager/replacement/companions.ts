@@ -26,7 +26,7 @@ export function withCompanions(
       gangs.add(service);
       for (const other of view.tasksOfService(service.id)) if (isPlaced(other)) linked.set(other.id, other);
     }
-    if (sharers.isEmpty || !sharers.includes(service)) continue;
+    if (!sharers.mayLink(one)) continue;
     for (const other of view.tasksOfNode(one.nodeId as NodeId))
       if (isPlaced(other) && (uses(other, one) || (together === 'group' && uses(one, other))))
         linked.set(other.id, other);

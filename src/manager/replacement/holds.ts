@@ -1,4 +1,5 @@
 /** Shows why a task does not stop or does not start. That follows from other tasks, so it is computed for each read. */
+import { isCanary } from '../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { conditionsOf, type TaskCondition, type TaskView } from '../../model/status/conditions.ts';
 import { isDesired, isHeldBack, mayHaveStarted } from '../../model/task-state.ts';
@@ -49,6 +50,8 @@ export function claimCondition(view: StateView, task: Task): TaskCondition | nul
   const blocked = (message: string): TaskCondition => ({ type: 'Blocked', reason: 'Claimed', message });
   if (holder.serviceId !== service.id && isDesired(holder))
     return blocked(`${who} of another service writes its volume; stop that one, or use another volume`);
+  if (isCanary(service, task) && isDesired(holder))
+    return blocked(`no canary can run beside exclusive ${who}; roll back, or update without canaries`);
   if (!isLost(node) && node?.description.runtimes.includes(holder.spec.runtime) === false)
     return blocked(
       `${who} cannot be stopped while the engine on ${where} does not respond; restart that engine`,

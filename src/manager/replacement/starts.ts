@@ -33,11 +33,14 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
   const taken = new ClaimIndex();
   for (const service of eachService(builder, view)) {
     if (service.pendingDelete) continue;
+    const released = new Set<string>();
     let turn: number | undefined;
     let started: ReadonlyMap<string, readonly Task[]> | undefined;
     for (const task of view.tasksOfService(service.id)) {
       if (!isHeldBack(task)) continue;
       if (task.awaitsTurn === true && task.slot > (turn ??= slotInTurn(view, service))) continue;
+      // The next plan sees the task that this one released in its slot.
+      if (released.has(placeOf(service, task)) && isExclusive(view, task)) continue;
       const earlier = needsEmptySlot(view, service, task)
         ? (started ??= startedTasks(view, service))
             .get(placeOf(service, task))
@@ -49,6 +52,7 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
       if (isDelayed(builder, view, service, task)) continue;
       const desiredState = runningState(service);
       builder.actions.push({ kind: 'patch-task', id: task.id, patch: { desiredState }, expect: null });
+      released.add(placeOf(service, task));
       taken.add({ ...task, desiredState });
     }
   }

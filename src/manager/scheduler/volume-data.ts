@@ -119,7 +119,11 @@ export function requiredData(view: StateView, task: Task, volume: LocalVolume): 
   if (service.spec.mode.kind === 'replicated-job') {
     // A job, such as a backup, follows the data of the service it works on.
     const followed = dataOfOthers(view, service, task, volume.name);
-    if (followed !== undefined && ownerOf(view, followed) !== undefined) return followed;
+    const owner = followed && ownerOf(view, followed);
+    // It leaves required data of its own only for a service's copy that has data too.
+    const isWorthIt =
+      required === undefined || (owner?.spec.mode.kind === 'replicated' && followed?.unused !== true);
+    if (owner !== undefined && isWorthIt) return followed;
   }
   return (
     required ??

@@ -39,6 +39,11 @@ export class SharerIndex implements Follower {
     return groupSpec(service).shares !== undefined || this.#isProvider(service.spec.name);
   }
 
+  /** Whether a placed task may share with another. An update that ends the sharing leaves the old tasks linked. */
+  mayLink({ providers, serviceAnnotations }: Task): boolean {
+    return providers !== undefined || this.#byProvider.has(serviceAnnotations.name);
+  }
+
   /** Whether the task is placed with its group. Tasks that have their node already do not choose one. */
   includesTask({ spec, nodeId, serviceId }: Task): boolean {
     if (spec.shares !== undefined) return true;

@@ -313,6 +313,8 @@ function jobHealth(evidence: Evidence): HealthCondition {
     (spec.mode.kind === 'replicated-job' && taskCounts.completed >= spec.mode.totalCompletions);
   if (!isOver && unschedulable.length > 0)
     return degraded('Unschedulable', 'has tasks that cannot be scheduled');
+  if (!isOver && evidence.slow.some(({ status }) => status.error !== ''))
+    return degraded('SlowStart', 'has tasks that cannot start');
   if (!isOver && failsRepeatedly(evidence)) {
     if (leftOut?.reason !== 'running') return degraded('CrashLoop', 'keeps failing');
     const hint = 'limit its restarts to end such a run: --restart-max-attempts';

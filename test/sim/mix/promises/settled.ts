@@ -71,7 +71,7 @@ function shortfall(service: ServiceView, wanted: readonly TaskView[], runs: read
 }
 
 /** Whether the task's program exits at once, or that of a task that it shares with. */
-function crashes(store: Store, { spec }: Pick<TaskView, 'spec'>): boolean {
+export function crashes(store: Store, { spec }: Pick<TaskView, 'spec'>): boolean {
   const providers = (spec.shares ?? []).flatMap(({ service }) => store.byName('service', service) ?? []);
   return (
     spec.container.command?.[0] === 'exit' ||
@@ -85,6 +85,8 @@ function explanation(store: Store, service: ServiceView, wanted: readonly TaskVi
   const [health] = service.conditions ?? [];
   if (lastingForServices.includes(health?.reason ?? '')) return health?.reason;
   if (health?.type !== 'Available' && wanted.some((task) => crashes(store, task))) return 'Crashing';
+  const awaitsData = wanted.some(({ status }) => status.error.includes('swarmd volume abandon'));
+  if (awaitsData && health?.reason === 'SlowStart') return 'VolumeDeleted';
   const isNodeClosed = [...store.all('node')].some(
     ({ spec }) => spec.availability === 'pause' || spec.taints !== undefined,
   );

@@ -65,6 +65,8 @@ function countThreats(ledger: Ledger, store: Store, before: ClusterNode, after: 
 
 export function stops(ledger: Ledger): PromiseCheck {
   const causes = new Map<string, StopCause>();
+  /** The index of the entry that reported each task as running. */
+  const runningAt = new Map<string, number>();
   const verdicts = new Map<string, string>();
 
   function judge(store: Store, task: Task, cause: StopCause, serves: (task: Task) => boolean): string | null {
@@ -83,6 +85,8 @@ export function stops(ledger: Ledger): PromiseCheck {
       return problem === null || next.includes(null) ? null : `cannot start: the next task needs ${problem}`;
     }
     if (!voluntary.includes(cause) || service.spec.disruptionBudget === undefined) return null;
+    // The plan may be older than the entry before its own.
+    if (runningAt.get(task.id) === task.meta.version - 1) return null;
     ledger.count(`check.budget.${task.providers === undefined ? cause : 'sharer'}`);
     const breach = slot.some(serves) ? null : budgetBreach(store, service, serves);
     return breach && `budget, ${cause}${task.providers === undefined ? '' : ' of a sharer'}: ${breach}`;
@@ -90,6 +94,9 @@ export function stops(ledger: Ledger): PromiseCheck {
 
   return {
     committed(store, changes) {
+      for (const { table, before, after } of changes)
+        if (table === 'task' && after?.status.state === 'running' && before?.status.state !== 'running')
+          runningAt.set(after.id, after.meta.version);
       const givenUp = new Map<Task, StopCause>();
       for (const { table, before, after } of changes)
         if (table === 'task' && before && after && isWanted(before) && !isWanted(after))

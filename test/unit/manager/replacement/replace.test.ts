@@ -98,6 +98,13 @@ it('a start-first provider does not pull a fenced sharer off a drained node past
   assert.equal(nodesOf(cluster), 'n1 n1');
 });
 
+it("an update that ends the sharing does not free the provider of the old task's budget", () => {
+  const cluster = drainedGroup('web');
+  cluster.update((spec) => ({ ...spec, task: makeTaskSpec() }), 'web');
+  cluster.advance(60_000);
+  assert.equal(nodesOf(cluster), 'n1 n1');
+});
+
 it('a forced drain stops a group whatever its budgets', () => {
   const cluster = drainedGroup('web');
   changeNode(cluster, 'n1', { spec: { forceDrain: true } });
