@@ -8,6 +8,7 @@ import { type Package, readPackage } from '../../../../../compose/package/packag
 import { notesOf, planPackage } from '../../../../../compose/package/plan.ts';
 import { storedRelease } from '../../../../../compose/package/release.ts';
 import type { StackDefinition, StackPackage } from '../../../../../model/stack/definition.ts';
+import { specWarnings } from '../../../../../model/workload/warnings.ts';
 import { type Checked, type LoadRequest, loadProject } from './project.ts';
 import { type Problem, problemOf } from './problems.ts';
 
