@@ -14,8 +14,9 @@ import { BUSYBOX_IMAGE, makeBusyboxImage } from './lib/images.ts';
 test('an engine on the network of the machine is reached at its containers, and leaves no device', async () => {
   const bridges = (): string =>
     execFileSync('ip', ['-br', 'link', 'show', 'type', 'bridge'], { encoding: 'utf8' });
-  const before = bridges();
+  // A new bed first removes what dead test processes have left.
   const bed = await makeLocalBed();
+  const before = bridges();
   try {
     const engine = new Engine(bed.hosts[0] as TestBed['hosts'][number]);
     await engine.start();

@@ -24,23 +24,27 @@ export const suites: readonly Suite[] = [
   { name: 'unit', timeoutMs: 180_000 },
 ];
 
-/** The beginnings of the paths that run without arguments. The integration tests among them need no root and no engine. */
+/** The beginnings of the paths that run without arguments. The integration test among them needs no root and no engine. */
 export const QUICK: readonly string[] = [
   'test/unit/',
   'test/raft/paper/',
   'test/integration/managers.test.ts',
-  'test/integration/stacks/stack.test.ts',
   'test/e2e/distribution/executable.test.ts',
   'test/e2e/stacks/container-settings.test.ts',
 ];
 
-/** The exceptions: unit tests that take many seconds. */
+/** The exceptions: unit tests that start daemons or commands, or take many seconds otherwise. */
 export const SLOW: readonly string[] = [
-  'test/unit/cli/commands/package',
+  'test/unit/access/commands.test.ts',
+  'test/unit/access/visibility.test.ts',
+  'test/unit/cli/commands/',
+  'test/unit/cli/config-file.test.ts',
   'test/unit/compatibility/flags.test.ts',
   'test/unit/compose/export.test.ts',
+  'test/unit/daemon/consensus-thread.test.ts',
   'test/unit/formats/bad-input.test.ts',
   'test/unit/formats/public-',
+  'test/unit/manager/history/properties.test.ts',
   'test/unit/repo/shared-data.test.ts',
 ];
 
