@@ -10,7 +10,7 @@ export const BASE_FEATURE_LEVEL: number = 1;
 export const LEVEL_0_3: number = 8;
 
 /** The highest level that this program can apply. Raise it by one in a release that adds to the replicated state. */
-export const SUPPORTED_FEATURE_LEVEL: number = LEVEL_0_3;
+export const SUPPORTED_FEATURE_LEVEL: number = 8;
 
 /** A level read from a peer; undefined unless it is a valid one. */
 export function parseFeatureLevel(value: unknown): number | undefined {
