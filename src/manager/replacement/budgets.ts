@@ -40,16 +40,18 @@ interface Tally {
 
 function tally(ledger: BudgetLedger, view: StateView, service: Service, budget: DisruptionBudget): Tally {
   let [total, ready] = [0, 0];
+  const budgets = [budget];
   for (const id of new Set([service.id, ...view.derived(budgetGroups).membersWith(service)])) {
-    const mode = view.get('service', id)?.spec.mode;
+    const { mode, disruptionBudget = budget } = view.get('service', id)?.spec ?? {};
     if (mode?.kind !== 'replicated') continue;
+    budgets.push(disruptionBudget);
     total += mode.replicas;
     // The slots that scaling is about to remove protect nothing.
     ready += Math.min(readySlots(ledger, view, id).size, mode.replicas);
   }
   const owner = budget.group === undefined ? `service ${service.spec.name}` : `group ${budget.group}`;
   const key = budgetGroupOf(service) ?? service.id;
-  return { key, owner, total, ready, required: requiredTasks(budget, total) };
+  return { key, owner, total, ready, required: Math.max(...budgets.map((one) => requiredTasks(one, total))) };
 }
 
 /** The budget of each slot that would lose its last ready task. */

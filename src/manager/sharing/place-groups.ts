@@ -65,6 +65,8 @@ export function placeGroups(
     if (preset !== undefined) assignTo(run, task, task, preset);
     const member = groups.memberOf(task);
     if (member === undefined || member.current !== task || done.has(member)) continue;
+    // A removed provider still finds its sharers, but they no longer find it: they would get two statuses in turn.
+    if (member.service.pendingDelete) continue;
     const members = groups.groupOf(member);
     for (const one of members) done.add(one);
     placeGroup(run, members);

@@ -85,6 +85,9 @@ export function stops(ledger: Ledger): PromiseCheck {
       return problem === null || next.includes(null) ? null : `cannot start: the next task needs ${problem}`;
     }
     if (!voluntary.includes(cause) || service.spec.disruptionBudget === undefined) return null;
+    // A sharer stops with a removed provider, on any node.
+    if (task.providers?.some((one) => store.byName('service', one.service) === undefined) === true)
+      return null;
     // The plan may be older than the entry before its own.
     if (runningAt.get(task.id) === task.meta.version - 1) return null;
     ledger.count(`check.budget.${task.providers === undefined ? cause : 'sharer'}`);

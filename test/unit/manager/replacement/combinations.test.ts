@@ -184,3 +184,20 @@ it('a fenced task of an earlier spec does not start beside the canary of its slo
   cluster.advance(60_000);
   assert.equal(cluster.up().length, 1);
 });
+
+it('a pending sharer keeps one status while its removed provider waits for another sharer to stop', () => {
+  const cluster = currentCluster();
+  const task = makeTaskSpec({ shares: [{ kind: 'ipc', service: 'vpn' }] });
+  cluster.create({ name: 'vpn', mode: replicated(1) }, 'vpn');
+  cluster.create({ name: 'old', mode: replicated(1), task }, 'old');
+  cluster.advance(1_000);
+  for (const id of ['n1', 'n2']) cluster.setNode(id, 'ready', 'pause');
+  cluster.create({ name: 'web', mode: replicated(2), task }, 'web');
+  cluster.advance(1_000);
+  cluster.scale(2, 'vpn');
+  cluster.advance(1_000);
+  cluster.stopsAtOnce = false;
+  for (const id of ['old', 'vpn']) cluster.remove(id);
+  cluster.settle();
+  assert.equal(cluster.turn().changed, false);
+});
