@@ -161,7 +161,9 @@ async function dataTests(release: Release): Promise<void> {
     await restartWith(manager, swarmdCommand);
     assert.deepEqual(await objectsOf(manager), written);
     assert.deepEqual(await runningNow(), processes);
-    assert.match(await manager.run('service', 'logs', 'shop_web'), /hello/);
+    await waitFor('the output of shop_web', async () =>
+      (await manager.run('service', 'logs', 'shop_web')).includes('hello'),
+    );
   });
 
   if (!isFirst) {

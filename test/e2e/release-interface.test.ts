@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { waitFor } from '../support/wait.ts';
 import type { connectApi } from '../../src/http/client.ts';
 import { projectRoot } from '../../tools/imports/check.ts';
 import {
@@ -143,7 +144,9 @@ function interfaceTests(release: Release): void {
     await manager.run('service', 'update', '-d', '--replicas', '2', 'old');
     await manager.waitForRunning('old', 2);
     assert.equal(await manager.run('exec', 'old.1', 'echo', 'inside'), 'inside\n');
-    assert.match(await manager.run('service', 'logs', 'shop_web'), /hello/);
+    await waitFor('the output of shop_web', async () =>
+      (await manager.run('service', 'logs', 'shop_web')).includes('hello'),
+    );
     await manager.run('service', 'rm', 'old');
     assert.partialDeepStrictEqual(await manager.cli(['service', 'inspect', 'absent']), { code: 1 });
   });

@@ -49,7 +49,9 @@ describe('three managers and a worker', () => {
     const list = await (managers[1] as Daemon).run('node', 'ls');
     assert.equal(list.match(/ Leader/g)?.length, 1, list);
     assert.equal(list.match(/ Reachable/g)?.length, 2, list);
-    assert.match(await (managers[2] as Daemon).run('service', 'logs', 'kept'), /slot 3 answers/);
+    await waitFor('the output of slot 3', async () =>
+      (await (managers[2] as Daemon).run('service', 'logs', 'kept')).includes('slot 3 answers'),
+    );
   });
 
   test('every manager returns lists of any length', async () => {

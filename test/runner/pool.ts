@@ -35,7 +35,7 @@ async function* sampleIdleCpus(): AsyncGenerator<number> {
 
 function machineOptions(): PoolOptions {
   const jobsMin = Math.min(availableParallelism(), 4);
-  return { jobsMin, jobsMax: 2 * jobsMin, idleCpus: sampleIdleCpus() };
+  return { jobsMin, jobsMax: Math.ceil(1.5 * jobsMin), idleCpus: sampleIdleCpus() };
 }
 
 /** Starts the jobs in order, and resolves when all have finished. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { createContext, runInContext } from 'node:vm';
 import fc from 'fast-check';
 import { compilePattern } from '../../../src/model/placement/pattern.ts';
 
@@ -7,6 +8,19 @@ function matches(pattern: string, text: string): boolean {
   const compiled = compilePattern(pattern);
   assert.ok(compiled.ok, compiled.ok ? '' : `${pattern}: ${compiled.reason}`);
   return compiled.value(text);
+}
+
+const context = createContext({});
+
+/** JavaScript's verdict. A case on which it backtracks for a second is replaced by another. */
+function nativeMatch(source: string, subject: string): unknown {
+  Object.assign(context, { pattern: new RegExp(source, 'is'), subject });
+  try {
+    return runInContext('pattern.test(subject)', context, { timeout: 1_000 });
+  } catch (error) {
+    fc.pre((error as { code?: string }).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT');
+    throw error;
+  }
 }
 
 test('patterns match as JavaScript does, without regard to case', () => {
@@ -43,11 +57,7 @@ test('patterns match as JavaScript does, without regard to case', () => {
       const compiled = compilePattern(source);
       // A few of those made up are over the limits of what a pattern may be.
       fc.pre(compiled.ok || !/at most 256|too many repetitions|invalid repeat count/.test(compiled.reason));
-      assert.equal(
-        matches(source, subject),
-        new RegExp(source, 'is').test(subject),
-        `${source} on ${subject}`,
-      );
+      assert.equal(matches(source, subject), nativeMatch(source, subject), `${source} on ${subject}`);
     }),
     { numRuns: 1_000 },
   );
