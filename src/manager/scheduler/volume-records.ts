@@ -84,7 +84,7 @@ function displacement(task: Task, nodeId: NodeId, warning: string): NonNullable<
   };
 }
 
-/** Lets a task that is already on the record's node create the volume anew. */
+/** Lets a task that is already on the record's node recreate the volume. */
 export function recordEmptyStart(record: VolumeLocation, task: Task): Action {
   const nodeId = task.nodeId as NodeId;
   const warning = `starts on an empty volume ${volumeName(record)}; its data was abandoned`;

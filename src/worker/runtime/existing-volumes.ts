@@ -1,4 +1,4 @@
-/** Keeps a runtime from creating a volume anew whose data a task requires. */
+/** Keeps a runtime from recreating a volume whose data a task requires. */
 import { SwarmdError } from '../../base/errors.ts';
 import { deletedVolumeText, type TaskWithVolumes } from '../../model/placement/local-volumes.ts';
 
