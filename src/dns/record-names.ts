@@ -1,5 +1,6 @@
 /** The names and addresses in records of the routing state, in the form in which they are compared. */
 import { formatIpAddress, parseIpAddress } from '../model/network/ip-address.ts';
+import { canonicalName } from '../model/network/name-claims.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
 import type { PortConfig } from '../model/spec.ts';
 import type { AssignedNetwork, ContainerRecord, EndpointRecord } from '../model/session/messages.ts';
@@ -27,12 +28,6 @@ export interface NameTarget {
     }[];
     readonly externalName?: string;
   };
-}
-
-/** The form in which names are compared. */
-export function canonicalName(name: string): string {
-  const lower = name.toLowerCase();
-  return lower.endsWith('.') ? lower.slice(0, -1) : lower;
 }
 
 /** An address without its prefix length, with IPv6 in its shortest form; '' if it is invalid. */

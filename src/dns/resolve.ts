@@ -12,8 +12,13 @@ import { isIP } from 'node:net';
 import { type Random, randomBelow } from '../base/random.ts';
 import { formatIpAddress, parseIpAddress, prefixContains } from '../model/network/ip-address.ts';
 import { marathonTasksName } from '../model/network/endpoint-names.ts';
-import { type ClaimScope, holdersOf, serviceOfTaskName } from '../model/network/name-claims.ts';
-import { canonicalName, type NameTarget } from './record-names.ts';
+import {
+  canonicalName,
+  type ClaimScope,
+  holdersOf,
+  serviceOfTaskName,
+} from '../model/network/name-claims.ts';
+import type { NameTarget } from './record-names.ts';
 import type { Asker, KnownClient, NameScope, Names } from './table.ts';
 
 /** TTL of cluster DNS records, seconds. It is short because an address disappears with its task. */

@@ -2,18 +2,12 @@
  * The names of selector services: `NAME`, `tasks.NAME`, and `HOSTNAME.NAME` for one task, where `NAME` is the service's
  * own name or one of its aliases. `NAME` exists whether or not the service has an endpoint.
  */
-import { serviceNames } from '../model/network/name-claims.ts';
+import { canonicalName, serviceNames } from '../model/network/name-claims.ts';
 import { type SelectedEndpoint, selectedEndpoints, targetOf } from '../model/network/selected-endpoints.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
 import type { EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import { RecordIndex } from './record-index.ts';
-import {
-  addressesIn,
-  addressesOf,
-  canonicalAddress,
-  canonicalName,
-  type NameTarget,
-} from './record-names.ts';
+import { addressesIn, addressesOf, canonicalAddress, type NameTarget } from './record-names.ts';
 
 /** How one scope sees services and tasks. */
 interface Viewpoint {

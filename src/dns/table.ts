@@ -10,6 +10,7 @@
  */
 import { type IpPrefix, parseIpPrefix } from '../model/network/ip-address.ts';
 import {
+  canonicalName,
   claimOf,
   type ClaimScope,
   type NameClaim,
@@ -22,14 +23,7 @@ import type { NetworkAttachment } from '../model/objects.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { updateIndexes, RecordIndex } from './record-index.ts';
-import {
-  addressesIn,
-  addressesOf,
-  canonicalName,
-  containerNames,
-  containersOn,
-  type NameTarget,
-} from './record-names.ts';
+import { addressesIn, addressesOf, containerNames, containersOn, type NameTarget } from './record-names.ts';
 import { primaryName, SelectorNames } from './selector-names.ts';
 import { ownerOf } from '../model/canary/endpoints.ts';
 

@@ -6,7 +6,8 @@
 import { type IpPrefix, parseIpPrefix } from '../../src/model/network/ip-address.ts';
 import type { NetworkAttachment } from '../../src/model/objects.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/session/messages.ts';
-import { canonicalAddress, canonicalName, type NameTarget } from '../../src/dns/record-names.ts';
+import { canonicalAddress, type NameTarget } from '../../src/dns/record-names.ts';
+import { canonicalName } from '../../src/model/network/name-claims.ts';
 import type { KnownClient, Names, NameScope } from '../../src/dns/table.ts';
 import type { RoutingState } from '../../src/worker/types.ts';
 

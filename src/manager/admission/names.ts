@@ -2,6 +2,7 @@
  * Which names a stack may take. A stack owns those that start with `STACK_`, unless a stack with a longer name, such as
  * `shop_db` beside `shop`, owns them.
  */
+import { serviceNames } from '../../model/network/name-claims.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { need, type Need } from './needs.ts';
@@ -47,8 +48,7 @@ export function nameNeeds(state: ProposedState, stack: string, name: string): Ne
 const HOSTNAME = 'task.container.hostname';
 
 function shortName(spec: ServiceSpec): string {
-  const prefix = `${stackOf(spec)}_`;
-  return (spec.name.startsWith(prefix) ? spec.name.slice(prefix.length) : spec.name).toLowerCase();
+  return serviceNames({ name: spec.name, stack: stackOf(spec) }).at(-1) as string;
 }
 
 /** The DNS names of a service on a network, with their settings. */

@@ -1,6 +1,7 @@
 /** What names mean to the tasks and containers of other stacks before a change, by the resolver's own rule. */
 import { endpointNames } from '../../model/network/endpoint-names.ts';
 import {
+  canonicalName,
   type Claimant,
   claimOf,
   type ClaimScope,
@@ -80,10 +81,13 @@ export class NeighbourNames {
     this.#state = state;
   }
 
-  /** Whether a service outside the stack has a name that the pattern may match. */
+  /**
+   * Whether a service outside the stack has a name that the pattern may match. Either may have more labels at its end:
+   * a slot, a network or a search domain.
+   */
   isUsedOutside(stack: string, pattern: string): boolean {
     return this.#everywhere().some(
-      (one) => one.stack !== stack && one.names.some((name) => mayOverlap(name, pattern)),
+      (one) => one.stack !== stack && one.names.some((name) => mayOverlap(`${name}.*`, `${pattern}.*`)),
     );
   }
 
@@ -126,9 +130,7 @@ export class NeighbourNames {
         ...this.#state.networkUsers(networkId).map((service) => ({
           stack: stackOf(service.spec).toLowerCase(),
           networkIds: networkNamesOf(service).map((one) => one.networkId),
-          search: (service.spec.task.container.dns?.search ?? []).map((domain) =>
-            domain.toLowerCase().replace(/\.$/, ''),
-          ),
+          search: (service.spec.task.container.dns?.search ?? []).map((domain) => canonicalName(domain)),
         })),
         ...(byNetwork.get(networkId) ?? []).map(({ container }) => ({
           stack: '',
@@ -149,7 +151,7 @@ export class NeighbourNames {
       const declared = [
         ...services.flatMap((service) => declaredClaims(service, id)),
         ...(this.#containers().byNetwork.get(id) ?? []).flatMap(({ names = [] }) =>
-          names.map((name): NamedClaim => [name.toLowerCase(), STACKLESS_CLAIM]),
+          names.map((name): NamedClaim => [canonicalName(name), STACKLESS_CLAIM]),
         ),
       ];
       const isOverlay = spec.driver === 'overlay';
@@ -168,7 +170,7 @@ export class NeighbourNames {
     return [...view.tasksOfService(id)].flatMap((task) => {
       const node = view.get('node', task.nodeId);
       const { names = [] } = node === undefined ? {} : endpointNames(task, node);
-      return names.map((name): NamedClaim => [name.toLowerCase(), claimOf(claimantOf(spec), name)]);
+      return names.map((name): NamedClaim => [canonicalName(name), claimOf(claimantOf(spec), name)]);
     });
   }
 }

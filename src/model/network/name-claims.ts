@@ -50,6 +50,12 @@ const CHOSEN = -Infinity;
 /** The claim of a container or service that is in no stack. */
 export const STACKLESS_CLAIM: NameClaim = { stack: '', rank: CHOSEN, isSelector: false };
 
+/** The form in which names are compared. */
+export function canonicalName(name: string): string {
+  const lower = name.toLowerCase();
+  return lower.endsWith('.') ? lower.slice(0, -1) : lower;
+}
+
 /** Service name, and the short name within its stack. */
 export function serviceNames(service: Claimant): string[] {
   const name = service.name.toLowerCase();
@@ -62,7 +68,7 @@ export function networkNamesOf(service: Service): NetworkNames[] {
     const hostnames = hostname === '' || isTemplate(hostname) ? [] : [hostname];
     return networks.map(({ target, aliases }) => ({
       networkId: target,
-      names: [...aliases, ...hostnames].map((name) => name.toLowerCase()),
+      names: [...aliases, ...hostnames].map((name) => canonicalName(name)),
       joinedAt: service.joinedAt?.[target] ?? service.meta.createdAt,
     }));
   });

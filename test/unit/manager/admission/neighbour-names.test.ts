@@ -134,6 +134,24 @@ test('a name that the resolver would not keep from a neighbour needs a grant', a
   await site.put('shop', 'app', { aliases: ['DB'] });
 });
 
+for (const hostname of ['shop_old.', 'shop_old.1', 'shop_old.back', 'shop_far']) {
+  test(`the host name ${hostname}, another form of a neighbour's name, needs a grant`, async () => {
+    const site = await Site.start();
+    await site.put('', 'db', { on: ['back'], aliases: ['shop_old', 'shop_far.corp.test'] });
+    await site.put('', 'site', { on: ['back', 'proxy'], search: ['corp.test'] });
+    await assert.rejects(site.put('shop', 'app', { hostname }), TAKEN);
+    await site.put('shop', 'app', { hostname: 'shop_new.corp.test' });
+  });
+}
+
+test('a host name with a final dot is protected like one without', async () => {
+  const site = await Site.start();
+  await site.put('', 'postgres', { on: ['back'], hostname: 'db.' });
+  await site.put('', 'site', { on: ['back', 'proxy'] });
+  site.means('site', 'db', 'postgres');
+  await assert.rejects(site.put('shop', 'app', { aliases: ['db'] }), TAKEN);
+});
+
 test('a service without networks hides no outside name from other stacks, with or without a task', async () => {
   const site = await Site.start();
   await site.put('blog', 'web');
