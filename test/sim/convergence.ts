@@ -3,6 +3,7 @@ import { slotsOf } from '../../src/manager/orchestrator/slots.ts';
 import { runsOnce } from '../../src/manager/state/dependency-index.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { Service, Task } from '../../src/model/objects.ts';
+import { stopTimeMs } from '../../src/model/pod.ts';
 import { awaitsDependency } from '../../src/model/status/texts.ts';
 import { isActive, isTerminalState, isUp } from '../../src/model/task-state.ts';
 import { neededRecords } from '../support/fixtures/needed-records.ts';
@@ -12,6 +13,8 @@ import type { WorkerHost } from './world/worker-host.ts';
 
 /** Jobs run every minute, and a next time computed by a clock that was slightly ahead is kept. */
 const SCHEDULE_AHEAD_MS = 120_000;
+/** Time for a node to learn of a stop, and to report it. */
+const REPORT_MS = 10_000;
 
 /** What the cluster must have converged to. */
 export interface Expected {
@@ -60,7 +63,7 @@ export function convergenceProblems(
   const nowMs = leader.clock?.nowMs() ?? 0;
   for (const service of skipsServices ? [] : store.all('service'))
     problems.push(...serviceProblems(store, service, nowMs));
-  for (const worker of workers) problems.push(...workerProblems(store, worker));
+  for (const worker of workers) problems.push(...workerProblems(store, worker, nowMs));
   return problems;
 }
 
@@ -116,7 +119,13 @@ function describe(task: Task): string {
   return `task ${task.id} slot ${task.slot} on ${task.nodeId || 'no node'} is ${state} (${message} ${error}), wanted ${task.desiredState}`;
 }
 
-function workerProblems(store: Store, worker: WorkerHost): string[] {
+/** The sharers of a crashing task are replaced without a pause, so one is always starting or stopping, but none for long. */
+function followsCrash(store: Store, task: Task, nowMs: number): boolean {
+  if (task.providers === undefined || isTerminalState(task.status.state)) return false;
+  return crashes(store, task) && nowMs - task.meta.updatedAt <= stopTimeMs(task.spec) + REPORT_MS;
+}
+
+function workerProblems(store: Store, worker: WorkerHost, nowMs: number): string[] {
   const { name, nodeId, agent, engine } = worker;
   const node = store.get('node', nodeId);
   // A removed node is not expected to converge.
@@ -127,8 +136,7 @@ function workerProblems(store: Store, worker: WorkerHost): string[] {
   for (const task of store.tasksOfNode(nodeId)) {
     const isDesired = isActive(task) || task.desiredState === 'complete';
     if (isDesired && task.status.state === 'running') desired.add(task.id);
-    // The sharers of a crashing task are replaced without a pause.
-    if (task.providers !== undefined && crashes(store, task)) continue;
+    if (followsCrash(store, task, nowMs)) continue;
     if (!isDesired && !isTerminalState(task.status.state) && task.status.state !== 'pending')
       return [`${name}: ${describe(task)}`];
   }
@@ -138,7 +146,9 @@ function workerProblems(store: Store, worker: WorkerHost): string[] {
   for (const id of running) {
     if (desired.has(id)) continue;
     const task = store.get('task', id);
-    if (task === undefined || !crashes(store, task))
+    const isPassing =
+      task !== undefined && (task.spec.container.command?.[0] === 'exit' || followsCrash(store, task, nowMs));
+    if (!isPassing)
       problems.push(`${name} runs ${task === undefined ? `unknown task ${id}` : describe(task)}`);
   }
   return [...problems, ...endpointProblems(store, worker)];

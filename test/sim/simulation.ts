@@ -59,8 +59,6 @@ const HISTORY_EVENTS = 50;
 const SETUP_MS = 30_000;
 /** Virtual time for the healed cluster to converge. */
 const CONVERGENCE_MS = 240_000;
-/** In the mix, an update may stop five slots in turn that take 70 s each. */
-const MIX_CONVERGENCE_MS = 480_000;
 const CONVERGENCE_EVERY_MS = 1_000;
 const CONVERGENCE_EVENTS_MAX = 2_000_000;
 /** The mix has few tasks and few ticks, so more events mean that planners undo each other. */
@@ -281,16 +279,14 @@ class Simulation {
     this.machines.tidy();
     const { time } = this;
     const from = time.nowMs;
+    const stoppingMs = Math.min(this.#mix?.stoppingMs ?? 0, CONVERGENCE_MS);
     let nextMs = from;
     let problems: readonly string[] = ['not checked yet'];
     const lastEvent =
       time.events + (this.#mix === null ? CONVERGENCE_EVENTS_MAX : MIX_CONVERGENCE_EVENTS_MAX);
     let index = 0;
     while (problems.length > 0 && this.failedAt === null) {
-      if (
-        time.nowMs > from + (this.#mix === null ? CONVERGENCE_MS : MIX_CONVERGENCE_MS) ||
-        time.events > lastEvent
-      ) {
+      if (time.nowMs > from + CONVERGENCE_MS + stoppingMs || time.events > lastEvent) {
         this.#fail(
           `liveness: ${Math.round(time.nowMs - from)} ms after healing:\n  ${problems.slice(0, 10).join('\n  ')}`,
         );

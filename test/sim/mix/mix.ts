@@ -33,6 +33,16 @@ export class Mix {
     return { observe: (machine) => this.#observe(machine), repositories: this.operator.repository };
   }
 
+  /** How long an update may spend on stopping five slots in turn, by the longest grace period so far. */
+  get stoppingMs(): number {
+    return (
+      5 *
+      this.ledger.records
+        .values()
+        .reduce((most, { task }) => Math.max(most, task.spec.container.stopGraceMs), 0)
+    );
+  }
+
   /** What the healed cluster has neither reached nor explained yet. */
   problems(): string[] {
     const machines = this.#machines();

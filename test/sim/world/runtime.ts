@@ -59,6 +59,8 @@ export class Engine {
   readonly #onStart: (taskId: TaskId) => void;
   readonly #containers = new Map<TaskId, Container>();
   readonly volumes = new Map<string, Volume>();
+  /** The names of the volumes that were ever deleted. */
+  readonly pruned = new Set<string>();
   observer: EngineObserver | null = null;
   /** False once the machine's watchdog has fenced the task. */
   mayStart: (taskId: TaskId) => boolean = () => true;
@@ -92,7 +94,9 @@ export class Engine {
     const live = [...this.fake.held('created'), ...this.fake.held('running')];
     const used = live.flatMap((id) => this.#containers.get(id) ?? []).flatMap(namedVolumes);
     const [name = '', volume] = this.#dice.pick([...this.volumes]) ?? [];
-    if (volume?.isLocal === true && !used.some(({ source }) => source === name)) this.volumes.delete(name);
+    if (volume?.isLocal !== true || used.some(({ source }) => source === name)) return;
+    this.volumes.delete(name);
+    this.pruned.add(name);
   }
 
   /** Makes one kind of call hang. */

@@ -47,7 +47,7 @@ class Bench {
       case 'run':
         assert.equal(this.pending.has(effect.taskId), false, 'two operations of one task');
         // The removal of a container that never ran cancels a start that may be in flight.
-        if (effect.operation === 'remove' && !this.#awaitsStart(effect.taskId)) {
+        if (effect.operation === 'remove' && !this.#cancelsStart(effect.taskId)) {
           assert.equal(this.assigned.has(effect.taskId), false, 'an assigned task is removed');
           assert.equal(this.completeThisLife, true, 'removed before a complete set');
         }
@@ -78,8 +78,10 @@ class Bench {
     }
   }
 
-  #awaitsStart(id: TaskId): boolean {
-    return this.disk.get(id)?.status.state === 'starting' && !this.starts.has(id);
+  #cancelsStart(id: TaskId): boolean {
+    const mustRun =
+      this.assigned.get(id)?.desiredState === 'running' && this.state.tasks.get(id)?.verdict === null;
+    return !mustRun && this.disk.get(id)?.status.state === 'starting' && !this.starts.has(id);
   }
 
   /** Runs an operation in the runtime. */

@@ -81,11 +81,24 @@ export function crashes(store: Store, { spec }: Pick<TaskView, 'spec'>): boolean
   );
 }
 
-function explanation(store: Store, service: ServiceView, wanted: readonly TaskView[]): string | undefined {
+/** Whether the task's error names a volume that really was deleted from its machine. */
+function lacksVolume({ machines }: Ledger, { nodeId, status: { error } }: TaskView): boolean {
+  const name = /swarmd volume abandon ([\w.-]+)/.exec(error)?.[1] ?? '';
+  return machines.some(
+    (one) => one.nodeId === nodeId && one.engine.pruned.has(name) && !one.engine.volumes.has(name),
+  );
+}
+
+function explanation(
+  ledger: Ledger,
+  store: Store,
+  service: ServiceView,
+  wanted: readonly TaskView[],
+): string | undefined {
   const [health] = service.conditions ?? [];
   if (lastingForServices.includes(health?.reason ?? '')) return health?.reason;
   if (health?.type !== 'Available' && wanted.some((task) => crashes(store, task))) return 'Crashing';
-  const awaitsData = wanted.some(({ status }) => status.error.includes('swarmd volume abandon'));
+  const awaitsData = wanted.some((task) => lacksVolume(ledger, task));
   if (awaitsData && health?.reason === 'SlowStart') return 'VolumeDeleted';
   const isNodeClosed = [...store.all('node')].some(
     ({ spec }) => spec.availability === 'pause' || spec.taints !== undefined,
@@ -114,7 +127,7 @@ export function unsettled(ledger: Ledger, store: Store, nowMs: number): string[]
       wanted,
       ready.filter(({ record }) => record.task.serviceId === service.id),
     );
-    const outcome = lack === null ? 'converged' : explanation(store, service, wanted);
+    const outcome = lack === null ? 'converged' : explanation(ledger, store, service, wanted);
     if (outcome !== undefined) outcomes.push(outcome);
     else
       problems.push(`unexplained: ${service.spec.name} says ${service.conditions?.[0].reason}, and ${lack}`);

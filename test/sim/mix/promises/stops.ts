@@ -27,15 +27,20 @@ function budgetMembers(store: Store, service: Service): Service[] {
 }
 
 function budgetBreach(store: Store, service: Service, serves: (task: Task) => boolean): string | null {
-  const { minAvailable, maxUnavailable = 0 } = service.spec.disruptionBudget ?? {};
+  const members = budgetMembers(store, service);
   let [total, ready] = [0, 0];
-  for (const { id, spec } of budgetMembers(store, service)) {
+  for (const { id, spec } of members) {
     total += spec.mode.kind === 'replicated' ? spec.mode.replicas : 0;
     ready += new Set([...store.tasksOfService(id)].filter(serves).map(({ slot }) => slot)).size;
   }
   const amount = (count: TaskCount): number =>
     typeof count === 'number' ? count : Math.ceil((Number.parseFloat(count) * total) / 100);
-  const required = minAvailable === undefined ? total - amount(maxUnavailable) : amount(minAvailable);
+  const required = Math.max(
+    ...members.map(({ spec }) => {
+      const { minAvailable, maxUnavailable = 0 } = spec.disruptionBudget ?? {};
+      return minAvailable === undefined ? total - amount(maxUnavailable) : amount(minAvailable);
+    }),
+  );
   return ready < required ? `${ready} of ${total} tasks are left, ${required} required` : null;
 }
 
