@@ -95,7 +95,7 @@ test('losing only the keepalive connection marks no node down, and the connectio
   await mend(two);
 });
 
-test('a silently partitioned host is marked down long before its next heartbeat', async () => {
+test('a silently partitioned host is marked down once its keepalive connection times out', async () => {
   const [, two] = bed.hosts as [Host, Host];
   await atRest();
   const cutMs = Date.now();
@@ -103,8 +103,10 @@ test('a silently partitioned host is marked down long before its next heartbeat'
   const down = await happened(leader, 'down', cutMs);
   const cutOff = await happened(worker, 'cut off', cutMs);
   process.stdout.write(`down after ${down.atMs - cutMs} ms, cut off after ${cutOff.atMs - cutMs} ms\n`);
-  // Three seconds on a machine that has time; heartbeats alone would need seven to ten.
-  assert.ok(down.atMs - cutMs < 6_000, `down after ${down.atMs - cutMs} ms`);
+  // Had missed heartbeats ended the session, the leader would have closed the connection itself, without silence.
+  const unwatched = await happened(leader, 'unwatched', cutMs);
+  assert.equal(unwatched.silentMs, 2_000);
+  assert.ok(unwatched.atMs <= down.atMs);
   await mend(two);
   await happened(leader, 'ready', down.atMs);
 });

@@ -72,33 +72,25 @@ test('the daemon is the executable', () => {
 test('the stop signal comes first; SIGKILL only after the grace period', async () => {
   await create(
     'polite',
-    ['--stop-grace-period', '20s'],
+    ['--stop-grace-period', '2m'],
     'trap "exit 3" TERM; while :; do sleep 1 & wait $!; done',
   );
   await create('stubborn', ['--stop-grace-period', '1s'], 'trap "" TERM; while :; do sleep 1; done');
   const before = [await containerOf('polite'), await containerOf('stubborn')];
   await daemon.run('service', 'update', '-d', '--force', 'polite');
   await daemon.run('service', 'update', '-d', '--force', 'stubborn');
-  const startedMs = performance.now();
-  const codes = await waitFor(
-    'both to end',
-    async () => {
-      const tasks = [...(await daemon.tasks('polite')), ...(await daemon.tasks('stubborn'))];
-      const ended = before.map(
-        (id) => tasks.find(({ status }) => status.container?.containerId === id)?.status,
-      );
-      return ended.every((status) => status?.state === 'shutdown')
-        ? ended.map((status) => status?.container?.exitCode)
-        : undefined;
-    },
-    { timeoutMs: 15_000 },
-  );
+  // The polite one's grace period outlasts this wait, so only its exit can end its task.
+  const codes = await waitFor('both to end', async () => {
+    const tasks = [...(await daemon.tasks('polite')), ...(await daemon.tasks('stubborn'))];
+    const ended = before.map(
+      (id) => tasks.find(({ status }) => status.container?.containerId === id)?.status,
+    );
+    return ended.every((status) => status?.state === 'shutdown')
+      ? ended.map((status) => status?.container?.exitCode)
+      : undefined;
+  });
   // 128 + 9: killed.
   assert.deepEqual(codes, [3, 137]);
-  assert.ok(
-    performance.now() - startedMs < 10_000,
-    'the polite one was not waited for to the end of its grace',
-  );
   await daemon.run('service', 'rm', 'polite', 'stubborn');
 });
 

@@ -306,20 +306,17 @@ test('a partitioned host: its tasks are replaced and leave DNS, and nothing is d
   const [one, two] = nodes;
   const { nodeId } = await two.daemon.call('info', {});
   const heal = await partition(t, two);
-  const cutMs = performance.now();
   // The lost node cannot report, so only tasks elsewhere count.
-  const elsewhere = await waitFor(
-    'replacements',
-    async () => {
-      const tasks = await manager.tasks('voting_vote');
-      const up = tasks.filter(({ status, nodeId: at }) => status.state === 'running' && at !== nodeId);
-      assert.equal(up.length, 4, tasks.map(describeTask).join('\n'));
-      return up;
-    },
-    { timeoutMs: 30_000 },
-  );
-  const replacedMs = performance.now() - cutMs;
-  assert.ok(replacedMs < 20_000, `replaced after ${Math.round(replacedMs)} ms`);
+  const elsewhere = await waitFor('replacements', async () => {
+    const tasks = await manager.tasks('voting_vote');
+    const up = tasks.filter(({ status, nodeId: at }) => status.state === 'running' && at !== nodeId);
+    assert.equal(up.length, 4, tasks.map(describeTask).join('\n'));
+    return up;
+  });
+  // A restarting daemon would have been given much longer.
+  const { status: lost } = await manager.call('node.inspect', { ref: nodeId });
+  assert.deepEqual([lost.state, lost.message], ['down', 'heartbeat failure']);
+  assert.ok(elsewhere.some(({ origin }) => origin?.kind === 'node-down'));
   const wanted = elsewhere
     .map((task) => task.networks.map(({ address }) => address.split('/')[0] as string))
     .flat();

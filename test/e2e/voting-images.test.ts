@@ -50,7 +50,10 @@ test('the images build, run, find one another by name, and count a vote', async 
     const answer = await bed.client.fetch('http://10.77.0.1:5001/');
     return answer.status === 200 && (JSON.parse(answer.body) as { votes: { a?: number } }).votes.a === 1;
   });
-  const startedMs = performance.now();
   await engine.call({ method: 'POST', path: `/containers/${vote}/stop?t=10` });
-  assert.ok(performance.now() - startedMs < 5_000, 'vote ends on SIGTERM, long before it is killed');
+  const { State } = await engine.callJson<{ State: { ExitCode: number } }>({
+    method: 'GET',
+    path: `/containers/${vote}/json`,
+  });
+  assert.equal(State.ExitCode, 0, 'vote ends on SIGTERM, and is not killed');
 });

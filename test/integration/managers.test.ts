@@ -70,8 +70,8 @@ describe('three managers and a worker', () => {
   test('kill -9 of the leader: writes continue, the worker finds the new leader, its tasks are not touched', async () => {
     const before = worker.taskProcesses();
     const killed = await leader(managers);
+    const { term } = (await killed.call('info', {})).raft ?? assert.fail();
     await killed.kill();
-    const killedMs = performance.now();
     const rest = managers.filter((manager) => manager !== killed);
     await waitFor('a write', async () => {
       const { code, stderr } = await (rest[0] as Daemon).cli([
@@ -81,8 +81,8 @@ describe('three managers and a worker', () => {
       if (code !== 0 && !stderr.includes('after')) throw new Error(stderr);
       return true;
     });
-    const writeMs = performance.now() - killedMs;
-    assert.ok(writeMs < 8_000, `a write took ${Math.round(writeMs)} ms`);
+    const { raft } = await (await leader(rest)).call('info', {});
+    assert.ok(raft !== undefined && raft.term > term, 'the others have elected one of them');
     for (const manager of rest) await manager.waitForRunning('after', 1);
     await (rest[1] as Daemon).waitForRunning('kept', 3);
     const now = worker.taskProcesses().filter(({ taskId }) => before.some((one) => one.taskId === taskId));

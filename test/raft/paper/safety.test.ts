@@ -288,7 +288,6 @@ describe('figure 3: the properties that always hold', () => {
         schedule.checkLogs();
         commits += schedule.commits;
       }
-      console.log(commits, process.uptime());
       assert.ok(commits > 100, `only ${commits} entries were committed: the schedules test little`);
     });
   }

@@ -309,18 +309,34 @@ tcpTest('a task that refuses is skipped before the client sees anything', async 
 tcpTest('a task whose node is silent costs a moment, once', async (t) => {
   const good = await startBackend(t, (socket) => socket.end('good'));
   const silentPort = await startSilentBackend(t);
-  const timeouts = { connectMs: 20_000, waitMs: 20_000, ejectMs: 60_000 };
+  const sockets = socketsOf.get(t) ?? nodeSockets;
+  const dials: { readonly port: number; outcome: string }[] = [];
+  socketsOf.set(t, {
+    listen: (at, onClient) => sockets.listen(at, onClient),
+    close: () => sockets.close(),
+    connect(to, onOutcome) {
+      const dial = { port: to.port, outcome: 'pending' };
+      dials.push(dial);
+      return sockets.connect(to, (outcome) => {
+        dial.outcome = outcome;
+        onOutcome(outcome);
+      });
+    },
+  });
+  const timeouts = { connectMs: 3_600_000, waitMs: 3_600_000, ejectMs: 3_600_000 };
   const { port } = await startProxy(t, [localTask(1, silentPort), localTask(2, good.port)], timeouts);
-  const startMs = performance.now();
   assert.equal(await exchange(port, ''), 'good');
-  assert.ok(
-    performance.now() - startMs < 15_000,
-    'the next one is tried long before the time to connect is over',
-  );
-  // Ejected from now on: if every other connection tried it first, this would take 5 s.
-  const laterMs = performance.now();
-  for (let i = 0; i < 40; i++) assert.equal(await exchange(port, ''), 'good');
-  assert.ok(performance.now() - laterMs < 4_000, 'the silent task is left out');
+  assert.deepEqual(dials.splice(0), [
+    { port: silentPort, outcome: 'pending' },
+    { port: good.port, outcome: 'connected' },
+  ]);
+  let triedFirst = 0;
+  for (let i = 0; i < 40; i++) {
+    assert.equal(await exchange(port, ''), 'good');
+    if (dials.splice(0)[0]?.port === silentPort) triedFirst++;
+  }
+  // In turn it would be 20. A timer that fires early puts the ejection off by one connection.
+  assert.ok(triedFirst < 10, `the silent task was tried first ${triedFirst} times`);
 });
 
 tcpTest('a connection waits for the first task, and is reset when none comes', async (t) => {

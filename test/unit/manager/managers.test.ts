@@ -349,15 +349,15 @@ describe('managers', () => {
       () => b.manager.stateMachine.store.digest() === c.manager.stateMachine.store.digest(),
     );
 
-    // Without a quorum, the call fails in time and reports the voter counts.
+    // Without a quorum, the call fails before the caller gives up, and reports the voter counts.
     await c.stop();
-    const startedMs = performance.now();
-    await assert.rejects(b.manager.call('node.list', {}, soon()), (error: Error & { code?: string }) => {
+    const signal = soon();
+    await assert.rejects(b.manager.call('node.list', {}, signal), (error: Error & { code?: string }) => {
       assert.equal(error.code, 'NO_LEADER', error.message);
       assert.match(error.message, /2 of 3 managers must be up/);
       assert.deepEqual((error as Error & { details?: unknown }).details, { voters: 3, needed: 2 });
       return true;
     });
-    assert.ok(performance.now() - startedMs < 9_000);
+    assert.equal(signal.aborted, false);
   });
 });
