@@ -23,6 +23,7 @@ export function superviseOrDrain(
   service: Service,
   active: readonly Task[],
 ): void {
+  if (active.every((task) => restartCause(view, task) === null)) return;
   const leaving =
     drainingTask(view, service, active) ?? active.find((task) => movesAhead(builder, view, task));
   if (leaving === undefined) superviseSlot(builder, view, service, active);

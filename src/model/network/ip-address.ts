@@ -18,17 +18,15 @@ export interface IpPrefix {
   readonly length: number;
 }
 
+const OCTET = '(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])';
+const DOTTED_DECIMAL = new RegExp(`^${OCTET}\\.${OCTET}\\.${OCTET}\\.${OCTET}$`);
+
 function parseIpv4(text: string): bigint | null {
-  const parts = text.split('.');
-  if (parts.length !== 4) return null;
-  let value = 0n;
-  for (const part of parts) {
-    if (!/^(0|[1-9][0-9]{0,2})$/.test(part)) return null;
-    const octet = Number(part);
-    if (octet > 255) return null;
-    value = value * 256n + BigInt(octet);
-  }
-  return value;
+  const match = DOTTED_DECIMAL.exec(text);
+  if (match === null) return null;
+  let value = 0;
+  for (let group = 1; group <= 4; group++) value = value * 256 + Number(match[group]);
+  return BigInt(value);
 }
 
 /** The 16-bit groups of one side of `::`; the last may be dotted IPv4. */
