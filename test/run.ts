@@ -73,6 +73,8 @@ function runFile(file: TestFile, name: string | undefined): AsyncIterable<TestEv
     env: { ...process.env, ...(needsBinary ? { SWARMD_TEST_BINARY: binary() } : {}) },
     files: [join(projectRoot, file.path)],
     cwd: projectRoot,
+    // Loading the project fills a small young generation many times over.
+    execArgv: ['--min-semi-space-size=32'],
     timeout: file.suite.timeoutMs,
     ...(name === undefined ? {} : { testNamePatterns: [name] }),
   });

@@ -38,8 +38,8 @@ describe('autoscaling', () => {
   test('a busy service is scaled up, and scaled down again when it is idle', async () => {
     const load = join(directory, 'load');
     await writeFile(load, '');
-    const work = `while :; do if [ -e ${load} ]; then i=0; while [ $i -lt 9999 ]; do i=$((i+1)); done; else sleep 1; fi; done`;
-    const flags = ['--runtime', 'process', '--autoscale', 'max=3,cpu=0.1,shrink-max=2,shrink-after=30s'];
+    const work = `while :; do if [ -e ${load} ]; then i=0; while [ $i -lt 9999 ]; do i=$((i+1)); done; sleep 0.1; else sleep 1; fi; done`;
+    const flags = ['--runtime', 'process', '--autoscale', 'max=3,cpu=0.02,shrink-max=2,shrink-after=30s'];
     await leader.run('service', 'create', '--name', 'work', ...flags, 'sh', '-c', work);
     assert.equal(await replicas('the first number', () => true), 1);
 
@@ -49,7 +49,7 @@ describe('autoscaling', () => {
       return taskCounts.running > 1;
     });
     const explained = await leader.run('service', 'explain', 'work');
-    assert.match(explained, /Last scaled: .* ago from 1 to [23]: cpu .* \(target 0\.1\)\n/);
+    assert.match(explained, /Last scaled: .* ago from 1 to [23]: cpu .* \(target 0\.02\)\n/);
 
     await rm(load);
     await replicas('the least again', (count) => count === 1);

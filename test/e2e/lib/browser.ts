@@ -63,7 +63,10 @@ export class Visitor {
   /** The serious and critical findings of axe-core on the page as it is. */
   async accessibilityProblems(): Promise<string[]> {
     // Evaluated through the debugger, which the page's policy does not restrict.
-    await this.page.evaluate(readFileSync(fileURLToPath(import.meta.resolve('axe-core/axe.min.js')), 'utf8'));
+    if (await this.page.evaluate('window.axe === undefined'))
+      await this.page.evaluate(
+        readFileSync(fileURLToPath(import.meta.resolve('axe-core/axe.min.js')), 'utf8'),
+      );
     const violations: { id: string; impact: string; nodes: { html: string }[] }[] = await this.page.evaluate(
       "axe.run({ resultTypes: ['violations'] }).then((results) => results.violations)",
     );
