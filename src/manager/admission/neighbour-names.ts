@@ -66,23 +66,27 @@ export class NeighbourNames {
   });
   /** A service without a stack or a network has its name on all networks, while it has a task. */
   readonly #unattached = lazy(() => new Set(this.#state.view.derived(stackIndex).unattached.values()));
-  /** The names of all services, on any network. */
-  readonly #everywhere = lazy(() =>
-    [...this.#state.view.all('service')].map((service) => ({
+  /** The names of all services and containers, on any network. */
+  readonly #everywhere = lazy(() => [
+    ...[...this.#containers().byNetwork.values()]
+      .flat()
+      .map(({ names = [] }) => ({ stack: '', names: names.map((name) => canonicalName(name)) })),
+    ...[...this.#state.view.all('service')].map((service) => ({
       stack: stackOf(service.spec),
       names: [
         ...serviceNames(claimantOf(service.spec)),
         ...networkNamesOf(service).flatMap(({ names }) => names),
+        ...this.#expandedHostnames(service).map(([name]) => name),
       ],
     })),
-  );
+  ]);
 
   constructor(state: ProposedState) {
     this.#state = state;
   }
 
   /**
-   * Whether a service outside the stack has a name that the pattern may match. Either may have more labels at its end:
+   * Whether anything outside the stack has a name that the pattern may match. Either may have more labels at its end:
    * a slot, a network or a search domain.
    */
   isUsedOutside(stack: string, pattern: string): boolean {

@@ -72,8 +72,8 @@ function charges(ledger: BudgetLedger, view: StateView, tasks: readonly Task[]):
 /** A budget that does not allow these tasks to stop too; null if all do. */
 export function exceededBudget(ledger: BudgetLedger, view: StateView, tasks: readonly Task[]): Tally | null {
   const all = charges(ledger, view, tasks);
-  const lost = (key: string): number =>
-    (ledger.spent.get(key) ?? 0) + all.filter((one) => one.key === key).length;
+  const byKey = Map.groupBy(all, ({ key }) => key);
+  const lost = (key: string): number => (ledger.spent.get(key) ?? 0) + (byKey.get(key)?.length ?? 0);
   return all.find(({ key, ready, required }) => ready - lost(key) < required) ?? null;
 }
 

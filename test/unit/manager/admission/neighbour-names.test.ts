@@ -226,3 +226,10 @@ test("property: whatever a deployer may create leaves the other stacks' names as
   );
   assert.ok(admitted > 10, `only ${admitted} services were admitted`);
 });
+
+test("a host name that a neighbour's template expands to needs a grant", async () => {
+  const site = await Site.start();
+  await site.put('', 'db', { on: ['back'], hostname: 'shop_db{{.Task.Slot}}' });
+  await site.put('', 'site', { on: ['back', 'proxy'] });
+  await assert.rejects(site.put('shop', 'app', { hostname: 'shop_db1' }), TAKEN);
+});
