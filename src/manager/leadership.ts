@@ -14,7 +14,7 @@ import type { RaftMember, RaftStatus } from '../raft/types.ts';
 import { reapIdentities } from './access/identity-reaper.ts';
 import type { StackContext } from './api/context.ts';
 import { finishDemotion, keepAsManager } from './api/roles.ts';
-import { retireForceRemoved } from './membership/force-removed.ts';
+import { retireForceRemoved, retirements } from './membership/force-removed.ts';
 import { recordingRollbacks, withAudit } from './audit/changes.ts';
 import { AuditPruner } from './audit/pruner.ts';
 import { Autoscaler } from './autoscaler.ts';
@@ -165,7 +165,8 @@ export class Leadership {
         this.#raiser.wake();
       }
     });
-    this.#loop.start();
+    // A forced cluster must record its recovery before it releases a task.
+    if (retirements(store, dependencies.raft.status().expelled).length === 0) this.#loop.start();
     this.#checks = new StateChecks({ ...dependencies, store });
     this.#addManagers();
     this.#finishRotation();
@@ -286,6 +287,7 @@ export class Leadership {
         raft.status().expelled,
         this.#abort.signal,
       );
+      this.#loop.start();
     } catch (error) {
       // Raft refuses to add a force-removed member, and that failure schedules a retry of this too.
       if (!this.#abort.signal.aborted)

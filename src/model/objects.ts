@@ -71,6 +71,8 @@ export interface Cluster {
   readonly unlockKey?: string;
   /** A longer heartbeat period that applied before, and the wall time until which leases may be based on it. */
   readonly formerHeartbeat?: { readonly heartbeatMs: number; readonly until: number };
+  /** Set while fenced tasks wait after a restore or a forced new cluster. `since` is when its first leader began. */
+  readonly recovery?: { readonly since?: number };
   /** The secret part of each join token. */
   readonly joinSecrets: { readonly manager: string; readonly worker: string };
   /** Removed nodes, whose certificates are rejected until they would have expired. */

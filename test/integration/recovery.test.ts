@@ -41,6 +41,16 @@ async function running(manager: Daemon, service: string, count: number): Promise
   });
 }
 
+async function assertFencedTasksWait(manager: Daemon): Promise<void> {
+  const flags = ['--name', 'fenced', '--when-cut-off', 'stop', '-d'];
+  await manager.run('service', 'create', '--runtime', 'process', ...flags, ...ANSWER);
+  await waitFor('a fenced task to wait for the former leases', async () => {
+    const [task] = await manager.call('task.list', { service: 'fenced', node: null, stack: null });
+    return task?.conditions?.some(({ message }) => message.includes('before the recovery')) === true;
+  });
+  await manager.run('service', 'rm', 'fenced');
+}
+
 async function idOf(manager: Daemon): Promise<NodeId> {
   return (await manager.call('info', {})).nodeId as NodeId;
 }
@@ -96,6 +106,7 @@ describe('the majority of the managers is permanently lost', () => {
       /Cluster forced: this machine .* is now its only manager/.test(three.log()),
     );
     await membersKnown([three], 1);
+    await assertFencedTasksWait(three);
     const { spec } = await three.call('service.inspect', { ref: 'kept' });
     assert.deepEqual(spec.mode, { kind: 'replicated', replicas: 4 });
     const nodes = await waitFor('the lost managers to be down', async () => {
@@ -287,6 +298,7 @@ describe('a cluster that is restored from a snapshot', () => {
     );
     const nodes = await restored.call('node.list', {});
     assert.equal(nodes.find(({ id }) => id === old)?.status.state, 'down');
+    await assertFencedTasksWait(restored);
     await cluster.join('m3', restored, 'manager');
     await membersKnown([restored], 2);
   });

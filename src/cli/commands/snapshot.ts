@@ -2,12 +2,13 @@
 import { resolve } from 'node:path';
 import { systemRandom } from '../../base/random.ts';
 import type { LogReport, SnapshotReport } from '../../daemon/recovery/inspect.ts';
+import { recoveryWarnings } from '../../model/workload/fence-warnings.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { nodeOptionsOf, withLocationFlags } from '../flags/daemon.ts';
 import { dataDirOf } from '../daemon/data-dir.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
-import { formatTable, printInspect, printLine } from '../output/format.ts';
+import { formatTable, printError, printInspect, printLine } from '../output/format.ts';
 
 const FORMAT = 'json or a template such as "{{.index}}"';
 
@@ -111,6 +112,8 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
       cli,
       `Its only manager is this machine (${restored.nodeId}) at ${restored.advertised}; every other node counts as down until it connects.\n`,
     );
+    for (const warning of recoveryWarnings(restored.services, 'the snapshot'))
+      printError(cli, `warning: ${warning}`);
     printLine(cli, `Run it with: swarmd daemon --data-dir ${options.dataDir}`);
     return 0;
   });

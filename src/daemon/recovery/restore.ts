@@ -15,13 +15,14 @@ import { storedRecord } from '../../manager/audit/records.ts';
 import { unknownDescription } from '../../manager/membership/join.ts';
 import { RESTORED } from '../../manager/membership/node-claims.ts';
 import { newRaftId } from '../../manager/membership/raft-id.ts';
+import { recovering } from '../../manager/replacement/recovery.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../manager/state/codec.ts';
 import { levelOf } from '../../manager/state/feature-levels.ts';
 import type { StoreContents } from '../../manager/state/store.ts';
 import { ACCESS_LEVEL, LOCAL_ADMIN } from '../../model/access/caller.ts';
 import { auditCaller, type StoredAuditRecord } from '../../model/audit/record.ts';
 import { newId, type NodeId } from '../../model/ids.ts';
-import type { ClusterNode } from '../../model/objects.ts';
+import type { ClusterNode, Service } from '../../model/objects.ts';
 import { issueNodeCertificate } from '../../pki/certificate-authority.ts';
 import { generatePrivateKey } from '../../pki/key-pair.ts';
 import { createSigningRequest } from '../../pki/signing-request.ts';
@@ -48,6 +49,7 @@ export interface Restored {
   readonly clusterId: string;
   readonly advertised: string;
   readonly index: number;
+  readonly services: readonly Service[];
 }
 
 /**
@@ -127,7 +129,12 @@ async function restore(
   };
   const nodes = contents.tables.node.map((node) => formerNode(node, index, nowMs));
   const records = levelOf(cluster) >= ACCESS_LEVEL ? [restoreRecord(header.index, own)] : [];
-  const tables = { ...contents.tables, node: [...nodes, own], audit: [...contents.tables.audit, ...records] };
+  const tables = {
+    ...contents.tables,
+    cluster: [recovering(cluster)],
+    node: [...nodes, own],
+    audit: [...contents.tables.audit, ...records],
+  };
   const state = encodeCheckpoint({ ...contents, index, tables });
   const term = header.term + FORCED_TERM_LEAP;
   await writeLog(join(options.dataDir, 'raft'), { raftId, nodeId, address, index, term }, state);
@@ -136,7 +143,7 @@ async function restore(
     certificatePem: certificate.value,
     keyPem,
   });
-  return { nodeId, clusterId: cluster.id, advertised: address, index };
+  return { nodeId, clusterId: cluster.id, advertised: address, index, services: tables.service };
 }
 
 /** A restore undoes changes and revocations, and drops their records, so the audit log must show it. */

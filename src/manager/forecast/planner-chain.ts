@@ -11,6 +11,7 @@ import { planReaping } from '../orchestrator/reaper.ts';
 import { planRebalancing } from '../orchestrator/rebalance.ts';
 import { planReplicated } from '../orchestrator/replicated.ts';
 import { planSchedules } from '../orchestrator/schedules.ts';
+import { planRecovery } from '../replacement/recovery.ts';
 import { planStarts } from '../replacement/starts.ts';
 import { planScheduling } from '../scheduler/scheduler.ts';
 import { planVolumeRecords } from '../scheduler/volume-records.ts';
@@ -48,6 +49,7 @@ export const planners: readonly NamedPlanner[] = [
   // Before the reaper deletes the tasks that show where volumes are.
   { name: 'volumes', plan: planVolumeRecords },
   { name: 'origins', plan: planVolumeOrigins },
+  { name: 'recovery', plan: planRecovery },
   { name: 'launches', plan: planLaunches },
   { name: 'reaper', plan: planReaping },
   { name: 'networks', plan: planNetworkRemoval },

@@ -7,6 +7,7 @@
 import type { ClusterNode } from '../../model/objects.ts';
 import { commitLatest } from '../api/commit.ts';
 import type { ApiContext } from '../api/context.ts';
+import { recovering } from '../replacement/recovery.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -25,12 +26,24 @@ export function retirements(view: StateView, memberIds: readonly number[]): Acti
   return actions;
 }
 
-/** Commits the {@link retirements} in one batch. */
+/** Commits the {@link retirements} and the start of the recovery in one batch. */
 export async function retireForceRemoved(
   context: ApiContext,
   memberIds: readonly number[],
   signal: AbortSignal,
 ): Promise<void> {
   if (memberIds.length === 0) return;
-  await commitLatest(context, () => retirements(context.view, memberIds), signal);
+  const plan = (): Action[] => {
+    const actions = retirements(context.view, memberIds);
+    const [cluster] = context.view.all('cluster');
+    if (actions.length > 0 && cluster !== undefined)
+      actions.push({
+        kind: 'update',
+        table: 'cluster',
+        object: recovering(cluster),
+        expect: cluster.meta.version,
+      });
+    return actions;
+  };
+  await commitLatest(context, plan, signal);
 }

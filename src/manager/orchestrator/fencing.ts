@@ -22,7 +22,7 @@ export function enforcesFence(node: ClusterNode, task: Task): boolean {
  * The longest time from `sinceMs`, after which the node had no contact, until its fenced task has stopped. It holds only
  * where {@link enforcesFence} does. For an omitted argument, the worst is assumed.
  */
-export function fenceMs(view: StateView, task: Task, sinceMs = 0, node?: ClusterNode): number {
+export function fenceMs(view: StateView, task: Pick<Task, 'spec'>, sinceMs = 0, node?: ClusterNode): number {
   const [cluster] = view.all('cluster');
   const periodMs = cluster === undefined ? defaultClusterSpec.heartbeatMs : leasePeriodMs(cluster, sinceMs);
   const restartedAt = node === undefined ? sinceMs : (node.status.restartedAt ?? Number.NEGATIVE_INFINITY);

@@ -9,7 +9,7 @@ import { writtenSources, writtenVolumes } from '../../model/placement/local-volu
 import { isGlobal, isJob } from '../../model/placement/service-mode.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { NODE_REMOVED_MESSAGE } from '../../model/status/texts.ts';
-import { holdsPlace, isDesired, isStopped } from '../../model/task-state.ts';
+import { holdsPlace, isDesired, isStopped, mayHaveStarted } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
 import { surelyDueAt } from '../orchestrator/deadline.ts';
 import { fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
@@ -17,6 +17,7 @@ import { isLost } from '../orchestrator/node-fit.ts';
 import { slotKey } from '../orchestrator/slots.ts';
 import type { Action } from '../state/actions.ts';
 import { claimIndex, type ClaimIndex, claimKeys, mayBeExclusive } from '../state/claim-index.ts';
+import { newMemo } from '../state/memo.ts';
 import type { PlanTime } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -67,6 +68,10 @@ function hasSlotsLike(service: Service, { slot, firstOrdinal, jobIteration }: Ta
   return slot > 0 && jobIteration === undefined && service.spec.identity !== undefined;
 }
 
+/** Whether a rival is in the way of one slot, or of all slots of a service. */
+type Reach = 'slot' | 'service';
+const REACHES: readonly Reach[] = ['slot', 'service'];
+
 /**
  * The tasks in `index` whose claims are in the way of `task`:
  * - those of its slot, or of any slot if it is its service's only replica, whose number may change;
@@ -79,23 +84,33 @@ export function rivalsOf(
   index: ClaimIndex,
   service: Service,
   task: Task,
+  reaches = REACHES,
 ): IteratorObject<Task> {
-  return holdersInWay(view, index, service, task).filter(
-    (one) => one.id !== task.id && isExclusive(view, one),
-  );
+  return reaches
+    .values()
+    .flatMap((reach) => holdersInWay(view, index, service, task, reach))
+    .filter((one) => one.id !== task.id && isExclusive(view, one));
 }
 
 /** Lazy, because the first one is usually reason enough to wait. */
-function* holdersInWay(view: StateView, index: ClaimIndex, service: Service, task: Task): Generator<Task> {
+function* holdersInWay(
+  view: StateView,
+  index: ClaimIndex,
+  service: Service,
+  task: Task,
+  reach: Reach,
+): Generator<Task> {
   const { mode, identity, name } = service.spec;
   const isSingle = mode.kind === 'replicated' && mode.replicas === 1 && identity === undefined;
-  const inSlot = index.holdersOf(isSingle ? claimKeys.service(name) : claimKeys.slot(task));
-  for (const tasks of inSlot.values()) yield* tasks.values();
-  for (const [id, former] of isSingle ? [] : index.holdersOf(claimKeys.service(name))) {
-    if (id === service.id) continue;
-    for (const one of former.values()) if (!hasSlotsLike(service, one)) yield one;
+  if (reach === 'slot') {
+    const inSlot = index.holdersOf(isSingle ? claimKeys.service(name) : claimKeys.slot(task));
+    for (const tasks of inSlot.values()) yield* tasks.values();
+  } else if (!isSingle) {
+    for (const [id, former] of index.holdersOf(claimKeys.service(name)))
+      if (id !== service.id) yield* former.values().filter((one) => !hasSlotsLike(service, one));
   }
   for (const { name: volume, isLocal, isPerSlot } of writtenVolumes(task)) {
+    if (isPerSlot !== (reach === 'slot')) continue;
     for (const [id, writers] of index.holdersOf(claimKeys.volume(volume))) {
       const isOwn = id === service.id;
       if (isOwn && !isPerSlot) continue;
@@ -112,16 +127,75 @@ function* holdersInWay(view: StateView, index: ClaimIndex, service: Service, tas
   }
 }
 
-/** The tasks on lost nodes that `task` may have to wait for, also those from before its slot became exclusive. */
+const ANY_SLOT = 'any';
+const earlierBySlot = newMemo<ReadonlyMap<string, readonly Task[]>>();
+
+/**
+ * The tasks that `task` waits for even if they have no claim, because they started before its slot became exclusive:
+ * those of a former service of its name, and those of its own on lost nodes.
+ */
+export function earlierTasks(
+  view: StateView,
+  service: Service,
+  task: Task,
+  reaches = REACHES,
+): IteratorObject<Task> {
+  if (!needsProof(view, task)) return [].values();
+  const slots = earlierBySlot(view, service.id, () => {
+    const own = [...view.tasksOfService(service.id)].filter(
+      (one) => !isDesired(one) && isOnLostNode(view, one),
+    );
+    return Map.groupBy([...own, ...formerTasks(view, service)], (one) =>
+      one.serviceId === service.id || hasSlotsLike(service, one) ? slotKey(service, one) : ANY_SLOT,
+    );
+  });
+  return reaches
+    .values()
+    .flatMap((reach) => slots.get(reach === 'slot' ? slotKey(service, task) : ANY_SLOT) ?? []);
+}
+
+/** The tasks of removed services of the same name that may still run. */
+export function formerTasks(view: StateView, service: Service): Task[] {
+  const ids = view.derived(claimIndex).removedNamesakes(service);
+  return ids.flatMap((id) => [...view.tasksOfService(id)]).filter(mayHaveStarted);
+}
+
+function isOnLostNode(view: StateView, task: Task): boolean {
+  return holdsPlace(task) && isLost(view.get('node', task.nodeId));
+}
+
+function allRivals(view: StateView, service: Service, task: Task, reaches = REACHES): Task[] {
+  return [
+    ...rivalsOf(view, view.derived(claimIndex), service, task, reaches),
+    ...earlierTasks(view, service, task, reaches),
+  ];
+}
+
+/** The tasks on lost nodes that `task` may have to wait for. */
 export function lostRivals(view: StateView, service: Service, task: Task): Task[] {
-  const earlier = needsProof(view, task)
-    ? [...view.tasksOfService(service.id)].filter(
-        (one) => !isDesired(one) && slotKey(service, one) === slotKey(service, task),
-      )
-    : [];
-  return [...rivalsOf(view, view.derived(claimIndex), service, task), ...earlier].filter(
-    (one) => holdsPlace(one) && isLost(view.get('node', one.nodeId)),
-  );
+  return allRivals(view, service, task).filter((one) => isOnLostNode(view, one));
+}
+
+const lastOfService = newMemo<readonly Task[]>();
+
+/** The rival that holds a waiting task back the longest. Those that all replicas have in common are examined once. */
+export function lastRival(view: StateView, service: Service, task: Task): Task | undefined {
+  const endOf = (one: Task): number => goneAt(view, one, { nowMs: Infinity }, task);
+  const lastOf = (rivals: readonly Task[]): Task[] => {
+    const endMs = rivals.reduce((latest, one) => Math.max(latest, endOf(one)), -Infinity);
+    const last = rivals.filter((one) => endOf(one) === endMs);
+    // One on a lost node may need a person.
+    return [...last.filter((one) => isOnLostNode(view, one)), ...last].slice(0, 1);
+  };
+  const volumes = writtenVolumes(task).filter(({ isPerSlot }) => !isPerSlot);
+  const place = volumes.some(({ isLocal }) => isLocal) ? task.nodeId : '';
+  const key = JSON.stringify([service.id, needsProof(view, task), volumes, place]);
+  const common = lastOfService(view, key, () => lastOf(allRivals(view, service, task, ['service'])));
+  const rivals = [...allRivals(view, service, task, ['slot']), ...common];
+  // An update may have made the slot exclusive only now.
+  const before = view.get('task', task.delayedStart?.afterTask ?? '');
+  if (before !== undefined && isExclusive(view, task)) rivals.push(before);
+  return lastOf(rivals).find((one) => endOf(one) > task.meta.updatedAt);
 }
 
 /** The action that records a task on a lost node as given up. */

@@ -6,10 +6,10 @@ import { isDesired, isHeldBack, mayHaveStarted } from '../../model/task-state.ts
 import { isFenced } from '../../model/workload/exclusivity.ts';
 import { enforcesFence } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
-import { claimIndex } from '../state/claim-index.ts';
 import type { StateView } from '../state/view.ts';
 import { drainHold } from './budgets.ts';
-import { goneAt, isExclusive, lostRivals, reachableVolume, rivalsOf } from './claims.ts';
+import { goneAt, isExclusive, lastRival, reachableVolume } from './claims.ts';
+import { recoveryCondition } from './recovery.ts';
 
 export function withHolds(view: StateView, task: TaskView): TaskView {
   const message = drainHold(view, task);
@@ -32,23 +32,13 @@ export function withHolds(view: StateView, task: TaskView): TaskView {
 export function claimCondition(view: StateView, task: Task): TaskCondition | null {
   const service = isHeldBack(task) ? view.get('service', task.serviceId) : undefined;
   if (service === undefined) return null;
-  const rivals = [
-    ...lostRivals(view, service, task),
-    ...rivalsOf(view, view.derived(claimIndex), service, task),
-  ];
-  // An update may have made the slot exclusive only now.
-  const before = view.get('task', task.delayedStart?.afterTask ?? '');
-  if (before !== undefined && isExclusive(view, task)) rivals.push(before);
-  const time = { nowMs: task.meta.updatedAt };
-  const endOf = (one: Task): number => goneAt(view, one, time, task);
-  const holder =
-    rivals.find((one) => endOf(one) === Infinity) ?? rivals.find((one) => endOf(one) > time.nowMs);
-  if (holder === undefined) return null;
+  const holder = lastRival(view, service, task);
+  if (holder === undefined) return recoveryCondition(view, task);
   const node = view.get('node', holder.nodeId);
   const where = node?.description.hostname ?? 'a removed node';
   const who = `task ${holder.id.slice(0, 12)}`;
   const blocked = (message: string): TaskCondition => ({ type: 'Blocked', reason: 'Claimed', message });
-  if (holder.serviceId !== service.id && isDesired(holder))
+  if (holder.serviceAnnotations.name !== service.spec.name && isDesired(holder))
     return blocked(`${who} of another service writes its volume; stop that one, or use another volume`);
   if (isCanary(service, task) && isDesired(holder))
     return blocked(`no canary can run beside exclusive ${who}; roll back, or update without canaries`);
@@ -56,7 +46,11 @@ export function claimCondition(view: StateView, task: Task): TaskCondition | nul
     return blocked(
       `${who} cannot be stopped while the engine on ${where} does not respond; restart that engine`,
     );
-  if (holder.nodeId === '' || !isLost(node) || endOf(holder) < Infinity)
+  if (
+    holder.nodeId === '' ||
+    !isLost(node) ||
+    goneAt(view, holder, { nowMs: task.meta.updatedAt }, task) < Infinity
+  )
     return { type: 'Waiting', reason: 'AwaitingPredecessor', message: `waiting for ${who} to stop` };
   const volume = isExclusive(view, holder) && !isFenced(holder.spec) ? reachableVolume(holder) : undefined;
   const command = volume === undefined ? `node rm ${where}` : `volume abandon ${volume}`;

@@ -24,7 +24,8 @@ import { claimIndex, ClaimIndex } from '../state/claim-index.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import { withSelectorDraining } from '../state/selected-ports.ts';
 import type { StateView } from '../state/view.ts';
-import { goneAt, isExclusive, rivalsOf } from './claims.ts';
+import { earlierTasks, formerTasks, goneAt, isExclusive, rivalsOf } from './claims.ts';
+import { awaitsRecovery } from './recovery.ts';
 import { runningState } from './task-factory.ts';
 
 export function planStarts(view: StateView, context: PlanContext): Plan {
@@ -49,6 +50,7 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
       const mayRun = (other: Task): boolean => awaits(builder, view, task, other);
       const isClaimed = (index: ClaimIndex): boolean => rivalsOf(view, index, service, task).some(mayRun);
       if (earlier?.some(mayRun) === true || isClaimed(view.derived(claimIndex)) || isClaimed(taken)) continue;
+      if (earlierTasks(view, service, task).some(mayRun) || awaitsRecovery(builder, view, task)) continue;
       if (isDelayed(builder, view, service, task)) continue;
       const desiredState = runningState(service);
       builder.actions.push({ kind: 'patch-task', id: task.id, patch: { desiredState }, expect: null });
@@ -68,10 +70,8 @@ function needsEmptySlot(view: StateView, { spec, updateStatus }: Service, task: 
 
 /** The tasks that were released to start and have not stopped, by slot. Those of a removed slot or namesake are among them. */
 function startedTasks(view: StateView, service: Service): ReadonlyMap<string, readonly Task[]> {
-  // On a lost node, only a claim outlasts its service.
-  const inherited = [...view.derived(claimIndex).removedNamesakes(service.spec.name)]
-    .flatMap((id) => [...view.tasksOfService(id)])
-    .filter(({ nodeId }) => !isLost(view.get('node', nodeId)));
+  // On a lost node, only claims and `earlierTasks` count.
+  const inherited = formerTasks(view, service).filter(({ nodeId }) => !isLost(view.get('node', nodeId)));
   const tasks = [...view.tasksOfService(service.id), ...inherited].filter(mayHaveStarted);
   return Map.groupBy(tasks, (task) => placeOf(service, task));
 }

@@ -2,7 +2,7 @@
 import type { ServiceId, TaskId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { writtenVolumes } from '../../model/placement/local-volumes.ts';
-import { mayHaveStarted } from '../../model/task-state.ts';
+import { holdsPlace, isDesired, mayHaveStarted } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
@@ -26,12 +26,18 @@ function keysOf(task: Task | null): readonly string[] {
   return [claimKeys.service(task.serviceAnnotations.name), claimKeys.slot(task), ...volumes];
 }
 
+function isStopping(task: Task): boolean {
+  return !isDesired(task) && holdsPlace(task);
+}
+
 const NOBODY: ReadonlyMap<ServiceId, ReadonlyMap<TaskId, Task>> = new Map();
 
 /** Obtain with `view.derived(claimIndex)`. */
 export class ClaimIndex implements Follower {
   readonly #holders = new Map<string, Map<ServiceId, Map<TaskId, Task>>>();
   readonly #removed = new Map<string, Set<ServiceId>>();
+  /** The number of stopping tasks, exclusive or not, by service name and id. On a lost node they outlast their service. */
+  readonly #stopping = new Map<string, Map<ServiceId, number>>();
 
   get isEmpty(): boolean {
     return this.#holders.size === 0;
@@ -42,9 +48,10 @@ export class ClaimIndex implements Follower {
     return this.#holders.get(key) ?? NOBODY;
   }
 
-  /** The removed services of this name that still wait for their tasks to stop. */
-  removedNamesakes(name: string): Iterable<ServiceId> {
-    return this.#removed.get(name) ?? [];
+  /** The removed services of the same name whose tasks may still run. */
+  removedNamesakes({ id, spec: { name } }: Service): ServiceId[] {
+    const ids = new Set([...(this.#removed.get(name) ?? []), ...(this.#stopping.get(name)?.keys() ?? [])]);
+    return [...ids].filter((other) => other !== id);
   }
 
   addService({ id, spec, pendingDelete }: Service): void {
@@ -52,6 +59,7 @@ export class ClaimIndex implements Follower {
   }
 
   add(task: Task): void {
+    if (isStopping(task)) this.#countStopping(task, 1);
     for (const key of keysOf(task))
       this.#holders.getOrInsert(key, new Map()).getOrInsert(task.serviceId, new Map()).set(task.id, task);
   }
@@ -71,7 +79,15 @@ export class ClaimIndex implements Follower {
     if (ids?.delete(id) === true && ids.size === 0) this.#removed.delete(name);
   }
 
+  #countStopping({ serviceId, serviceAnnotations: { name } }: Task, step: number): void {
+    const counts = this.#stopping.getOrInsertComputed(name, () => new Map());
+    const count = (counts.get(serviceId) ?? 0) + step;
+    if (count > 0) counts.set(serviceId, count);
+    else if (counts.delete(serviceId) && counts.size === 0) this.#stopping.delete(name);
+  }
+
   #remove(task: Task): void {
+    if (isStopping(task)) this.#countStopping(task, -1);
     for (const key of keysOf(task)) {
       const services = this.#holders.get(key);
       const tasks = services?.get(task.serviceId);

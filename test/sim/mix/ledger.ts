@@ -21,6 +21,8 @@ export interface TaskRecord {
   readonly specs: [ServiceSpec, ...ServiceSpec[]];
   /** Its node has been down or removed since it was placed. */
   wasLost: boolean;
+  /** Its node was removed, or it was orphaned. */
+  isGivenUp?: true;
   /** Its main container, once that has started. */
   main?: Container;
 }
@@ -106,6 +108,8 @@ export class Ledger {
 
   #record(store: Store, { table, id, before, after }: Change): void {
     if (table === 'task' && after !== null) {
+      const known = this.records.get(id);
+      if (known !== undefined && after.status.state === 'orphaned') known.isGivenUp = true;
       const spec = store.get('service', after.serviceId)?.spec;
       if (spec === undefined) return;
       const record = this.records.getOrInsert(id, { task: after, specs: [spec], wasLost: false });
@@ -124,7 +128,11 @@ export class Ledger {
         `node ${(after ?? before)?.description.hostname} ${id.slice(0, 5)}: ${after?.status.state ?? 'removed'}`,
       );
       if (after !== null && after.status.state !== 'down') return;
-      for (const record of this.records.values()) record.wasLost ||= record.task.nodeId === id;
+      for (const record of this.records.values()) {
+        if (record.task.nodeId !== id) continue;
+        record.wasLost = true;
+        if (after === null) record.isGivenUp = true;
+      }
     }
   }
 }

@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import { seededRandom, type Random } from '../../../src/base/random.ts';
+import { planRecovery } from '../../../src/manager/replacement/recovery.ts';
 import { planStarts } from '../../../src/manager/replacement/starts.ts';
 import type { NodeId, ServiceId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
@@ -62,6 +63,7 @@ function planNaiveAllocation(view: StateView, context: PlanContext): Plan {
 /** The planners under test, in the order of the control loop. */
 export const orchestratorPlanners: readonly Planner[] = [
   planVolumeRecords,
+  planRecovery,
   planReaping,
   planDependencies,
   planReplicated,

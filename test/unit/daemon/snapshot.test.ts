@@ -154,6 +154,7 @@ describe('snapshot commands', () => {
     const flags = ['--data-dir', 'r1', '--listen-addr', '127.0.0.1:0', '--label', 'zone=b'];
     const { stdout, stderr, exitCode } = await cli.run('snapshot', 'restore', 'a.snap', ...flags);
     assert.equal(exitCode, 0, stderr);
+    assert.match(stderr, /no former manager runs.*\nwarning: required volumes .* after the snapshot/);
     assert.match(stdout, /Run it with: swarmd daemon --data-dir .*r1/);
     const dataDir = join(directory, 'r1');
     const known = await readIdentity(dataDir);
@@ -185,7 +186,10 @@ describe('snapshot commands', () => {
     const before = decodeCheckpoint(cli.api.state);
     assert.ok(before.ok);
     assert.deepEqual([...machine.store.all('secret')], before.value.tables.secret);
-    assert.deepEqual([...machine.store.all('cluster')], before.value.tables.cluster);
+    assert.deepEqual(
+      [...machine.store.all('cluster')],
+      [{ ...before.value.tables.cluster[0], recovery: {} }],
+    );
     assert.deepEqual(
       Array.from(machine.store.all('audit'), (record) => unpack(record).operation),
       ['snapshot.restore'],

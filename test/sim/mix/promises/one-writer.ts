@@ -1,6 +1,6 @@
 /**
  * One writer, checked whenever a container starts:
- * - A fenced task never runs beside another task of its slot, except an unfenced one whose node was lost.
+ * - A fenced task never runs beside another task of its slot, except an unfenced one that was orphaned or whose node was removed.
  * - Nor does a task with stable identity, unless the other's node was lost and no volume binds the slot.
  * - The per-slot volume of such a task has one such writer, whatever their services are, unless one of them shares.
  */
@@ -33,7 +33,7 @@ function bindingVolumes({ task, specs }: TaskRecord): string[] {
 function slotRule(old: TaskRecord, next: TaskRecord): 'fence' | 'identity' | null {
   // A lost node may still start the task that it had been given.
   const pair = [old, next];
-  if (pair.some(isFenced) && pair.every((one) => isFenced(one) || !one.wasLost)) return 'fence';
+  if (pair.some(isFenced) && pair.every((one) => isFenced(one) || one.isGivenUp !== true)) return 'fence';
   const isBound = bindingVolumes(old).some((volume) => bindingVolumes(next).includes(volume));
   return pair.every((one) => hasIdentity(one) && (!one.wasLost || isBound)) ? 'identity' : null;
 }

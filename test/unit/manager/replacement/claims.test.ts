@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { releaseClaims } from '../../../../src/manager/replacement/claims.ts';
 import { removalWarnings, withHolds } from '../../../../src/manager/replacement/holds.ts';
+import { recovering } from '../../../../src/manager/replacement/recovery.ts';
 import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { Mount, ServiceSpec } from '../../../../src/model/spec.ts';
 import { specWarnings } from '../../../../src/model/workload/warnings.ts';
@@ -230,3 +231,77 @@ for (const mode of [
     assert.equal(started.size, 3);
   });
 }
+
+describe('a service that is created again with a fence waits for its unfenced task on a lost node', () => {
+  function waiting(mode: ServiceSpec['mode']) {
+    const { cluster, started } = start({});
+    cluster.setNode('n1', 'down');
+    recreate(cluster, { ...fenced, mode });
+    cluster.failOver();
+    cluster.advance(DAY_MS / 2);
+    assert.equal(cluster.store.get('service', 'svc'), undefined);
+    assert.equal(started.size, 1);
+    assert.match(errorOf(cluster, 'next'), /may still run on host-n1.*swarmd node rm host-n1/);
+    return { cluster, started };
+  }
+
+  it('until the node is removed', () => {
+    const { cluster, started } = waiting({ kind: 'global' });
+    cluster.removeNode('n1');
+    cluster.settle();
+    assert.equal(started.size, 2);
+  });
+
+  it('until the node has returned and stopped it', () => {
+    const { cluster, started } = waiting(replicated(1));
+    cluster.setNode('n1', 'ready');
+    cluster.advance(60_000);
+    assert.equal(started.size, 1);
+    cluster.finishStopping();
+    cluster.settle();
+    assert.equal(started.size, 2);
+  });
+});
+
+for (const name of ['scaling to 0 and back', 'removal and creation', 'creation under another name']) {
+  it(`the conditions of waiting replicas take a linear number of reads after ${name}`, (t) => {
+    const reads = (replicas: number): number => {
+      const { cluster } = start({ ...fenced, mode: replicated(replicas) });
+      cluster.setNode('n1', 'down');
+      actions[name]?.(cluster);
+      if (name.startsWith('scaling')) cluster.scale(replicas);
+      cluster.settle();
+      const { store } = cluster;
+      const waiting = [...store.all('task')].filter(({ desiredState }) => desiredState === 'ready');
+      assert.equal(waiting.length, replicas);
+      const [gets, scans] = [t.mock.method(store, 'get'), t.mock.method(store, 'tasksOfService')];
+      for (const task of waiting)
+        assert.equal(withHolds(store, task).conditions?.at(-1)?.reason, 'AwaitingPredecessor');
+      return gets.mock.callCount() + scans.mock.callCount() * replicas;
+    };
+    assert.ok(reads(40) <= 4 * reads(10));
+  });
+}
+
+function recover(cluster: FakeCluster): void {
+  const [object = assert.fail()] = cluster.store.all('cluster');
+  cluster.apply([
+    { kind: 'update', table: 'cluster', object: recovering(object), expect: object.meta.version },
+  ]);
+}
+
+it('a recovered cluster holds back fenced tasks, and no others, until the former leases have ended', () => {
+  const cluster = currentCluster();
+  recover(cluster);
+  cluster.create({ ...fenced, mode: replicated(1) });
+  cluster.create({ name: 'web', mode: replicated(1) }, 'web');
+  cluster.advance(20_000);
+  cluster.failOver();
+  cluster.advance(23_000);
+  assert.deepEqual([cluster.up().length, cluster.up('web').length], [0, 1]);
+  const { conditions } = withHolds(cluster.store, cluster.active()[0] ?? assert.fail());
+  assert.match(conditions?.at(-1)?.message ?? '', /leases from before the recovery/);
+  cluster.advance(1_000);
+  assert.equal(cluster.up().length, 1);
+  assert.equal([...cluster.store.all('cluster')][0]?.recovery, undefined);
+});

@@ -1,0 +1,40 @@
+/** What a command says when the managers' absence or loss affects tasks that must never run twice. */
+import type { NodeView } from '../api.ts';
+import { PARTITIONED_HEARTBEATS } from '../defaults.ts';
+import type { ServiceSpec } from '../spec.ts';
+import { isFenced } from './exclusivity.ts';
+
+/** The warning that `restart` leaves no quorum, for the fenced services with these names. */
+export function leaderlessWarning(restart: string, names: readonly string[]): string {
+  return `${restart} leaves the cluster without a leader. If that lasts ${PARTITIONED_HEARTBEATS} heartbeats (${PARTITIONED_HEARTBEATS} s by default), the other nodes stop their tasks of ${names.toSorted().join(', ')} (when-cut-off: stop) until it has one again. Three healthy managers avoid this`;
+}
+
+/** The names of the services that get a fence with this change. */
+export function newlyFenced(specs: readonly ServiceSpec[], previous: readonly ServiceSpec[]): string[] {
+  const fenced = (all: readonly ServiceSpec[]): Set<string> =>
+    new Set(all.filter(({ task }) => isFenced(task)).map(({ name }) => name));
+  return [...fenced(specs).difference(fenced(previous))];
+}
+
+/** The warning for these fenced services, if the cluster has too few managers for a restart. */
+export function fewManagersWarnings(names: readonly string[], nodes: readonly NodeView[]): string[] {
+  const managers = nodes.filter(({ spec }) => spec.role === 'manager');
+  return nodes.length > 1 && managers.length < 3
+    ? [leaderlessWarning('restarting or upgrading a manager', names)]
+    : [];
+}
+
+/** What the operator must ensure after a recovery. `state` names what the cluster continues from. */
+export function recoveryWarnings(
+  services: readonly { readonly spec: ServiceSpec }[],
+  state: string,
+): string[] {
+  const names = services
+    .filter(({ spec }) => isFenced(spec.task) || spec.identity !== undefined)
+    .map(({ spec }) => spec.name);
+  const exclusive = names.length === 0 ? 'a service that you create again' : names.sort().join(', ');
+  return [
+    `tasks that started after ${state} are unknown, so ${exclusive} could run twice. Make sure that no former manager runs, and turn off the nodes that cannot reconnect. New fenced tasks wait until the former leases have ended; tasks with only a stable identity do not`,
+    `required volumes that were created after ${state} are unknown, so their tasks can start empty on another node. Constrain those services to the nodes with their data before you deploy or scale them again`,
+  ];
+}
