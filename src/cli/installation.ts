@@ -7,13 +7,17 @@ import { CONFIG_FILE } from '../install/paths.ts';
 import { uninstall } from '../install/uninstall.ts';
 import { liveOwner, lockDataDir } from '../daemon/data-dir/lock.ts';
 import { fullName, type SwarmdCommand, UsageError } from './command.ts';
+import { withLocalApi } from './connection/host.ts';
 import type { CliEnv } from './context.ts';
-import { dataDirOf } from './daemon/data-dir.ts';
+import { dataDirOf, localSocketOf } from './daemon/data-dir.ts';
 import { inheritedFlags } from './flags/inherited.ts';
+import { warnOfRestarts } from './output/fence-warnings.ts';
 import { manPage } from './output/man-page.ts';
 import { printError, printLine } from './output/format.ts';
 
 const LOCK_DIRECTORY = '/run/swarmd-install';
+/** How long the running daemon may take to describe its cluster. */
+const QUERY_MS = 5_000;
 
 export async function runInstall(command: SwarmdCommand, cli: CliEnv): Promise<number> {
   const { executable, version } = cli;
@@ -61,10 +65,24 @@ async function onThisHost(
       daemonPid: () => liveOwner(join(dataDir, 'swarmd.pid')),
       report: (line) => printLine(cli, line),
       warn: (line) => printError(cli, `warning: ${line}`),
+      warnOfRestart: () => warnOfOwnRestart(cli, localSocketOf(command, { ...cli, env: {} })),
       signal: cli.interrupt,
     });
     return 0;
   } finally {
     await lock.release();
+  }
+}
+
+async function warnOfOwnRestart(cli: CliEnv, socketPath: string): Promise<void> {
+  const signal = AbortSignal.any([cli.interrupt, AbortSignal.timeout(QUERY_MS)]);
+  try {
+    await withLocalApi(cli, socketPath, async (api) => {
+      const { role, nodeId } = await api.call('info', {}, { signal });
+      if (role === 'manager') await warnOfRestarts(cli, api, [nodeId], signal);
+    });
+  } catch {
+    // A daemon that hangs or has no leader must remain upgradable.
+    cli.interrupt.throwIfAborted();
   }
 }

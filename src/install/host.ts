@@ -17,6 +17,8 @@ export interface InstallContext {
   /** Prints a line of progress. */
   readonly report: (line: string) => void;
   readonly warn: (line: string) => void;
+  /** Warns if a restart of the running daemon can stop tasks on other nodes. */
+  readonly warnOfRestart: () => Promise<void>;
   readonly signal: AbortSignal;
 }
 

@@ -51,6 +51,7 @@ export async function install(options: InstallOptions, context: InstallContext):
       // Unlike `enable`, this also corrects a link to a unit in another directory.
       await systemd.controlUnit('reenable');
       if (files.changed(installLayout.unit) || !(await runsInstalledBinary())) {
+        if (before.isActive) await context.warnOfRestart();
         service = 'started';
         context.report(
           before.isActive ? `Restarting ${UNIT_NAME}; tasks keep running` : `Starting ${UNIT_NAME}`,

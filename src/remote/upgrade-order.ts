@@ -36,17 +36,28 @@ export function upgradeOrder(nodes: readonly NodeView[], version: string): NodeV
     );
 }
 
+function quorumOf(managers: number): number {
+  return Math.floor(managers / 2) + 1;
+}
+
+/** Whether the cluster has no quorum while `node` restarts. */
+export function isNeededForQuorum(cluster: readonly NodeView[], node: NodeView): boolean {
+  if (node.managerStatus?.reachable !== true) return false;
+  const others = otherManagers(cluster, node);
+  return others.filter(isHealthy).length < quorumOf(others.length + 1);
+}
+
 /**
  * Why `node` must not be restarted now; null if it may. A cluster of one or two healthy managers has no quorum during
- * any restart, which is accepted: its tasks keep running.
+ * any restart, which is accepted: its tasks keep running, unless they are fenced.
  */
 export function quorumObstacle(cluster: readonly NodeView[], node: NodeView): string | null {
-  if (node.managerStatus === undefined || !node.managerStatus.reachable) return null;
+  if (!isNeededForQuorum(cluster, node)) return null;
   const others = otherManagers(cluster, node);
   const missing = others.filter((manager) => !isHealthy(manager));
-  const quorum = Math.floor((others.length + 1) / 2) + 1;
+  const quorum = quorumOf(others.length + 1);
   const remaining = others.length - missing.length;
-  if (missing.length === 0 || remaining >= quorum) return null;
+  if (missing.length === 0) return null;
   return `restarting ${node.description.hostname} would leave ${remaining} of ${others.length + 1} managers, and the quorum is ${quorum}; restore ${namesOf(missing)} first`;
 }
 

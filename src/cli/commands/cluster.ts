@@ -13,6 +13,7 @@ import { inheritedFlags } from '../flags/inherited.ts';
 import { printError, printInspect, printLine } from '../output/format.ts';
 import { registerNamedJoinTokens } from './access/join-token.ts';
 import { printUnlockKey } from '../daemon/unlock-key.ts';
+import { warnOfForcedCluster } from '../output/fence-warnings.ts';
 
 export function registerInit(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
@@ -30,6 +31,7 @@ export function registerInit(program: SwarmdCommand, run: Run): void {
           ? `Cluster forced: this machine (${node.nodeId}) is now its only manager, with the state it had.\nThe lost managers are listed as workers that are down. If one returns, it must leave and join again.\n`
           : `Cluster initialized: this machine (${node.nodeId}) is its first manager.\n`,
       );
+      if (isForced) await warnOfForcedCluster(cli, api);
       await printJoinCommand(cli, api, 'worker', node.advertised);
       printLine(cli, '');
       printLine(cli, `To add a manager, run \`swarmd join-token manager\` and follow the instructions.\n`);

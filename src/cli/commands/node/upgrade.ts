@@ -25,6 +25,7 @@ import type { Endpoint, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { endpointOf, isRemote } from '../../connection/host.ts';
 import { inspectNode } from '../../connection/lookup.ts';
+import { warnOfRestarts } from '../../output/fence-warnings.ts';
 import { formatTable, printLine } from '../../output/format.ts';
 import {
   applyChange,
@@ -146,6 +147,8 @@ async function upgradeTargets(
   const shells: RootShell[] = [];
   try {
     printPlan(cli, targets, binaries.version);
+    const nodeIds = targets.map(({ node }) => node.id);
+    await warnOfRestarts(cli, rollout.api, nodeIds, cli.interrupt);
     const steps: Step[] = [];
     for (const target of targets) {
       report(cli, target.node.description.hostname, 'checking the host');

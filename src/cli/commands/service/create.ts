@@ -18,6 +18,7 @@ import { warnOfRootProcesses } from '../../flags/process.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { addServiceFlags } from '../../flags/service.ts';
 import { createSpec } from '../../flags/service-spec.ts';
+import { warnOfNewFences } from '../../output/fence-warnings.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
 import { hasSelector } from '../../flags/selector.ts';
@@ -77,6 +78,7 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
     const params = { spec: named, ...credentials };
     const service = await api.call('service.create', params, { signal: cli.interrupt });
     warnOfLocalVolumes(cli, 'flag', [service.spec]);
+    await warnOfNewFences(cli, api, [service.spec]);
     warnOfSelection(cli, service);
     printLine(cli, service.id);
     const isRun = flags.bool('run-now') === true;

@@ -16,6 +16,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { appliedLines, dryRunLines, printDiff, victimLines } from '../../output/stack-changes.ts';
+import { warnOfNewFences } from '../../output/fence-warnings.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { warningText } from './compose-files.ts';
@@ -85,6 +86,7 @@ export async function targetOf(
 ): Promise<StackTarget> {
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, existing);
+  await warnOfNewFences(cli, api, plan.services, existing);
   const services = await withImages(api, plan.services, existing);
   const definition = {
     ...toDefinition({ ...plan, services }),

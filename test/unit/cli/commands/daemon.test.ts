@@ -125,7 +125,10 @@ describe('init, join and daemon', () => {
 
   it('force a new cluster, optionally with new addresses, and reject cluster settings', async () => {
     const { cli, started } = withDaemon(true);
-    const { stdout } = await cli.run('init', '--force-new-cluster', '--advertise-addr', '10.0.0.9');
+    await cli.run('service', 'create', '-d', '--name', 'db', '--when-cut-off', 'stop', 'postgres');
+    await cli.run('service', 'create', '-d', '--name', 'web', 'nginx');
+    const { stdout, stderr } = await cli.run('init', '--force-new-cluster', '--advertise-addr', '10.0.0.9');
+    assert.match(stderr, /so db could run twice.*\nwarning: required volumes/);
     assert.match(stdout, /Cluster forced: this machine .* is now its only manager/);
     assert.match(stdout, /it must leave and join again/);
     assert.deepEqual(started[0]?.mode, { kind: 'force-new-cluster' });

@@ -27,6 +27,7 @@ import type { ApiConnection, CliEnv } from '../../../context.ts';
 import { warnOfRootProcesses } from '../../../flags/process.ts';
 import { printError, printLine } from '../../../output/format.ts';
 import { appliedLines, dryRunLines } from '../../../output/stack-changes.ts';
+import { warnOfNewFences } from '../../../output/fence-warnings.ts';
 import { warnOfLocalVolumes } from '../../../output/volume-warning.ts';
 import { registryAuthFor } from '../../../registry-auth.ts';
 import type { DeployOptions } from '../deploy-options.ts';
@@ -110,6 +111,7 @@ async function compare({ cli, api, options }: Job, requested: StackDefinition): 
   for (const note of [...kept.warnings, ...needed.notes]) printError(cli, `warning: ${note}`);
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, services);
+  await warnOfNewFences(cli, api, plan.services, services);
   return {
     definition: { ...plan, services: await options.withImages(api, plan.services, services) },
     existing: services,
