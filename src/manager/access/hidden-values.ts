@@ -6,7 +6,13 @@
  */
 import { Buffer } from 'node:buffer';
 import { hiddenValuesOf, isCommonWord, maskTaskSpec, maskUrl } from '../../model/access/masks.ts';
-import { indexValues, type ValueIndex, withoutValues } from '../../model/access/value-search.ts';
+import {
+  gramsOf,
+  indexValues,
+  type ValueIndex,
+  withoutFragments,
+  withoutValues,
+} from '../../model/access/value-search.ts';
 import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
 import { type Service, STACK_LABEL, type Task, type TaskStatus } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
@@ -23,8 +29,16 @@ const PARSED_WORDS = [
   ...Object.keys(taskStateOwner),
 ].join('\n');
 
+/** Ordinary errors consist of these, and so do many paths and options. They are masked only as whole values. */
+const ERROR_WORD =
+  /^(?:address|command|config|connect|connection|container|create|denied|device|directory|docker|driver|engine|exec|failed|file|found|health|host|image|invalid|memory|mount|name|network|node|open|password|path|permission|port|probe|process|read|refused|secret|server|service|size|start|status|time|timeout|unknown|user|value|volume|write)$/i;
+
+interface Index extends ValueIndex {
+  readonly grams: ReadonlySet<string>;
+}
+
 /** By the spec that holds the values. */
-const indexes = new WeakMap<object, ValueIndex>();
+const indexes = new WeakMap<object, Index>();
 const shownTexts = new WeakMap<TaskSpec, string>();
 
 /** A message may quote one part of a value: the password in a URL, an option of a mount, a word of a script. */
@@ -33,9 +47,12 @@ function withParts(value: string): string[] {
   return [value, ...words, ...(value.match(/(?<=[=:])[^\s,;&@:"']+/g) ?? [])];
 }
 
-function indexesOf(view: StateView, spec: TaskSpec): ValueIndex[] {
-  const cached = (owner: object, values: () => string[]): ValueIndex =>
-    indexes.getOrInsertComputed(owner, () => indexValues(values()));
+function indexesOf(view: StateView, spec: TaskSpec): Index[] {
+  const cached = (owner: object, values: () => string[]): Index =>
+    indexes.getOrInsertComputed(owner, () => {
+      const all = values();
+      return { ...indexValues(all), grams: gramsOf(all) };
+    });
   const networks = spec.networks.flatMap(({ target }) => view.get('network', target)?.spec ?? []);
   const payloads = [
     ...secretIdsOf(spec).flatMap((id) => view.get('secret', id)?.spec ?? []),
@@ -62,10 +79,14 @@ function cleanerOf(view: StateView, specs: readonly TaskSpec[], names: readonly 
   const isKnown = (words: string): boolean =>
     isCommonWord(words) ||
     [PARSED_WORDS, ...names, ...specs.map(shownText)].some((one) => one.includes(words));
-  return (message) =>
-    withoutValues(message, all, { mayBeCut: true, isKnown }).replace(/\bhttps?:\/\/[^\s"<]+/gi, (url) =>
+  const grams = all.map((index) => index.grams);
+  const isOrdinary = (words: string): boolean => ERROR_WORD.test(words) || isKnown(words);
+  return (message) => {
+    const rest = withoutValues(message, all, { mayBeCut: true, isKnown });
+    return withoutFragments(rest, grams, isOrdinary).replace(/\bhttps?:\/\/[^\s"<]+/gi, (url) =>
       maskUrl(url),
     );
+  };
 }
 
 /** The status that a node reported for the task, as it may be stored. */

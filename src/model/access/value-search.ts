@@ -86,3 +86,45 @@ function wordsAround(text: string, start: number, end: number): string {
   while (to - end < CERTAIN_LENGTH && /\w/.test(text.charAt(to))) to++;
   return text.slice(from, to);
 }
+
+/** A fragment of this length counts even inside a word. A shorter one counts if it is a whole word. */
+const FRAGMENT_LENGTH = 8;
+/** Fragments come from this much of a value. A longer one would have the n-grams of ordinary words by chance. */
+const FRAGMENTED_LENGTH_MAX = 4096;
+
+const gramAt = (text: string, at: number): string => text.slice(at, at + SEARCHED_LENGTH_MIN).toLowerCase();
+
+/** The n-grams of the values, in lower case. Values with spaces are left out: scripts and files are full of ordinary words. */
+export function gramsOf(values: readonly string[]): ReadonlySet<string> {
+  const grams = new Set<string>();
+  for (const value of values) {
+    const token = value.trim().slice(0, FRAGMENTED_LENGTH_MAX);
+    if (/\s/.test(token)) continue;
+    for (let at = 0; at + SEARCHED_LENGTH_MIN <= token.length; at++) grams.add(gramAt(token, at));
+  }
+  return grams;
+}
+
+/** The text with a mask for each fragment of a value: a run of consecutive n-grams, in any case. */
+export function withoutFragments(
+  text: string,
+  sets: readonly ReadonlySet<string>[],
+  isKnown: (words: string) => boolean,
+): string {
+  const has = (gram: string): boolean => sets.some((grams) => grams.has(gram));
+  const isLetter = (at: number): boolean => /[\p{L}\p{N}]/u.test(text.charAt(at));
+  let result = '';
+  let done = 0;
+  for (let at = 0; at < text.length; at++) {
+    if (!isLetter(at) || !has(gramAt(text, at))) continue;
+    const start = at;
+    while (has(gramAt(text, at + 1))) at++;
+    let end = at + SEARCHED_LENGTH_MIN;
+    while (!isLetter(end - 1)) end--;
+    const isWord = end - start >= SEARCHED_LENGTH_MIN && !isLetter(start - 1) && !isLetter(end);
+    if (!(isWord || end - start >= FRAGMENT_LENGTH) || isKnown(wordsAround(text, start, end))) continue;
+    if (start > done || result === '') result += text.slice(done, start) + MASK;
+    done = end;
+  }
+  return result + text.slice(done);
+}
