@@ -99,6 +99,11 @@ function readTmpfsShort(entry: string, mark: Mark, path: string, context: LoadCo
 
 function readShort(value: string, mark: Mark, path: string, context: LoadContext, declared: Declared): Mount {
   const short = parsed(parseVolumeShort(value), mark, path);
+  if (/^[A-Za-z]:\//.test(value) && !short.target.startsWith('/'))
+    throw composeError(
+      mark,
+      `${path}: "${value}" is a path on a Windows drive, as in Compose; give the volume a longer name, or use \`source\` and \`target\``,
+    );
   const ofOtherType = short.type === 'bind' ? short.noCopy && 'nocopy' : short.propagation;
   for (const option of [...short.unknown, ...(typeof ofOtherType === 'string' ? [ofOtherType] : [])])
     warn(context.warnings, mark, path, `the volume option "${option}" is ignored`);

@@ -536,3 +536,10 @@ describe('several files', () => {
     assert.deepEqual(mode, { kind: 'replicated', replicas: 1 });
   });
 });
+
+it('a volume with a one-letter name needs the long syntax', () => {
+  const file = (mount: string): string => `services: {a: {image: x, volumes: [${mount}]}}\nvolumes: {d: {}}`;
+  for (const mount of ['"d:/d"', '"d:/d:ro"'])
+    assert.throws(() => load(file(mount)), /Windows drive.*longer name/);
+  assert.match(JSON.stringify(load(file('{type: volume, source: d, target: /d}'))), /"source":"\w+_d"/);
+});
