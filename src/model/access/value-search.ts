@@ -4,7 +4,7 @@
 export const MASK = '<hidden by swarmd>';
 
 /** Shorter values are not searched for: they occur in any text, and the gaps would give them away. */
-const SEARCHED_LENGTH_MIN = 4;
+export const SEARCHED_LENGTH_MIN = 4;
 /** This much of a value's start counts as the value where a message may have been cut. */
 const CUT_LENGTH_MIN = 6;
 /** This much counts anywhere, which also bounds the work at each place of a text. */

@@ -41,7 +41,6 @@ export function readContainer(
     ...defaultContainerSpec,
     image: readImage(field.required('image')),
     stopGraceMs: readSeconds(spec.get('terminationGracePeriodSeconds')) ?? GRACE_MS,
-    ...variables.settings(),
     ...readMounts(field, volumes, variables, security.fsGroup),
     ...readSecurity(field.get('securityContext'), security),
     ...compact({
@@ -59,6 +58,8 @@ export function readContainer(
       pid: spec.get('hostPID')?.boolean() === true ? ('host' as const) : undefined,
       ipc: spec.get('hostIPC')?.boolean() === true ? ('host' as const) : undefined,
     }),
+    // Last, because mounts and probes add variables.
+    ...variables.settings(),
   };
 }
 

@@ -70,7 +70,7 @@ function readSubpath(mount: Field, variables: Variables): string {
   const expression = mount.get('subPathExpr');
   const plain = mount.get('subPath');
   if (expression === undefined) return plain === undefined ? '' : relativePath(plain.text(), plain);
-  const text = expand(expression, (name) => variables.valueOf(name));
+  const text = expand(expression, (name) => variables.copyOf(name));
   if (hasVariable(text)) throw expression.error('a path cannot depend on a secret; use another variable');
   return relativePath(template(text), expression);
 }

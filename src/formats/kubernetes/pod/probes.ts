@@ -32,7 +32,7 @@ export function readProbes(
 function readProbe(probe: Field, ports: readonly ContainerPort[], variables: Variables): Probe | undefined {
   // The kubelet expands a probe's command with the variables whose values are written out.
   const known = (name: string): string[] | undefined => {
-    const value = plainText(variables.valueOf(name) ?? [{ variable: name }]);
+    const value = plainText(variables.copyOf(name) ?? [{ variable: name }]);
     return value === undefined ? undefined : [value];
   };
   const grpc = probe.get('grpc');

@@ -5,6 +5,8 @@
  * spec. In the command and arguments, which viewers read, it is always left to the node.
  */
 import { Buffer } from 'node:buffer';
+import { isCommonWord } from '../../../model/access/masks.ts';
+import { SEARCHED_LENGTH_MIN } from '../../../model/access/value-search.ts';
 import type { Field } from '../../field.ts';
 import type { PayloadKind, PayloadReference } from '../payloads.ts';
 import type { PodContext } from './context.ts';
@@ -36,6 +38,8 @@ export class Variables {
   readonly #stored = new Map<string, StoredVariable>();
   /** The stored variables that a value refers to. */
   readonly #referenced = new Set<string>();
+  /** The variables that describe the pod, which is no secret. */
+  readonly #downward = new Set<string>();
   #expandedLength = 0;
 
   constructor(container: Field, pod: PodContext) {
@@ -79,6 +83,19 @@ export class Variables {
       DISCOVERY_VARIABLE.test(name) &&
       this.#pod.spec.get('enableServiceLinks')?.boolean() !== false;
     return this.#stored.has(name) || isDiscovered ? [{ variable: name }] : undefined;
+  }
+
+  /**
+   * Like {@link valueOf}, for a probe or path, where nodes expand nothing. Viewers do not get the values of variables, so
+   * a second variable keeps the copy hidden when the first is changed or removed. Call it before {@link settings}.
+   */
+  copyOf(name: string): Text | undefined {
+    const text = this.valueOf(name);
+    if (text === undefined || hasVariable(text) || this.#downward.has(name)) return text;
+    const plain = text.filter((part) => typeof part === 'string').join('');
+    if (plain.length >= SEARCHED_LENGTH_MIN && !isCommonWord(plain))
+      this.#set(`SWARMD_COPY_OF_${name}`, text);
+    return text;
   }
 
   /** A short file can repeat a long value in any number of others. */
@@ -144,6 +161,7 @@ export class Variables {
     const keyed = secret ?? from.get('configMapKeyRef');
     const field = from.get('fieldRef');
     const resource = from.get('resourceFieldRef');
+    if (keyed === undefined) this.#downward.add(name);
     if (keyed !== undefined) {
       const reference = this.#referenceTo(secret === undefined ? 'ConfigMap' : 'Secret', keyed);
       this.#readKey(name, reference, keyed.required('key').text());

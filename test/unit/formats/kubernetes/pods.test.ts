@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { maskTaskSpec } from '../../../../src/model/access/masks.ts';
 import {
   deploy,
   emptyCluster,
@@ -248,4 +249,26 @@ test('a relative path on the node is refused', () => {
   const volumes = [{ name: 'data', hostPath: { path: './data' } }];
   const volumeMounts = [{ name: 'data', mountPath: '/d' }];
   assert.throws(() => taskOf({ volumeMounts }, { volumes }), /hostPath\.path: must be an absolute path/);
+});
+
+test('a value in a probe or path stays hidden when only its variable changes', () => {
+  const task = taskOf(
+    {
+      env: ['A', 'B'].map((name) => ({ name, value: `sesame${name}` })),
+      readinessProbe: { exec: { command: ['check', '-p$(A)'] } },
+      volumeMounts: ['own', 'host'].map((name) => ({ name, mountPath: `/${name}`, subPathExpr: '$(B)' })),
+    },
+    {
+      volumes: [
+        { name: 'own', emptyDir: {} },
+        { name: 'host', hostPath: { path: '/srv' } },
+      ],
+    },
+  );
+  const env = task.container.env.map((entry) => entry.replace(/^([AB])=.*/, '$1=other'));
+  assert.equal(task.container.mounts.find(({ type }) => type === 'bind')?.source, '/srv/sesameB');
+  assert.doesNotMatch(
+    JSON.stringify(maskTaskSpec({ ...task, container: { ...task.container, env } })),
+    /sesame/,
+  );
 });
