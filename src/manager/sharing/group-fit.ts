@@ -19,7 +19,7 @@ import { nodesText } from '../scheduler/filters.ts';
 import { type Pipeline, preparePipeline } from '../scheduler/pipeline.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
-import { volumeBinding } from '../scheduler/volume-affinity.ts';
+import { describeWait, type VolumeBinding, volumeBinding } from '../scheduler/volume-affinity.ts';
 import { earlier, type PlanTime } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { type Groups, type Member, memberName, usableTask } from './groups.ts';
@@ -33,8 +33,8 @@ export interface Candidate {
   /** The task that it would have on another node than `home`. */
   readonly task: Task;
   readonly pipeline: Pipeline;
-  /** Why the data of its required volumes is out of reach. */
-  readonly awaitedData: string | undefined;
+  /** The node that its volumes bind it to, or why their data is out of reach. */
+  readonly binding: VolumeBinding | null;
   /** The node on which its current task may stay. */
   readonly home: NodeInfo | undefined;
 }
@@ -75,19 +75,23 @@ export function withGroupFit<T>(
       const home = homeOf(view, member);
       const task = withoutInnerAffinities(nextTask(member, waiting), members);
       const isPinned = home !== undefined && isLive(member.current as Task) && localVolumes(task).length > 0;
-      const binding = isPinned ? null : volumeBinding(view, task, time);
+      const binding = isPinned ? pinnedTo(home, task) : volumeBinding(view, task, time);
       untilMs = earlier(untilMs, (binding?.untilMs ?? 0) > time.nowMs ? (binding?.untilMs ?? null) : null);
-      const holders = isPinned ? new Set([home]) : binding?.nodes;
       return {
         member,
         task,
         home,
-        awaitedData: binding?.reason,
-        pipeline: preparePipeline(task, usage, undefined, holders),
+        binding,
+        pipeline: preparePipeline(task, usage, undefined, binding?.nodes),
       };
     });
     return use({ candidates, untilMs, obstacleOn: (info) => obstacleOn(view, groups, candidates, info) });
   });
+}
+
+function pinnedTo(home: NodeInfo, task: Task): VolumeBinding {
+  const names = localVolumes(task).map(({ name }) => name);
+  return { names, holders: [home], nodes: new Set([home]), untilMs: null };
 }
 
 function homeOf(view: StateView, { current }: Member): NodeInfo | undefined {
@@ -206,6 +210,8 @@ export function explainFit({ candidates, obstacleOn: check }: GroupFit, nodes: r
     });
   const names = candidates.slice(0, NAMED_MAX).map(({ member }) => memberName(member));
   const more = candidates.length > NAMED_MAX ? ` and ${candidates.length - NAMED_MAX} more` : '';
-  const awaited = candidates.flatMap(({ awaitedData }) => awaitedData ?? []).slice(0, 1);
+  const bindings = candidates.flatMap((one) => one.binding ?? []);
+  const binding = bindings.find(({ reason }) => reason !== undefined) ?? bindings[0];
+  const awaited = binding === undefined ? [] : [describeWait(binding)];
   return unschedulableText([...awaited, `${filterPhrases.group} ${names.join(', ')}${more}`, ...reasons]);
 }

@@ -194,6 +194,7 @@ test('a running task is never moved away from its local volume', () => {
   const both = new Cluster().deploy({ gate: withData('g'), store: withData('s') }).deploy({ reader });
   assert.equal(both.nodes('gate', 'store', 'reader'), 'a b -');
   assert.match(both.one('reader').status.error, /gate\.1: no data of volume g on 2 nodes/);
+  assert.match(both.one('reader').status.error, /waiting for node host-a, which has volume g/);
 });
 
 test('a group that fits nowhere says which member each node rejects', () => {
