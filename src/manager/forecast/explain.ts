@@ -32,6 +32,7 @@ import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
 import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
 import { volumeBinding } from '../scheduler/volume-affinity.ts';
+import { hasLostData } from '../scheduler/volume-data.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { groupRefusals } from '../sharing/place-groups.ts';
@@ -43,7 +44,7 @@ import { pendingCause } from '../../model/status/task-origin.ts';
 import { preemptedText } from '../../model/workload/priority.ts';
 import { victimsFor } from '../preemption/preempt.ts';
 
-/** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for one more task. */
+/** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for the next task. */
 export function explainService(view: StateView, service: Service, nowMs: number): ServiceExplanation {
   if (service.spec.selector !== undefined)
     return { service: service.spec.name, mode: 'selector', tasks: [], nodes: [] };
@@ -54,6 +55,10 @@ export function explainService(view: StateView, service: Service, nowMs: number)
     : [...slotsOf(view, service), ...canarySlotsOf(view, service)].flatMap((slot) =>
         slot.active.length > 0 ? slot.active : slot.finished === null ? [] : [slot.finished],
       );
+  // A task that waits for its data is the next one: a further replica would fit where this one does not.
+  const waiting = tasks.find(
+    (task) => task.status.state === 'pending' && volumeBinding(view, task, { nowMs }) !== null,
+  );
   return {
     service: service.spec.name,
     mode: service.spec.mode.kind,
@@ -62,7 +67,7 @@ export function explainService(view: StateView, service: Service, nowMs: number)
       const isBound = task.status.state === 'pending' && (localVolumes(task).length > 0 || isShared);
       return explainState(view, task, isBound ? explainNodes(view, task, task, nowMs) : nodes);
     }),
-    nodes,
+    nodes: waiting === undefined ? nodes : explainNodes(view, waiting, waiting, nowMs),
   };
 }
 
@@ -122,7 +127,9 @@ function evaluateNodes(
   const { nodes } = usage;
   // The hypothetical task has no slot, and therefore no volume data.
   const binding = task.id === '' ? null : volumeBinding(view, task, { nowMs });
-  const pipeline = preparePipeline(task, usage, replaced, binding?.nodes);
+  const holders =
+    binding?.nodes ?? new Set(nodes.filter(({ node }) => !hasLostData(view, task, node, nowMs)));
+  const pipeline = preparePipeline(task, usage, replaced, holders);
   const { placement } = task.spec;
   const keys = spreadKeysOf(placement);
   const branches = branchCounts(nodes, keys, task);

@@ -26,6 +26,7 @@ import { requireFreeName } from '../api/lookup.ts';
 import { requireFreePorts } from '../admission/service-conflicts.ts';
 import { resolvedSpec, serviceOf } from '../api/services.ts';
 import { newTask } from '../replacement/task-factory.ts';
+import { launchObstacle } from '../scheduler/volume-data.ts';
 import type { Action } from '../state/actions.ts';
 import { invalid, leaderOf, onStream, refuseMsOf, type Stream, wordsOf } from './access.ts';
 import type { Launch as Accepted } from './allocation/allocator.ts';
@@ -208,6 +209,8 @@ function actionsOf(
   if (!isReplaced) requireFreeName(view, 'service', service.spec.name);
   requireFreePorts(view, service.spec, null);
   const task = newTask(view, service, { slot: 1, nodeId }, { nowMs: context.nowMs(), random });
+  const obstacle = launchObstacle(view, task);
+  if (obstacle !== null) throw invalid(obstacle);
   const object = { ...service, launch: { frameworkId, name, role, taskId: task.id, nodeId } };
   return [
     ...(isReplaced ? [acknowledgement(former, true)] : []),

@@ -8,7 +8,7 @@ import { localVolumes, removedId, volumeName } from '../../model/placement/local
 import { compareTaskStates, isLive } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
-import { holderOf, locatesData } from './volume-data.ts';
+import { holderOf, locatesData, recordedVolumes } from './volume-data.ts';
 import { reportsVolume } from '../state/volume-index.ts';
 import { recordEmptyStart, retireRecord } from './volume-records.ts';
 
@@ -75,7 +75,7 @@ export function planAbandonment(view: StateView, name: string, node: string | nu
   const actions = records.flatMap((record): Action[] => {
     // The slot's current record takes the place of the one from before a rejoin.
     if (superseded.has(record.id)) return [];
-    const task = waiting.find((one) => localVolumes(one).some(({ id }) => id === record.id));
+    const task = waiting.find((one) => recordedVolumes(view, one).some(({ id }) => id === record.id));
     return task === undefined
       ? retireRecord(view, record, { removedFrom: hostname, abandoned: true })
       : [recordEmptyStart(record, task)];

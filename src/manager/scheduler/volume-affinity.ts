@@ -26,7 +26,7 @@ import { preparePipeline } from './pipeline.ts';
 import { type NodeInfo, tasksOf } from './node-info.ts';
 import { clusterUsage } from './usage.ts';
 import { holderOf, isDeleted, placedAt, requiredData } from './volume-data.ts';
-import { volumeIndex } from '../state/volume-index.ts';
+import { isRejoined, volumeIndex } from '../state/volume-index.ts';
 
 /** The nodes that a task is currently restricted to. */
 export interface VolumeBinding {
@@ -109,8 +109,12 @@ function bindRequired(search: Search, records: readonly VolumeLocation[]): Volum
 /** Why no node of the cluster has the record's data; null if one has. */
 function lossOf({ view, task, time }: Search, record: VolumeLocation): string | null {
   const [name, node] = [volumeName(record), holderOf(view, record)];
-  if (node === undefined)
+  if (node === undefined) {
+    const rejoined = [...view.all('node')].find((one) => isRejoined(record, one));
+    if (rejoined !== undefined)
+      return `waiting for volume ${name}, without which node ${rejoined.description.hostname} has rejoined: restore it there or, ${abandonAdvice([name])}`;
     return `waiting for node ${record.removedFrom ?? record.nodeId}, which has volume ${name} and was removed: join it again or, ${abandonAdvice([name])}`;
+  }
   // The report of a node that is down may be older than the volume, and an engine that is away is missing from it.
   const isReported = isNodeUp(node) && node.description.runtimes.includes(task.spec.runtime);
   return isReported && isDeleted(record, node, time.nowMs)

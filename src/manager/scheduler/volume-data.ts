@@ -6,11 +6,13 @@
  */
 import { constraintsHold } from '../../model/placement/constraint.ts';
 import {
+  abandonAdvice,
   isPerSlotRecord,
   isRequiredData,
   type LocalVolume,
   localVolumes,
   locationId,
+  perNodeId,
   REPORTED_VOLUMES_MAX,
   removedId,
   volumeName,
@@ -24,6 +26,7 @@ import {
   type Task,
   type VolumeLocation,
 } from '../../model/objects.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
 import { holdsPlace, isTerminalState } from '../../model/task-state.ts';
 import type { StateView } from '../state/view.ts';
 import { requiredOf } from './filters.ts';
@@ -31,6 +34,18 @@ import { currentHolder, rejoinedHolder, reportsVolume, volumeIndex } from '../st
 
 /** After this long, a node has certainly reported a volume that a task created. */
 const REPORTED_MS = 30_000;
+
+/** The task's local volumes with the ids of their records, which a global service has for each node. */
+export function recordedVolumes(view: StateView, task: Task): readonly LocalVolume[] {
+  const volumes = localVolumes(task);
+  const service = volumes.length === 0 ? undefined : view.get('service', task.serviceId);
+  if (service === undefined || !isGlobal(service)) return volumes;
+  return volumes.map(({ name }) => ({
+    name,
+    id: perNodeId(name, service.spec.name, task.nodeId),
+    isPerSlot: false,
+  }));
+}
 
 /** Whether a record points to data, or to a task that may be creating it. */
 export function isInForce(view: StateView, record: VolumeLocation): boolean {
@@ -40,7 +55,7 @@ export function isInForce(view: StateView, record: VolumeLocation): boolean {
   if (!isTerminalState(state)) return true;
   // A successor may have been placed before that task ended.
   for (const task of view.tasksOfNode(record.nodeId))
-    if (holdsPlace(task) && localVolumes(task).some(({ id }) => id === record.id)) return true;
+    if (holdsPlace(task) && recordedVolumes(view, task).some(({ id }) => id === record.id)) return true;
   if (state !== 'orphaned') return false;
   // The task may have run on a node that could no longer report it.
   const node = view.get('node', record.nodeId);
@@ -72,6 +87,16 @@ export function isDeleted(record: VolumeLocation, node: ClusterNode, nowMs: numb
   if (record.unused === true || reportsVolume(node, volumeName(record))) return false;
   const isReportWhole = (node.description.volumes?.local.length ?? Infinity) < REPORTED_VOLUMES_MAX;
   return isReportWhole && nowMs - record.meta.updatedAt > REPORTED_MS;
+}
+
+/** Whether the node has lost required data that the task would mount there. */
+export function hasLostData(view: StateView, task: Task, node: ClusterNode, nowMs: number): boolean {
+  return localVolumes(task).some(({ name }) =>
+    view
+      .derived(volumeIndex)
+      .requiredOn(name, node.id)
+      .some((record) => isDeleted(record, node, nowMs)),
+  );
 }
 
 /** The service that a record names, while one of that name exists. */
@@ -106,6 +131,21 @@ function dataRecord(view: StateView, id: VolumeLocation['id']): VolumeLocation |
   return [view.get('volume', id), view.get('volume', removedId(id))].find(
     (record) => record !== undefined && locatesData(view, record),
   );
+}
+
+/** Why a framework may not launch the task on the node that it chose: its namesake's required data is elsewhere. */
+export function launchObstacle(view: StateView, task: Task): string | null {
+  const affinity = task.spec.placement.volumeAffinity;
+  if (affinity === 'preferred') return null;
+  for (const { id, name, isPerSlot } of localVolumes(task)) {
+    const record = dataRecord(view, id);
+    // Every launch has slot 1, so a slot in the name implies no affinity.
+    if (record === undefined || (affinity === undefined && (isPerSlot || !isRequiredData(record)))) continue;
+    const holder = holderOf(view, record);
+    if (holder?.id === task.nodeId) continue;
+    return `volume ${name} has its data on node ${holder?.description.hostname ?? record.removedFrom}: launch the task there or, ${abandonAdvice([name])}`;
+  }
+  return null;
 }
 
 /** The record of the data that the task must find in this volume; undefined if it may start on an empty one. */

@@ -9,6 +9,7 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
 import {
+  isPerNodeRecord,
   isRequiredData,
   type LocalVolume,
   localVolumes,
@@ -37,6 +38,7 @@ import {
   locatesData,
   ownerOf,
   placedAt,
+  recordedVolumes,
   requiredData,
 } from './volume-data.ts';
 import { currentHolder, existingVolumes, reportsVolume, volumeIndex } from '../state/volume-index.ts';
@@ -151,7 +153,7 @@ function missingData(
 
 /** A warning for each volume whose data the task was placed away from. */
 export function volumeWarnings(view: StateView, task: Task): string[] {
-  return localVolumes(task).flatMap(({ id }) => {
+  return recordedVolumes(view, task).flatMap(({ id }) => {
     const displaced = view.get('volume', id)?.displaced;
     return displaced?.taskId === task.id ? [displaced.warning] : [];
   });
@@ -169,7 +171,7 @@ export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
       if (!deepEqual(record, next) && !actions.has(record.id)) actions.set(record.id, write(record, next));
     }
     for (const task of lastStarted(view, service)) {
-      for (const volume of localVolumes(task)) {
+      for (const volume of recordedVolumes(view, task)) {
         const action = recordStart(view, volume, task);
         if (action === null) continue;
         actions.set(volume.id, action);
@@ -218,16 +220,19 @@ function hasStarted({ status }: Task): boolean {
   );
 }
 
-/** The newest task of each slot that has started. */
+/** The newest task of each slot that has started. A global service's tasks never move, so only `required` ones count. */
 function lastStarted(view: StateView, { id, spec }: Service): Iterable<Task> {
-  if (isGlobal({ spec }) || localVolumeSources(spec.task).length === 0) return [];
-  const slots = new Map<number, Task>();
+  const isPerNode = isGlobal({ spec });
+  if (isPerNode && spec.task.placement.volumeAffinity !== 'required') return [];
+  if (localVolumeSources(spec.task).length === 0) return [];
+  const slots = new Map<number | string, Task>();
   for (const task of view.tasksOfService(id)) {
     if (!hasStarted(task) || view.get('node', task.nodeId) === undefined) continue;
-    const known = slots.get(task.slot);
+    const slot = isPerNode ? task.nodeId : task.slot;
+    const known = slots.get(slot);
     const order =
       known === undefined ? 1 : task.meta.createdAt - known.meta.createdAt || (task.id < known.id ? -1 : 1);
-    if (order > 0) slots.set(task.slot, task);
+    if (order > 0) slots.set(slot, task);
   }
   return slots.values();
 }
@@ -247,6 +252,8 @@ function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: b
   const ageMs = placedAt(known) - task.meta.createdAt;
   if (known.nodeId !== task.nodeId) return ageMs < 0;
   if (known.abandoned === true) {
+    // A task with a preset node gets no record when it is placed, and may have ended already.
+    if (ageMs < 0 && task.meta.createdAt > known.meta.updatedAt) return true;
     const node = view.get('node', task.nodeId);
     return isLive(task) && node !== undefined && isNodeUp(node);
   }
@@ -299,8 +306,12 @@ export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRem
     if (record.nodeId !== node.id || record.removedFrom !== undefined) continue;
     const holder = currentHolder(view, node, volumeName(record));
     if (holder !== node) actions.push(write(record, { ...record, nodeId: holder.id }));
-    // A task that was sent to the node may have started without reporting it.
-    else if (locatesData(view, record) && (record.unused !== true || isRequiredData(record))) {
+    // A task that was sent to the node may have started without reporting it. No global task outlives its node.
+    else if (
+      !isPerNodeRecord(record) &&
+      locatesData(view, record) &&
+      (record.unused !== true || isRequiredData(record))
+    ) {
       left.push(record);
       actions.push(...retireRecord(view, record, { removedFrom: hostname, machine }));
     } else actions.push({ kind: 'delete', table: 'volume', id: record.id, expect: null });

@@ -4,7 +4,12 @@
  * It is maintained incrementally and always equals what would be computed from the view.
  */
 import type { NodeId } from '../../model/ids.ts';
-import { isRequiredData, localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
+import {
+  isPerNodeRecord,
+  isRequiredData,
+  localVolumes,
+  volumeName,
+} from '../../model/placement/local-volumes.ts';
 import {
   type ClusterNode,
   isNodeUp,
@@ -63,7 +68,7 @@ export class VolumeIndex implements Follower {
     return this.#groups.has(name) || this.reporters.has(name);
   }
 
-  /** The records of a volume name: one per service and node, however many replicas share it there. */
+  /** The slots' records of a volume name: one per service and node, however many replicas share it there. */
   records(name: string): VolumeLocation[] {
     return this.#groups.get(name).flatMap((group) => group.values().next().value ?? []);
   }
@@ -89,6 +94,7 @@ export class VolumeIndex implements Follower {
     if (after === null) return;
     if (isRequiredData(after)) this.#required.set(`${volumeName(after)} ${after.nodeId}`, after.id, after);
     this.ofService.set(after.user?.service ?? '', after.id, after);
+    if (isPerNodeRecord(after)) return;
     const group = this.#groups.find(volumeName(after), groupOf(after)) ?? new Map<string, VolumeLocation>();
     this.#groups.set(volumeName(after), groupOf(after), group.set(after.id, after));
   }
@@ -141,12 +147,17 @@ export function currentHolder(view: StateView, node: ClusterNode, name: string):
 
 /** The machine of a removed node, if it has joined again with the record's volume. */
 export function rejoinedHolder(view: StateView, record: VolumeLocation): ClusterNode | undefined {
-  const { engineId = '', lostAt = record.meta.createdAt } = record.machine ?? {};
   return view
     .derived(volumeIndex)
     .reporters.get(volumeName(record))
-    .filter((node) => node.meta.createdAt >= lostAt && isKnownAs(node, record.removedFrom, engineId))
+    .filter((node) => isRejoined(record, node))
     .toSorted((a, b) => b.meta.createdAt - a.meta.createdAt)[0];
+}
+
+/** Whether the node is the machine of the record's removed node. */
+export function isRejoined(record: VolumeLocation, node: ClusterNode): boolean {
+  const { engineId = '', lostAt = record.meta.createdAt } = record.machine ?? {};
+  return node.meta.createdAt >= lostAt && isKnownAs(node, record.removedFrom, engineId);
 }
 
 function isKnownAs({ description }: ClusterNode, hostname: string | undefined, engineId = ''): boolean {

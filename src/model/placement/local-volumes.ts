@@ -86,7 +86,7 @@ function containsSlot(source: string): boolean {
   return source.includes('.Task.Slot') || source.includes('.Task.Ordinal');
 }
 
-/** The local volumes of a task of a replicated service or job. */
+/** The local volumes of a task, with the ids that they have in a replicated service or job. */
 export function localVolumes(task: Task): readonly LocalVolume[] {
   const sources = localVolumeSources(task.spec);
   if (sources.length === 0) return NONE;
@@ -108,6 +108,16 @@ export function localVolumes(task: Task): readonly LocalVolume[] {
 /** The id of the record for a slot's copy of a volume with a fixed name. */
 export function locationId(name: string, service: string, slot: number): VolumeId {
   return `${name}/${service}/${slot}` as VolumeId;
+}
+
+/** The id of the record for a global service's volume on one node. */
+export function perNodeId(name: string, service: string, nodeId: string): VolumeId {
+  return `${name}/${service}/@${nodeId}` as VolumeId;
+}
+
+/** Whether the record is a global service's. It protects the data on its node, and draws no task there. */
+export function isPerNodeRecord({ id }: VolumeLocation): boolean {
+  return id.includes('/@');
 }
 
 /** The name of the volume that a record locates. */

@@ -1,5 +1,6 @@
 /** What a command says at the moment when a service gets settings that contradict each other or put its data at risk. */
-import { volumeAffinityWarning, writtenSources } from '../placement/local-volumes.ts';
+import { localVolumeSources, volumeAffinityWarning, writtenSources } from '../placement/local-volumes.ts';
+import { isGlobal } from '../placement/service-mode.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { overlapObstacle } from './exclusivity.ts';
 import { asksToOverlap } from './rollout-limits.ts';
@@ -22,6 +23,18 @@ function contradictions(spec: ServiceSpec): string[] {
     warnings.push(
       `in the first task of job ${name}, {{.Task.Slot}} is the node's id, so its volume is empty on another node. Use {{.Task.Ordinal}}`,
     );
+  if (task.placement.volumeAffinity === 'required') {
+    const sources = localVolumeSources(task);
+    const byNodeId = isGlobal({ spec }) ? sources.find((one) => one.includes('.Task.Slot')) : undefined;
+    if (byNodeId !== undefined)
+      warnings.push(
+        `the volume affinity of global service ${name} has no effect on volume ${byNodeId}. Give it a fixed name: each node has its own`,
+      );
+    if (sources.length === 0 && shared.length === 0)
+      warnings.push(
+        `the volume affinity of ${name} has no effect: it protects only named local volumes whose names contain neither the node nor the task's id`,
+      );
+  }
   if (obstacle !== null) return warnings;
   const [own] = [...local, ...shared.filter(({ isPerSlot }) => isPerSlot)];
   if (isOverlapAsked && own !== undefined)

@@ -3,9 +3,9 @@ import { namedVolumes } from '../../world/runtime.ts';
 import { describeRun, type Ledger, type PromiseCheck, type Run, slotOf, type TaskRecord } from '../ledger.ts';
 import { SLOT_PATH } from '../service-settings.ts';
 
-/** Global services have no affinity, and a change of the affinity applies to existing tasks too. */
+/** A global task's slot is its node's id, which gives no affinity. A change of the affinity applies to existing tasks too. */
 function isRequired({ task, specs }: TaskRecord, isPerSlot: boolean): boolean {
-  if (specs[0].mode.kind.startsWith('global')) return false;
+  if (isPerSlot && specs[0].mode.kind.startsWith('global')) return false;
   return [task.spec, ...specs.map((one) => one.task)].every(({ placement: { volumeAffinity } }) =>
     volumeAffinity === undefined ? isPerSlot : volumeAffinity === 'required',
   );

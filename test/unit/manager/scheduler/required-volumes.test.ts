@@ -3,6 +3,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { assignedTask } from '../../../../src/manager/dispatcher/core/assignments.ts';
 import { planAbandonment } from '../../../../src/manager/scheduler/volume-abandon.ts';
+import { explainService } from '../../../../src/manager/forecast/explain.ts';
+import { existingVolumes } from '../../../../src/manager/state/volume-index.ts';
+import { specWarnings } from '../../../../src/model/workload/warnings.ts';
+import { makeService } from '../../../support/fixtures/planner.ts';
+import { aLaunch, bedOf } from '../../../support/frameworks.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import {
   current,
@@ -249,4 +254,77 @@ it('abandoning the claim on a volume of another driver is audited, and can be re
     await cluster.call('volume.abandon', { name: 'shop_data', once: 'k'.repeat(16) });
   assert.equal(cluster.store.get('task', task.id)?.status.state, 'orphaned');
   assert.equal(cluster.store.count('audit'), 2);
+});
+
+it('a machine that has rejoined without the volume is not asked to join again', () => {
+  const cluster = database(required);
+  removeNode(cluster, 'n3');
+  cluster.advance(60_000);
+  assert.match(current(cluster).status.error, /join it again/);
+  cluster.addNode('n4', { description: { hostname: 'host-n3', volumes: listing([]) } });
+  cluster.advance(60_000);
+  assert.match(current(cluster).status.error, /without which node host-n3 has rejoined: restore it/);
+});
+
+it('a required volume of a global service is protected on each node that has had it', () => {
+  const cluster = database({ ...required, mode: { kind: 'global' } });
+  const guarded = (): string[] =>
+    cluster
+      .active()
+      .flatMap((task) => (existingVolumes(cluster.store, task).length > 0 ? task.nodeId : []))
+      .toSorted();
+  for (const id of ['n1', 'n2']) report(cluster, id, listing(['data']));
+  report(cluster, 'n3', listing([]));
+  cluster.fate = () => 'hang';
+  for (const task of cluster.active()) if (task.nodeId === 'n3') cluster.report(task, 'failed');
+  cluster.addNode('n4');
+  cluster.advance(60_000);
+  assert.deepEqual(guarded(), ['n1', 'n2', 'n3']);
+  const service = cluster.store.get('service', 'svc');
+  assert.ok(service);
+  const { nodes } = explainService(cluster.store, service, Infinity);
+  assert.deepEqual(
+    nodes.filter(({ rank }) => rank === null).map(({ hostname }) => hostname),
+    ['host-n3'],
+  );
+  for (const task of cluster.active()) if (task.nodeId === 'n3') cluster.report(task, 'failed');
+  assert.equal(abandon(cluster, 'data'), '');
+  assert.deepEqual(guarded(), ['n1', 'n2']);
+  for (const task of cluster.active()) cluster.report(task, 'running');
+  cluster.advance(60_000);
+  assert.deepEqual(guarded(), ['n1', 'n2', 'n3', 'n4']);
+  removeNode(cluster, 'n4');
+  assert.equal(cluster.store.count('volume'), 3);
+});
+
+it('a command warns of a required affinity that protects nothing', () => {
+  const counts = ['data', 'data-{{.Task.Slot}}', 'data-{{.Node.ID}}', ''].map((source) => {
+    const { spec } = makeService('svc', {
+      spec: specWith({ ...required, source, mode: { kind: 'global' } }),
+    });
+    return specWarnings([spec], [], '').filter((text) => text.includes('has no effect')).length;
+  });
+  assert.deepEqual(counts, [0, 1, 1, 1]);
+});
+
+it("a framework's task is launched away from its required data only once that is abandoned", async (t) => {
+  const bed = bedOf(t, 2);
+  const framework = await bed.subscribe();
+  const mounts = [{ type: 'volume', source: 'data', target: '/data', readOnly: false }] as const;
+  const launch = aLaunch('db', 1, { ...required, container: { image: 'db', mounts } });
+  /** Returns the volumes that the node must not create. */
+  const runOn = async (node: string): Promise<string[]> => {
+    await bed.pass(5_000);
+    await framework.accept([launch], node);
+    assert.deepEqual(await framework.drain(), ['db starting']);
+    const guarded = bed.tasksOf('f_db').flatMap((task) => existingVolumes(bed.store, task));
+    await bed.report('f_db', 'complete');
+    await framework.drain();
+    return guarded;
+  };
+  assert.deepEqual([await runOn('n1'), await runOn('n1')], [[], ['data']]);
+  await framework.accept([launch], 'n2');
+  assert.match(JSON.stringify(framework.take()), /refused.*swarmd volume abandon data/);
+  await bed.call('volume.abandon', { name: 'data', node: null });
+  assert.deepEqual([await runOn('n2'), await runOn('n2')], [[], ['data']]);
 });

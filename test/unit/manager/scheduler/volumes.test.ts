@@ -76,7 +76,10 @@ test('an explanation reports which node a slot waits for, though others could ta
   applyAll(store, [{ kind: 'create', table: 'volume', object }]);
   schedule(store);
   const { tasks, nodes: next } = explainService(store, service, NOW_MS);
-  assert.equal(next[0]?.rank, 1);
+  assert.deepEqual(
+    next.map(({ rank }) => rank),
+    [null, null],
+  );
   assert.match(tasks[0]?.reason ?? '', /^no suitable node \(.*no data of volume data-1/);
   assert.match(
     tasks[0]?.help.join('; ') ?? '',
