@@ -24,7 +24,7 @@ import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { requiredConstraints } from '../../model/placement/requirements.ts';
 import { evictingTaint, taintText } from '../../model/workload/taints.ts';
-import { irreplaceableTasks } from './lost-runtime.ts';
+import { stayingTasks } from './lost-runtime.ts';
 import { finishPlan, newPlanBuilder } from './plan-builder.ts';
 
 /** Plans the eviction of every task whose node no longer meets its constraints, runtime or reservations. */
@@ -35,9 +35,10 @@ export function planEnforcement(view: StateView, context: PlanContext): Plan {
     const { availability, taints } = node.spec;
     if (availability === 'drain' || (availability === 'pause' && taints === undefined)) continue;
     builder.subject = node.id;
-    const staying = irreplaceableTasks(builder, view, node);
+    const staying = stayingTasks(builder, view, node);
     for (const { task, error } of unsuited(node, view.tasksOfNode(node.id))) {
-      if (staying.has(task)) continue;
+      const order = staying.get(task) ?? 'stop-first';
+      if (order === 'wait') continue;
       const marks = clusterLevel(view) < LEVEL_0_3 ? {} : { eviction: error };
       const service = view.get('service', task.serviceId);
       // Its orchestrator decides whether this node gets another task.
@@ -46,6 +47,7 @@ export function planEnforcement(view: StateView, context: PlanContext): Plan {
         evictions.set(task, {
           cause: 'eviction',
           reason: { kind: 'ended', state: 'rejected', error },
+          order,
           marks,
         });
     }
@@ -92,7 +94,8 @@ function takeIfFits(available: AvailableResources, task: Task): boolean {
   return true;
 }
 
-function nodeMismatch(node: ClusterNode, task: Task): string | null {
+/** Why the task cannot stay on the node, resources aside; null if it can. */
+export function nodeMismatch(node: ClusterNode, task: Task): string | null {
   const taint = evictingTaint(node.spec.taints, task.spec.placement.tolerations);
   if (taint !== undefined) return `${NODE_CHANGED} takes it: it has the taint ${taintText(taint)}`;
   if (node.spec.availability === 'pause') return null;

@@ -1,5 +1,5 @@
 /**
- * Tasks that a start-first update or a drain will stop once their replacements run.
+ * Tasks that an update or a drain will stop for their replacements.
  *
  * Filters count them, because they still hold resources. Ranking ignores them: it aims at the final distribution, and
  * would otherwise steer each new task away from the very node that is about to become empty.
@@ -38,25 +38,32 @@ export function replacedTasks(
   return counts;
 }
 
+/**
+ * Whether a node passes the filters for `task`.
+ * @param gone a task that was tentatively displaced. Only the nodes that this can affect are tried.
+ */
+export function fitsNow(view: StateView, task: Task, context: PlanContext, gone?: Task): boolean {
+  const usage = view.derived(clusterUsage);
+  const isSpread = task.spec.placement.spreadLimits !== undefined;
+  const replaced = isSpread ? replacedTasks(view, task.serviceId, gone?.id) : undefined;
+  const pipeline = preparePipeline(task, usage, replaced, volumeBinding(view, task, context)?.nodes);
+  const isAnywhere = task.nodeId === '' && (gone === undefined || pipeline.isCoupled);
+  const nodes = isAnywhere ? usage.nodes : [usage.get((gone ?? task).nodeId)];
+  return nodes.some((info) => info !== undefined && pipeline.accepts(info));
+}
+
 /** Whether `task` is unschedulable now but would pass the filters if `old` were gone. */
 export function blocksReplacement(view: StateView, old: Task, task: Task, context: PlanContext): boolean {
   if (!foundNoNode(task) || !holdsPlace(old)) return false;
   const usage = view.derived(clusterUsage);
   const home = usage.get(old.nodeId);
   if (home === undefined) return false;
-  const fits = (isAnywhere: boolean, without?: TaskId): boolean => {
-    const isSpread = task.spec.placement.spreadLimits !== undefined;
-    const replaced = isSpread ? replacedTasks(view, task.serviceId, without) : undefined;
-    const pipeline = preparePipeline(task, usage, replaced, volumeBinding(view, task, context)?.nodes);
-    const nodes = task.nodeId === '' && (isAnywhere || pipeline.isCoupled) ? usage.nodes : [home];
-    return nodes.some((info) => pipeline.accepts(info));
-  };
   return (
     usage.attempt(() => {
       usage.displace(home, old);
-      return fits(false, old.id);
+      return fitsNow(view, task, context, old);
     }) &&
     // The task's error may be older than the room that another task has just left.
-    !fits(true)
+    !fitsNow(view, task, context)
   );
 }

@@ -7,6 +7,7 @@
  * - An unschedulable task's status is rewritten only when the reason changes; a change of node counts alone is
  *   rate-limited by {@link REASON_REFRESH_MS}.
  */
+import { tally } from '../../base/tally.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
@@ -17,7 +18,7 @@ import {
   gangText,
   withoutNodeCounts,
 } from '../../model/status/texts.ts';
-import { holdsPlace } from '../../model/task-state.ts';
+import { holdsPlace, isDesired } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import {
   type Arrivals,
@@ -362,9 +363,14 @@ function awaitingPlaces(
   if (blocked.length === 0) return [];
   const chosen = new Set<NodeInfo>();
   usage.attempt(() => {
-    for (const { old, home } of blocked) usage.displace(home, old);
-    const pipeline = preparePipeline(first, usage, replaced, binding?.nodes);
-    const ranking = rank(draft, tasks, pipeline, replaced, binding);
+    // A displaced task must not be subtracted a second time.
+    const others = new Map(replaced);
+    for (const { old, home } of blocked) {
+      usage.displace(home, old);
+      if (isDesired(old) && others.has(old.nodeId)) tally(others, old.nodeId, -1);
+    }
+    const pipeline = preparePipeline(first, usage, others, binding?.nodes);
+    const ranking = rank(draft, tasks, pipeline, others, binding);
     for (const task of tasks) {
       const info = ranking.best();
       if (info === null) return;

@@ -1,5 +1,5 @@
 /**
- * Tells an update, before it stops a task, whether a node could take the successor.
+ * Tells, before a task is stopped, whether a node could take the successor.
  * Invariant: tasks that are going to leave are no obstacle, so two services can swap their nodes or ports.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
@@ -84,6 +84,31 @@ export function couldPlaceGroup(
       return true;
     });
   return usage.nodes.some((info) => usage.attempt(() => takesAll(info)));
+}
+
+/** Places the tasks on one node, within the caller's `attempt`; false if none takes them all. */
+export function reserveRoom(view: StateView, time: PlanTime, group: readonly Task[]): boolean {
+  const usage = view.derived(clusterUsage);
+  const checks = group.map((task) => ({
+    task,
+    pipeline: preparePipeline(
+      task,
+      usage,
+      undefined,
+      volumeBinding(view, { ...task, nodeId: '' }, time)?.nodes,
+    ),
+  }));
+  const target = usage.nodes.find((info) =>
+    usage.attempt(() =>
+      checks.every(({ task, pipeline }) => {
+        const fits = pipeline.accepts(info);
+        if (fits) usage.place(info, task);
+        return fits;
+      }),
+    ),
+  );
+  if (target !== undefined) for (const task of group) usage.place(target, task);
+  return target !== undefined;
 }
 
 function fitCheck(

@@ -8,7 +8,7 @@ import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
 import { needsRunning, providerNames } from '../../model/placement/sharing.ts';
-import { isDesired, isLive } from '../../model/task-state.ts';
+import { isDesired, isHeldBack, isLive, keepsRunning } from '../../model/task-state.ts';
 import { byCreation, isOccupied, slotsOf } from '../orchestrator/slots.ts';
 import { groupSpec, type SharerIndex, sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
@@ -32,6 +32,9 @@ export function memberName({ service, slot }: Member): string {
 export function usableTask(sharer: Task, provider: Member): Task | undefined {
   const { current, service } = provider;
   if (current?.spec.runtime !== 'docker') return undefined;
+  // A paused update keeps the old task, and never starts the new one.
+  if (isHeldBack(current) && service.updateStatus?.state.endsWith('paused') === true)
+    return provider.tasks.find(keepsRunning) ?? current;
   if (isLive(current)) return current;
   return needsRunning(sharer.spec, service.spec.name) ? undefined : current;
 }

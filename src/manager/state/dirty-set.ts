@@ -14,7 +14,7 @@ import type { Plan, Scope } from './planner.ts';
 import type { Follower, StateView } from './view.ts';
 import { type BudgetGroups, budgetGroups } from './budget-groups.ts';
 
-/** Whether a task change may give a planner work. The intermediate states before RUNNING do not. */
+/** Whether a task change may give a planner work. Most intermediate states before RUNNING do not. */
 function isRelevant(before: Task, after: Task): boolean {
   const [was, is] = [before.status, after.status];
   return (
@@ -23,6 +23,11 @@ function isRelevant(before: Task, after: Task): boolean {
     before.specVersion !== after.specVersion ||
     was.healthy !== is.healthy ||
     was.error !== is.error ||
+    // An old task stops once its successor is prepared, or turns out to need its place.
+    (after.delayedStart !== undefined && is.state === 'pending' && was.message !== is.message) ||
+    ((after.delayedStart ?? after.update) !== undefined &&
+      was.state !== is.state &&
+      (is.state === 'ready' || is.state === 'starting')) ||
     (was.state !== is.state && (is.state === 'running' || isTerminalState(is.state)))
   );
 }

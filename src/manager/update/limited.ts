@@ -13,9 +13,10 @@ import { foundNoNode, isActive } from '../../model/task-state.ts';
 import { isZero, updateLimits } from '../../model/workload/rollout-limits.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
+import { reasonToKeep } from '../replacement/readiness.ts';
 import { mayOverlap, stopTask } from '../replacement/replace.ts';
 import type { StateView } from '../state/view.ts';
-import { awaitedTask, blockingTask, isIrreplaceable, replaceSlot } from './slot-step.ts';
+import { awaitedTask, blockingTask, replaceSlot } from './slot-step.ts';
 
 export interface LimitedWork {
   readonly status: UpdateStatus;
@@ -63,9 +64,11 @@ export function stepWithinLimits(
   for (const slot of broken) replaceSlot(builder, view, service, slot, status, 'stop-first');
   const ended = broken.flatMap(({ active }) => active.map(({ id }) => id));
   let extra = extraTasks(view, service, new Set([...ending, ...ended]));
-  const hasPlace = (): boolean => Math.max(0, unavailable - missing) + Math.max(0, surge - extra) > resting;
+  const hasPlace = (promised = 0): boolean =>
+    Math.max(0, unavailable - missing - promised) + Math.max(0, surge - extra) > resting;
   let [isUnplaced, isQueued] = [false, false];
   let waiting = 0;
+  const cleared = new Set<Slot>();
   const mayRoundUp = !isZero(config.maxUnavailable) && resting === 0 && isStalled(view, service, ending);
   // New tasks that found no node come first, since they hold the surge.
   for (const slot of remaining) {
@@ -73,32 +76,32 @@ export function stepWithinLimits(
     const awaited = task && awaitedTask(view, service, slot, task);
     if (task === undefined || (awaited === undefined && !foundNoNode(task))) continue;
     const mayStop = !isReady(slot) || (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp);
-    const isKept = awaited !== undefined && isIrreplaceable(builder, view, service, awaited, task);
-    const old = mayStop && !isKept ? (awaited ?? blockingTask(builder, view, slot, task)) : undefined;
+    const kept = awaited === undefined ? null : reasonToKeep(builder, view, service, awaited, task);
+    const old = mayStop && kept === null ? (awaited ?? blockingTask(builder, view, slot, task)) : undefined;
     if (old === undefined) {
-      isUnplaced = true;
+      isUnplaced ||= kept === 'blocked' || foundNoNode(task);
+      isQueued ||= !mayStop;
       waiting += Number(awaited !== undefined);
     } else {
       stopTask(builder, view, old, 'update');
+      cleared.add(slot);
       missing += Number(isReady(slot));
     }
   }
-  // Their old tasks stop as soon as there is a node, so no other slot may take their share.
-  const isFull = (): boolean => !hasPlace() || (extra >= surge && missing + waiting >= unavailable);
+  // Their old tasks stop as soon as they are prepared, so no other slot may take their share.
   const outdated = remaining.filter((slot) => isReady(slot) && slot.active.every(isDirty));
   for (const slot of identity === undefined ? outdated : outdated.toReversed()) {
-    if (isFull()) isQueued = true;
+    if (!hasPlace(waiting)) isQueued = true;
     else if (extra < surge) {
       replaceSlot(builder, view, service, slot, status, 'start-first');
       extra++;
     } else {
       replaceSlot(builder, view, service, slot, status, 'stop-first');
-      if (slot.active.some((old) => isIrreplaceable(builder, view, service, old)))
-        [isUnplaced, waiting] = [true, waiting + 1];
-      else missing++;
+      isUnplaced ||= slot.active.some((old) => reasonToKeep(builder, view, service, old) === 'blocked');
+      waiting++;
     }
   }
-  const isOpen = remaining.some(({ active }) => !active.some(awaitsTurn));
+  const isOpen = remaining.some((slot) => !cleared.has(slot) && !slot.active.some(awaitsTurn));
   const counts = `${missing} of ${total} tasks not ready, ${unavailable} allowed`;
   if (isUnplaced) return { isOpen, waitsFor: `a new task cannot be placed beside the old ones (${counts})` };
   if (isQueued && missing > 0 && missing >= unavailable) return { isOpen, waitsFor: counts };
@@ -126,8 +129,13 @@ function extraTasks(view: StateView, service: Service, ending: ReadonlySet<strin
   for (const tasks of Map.groupBy(all, (task) => slotKey(service, task)).values()) {
     const running = tasks.filter((task) => mayBeRunning(view, task)).length;
     const isKept = tasks.some(({ desiredState }) => desiredState !== 'remove');
-    // A task whose restart is delayed will run beside the slot's other active one.
-    extra += Math.max(0, Math.max(running, tasks.filter(isActive).length) - Number(isKept));
+    // A task whose restart is delayed will run beside the slot's other active one, unless it waits for that.
+    const active = tasks.filter(isActive);
+    const beside = active.filter(
+      (task) =>
+        task.desiredState !== 'ready' || !active.some(({ id }) => id === task.delayedStart?.afterTask),
+    );
+    extra += Math.max(0, Math.max(running, beside.length) - Number(isKept));
   }
   return extra;
 }

@@ -1,21 +1,20 @@
 /**
  * Updates one slot from its old tasks to a new one.
  *
- * Stop-first creates the new task in the same plan that stops the old ones, and starts it after they have stopped.
+ * Stop-first stops the old tasks once the new one is prepared or needs their place, and starts it after they have stopped.
  * Start-first stops the old ones only once the new one is up, unless it cannot be placed beside them.
  * In either order, a ready task keeps running while the new one could not start.
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
-import { hasEnded, holdsPlace, isHeldBack, isUp } from '../../model/task-state.ts';
-import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
+import { hasEnded, isHeldBack, isUp } from '../../model/task-state.ts';
+import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { drainingTask } from '../orchestrator/drain.ts';
+import { servesWithoutRuntime } from '../orchestrator/lost-runtime.ts';
 import { awaitsTurn, byCreation, isAvailable, type Slot } from '../orchestrator/slots.ts';
-import { goneAt, lostRivals } from '../replacement/claims.ts';
-import { withCompanions } from '../replacement/companions.ts';
+import { reasonToKeep } from '../replacement/readiness.ts';
 import { mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
 import { blocksReplacement } from '../scheduler/replaced.ts';
-import { couldPlace, couldPlaceGroup, draftSuccessor } from '../scheduler/successor-fit.ts';
 import type { StateView } from '../state/view.ts';
 
 /** Creates the new task for a slot that has none yet. */
@@ -29,44 +28,13 @@ export function replaceSlot(
 ): void {
   const old = slot.finished === null ? slot.active : [slot.finished];
   const isBeside = order === 'start-first' && old.every((task) => mayOverlap(view, service, task, 'update'));
-  const isKept = !isBeside && old.some((task) => isIrreplaceable(builder, view, service, task));
+  const isKept = !isBeside && old.some((task) => isAvailable(view, task));
   replaceTasks(builder, view, service, old, {
     cause: 'update',
     order: isKept ? 'place-first' : order,
     // A task that waits for its turn has no deadline, so the update does not watch it.
     ...(!old.some(awaitsTurn) && { successor: { update: { startedAt } } }),
   });
-}
-
-/**
- * Whether the task is ready, and its successor could not start: no node could take it, or it waits for a lost node.
- * @param successor absent if it has not been created yet.
- */
-export function isIrreplaceable(
-  builder: PlanBuilder,
-  view: StateView,
-  service: Service,
-  old: Task,
-  successor?: Task,
-): boolean {
-  if (!isAvailable(view, old)) return false;
-  const { context } = builder;
-  const draft = draftSuccessor(service, old, context.nowMs);
-  const task = successor ?? draft;
-  const endMs = lostRivals(view, service, task)
-    .map((rival) => goneAt(view, rival, context, task))
-    .find((atMs) => atMs > context.nowMs);
-  if (endMs === undefined) {
-    if (holdsPlace(successor ?? null)) return false;
-    if (couldPlace(builder, view, service, draft) && couldGroupFollow(builder, view, old)) return false;
-  } else if (endMs < Infinity) wakeBy(builder, endMs);
-  builder.blocked.add(service.id);
-  return true;
-}
-
-function couldGroupFollow({ context }: PlanBuilder, view: StateView, old: Task): boolean {
-  const group = withCompanions(view, old);
-  return group.length === 1 || couldPlaceGroup(view, context, group, withCompanions(view, old, 'followers'));
 }
 
 /** The slot's older task that has to stop before `task` can start. */
@@ -111,6 +79,16 @@ export function clearSlot(
 ): void {
   // The orchestrator completes a drain.
   if (drainingTask(view, service, slot.active) !== undefined) return;
+  // The enforcer completes a move away from a lost engine.
+  const [first, second, third] = slot.active;
+  if (
+    first &&
+    second?.desiredState === 'ready' &&
+    !third &&
+    isDirty(first) === isDirty(second) &&
+    servesWithoutRuntime(view, first)
+  )
+    return;
   // The rebalancer completes its own moves.
   if (
     (order === null || order === 'limits') &&
@@ -128,7 +106,7 @@ export function clearSlot(
     order === 'stop-first' || (order !== 'limits' && awaitedTask(view, service, slot, keep) === old);
   if (isUp(keep) || hasEnded(old)) stopTask(builder, view, old, 'update');
   else if (isInTheWay) {
-    if (!isIrreplaceable(builder, view, service, old, keep)) stopTask(builder, view, old, 'update');
+    if (reasonToKeep(builder, view, service, old, keep) === null) stopTask(builder, view, old, 'update');
   } else if (order === 'start-first' && blocksReplacement(view, old, keep, builder.context)) {
     stopTask(builder, view, old, 'update');
     builder.notes.push({

@@ -33,11 +33,12 @@ import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck, isDirtySlot } from './dirty.ts';
 import { readProgress, type UpdateProgress } from './progress.ts';
-import { clearSlot, replaceSlot } from './slot-step.ts';
+import { replaceSlot } from './slot-step.ts';
 import { failureAction } from './failure-action.ts';
 import { isRejectionText, withUpdateWait } from '../../model/status/texts.ts';
 import { hasLimits } from '../../model/workload/rollout-limits.ts';
 import { stepWithinLimits } from './limited.ts';
+import { clearSlots, withLeftovers } from './waiting-successors.ts';
 
 /** Plans the next step of every update. Runs after the orchestrators, which fill slots and restart tasks. */
 export function planUpdates(view: StateView, context: PlanContext): Plan {
@@ -95,12 +96,10 @@ function planService(builder: PlanBuilder, view: StateView, service: Service): v
   const begins = isOver ? dirty.some((slot) => !wasTried(slot, isDirty)) : dirty.length > 0;
   const isHeld = service.dependencyStatus?.hold !== undefined;
   if (!isHeld && (begins || (status !== undefined && !isOver))) {
-    runUpdate(builder, view, service, begin(builder, status, dirty.length), { slots, dirty, isDirty });
-    return;
-  }
-  for (const slot of slots) {
-    if (slot.active.length > 1) clearSlot(builder, view, service, slot, isDirty, null);
-  }
+    const begun = begin(builder, status, dirty.length);
+    const work = { slots, dirty, isDirty: withLeftovers(view, service, begun, dirty, isDirty) };
+    runUpdate(builder, view, service, begun, work);
+  } else clearSlots(builder, view, service, slots, isDirty, null);
 }
 
 /** Whether the slot has an up-to-date task that is active or finished for good. `clearSlot` handles any others. */
@@ -140,10 +139,7 @@ function runUpdate(
   const isLimited = hasLimits(service.spec, config);
   // Plan the cleanup of slots separately, so that it can be discarded if the update stops here.
   const clearing: PlanBuilder = { ...builder, actions: [], notes: [] };
-  for (const slot of work.slots) {
-    if (slot.active.length > 1)
-      clearSlot(clearing, view, service, slot, work.isDirty, isLimited ? 'limits' : config.order);
-  }
+  clearSlots(clearing, view, service, work.slots, work.isDirty, isLimited ? 'limits' : config.order);
   const ending = new Set(
     clearing.actions.flatMap((one) => (one.kind === 'patch-task' ? [one.id as string] : [])),
   );
@@ -184,7 +180,7 @@ function runUpdate(
     if (message !== status.message) next = { ...status, message };
     isOpen = step.isOpen;
   } else isOpen = startSlots(builder, view, service, status, config, progress, work) > 0;
-  if (progress.busy === 0 && !isOpen) next = completion(builder, next, config, progress);
+  if (progress.busy === 0 && !isOpen) next = completion(builder, service, next, config, progress);
   if (next !== service.updateStatus) updateService(builder, { ...service, updateStatus: next });
 }
 
@@ -243,14 +239,19 @@ function startSlots(
 /** The status once no slot is left to change: completed after the last task has been monitored for long enough. */
 function completion(
   builder: PlanBuilder,
+  service: Service,
   status: UpdateStatus,
   config: UpdateConfig,
   progress: UpdateProgress,
 ): UpdateStatus {
   const { nowMs } = builder.context;
   const monitorMs = config.delayMs + config.monitorMs;
-  if (progress.settledAt !== null && !isDue(progress.settledAt, monitorMs, nowMs)) {
-    wakeBy(builder, progress.settledAt + monitorMs);
+  // An automatic rollback may have nothing to replace. It still lasts, so that clients and alerts see its cause.
+  const isAutomatic =
+    isRollback(status) && service.previousSpec === undefined && !isRejectionText(status.message);
+  const settledAt = progress.settledAt ?? (isAutomatic ? status.startedAt : null);
+  if (settledAt !== null && !isDue(settledAt, monitorMs, nowMs)) {
+    wakeBy(builder, settledAt + monitorMs);
     return status;
   }
   return {

@@ -18,6 +18,7 @@ const OCCASIONS = [
   'volumeKept',
   'volumeAbandoned',
   'updateStop',
+  'updateUnpullable',
   'engineLost',
   'budget.drain',
   'budget.preemption',

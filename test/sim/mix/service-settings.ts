@@ -317,13 +317,14 @@ export const serviceSettings = {
 export type ServiceKind = keyof typeof serviceKinds;
 export type ServiceSetting = keyof typeof serviceSettings;
 
-/** A new version of the program. Some crash, and most jobs end. */
+/** A new version of the program. Some crash, some cannot be pulled, and most jobs end. */
 export function version(dice: Dice, isJob: boolean): Part {
   const works = isJob && dice.chance(600) ? ['work', '4000'] : ['run'];
   const command = dice.chance(80) ? ['exit', '1'] : works;
+  const [forceUpdate, number] = [dice.below(2), dice.below(1_000_000)];
   return task({
-    forceUpdate: dice.below(2),
-    container: { command, env: [`VERSION=${dice.below(1_000_000)}`] },
+    forceUpdate,
+    container: { command: number % 16 === 0 ? ['unpullable'] : command, env: [`VERSION=${number}`] },
   });
 }
 

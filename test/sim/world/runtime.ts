@@ -50,6 +50,11 @@ export function namedVolumes({ member }: Container): (Mount & { readonly source:
 
 const hangable: readonly FakeCall[] = ['prepare', 'create', 'start', 'stop', 'remove', 'inspect', 'list'];
 
+/** Marked by its command, since a process has no image. */
+export function isUnpullable({ container }: Task['spec']): boolean {
+  return container.command?.[0] === 'unpullable';
+}
+
 /** An engine; it outlives the workers that use it. */
 export class Engine {
   readonly state: EngineState = { delayMaxMs: 0, failure: 0 };
@@ -135,7 +140,11 @@ export class Engine {
     };
     return {
       kind,
-      prepare: (task: Task, signal) => around('prepare', () => fake.prepare(task, signal)),
+      prepare: (task: Task, signal) =>
+        around('prepare', async () => {
+          await fake.prepare(task, signal);
+          if (isUnpullable(task.spec)) throw new SwarmdError('NOT_FOUND', 'no such image');
+        }),
       create: (task: Task, setup: TaskSetup, signal) =>
         around('create', () => this.#create(task, setup, signal)),
       start: (taskId, signal) => around('start', () => fake.start(taskId, signal)),

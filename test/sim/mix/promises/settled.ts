@@ -4,6 +4,7 @@ import { healthViewOf, listTasks } from '../../../../src/manager/api/services.ts
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ServiceView } from '../../../../src/model/api.ts';
 import type { TaskView } from '../../../../src/model/status/conditions.ts';
+import { isUnpullable } from '../../world/runtime.ts';
 import { isWanted, type Ledger, type Run, slotOf } from '../ledger.ts';
 
 /** Waits that end only when the operator, or another service, does something. */
@@ -70,11 +71,12 @@ function shortfall(service: ServiceView, wanted: readonly TaskView[], runs: read
   return runs.some(isOutdated) ? 'runs an old version' : null;
 }
 
-/** Whether the task's program exits at once, or that of a task that it shares with. */
+/** Whether the task's program exits at once or cannot be pulled, or that of a task that it shares with. */
 export function crashes(store: Store, { spec }: Pick<TaskView, 'spec'>): boolean {
   const providers = (spec.shares ?? []).flatMap(({ service }) => store.byName('service', service) ?? []);
   return (
     spec.container.command?.[0] === 'exit' ||
+    isUnpullable(spec) ||
     providers.some(({ id }) =>
       [...store.tasksOfService(id)].some((task) => isWanted(task) && crashes(store, task)),
     )
@@ -98,6 +100,11 @@ function explanation(
   const [health] = service.conditions ?? [];
   if (lastingForServices.includes(health?.reason ?? '')) return health?.reason;
   if (health?.type !== 'Available' && wanted.some((task) => crashes(store, task))) return 'Crashing';
+  // A rejected task keeps its slot until its restart delay is over.
+  const isRejected = ({ desiredState, spec }: TaskView): boolean =>
+    desiredState === 'ready' && isUnpullable(spec);
+  if (health?.type !== 'Available' && [...store.tasksOfService(service.id)].some(isRejected))
+    return 'Rejected';
   const awaitsData = wanted.some((task) => lacksVolume(ledger, task));
   if (awaitsData && health?.reason === 'SlowStart') return 'VolumeDeleted';
   const isNodeClosed = [...store.all('node')].some(

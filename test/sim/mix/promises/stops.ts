@@ -1,7 +1,7 @@
 /**
  * The stops that a healthy task is spared:
  * - by a drain, a rebalancing or a preemption that leaves less than its disruption budget;
- * - by an update to a spec that cannot start;
+ * - by an update to a spec that cannot start, or cannot be pulled by a successor that needs nobody's place;
  * - because its engine does not respond, although its volume binds it to that node.
  *
  * A stop is judged when the managers decide it, by what they could know. The verdict counts once the container gets its
@@ -11,6 +11,7 @@ import type { Store } from '../../../../src/manager/state/store.ts';
 import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../../../../src/model/objects.ts';
 import type { TaskSpec } from '../../../../src/model/spec.ts';
 import type { TaskCount } from '../../../../src/model/workload/rollout.ts';
+import { isUnpullable } from '../../world/runtime.ts';
 import { describeRun, isWanted, type Ledger, type PromiseCheck } from '../ledger.ts';
 import { FOREIGN_ARCHITECTURE } from '../service-settings.ts';
 import { type StopCause, stopCause } from './stop-cause.ts';
@@ -72,6 +73,8 @@ export function stops(ledger: Ledger): PromiseCheck {
   const causes = new Map<string, StopCause>();
   /** The index of the entry that reported each task as running. */
   const runningAt = new Map<string, number>();
+  /** The tasks that an entry has left without a node. */
+  const unplaced = new Set<string>();
   const verdicts = new Map<string, string>();
 
   function judge(store: Store, task: Task, cause: StopCause, serves: (task: Task) => boolean): string | null {
@@ -84,6 +87,11 @@ export function stops(ledger: Ledger): PromiseCheck {
       return isBoundToNode(task.spec) ? 'cannot start: its volume is on the failed engine' : null;
     if (cause === 'update') {
       ledger.count('check.updateStop');
+      const successors = slot.filter((one) => isWanted(one) && (task.slot > 0 || one.nodeId === task.nodeId));
+      const isFutile = ({ id, spec }: Task): boolean => isUnpullable(spec) && !unplaced.has(id);
+      const wasReady = runningAt.get(task.id) !== task.meta.version - 1;
+      if (wasReady && successors.length > 0 && successors.every(isFutile))
+        return 'cannot start: the next task cannot be pulled';
       const next = slot.filter(isWanted).map(({ spec }) => startProblem(store, spec));
       const [problem = null] =
         next.length === 0 && task.slot === 0 ? [startProblem(store, service.spec.task)] : next;
@@ -119,6 +127,13 @@ export function stops(ledger: Ledger): PromiseCheck {
         causes.set(task.id, cause);
         const verdict = judge(store, task, cause, serves);
         if (verdict !== null) verdicts.set(task.id, verdict);
+      }
+      for (const { table, after } of changes) {
+        if (table !== 'task' || after === null || !isUnpullable(after.spec)) continue;
+        if (['new', 'pending'].includes(after.status.state)) unplaced.add(after.id);
+        else unplaced.delete(after.id);
+        if (after.status.state === 'rejected' && after.update && after.delayedStart)
+          ledger.count('check.updateUnpullable');
       }
     },
     stopping(run) {

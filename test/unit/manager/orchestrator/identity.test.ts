@@ -148,14 +148,15 @@ test('slots below the partition keep their spec, even through a restart, until i
 });
 
 for (const fate of ['unhealthy', 'failed', 'rejected', 'hang'] as const) {
-  test(`an update whose task is ${fate} harms one slot, and an update or a rollback repairs it`, () => {
+  test(`an update whose task is ${fate} harms at most one slot, and an update or a rollback repairs it`, () => {
     for (const image of ['app', 'v3']) {
       const cluster = members();
       cluster.fate = ({ spec }) => (spec.container.image === 'bad' ? fate : 'run');
       cluster.settle();
       cluster.updateImage('bad');
       cluster.advance(MINUTE);
-      assert.deepEqual(images(cluster), ['app', 'app']);
+      const isPrepared = fate === 'unhealthy' || fate === 'failed';
+      assert.deepEqual(images(cluster), isPrepared ? ['app', 'app'] : ['app', 'app', 'app']);
       if (image === 'app') cluster.rollback();
       else cluster.updateImage(image);
       cluster.advance(MINUTE);

@@ -362,6 +362,8 @@ test('an update whose starting task is preempted takes no further slot meanwhile
     cluster.fate = (task) => (task.spec.container.image === 'new' ? 'hang' : 'run');
     cluster.updateImage('new', 'web');
     cluster.settle();
+    cluster.report(cluster.active('web').find((task) => task.update) ?? assert.fail(), 'ready');
+    cluster.settle();
     run(cluster, { top: spec(1, order === 'stop-first' ? 2 : 1) });
     cluster.advance(60_000);
     assert.deepEqual(victims(cluster), ['web'], order);

@@ -121,8 +121,8 @@ describe('what counts against a quota', () => {
     await cluster.run(1);
     await update('web', sized(0.5, 'stuck'));
     await cluster.run(2);
-    assert.equal((await used()).nanoCpus, 6.5e9);
-    await assert.rejects(create('other', sized(6)), /exceeded for CPUs: used 6.5, wanted 12.5, allowed 8/);
+    assert.equal((await used()).nanoCpus, 8e9);
+    await assert.rejects(create('other', sized(6)), /exceeded for CPUs: used 8, wanted 14, allowed 8/);
     await update('web', sized(0.5));
     await cluster.run(20);
     await create('other', sized(6));

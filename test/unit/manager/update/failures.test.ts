@@ -55,7 +55,8 @@ for (const fate of ['rejected', 'failed', 'complete'] as const) {
       `update paused due to failure or early termination of task ${failedTask(cluster)}`,
     );
     cluster.advance(600_000);
-    assert.deepEqual(imagesWanted(cluster), ['app', 'app', 'app', 'bad']);
+    const kept = fate === 'rejected' ? ['app'] : [];
+    assert.deepEqual(imagesWanted(cluster), [...kept, 'app', 'app', 'app', 'bad']);
     assert.equal(cluster.service().updateStatus?.state, 'paused');
   });
 }
@@ -193,8 +194,8 @@ test('a failed update without a previous spec is paused even where rollback is a
 });
 
 test('a paused update resumes with the same spec, and counts failures afresh over the remaining slots', () => {
-  const cluster = clusterWith({});
-  spoil(cluster, 'rejected');
+  const cluster = clusterWith({ delayMs: 1 });
+  spoil(cluster, 'failed');
   cluster.updateImage('bad');
   cluster.settle();
   assert.equal(cluster.service().updateStatus?.state, 'paused');

@@ -1,0 +1,111 @@
+/** A ready task stops only for a successor that is prepared, and that no claim blocks. */
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
+import type { ServiceSpec } from '../../../../src/model/spec.ts';
+import type { FakeCluster, TaskFate } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
+import { changeNode, currentCluster, images, replicated } from '../../../support/fixtures/rollout.ts';
+
+function failedUpdate(settings: Partial<ServiceSpec>, fate: TaskFate = 'rejected'): FakeCluster {
+  const cluster = currentCluster();
+  cluster.create({ mode: replicated(2), ...settings });
+  cluster.settle();
+  const old = cluster.up();
+  cluster.fate = ({ spec }) => (spec.container.image === 'new' ? fate : 'run');
+  cluster.updateImage('new');
+  cluster.advance(fate === 'hang' ? 3_600_000 : 90_000);
+  assert.deepEqual(cluster.up(), old);
+  return cluster;
+}
+
+function finishOneByOne(cluster: FakeCluster): void {
+  cluster.fate = () => 'run';
+  cluster.afterApply = () => {
+    assert.notEqual(cluster.up().length, 0);
+    assert.ok(cluster.tasks().filter(({ status }) => status.state === 'running').length <= 2);
+  };
+  cluster.advance(90_000);
+  assert.deepEqual(images(cluster), ['new', 'new']);
+}
+
+const kinds: Record<string, Partial<ServiceSpec>> = {
+  'stop-first': {},
+  global: { mode: { kind: 'global' } },
+  limited: { update: { ...defaultUpdateConfig, maxUnavailable: 1 } },
+  ordered: { identity: { start: 'ordered' } },
+  fenced: { task: makeTaskSpec({ whenCutOff: 'stop' }) },
+};
+
+for (const [kind, settings] of Object.entries(kinds))
+  for (const fate of ['rejected', 'hang'] as const)
+    it(`an update (${kind}) that cannot prepare (${fate}) pauses, stops nothing, and can resume`, () => {
+      const cluster = failedUpdate(settings, fate);
+      assert.equal(cluster.service().updateStatus?.state, 'paused');
+      cluster.update((spec) => spec);
+      finishOneByOne(cluster);
+    });
+
+it('an automatic rollback leaves only the old tasks', () => {
+  const cluster = failedUpdate({ update: { ...defaultUpdateConfig, failureAction: 'rollback' } });
+  assert.equal(cluster.service().updateStatus?.state, 'rollback_completed');
+  assert.deepEqual(cluster.active(), cluster.up());
+});
+
+it('an update that continued past its failures changes one slot at a time once the image is there', () => {
+  finishOneByOne(failedUpdate({ update: { ...defaultUpdateConfig, failureAction: 'continue' } }));
+});
+
+it("a sharer that starts during its provider's paused update uses the task that runs", () => {
+  const cluster = failedUpdate(
+    { mode: replicated(1), task: makeTaskSpec({ placement: { constraints: ['node.id==n1'] } }) },
+    'hang',
+  );
+  const task = makeTaskSpec({ shares: [{ kind: 'network', service: 'svc' }] });
+  cluster.create({ name: 'web', mode: replicated(1), task }, 'web');
+  cluster.advance(1_000);
+  assert.equal(cluster.up('web')[0]?.providers?.[0]?.taskId, cluster.up()[0]?.id);
+});
+
+it("an update onto another service's volume stops nothing, until that service leaves it", () => {
+  const cluster = currentCluster(1);
+  const writing = (name: string) =>
+    makeTaskSpec({
+      whenCutOff: 'stop',
+      container: {
+        image: name,
+        mounts: [{ type: 'volume', source: `${name}-{{.Task.Slot}}`, target: '/d', readOnly: false }],
+      },
+    });
+  const running = () => ['a', 'b'].map((id) => cluster.up(id)[0]?.spec.container.image);
+  for (const name of ['a', 'b']) cluster.create({ name, mode: replicated(1), task: writing(name) }, name);
+  cluster.settle();
+  cluster.update((spec) => ({ ...spec, task: writing('b') }), 'a');
+  cluster.advance(90_000);
+  assert.deepEqual(running(), ['a', 'b']);
+  cluster.update((spec) => ({ ...spec, task: writing('a') }), 'b');
+  cluster.advance(90_000);
+  assert.deepEqual(running(), ['b', 'a']);
+});
+
+for (const [event, nodeId] of [
+  ['the pull succeeds', 'n2'],
+  ['the engine returns', 'n1'],
+])
+  it(`a task without its engine serves beside a rejected successor until ${event}`, () => {
+    const cluster = currentCluster();
+    cluster.create({ mode: replicated(1) });
+    cluster.settle();
+    const [old, { description }] = [cluster.up(), cluster.node('n1')];
+    cluster.fate = (task) => (task.nodeId === 'n2' ? 'rejected' : 'run');
+    changeNode(cluster, 'n1', { description: { runtimes: [] } });
+    cluster.advance(90_000);
+    assert.deepEqual(cluster.up(), old);
+    if (nodeId === 'n1') changeNode(cluster, 'n1', { description });
+    else cluster.fate = () => 'run';
+    cluster.advance(90_000);
+    assert.deepEqual(
+      cluster.active().map((task) => [task.nodeId, task.status.state]),
+      [[nodeId, 'running']],
+    );
+  });
