@@ -79,6 +79,11 @@ export interface ServiceView extends Service {
   readonly conditions?: ServiceConditions;
 }
 
+export interface Warned {
+  /** About the tasks that the change stops, and that nothing replaces. */
+  readonly warnings?: readonly string[];
+}
+
 /** A service with the leader's autoscaling measurement, if there is one. */
 export interface ScaledView extends ServiceView {
   readonly autoscaling?: AutoscaleView;
@@ -336,7 +341,10 @@ export interface ApiMethods
 
   'node.list': { params: AtTime; result: NodeView[] };
   'node.inspect': { params: { ref: string } & AtTime; result: NodeView };
-  'node.update': { params: { ref: string; version: number; spec: NodeSpec } & Keyed; result: NodeView };
+  'node.update': {
+    params: { ref: string; version: number; spec: NodeSpec } & Keyed;
+    result: NodeView & Warned;
+  };
   'node.remove': { params: { ref: string; force: boolean } & Keyed; result: RemovedNode | null };
 
   /** A dry run of losing and draining nodes, given by ref. */
@@ -350,7 +358,7 @@ export interface ApiMethods
   'service.inspect': { params: { ref: string } & AtTime; result: ServiceView };
   'service.update': {
     params: { ref: string; version: number; spec: ServiceSpec } & WithRegistryAuth & Keyed;
-    result: ServiceView;
+    result: ServiceView & Warned;
   };
   'service.rollback': { params: { ref: string; version: number } & Keyed; result: ServiceView };
   'service.promote': { params: { ref: string; version: number } & Keyed; result: ServiceView };

@@ -9,6 +9,7 @@ import { parseClusterSpec, parseNodeSpec } from '../../model/validation/objects.
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../pki/join-token.ts';
 import { nodeCertificateLifetimeMs } from '../../pki/certificate-authority.ts';
 import { createUnlockKey } from '../../pki/unlock-key.ts';
+import { nodeStopWarnings } from '../forecast/stop-warnings.ts';
 import { removalWarnings } from '../replacement/holds.ts';
 import { removeNodeVolumes } from '../scheduler/volume-records.ts';
 import type { Action } from '../state/actions.ts';
@@ -40,7 +41,7 @@ export async function updateNode(
   context: NodeApiContext,
   params: ApiParams<'node.update'>,
   signal: AbortSignal,
-): Promise<NodeView> {
+): Promise<ApiResult<'node.update'>> {
   const node = findNode(context.view, params.ref);
   // Docker's API and older clients know neither taints nor forced drains, and must not remove them.
   const { taints = node.spec.taints ?? [], ...rest } = withoutEndedForce({
@@ -52,10 +53,20 @@ export async function updateNode(
   if (params.version !== node.meta.version) {
     throw outOfSequence('node', node.description.hostname, params.version, node.meta.version);
   }
+  const warnings = nodeStopWarnings(context.view, node, { ...node, spec }, context.nowMs());
+  return { ...(await writeSpec(context, node, spec, signal)), ...(warnings.length > 0 && { warnings }) };
+}
+
+async function writeSpec(
+  context: NodeApiContext,
+  node: ClusterNode,
+  spec: NodeSpec,
+  signal: AbortSignal,
+): Promise<NodeView> {
   if (spec.role === 'manager' && node.spec.role === 'worker') return promoteNode(context, node, spec, signal);
   if (spec.role === 'worker' && node.manager !== undefined) return demoteNode(context, node, spec, signal);
   const object = { ...node, spec };
-  await commit(context, [{ kind: 'update', table: 'node', object, expect: params.version }], signal);
+  await commit(context, [{ kind: 'update', table: 'node', object, expect: node.meta.version }], signal);
   return inspectNode(context, node.id);
 }
 

@@ -1,7 +1,7 @@
 /** API methods of services and tasks. */
 import { SwarmdError } from '../../base/errors.ts';
 import { isObject } from '../../base/is-object.ts';
-import type { ApiParams, AutoscaleView, ServiceView } from '../../model/api.ts';
+import type { ApiParams, AutoscaleView, ServiceView, Warned } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
@@ -32,6 +32,7 @@ import type { ApiContext } from './context.ts';
 import { credentialActions } from './credentials.ts';
 import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
+import { serviceStopWarnings } from '../forecast/stop-warnings.ts';
 import { findNode, findService, findTask, requireFreeName } from './lookup.ts';
 import { withVolumeWarnings } from './volume-views.ts';
 import { mapRouteFiles } from '../../model/routes/files.ts';
@@ -103,12 +104,14 @@ export async function updateService(
   context: ApiContext,
   params: ApiParams<'service.update'>,
   signal: AbortSignal,
-): Promise<ServiceView> {
+): Promise<ServiceView & Warned> {
   const current = findService(context.view, params.ref);
   const next = updatedService(context, current, withPushedImages(context.view, params.spec, current.spec));
   requireVersion(current, params.version);
   const credentials = credentialActions(context.view, next, params.registryAuth ?? null);
-  return await replace(context, current, next, signal, credentials);
+  const warnings = serviceStopWarnings(context.view, next);
+  const updated = await replace(context, current, next, signal, credentials);
+  return warnings.length === 0 ? updated : { ...updated, warnings };
 }
 
 /**

@@ -28,6 +28,7 @@ import { removal, serviceOf } from '../api/services.ts';
 import { cancelRemovals } from '../dependencies/networks.ts';
 import type { DraftStore } from '../forecast/forecast.ts';
 import type { Action } from '../state/actions.ts';
+import { serviceStopWarnings } from '../forecast/stop-warnings.ts';
 import type { StateView } from '../state/view.ts';
 import { startUpdate } from '../update/start.ts';
 import { describeChanges, planDigest } from './changes.ts';
@@ -116,7 +117,11 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     revision: view.get('stack', stack)?.revision ?? 0,
     digest: planDigest(view, request, plan),
     changes: describeChanges(view, plan, written, pruned),
-    warnings: [...plan.warnings, ...followWarnings(view, request)],
+    warnings: [
+      ...plan.warnings,
+      ...followWarnings(view, request),
+      ...written.values().flatMap((service) => serviceStopWarnings(view, service)),
+    ],
   };
   const changes = (): Action[] => objectActions(view, request, plan, { networks, written, pruned });
   return {

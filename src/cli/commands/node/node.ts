@@ -101,7 +101,8 @@ async function setRole(
   const { hostname } = node.description;
   if (node.spec.role === role) return `Node ${hostname} is already a ${role}.`;
   const params = { ref: node.id, version: node.meta.version, spec: { ...node.spec, role } };
-  await api.call('node.update', params, { signal: cli.interrupt });
+  const updated = await api.call('node.update', params, { signal: cli.interrupt });
+  for (const warning of updated.warnings ?? []) printError(cli, `warning: ${warning}`);
   return role === 'manager'
     ? `Node ${hostname} promoted to a manager in the swarm.`
     : `Manager ${hostname} demoted in the swarm.`;
@@ -261,6 +262,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
         );
       });
       printLine(cli, args[0] ?? '');
+      for (const warning of updated.warnings ?? []) printError(cli, `warning: ${warning}`);
       if (availability === 'drain') await followDrain(cli, api, updated, flags.bool('wait') === true);
       return 0;
     });

@@ -70,8 +70,16 @@ export async function createService(
   return { status: 201, body: { ID: id, Warnings: warningsFor(spec, []) } };
 }
 
-function warningsFor(spec: ServiceSpec, previous: readonly ServiceSpec[]): string[] | null {
-  const warnings = specWarnings([spec], previous, '--volume-affinity required with "swarmd service update"');
+function warningsFor(
+  spec: ServiceSpec,
+  previous: readonly ServiceSpec[],
+  more: readonly string[] = [],
+): string[] | null {
+  const warnings = specWarnings(
+    [spec],
+    previous,
+    '--volume-affinity required with "swarmd service update"',
+  ).concat(more);
   return warnings.length === 0 ? null : warnings;
 }
 
@@ -158,8 +166,12 @@ export async function updateService(
   requireSameKind(current, read);
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
-  await swarm.call('service.update', { ref, version, spec, ...credentialsOf(request) }, signal);
-  return { status: 200, body: { Warnings: warningsFor(spec, [current.spec]) } };
+  const { warnings } = await swarm.call(
+    'service.update',
+    { ref, version, spec, ...credentialsOf(request) },
+    signal,
+  );
+  return { status: 200, body: { Warnings: warningsFor(spec, [current.spec], warnings) } };
 }
 
 function requirePrevious({ id, previousSpec }: ServiceView): void {

@@ -1,0 +1,80 @@
+/** What a command says when its change stops tasks that nothing replaces. Cheap enough for every call, unlike a forecast. */
+import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import { isGlobal } from '../../model/placement/service-mode.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
+import { nodeMismatch } from '../orchestrator/constraint-enforcer.ts';
+import { nodeVerdict } from '../orchestrator/global.ts';
+import { isDrained } from '../orchestrator/node-fit.ts';
+import { isAvailable } from '../orchestrator/slots.ts';
+import { withCompanions } from '../replacement/companions.ts';
+import { reserveRoom } from '../scheduler/successor-fit.ts';
+import { clusterUsage } from '../scheduler/usage.ts';
+import type { StateView } from '../state/view.ts';
+import type { DraftStore } from './forecast.ts';
+
+/** Judges by the new spec, also while dependencies hold it back. */
+function suitsNoNode(view: StateView, { dependencyStatus: _held, ...service }: Service): boolean {
+  const verdictOf = nodeVerdict(view, service);
+  return [...view.all('node')].every((node) => verdictOf(node) === 'stop');
+}
+
+/** For a service that is about to be stored. No refusal, since this is also how a global service is turned off. */
+export function serviceStopWarnings(view: StateView, next: Service): string[] {
+  const { mode, name, task } = next.spec;
+  if (mode.kind !== 'global' || deepEqual(view.get('service', next.id)?.spec.task.placement, task.placement))
+    return [];
+  const serves = [...view.tasksOfService(next.id)].some((one) => isAvailable(view, one));
+  return serves && suitsNoNode(view, next)
+    ? [
+        `no available node matches the placement of global service ${name}, so all its tasks stop. If that is a mistake, run "swarmd service rollback ${name}"`,
+      ]
+    : [];
+}
+
+/** For a node that is about to be stored. */
+export function nodeStopWarnings(
+  store: DraftStore,
+  before: ClusterNode,
+  after: ClusterNode,
+  nowMs: number,
+): string[] {
+  const leaves = (node: ClusterNode, task: Task): boolean =>
+    isDrained(node) || nodeMismatch(node, task) !== null;
+  const evicted = [...store.tasksOfNode(after.id)].filter(
+    (task) => isAvailable(store, task) && leaves(after, task) && !leaves(before, task),
+  );
+  if (evicted.length === 0) return [];
+  const names = new Set<string>();
+  store.tentatively(nowMs, (apply) => {
+    apply([{ kind: 'update', table: 'node', object: after, expect: before.meta.version }]);
+    for (const task of withoutRoom(store, evicted, nowMs)) names.add(task.serviceAnnotations.name);
+  });
+  if (names.size === 0) return [];
+  return [
+    `tasks of ${[...names].sort().join(', ')} have to leave ${after.description.hostname}, and no other node can take them now`,
+  ];
+}
+
+function withoutRoom(view: StateView, evicted: readonly Task[], nowMs: number): Task[] {
+  const usage = view.derived(clusterUsage);
+  const undecided = new Set(evicted);
+  const left: Task[] = [];
+  usage.attempt(() => {
+    for (const task of evicted) {
+      const home = usage.get(task.nodeId);
+      if (home !== undefined) usage.displace(home, task);
+    }
+    for (const task of undecided) {
+      const service = view.get('service', task.serviceId);
+      if (service === undefined) continue;
+      if (isGlobal(service)) {
+        if (suitsNoNode(view, service)) left.push(task);
+        continue;
+      }
+      const group = withCompanions(view, task).filter(({ slot }) => slot > 0);
+      for (const one of group) undecided.delete(one);
+      if (!reserveRoom(view, { nowMs }, group)) left.push(...group);
+    }
+  });
+  return left;
+}

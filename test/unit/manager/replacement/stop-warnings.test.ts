@@ -1,0 +1,71 @@
+/** A change that stops tasks which nothing replaces says so. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SUPPORTED_FEATURE_LEVEL } from '../../../../src/base/feature-level.ts';
+import type { NodeSpec } from '../../../../src/model/spec.ts';
+import { makeNode } from '../../../support/fixtures/planner.ts';
+import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
+
+const agent = (role: string) =>
+  target(
+    `services: {agent: {image: a, deploy: {mode: global, placement: {constraints: [node.labels.x${role}]}}}}`,
+  );
+
+test('a constraint that turns a global service off warns once, in a deploy and in an update', async () => {
+  const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+  const deploy = async (condition: string): Promise<string> => {
+    const { warnings } = await cluster.apply(agent(condition));
+    await cluster.run(2);
+    return warnings.join();
+  };
+  const warning = /global service shop_agent, so all its tasks stop/;
+  await deploy('!=a');
+  assert.equal(await deploy('!=b'), '');
+  assert.match(await deploy('==a'), warning);
+  assert.equal(await deploy('==b'), '');
+  const { spec } = cluster.service('shop_agent');
+  await deploy('!=a');
+  const { id, meta } = cluster.service('shop_agent');
+  const { warnings = [] } = await cluster.call('service.update', { ref: id, version: meta.version, spec });
+  assert.match(warnings.join(), warning);
+});
+
+const changes: [string, Partial<NodeSpec>, string | undefined][] = [
+  ['a harmless label', { labels: { y: 'a' } }, undefined],
+  ['a label', { labels: { x: 'a' } }, 'shop_agent, shop_picky'],
+  ['a drain', { availability: 'drain' }, 'shop_agent, shop_db, shop_picky'],
+  [
+    'a taint',
+    { taints: [{ key: 'k', value: 'v', effect: 'no-execute' }] },
+    'shop_agent, shop_db, shop_picky',
+  ],
+];
+
+for (const [what, change, names] of changes)
+  test(`${what} names the services that no other node can take`, async () => {
+    const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+    const placement = 'placement: {constraints: [node.labels.x!=a]}';
+    await cluster.apply(
+      target(`
+volumes: {data: {}}
+services:
+  web: {image: a}
+  logs: {image: a, deploy: {mode: global}}
+  agent: {image: a, deploy: {mode: global, ${placement}}}
+  picky: {image: a, deploy: {${placement}}}
+  db: {image: a, volumes: ["data:/d"], deploy: {placement: {x-volume-affinity: required}}}`),
+    );
+    await cluster.run(2);
+    const object = makeNode('n2', {
+      spec: { labels: { x: 'a' } },
+      description: { featureLevel: SUPPORTED_FEATURE_LEVEL },
+    });
+    cluster.log.apply([{ kind: 'create', table: 'node', object }]);
+    const { meta, spec } = cluster.store.get('node', 'n1') ?? assert.fail();
+    const { warnings } = await cluster.call('node.update', {
+      ref: 'n1',
+      version: meta.version,
+      spec: { ...spec, ...change },
+    });
+    assert.equal(warnings?.join().replace(/^tasks of (.*) have to leave .*/, '$1'), names);
+  });
