@@ -111,7 +111,8 @@ function isDelayed(builder: PlanBuilder, view: StateView, service: Service, task
     return false;
   const { endpointSpec } = withSelectorDraining(view, before);
   const drainMs = taskDraining(endpointSpec, drainingOf(service.spec))?.drainMs ?? 0;
-  // An update may have kept the old task until there was a node for this one.
-  const fromMs = task.update === undefined ? createdAt : Math.max(createdAt, before.meta.updatedAt);
+  // An update may have kept the old task until this one was prepared.
+  const isRestart = task.update === undefined && task.specVersion === before.specVersion;
+  const fromMs = isRestart ? createdAt : Math.max(createdAt, before.meta.updatedAt);
   return isWithin(fromMs, STOP_WAIT_MS + drainMs);
 }

@@ -56,6 +56,22 @@ it('an update that continued past its failures changes one slot at a time once t
   finishOneByOne(failedUpdate({ update: { ...defaultUpdateConfig, failureAction: 'continue' } }));
 });
 
+it('a restart whose pull took long still waits for the old task to stop', () => {
+  const cluster = failedUpdate({
+    mode: replicated(1),
+    update: { ...defaultUpdateConfig, failureAction: 'continue' },
+  });
+  cluster.fate = () => 'hang';
+  cluster.advance(600_000);
+  cluster.fate = () => 'run';
+  cluster.stopsAtOnce = false;
+  cluster.advance(1_000);
+  assert.deepEqual(
+    cluster.active().map(({ desiredState }) => desiredState),
+    ['ready'],
+  );
+});
+
 it("a sharer that starts during its provider's paused update uses the task that runs", () => {
   const cluster = failedUpdate(
     { mode: replicated(1), task: makeTaskSpec({ placement: { constraints: ['node.id==n1'] } }) },
