@@ -109,7 +109,11 @@ export const importRules: readonly ImportRule[] = [
   },
   // These ask the scheduler where a task would go.
   {
-    files: ['manager/orchestrator/rebalance.ts', 'manager/orchestrator/lost-runtime.ts'],
+    files: [
+      'manager/orchestrator/rebalance.ts',
+      'manager/orchestrator/lost-runtime.ts',
+      'manager/orchestrator/handover.ts',
+    ],
     mayImport: [...ORCHESTRATION, 'manager/scheduler/**'],
     pure: true,
   },

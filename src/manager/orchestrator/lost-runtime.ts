@@ -11,7 +11,7 @@ import { isUp } from '../../model/task-state.ts';
 import { overlapObstacle } from '../../model/workload/exclusivity.ts';
 import { isExclusive } from '../replacement/claims.ts';
 import { withCompanions } from '../replacement/companions.ts';
-import { isPrepared } from '../replacement/readiness.ts';
+import { isPrepared } from './handover.ts';
 import { mayRestart } from '../replacement/restart-policy.ts';
 import { reserveRoom } from '../scheduler/successor-fit.ts';
 import { clusterUsage } from '../scheduler/usage.ts';

@@ -25,9 +25,7 @@ function isRelevant(before: Task, after: Task): boolean {
     was.error !== is.error ||
     // An old task stops once its successor is prepared, or turns out to need its place.
     (after.delayedStart !== undefined && is.state === 'pending' && was.message !== is.message) ||
-    ((after.delayedStart ?? after.update) !== undefined &&
-      was.state !== is.state &&
-      (is.state === 'ready' || is.state === 'starting')) ||
+    (after.desiredState === 'ready' && is.state === 'ready' && was.state !== 'ready') ||
     (was.state !== is.state && (is.state === 'running' || isTerminalState(is.state)))
   );
 }

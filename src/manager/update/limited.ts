@@ -13,7 +13,7 @@ import { foundNoNode, isActive } from '../../model/task-state.ts';
 import { isZero, updateLimits } from '../../model/workload/rollout-limits.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
-import { reasonToKeep } from '../replacement/readiness.ts';
+import { reasonToKeep } from '../orchestrator/handover.ts';
 import { mayOverlap, stopTask } from '../replacement/replace.ts';
 import type { StateView } from '../state/view.ts';
 import { awaitedTask, blockingTask, replaceSlot } from './slot-step.ts';

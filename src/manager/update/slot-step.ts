@@ -12,7 +12,7 @@ import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { drainingTask } from '../orchestrator/drain.ts';
 import { servesWithoutRuntime } from '../orchestrator/lost-runtime.ts';
 import { awaitsTurn, byCreation, isAvailable, type Slot } from '../orchestrator/slots.ts';
-import { reasonToKeep } from '../replacement/readiness.ts';
+import { reasonToKeep } from '../orchestrator/handover.ts';
 import { mayOverlap, replaceTasks, stopTask } from '../replacement/replace.ts';
 import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../state/view.ts';

@@ -88,7 +88,8 @@ export function stops(ledger: Ledger): PromiseCheck {
     if (cause === 'update') {
       ledger.count('check.updateStop');
       const successors = slot.filter((one) => isWanted(one) && (task.slot > 0 || one.nodeId === task.nodeId));
-      const isFutile = ({ id, spec }: Task): boolean => isUnpullable(spec) && !unplaced.has(id);
+      const isFutile = ({ id, spec, desiredState }: Task): boolean =>
+        desiredState === 'ready' && isUnpullable(spec) && !unplaced.has(id);
       const wasReady = runningAt.get(task.id) !== task.meta.version - 1;
       if (wasReady && successors.length > 0 && successors.every(isFutile))
         return 'cannot start: the next task cannot be pulled';

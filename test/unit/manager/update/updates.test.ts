@@ -119,16 +119,13 @@ test('start-first: the old task is stopped once the new one runs and is healthy'
   assert.deepEqual(imagesUp(cluster), ['app', 'next']);
 });
 
-test('an update that turns to stop-first half way stops the old task once the new one is prepared', () => {
+test('an update that turns to stop-first half way stops the old task without waiting for the new one', () => {
   const cluster = clusterWith({ order: 'start-first' }, { replicas: 1 });
   cluster.fate = (task) => (task.spec.container.image === 'next' ? 'hang' : 'run');
   cluster.updateImage('next');
   cluster.settle();
   assert.equal(cluster.active().length, 2);
   cluster.update((spec) => ({ ...spec, update: { ...spec.update, order: 'stop-first' } }));
-  cluster.settle();
-  assert.equal(cluster.up().length, 1);
-  cluster.report(cluster.active().find(({ update }) => update) ?? assert.fail(), 'starting');
   cluster.settle();
   assert.deepEqual(
     cluster.active().map((task) => task.spec.container.image),

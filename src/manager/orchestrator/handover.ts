@@ -5,17 +5,24 @@
 import type { Service, Task } from '../../model/objects.ts';
 import { writtenVolumes } from '../../model/placement/local-volumes.ts';
 import { AWAITS_PLACE_MESSAGE, AWAITS_VOLUME_MESSAGE } from '../../model/status/texts.ts';
-import { compareTaskStates, foundNoNode, hasEnded, holdsPlace, isDesired } from '../../model/task-state.ts';
-import { isDue } from '../orchestrator/deadline.ts';
-import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
-import { isAvailable } from '../orchestrator/slots.ts';
+import {
+  compareTaskStates,
+  foundNoNode,
+  hasEnded,
+  holdsPlace,
+  isDesired,
+  isReleased,
+} from '../../model/task-state.ts';
+import { isDue } from './deadline.ts';
+import { type PlanBuilder, wakeBy } from './plan-builder.ts';
+import { isAvailable } from './slots.ts';
 import { fitsNow } from '../scheduler/replaced.ts';
 import { couldPlace, couldPlaceGroup, draftSuccessor } from '../scheduler/successor-fit.ts';
 import { claimIndex } from '../state/claim-index.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
-import { goneAt, lostRivals, rivalsOf } from './claims.ts';
-import { withCompanions } from './companions.ts';
+import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
+import { withCompanions } from '../replacement/companions.ts';
 
 /** Whether the task's node has its image and its container, and its restart delay is over. */
 export function isPrepared(builder: PlanBuilder, task: Task): boolean {
@@ -48,6 +55,8 @@ export function reasonToKeep(
     return 'blocked';
   }
   if (successor === undefined) return 'unprepared';
+  // The update was start-first until now. Nothing holds this task back, so waiting would make the two overlap.
+  if (isReleased(successor)) return null;
   if (foundNoNode(successor)) builder.blocked.add(service.id);
   return isPrepared(builder, successor) || needsPlace(builder, view, successor) ? null : 'unprepared';
 }
