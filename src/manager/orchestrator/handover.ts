@@ -22,6 +22,7 @@ import { claimIndex } from '../state/claim-index.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
+import { awaitsRecovery } from '../replacement/recovery.ts';
 import { withCompanions } from '../replacement/companions.ts';
 
 /** Whether the task's node has its image and its container, and its restart delay is over. */
@@ -77,9 +78,10 @@ function needsPlace({ context }: PlanBuilder, view: StateView, task: Task): bool
   );
 }
 
-/** Whether `task` would wait for a lost node, or for another service's task that is not going to stop. */
+/** Whether `task` would wait for a recovery, for a lost node, or for another service's task that is not going to stop. */
 function meetsClaim(builder: PlanBuilder, view: StateView, service: Service, old: Task, task: Task): boolean {
   const { context } = builder;
+  if (awaitsRecovery(builder, view, task)) return true;
   const endMs = lostRivals(view, service, task)
     .map((rival) => goneAt(view, rival, context, task))
     .find((atMs) => atMs > context.nowMs);

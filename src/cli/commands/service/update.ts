@@ -19,6 +19,7 @@ import { registryAuthFor } from '../../registry-auth.ts';
 import { changeSpec } from '../../flags/service-change.ts';
 import { addServiceFlags } from '../../flags/service.ts';
 import { inspectService } from './list.ts';
+import { warnOfNewFences } from '../../output/fence-warnings.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
 import { warnOfSelection } from '../../output/selector.ts';
@@ -74,6 +75,7 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
       warnOfSelection(cli, updated);
       if (flags.has('user')) await warnOfRootProcesses(cli, api, [spec]);
       warnOfLocalVolumes(cli, 'flag', [named], [latest]);
+      await warnOfNewFences(cli, api, [named], [latest]);
       return latest;
     });
     printLine(cli, ref);

@@ -2,6 +2,7 @@
 import type { ServiceView } from '../../../model/api.ts';
 import type { NetworkId } from '../../../model/ids.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
+import { fewManagersWarnings, newlyFenced } from '../../../model/workload/fence-warnings.ts';
 import { specWarnings } from '../../../model/workload/warnings.ts';
 import { withEcho } from '../convert/echo.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
@@ -66,8 +67,18 @@ export async function createService(
   await check(swarm, body, read, request.signal);
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
+  const ofFence = await fenceWarnings(swarm, newlyFenced([spec], []), request.signal);
   const { id } = await swarm.call('service.create', { spec, ...credentialsOf(request) }, request.signal);
-  return { status: 201, body: { ID: id, Warnings: warningsFor(spec, []) } };
+  return { status: 201, body: { ID: id, Warnings: warningsFor(spec, [], ofFence) } };
+}
+
+async function fenceWarnings(
+  swarm: SwarmCalls,
+  names: readonly string[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  if (names.length === 0) return [];
+  return fewManagersWarnings(names, await swarm.call('node.list', {}, signal).catch(() => []));
 }
 
 function warningsFor(
@@ -171,7 +182,11 @@ export async function updateService(
     { ref, version, spec, ...credentialsOf(request) },
     signal,
   );
-  return { status: 200, body: { Warnings: warningsFor(spec, [current.spec], warnings) } };
+  const ofFence = await fenceWarnings(swarm, newlyFenced([spec], [current.spec]), signal);
+  return {
+    status: 200,
+    body: { Warnings: warningsFor(spec, [current.spec], ofFence.concat(warnings ?? [])) },
+  };
 }
 
 function requirePrevious({ id, previousSpec }: ServiceView): void {

@@ -37,6 +37,9 @@ test('a new fence gets a warning, once, where a restart leaves other nodes witho
     const { cli, stderr } = await withFencedService(managers, workers);
     assert.equal(/without a leader.*tasks of db/.test(stderr), warns, `${managers} and ${workers}`);
     assert.equal((await cli.run('service', 'update', '-d', '--force', 'db')).stderr, '');
+    await cli.run('service', 'create', '-d', '--name', 'queue', 'redis');
+    const updated = await cli.run('service', 'update', '-d', '--when-cut-off', 'stop', 'queue');
+    assert.equal(updated.stderr.includes('tasks of queue'), warns);
   }
 });
 

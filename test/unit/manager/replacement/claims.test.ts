@@ -305,3 +305,15 @@ it('a recovered cluster holds back fenced tasks, and no others, until the former
   assert.equal(cluster.up().length, 1);
   assert.equal([...cluster.store.all('cluster')][0]?.recovery, undefined);
 });
+
+it('an update in a recovered cluster keeps the fenced task until its successor may start', () => {
+  const { cluster } = start(fenced);
+  cluster.stopsAtOnce = true;
+  const [old] = cluster.up();
+  recover(cluster);
+  cluster.updateImage('new');
+  cluster.advance(40_000);
+  assert.equal(cluster.up()[0]?.id, old?.id);
+  cluster.advance(60_000);
+  assert.deepEqual(images(cluster), ['new']);
+});
