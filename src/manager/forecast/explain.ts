@@ -127,8 +127,8 @@ function evaluateNodes(
   const { nodes } = usage;
   // The hypothetical task has no slot, and therefore no volume data.
   const binding = task.id === '' ? null : volumeBinding(view, task, { nowMs });
-  const holders =
-    binding?.nodes ?? new Set(nodes.filter(({ node }) => !hasLostData(view, task, node, nowMs)));
+  const intact = nodes.filter(({ node }) => !hasLostData(view, task, node, nowMs));
+  const holders = binding?.nodes ?? (intact.length < nodes.length ? new Set(intact) : undefined);
   const pipeline = preparePipeline(task, usage, replaced, holders);
   const { placement } = task.spec;
   const keys = spreadKeysOf(placement);

@@ -197,5 +197,15 @@ test('no limit is exceeded, and no task waits while a node would take it', () =>
     );
     assert.ok(places.length === replicas || explained.every((node) => node.refusals.length > 0));
   });
-  fc.assert(property, { numRuns: 100 });
+  const spreadLimits = (['node.labels.rack', key] as const).map((one) => ({ key: one, maxSkew: 2 }));
+  const nodes: [number, number][] = [
+    [0, 0],
+    [0, 0],
+    [1, 2],
+    [0, 2],
+  ];
+  fc.assert(property, {
+    numRuns: 100,
+    examples: [[{ nodes, replicas: 7, strategy: 'spread' as const, spreadLimits, replicaLimits: [] }]],
+  });
 });
