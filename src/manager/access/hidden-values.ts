@@ -31,7 +31,7 @@ const PARSED_WORDS = [
 
 /** Ordinary errors consist of these, and so do many paths and options. They are masked only as whole values. */
 const ERROR_WORD =
-  /^(?:address|command|config|connect|connection|container|create|denied|device|directory|docker|driver|engine|exec|failed|file|found|health|host|image|invalid|memory|mount|name|network|node|open|password|path|permission|port|probe|process|read|refused|secret|server|service|size|start|status|time|timeout|unknown|user|value|volume|write)$/i;
+  /^(?:address|command|config|connect|connection|container|create|denied|device|directory|docker|driver|engine|exec|executable|exist|failed|file|found|health|host|image|invalid|manifest|memory|mount|name|network|node|open|password|path|permission|port|probe|process|read|refused|repository|secret|server|service|size|start|status|such|time|timeout|unknown|user|value|volume|write)$/i;
 
 interface Index extends ValueIndex {
   readonly grams: ReadonlySet<string>;
@@ -47,11 +47,17 @@ function withParts(value: string): string[] {
   return [value, ...words, ...(value.match(/(?<=[=:])[^\s,;&@:"']+/g) ?? [])];
 }
 
+/** A shell splits a passphrase at its spaces, and quotes one word of it. */
+function phraseWords(value: string): string[] {
+  if (value.trim().includes('\n')) return [];
+  return value.split(/\s+/).filter((word) => !ERROR_WORD.test(word));
+}
+
 function indexesOf(view: StateView, spec: TaskSpec): Index[] {
-  const cached = (owner: object, values: () => string[]): Index =>
+  const cached = (owner: object, values: () => string[], phrases = values): Index =>
     indexes.getOrInsertComputed(owner, () => {
       const all = values();
-      return { ...indexValues(all), grams: gramsOf(all) };
+      return { ...indexValues([...all, ...phrases().flatMap(phraseWords)]), grams: gramsOf(all) };
     });
   const networks = spec.networks.flatMap(({ target }) => view.get('network', target)?.spec ?? []);
   const payloads = [
@@ -59,7 +65,11 @@ function indexesOf(view: StateView, spec: TaskSpec): Index[] {
     ...configIdsOf(spec).flatMap((id) => view.get('config', id)?.spec ?? []),
   ];
   return [
-    cached(spec, () => hiddenValuesOf(spec).flatMap(withParts)),
+    cached(
+      spec,
+      () => hiddenValuesOf(spec).flatMap(withParts),
+      () => spec.container.env.map((entry) => entry.slice(entry.indexOf('=') + 1)),
+    ),
     ...networks.map((one) => cached(one, () => Object.values(one.driverOptions).flatMap(withParts))),
     ...payloads.map((one) => cached(one, () => [Buffer.from(one.data, 'base64').toString()])),
   ];
