@@ -80,7 +80,7 @@ export interface ServiceView extends Service {
 }
 
 export interface Warned {
-  /** About the tasks that the change stops, and that nothing replaces. */
+  /** About the tasks that the change stops or puts at risk. */
   readonly warnings?: readonly string[];
 }
 
@@ -353,14 +353,17 @@ export interface ApiMethods
     result: Forecast;
   };
 
-  'service.create': { params: { spec: ServiceSpec } & WithRegistryAuth & Keyed; result: ServiceView };
+  'service.create': {
+    params: { spec: ServiceSpec } & WithRegistryAuth & Keyed;
+    result: ServiceView & Warned;
+  };
   'service.list': { params: { stack: string | null } & AtTime; result: ServiceView[] };
   'service.inspect': { params: { ref: string } & AtTime; result: ServiceView };
   'service.update': {
     params: { ref: string; version: number; spec: ServiceSpec } & WithRegistryAuth & Keyed;
     result: ServiceView & Warned;
   };
-  'service.rollback': { params: { ref: string; version: number } & Keyed; result: ServiceView };
+  'service.rollback': { params: { ref: string; version: number } & Keyed; result: ServiceView & Warned };
   'service.promote': { params: { ref: string; version: number } & Keyed; result: ServiceView };
   /** Starts a run of a job now. `replace` stops a run that is still in progress. */
   'service.run': { params: { ref: string; replace: boolean } & Keyed; result: ServiceView };

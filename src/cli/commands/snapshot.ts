@@ -8,7 +8,7 @@ import type { CliEnv } from '../context.ts';
 import { nodeOptionsOf, withLocationFlags } from '../flags/daemon.ts';
 import { dataDirOf } from '../daemon/data-dir.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
-import { formatTable, printError, printInspect, printLine } from '../output/format.ts';
+import { formatTable, printInspect, printLine, printWarnings } from '../output/format.ts';
 
 const FORMAT = 'json or a template such as "{{.index}}"';
 
@@ -112,8 +112,7 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
       cli,
       `Its only manager is this machine (${restored.nodeId}) at ${restored.advertised}; every other node counts as down until it connects.\n`,
     );
-    for (const warning of recoveryWarnings(restored.services, 'the snapshot'))
-      printError(cli, `warning: ${warning}`);
+    printWarnings(cli, recoveryWarnings(restored.services, 'the snapshot'));
     printLine(cli, `Run it with: swarmd daemon --data-dir ${options.dataDir}`);
     return 0;
   });

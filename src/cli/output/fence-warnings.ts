@@ -1,17 +1,11 @@
 /** Warns of what restarting managers or forcing a new cluster means for tasks that must never run twice. */
-import type { ServiceSpec } from '../../model/spec.ts';
 import { keepsRunning } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
-import {
-  fewManagersWarnings,
-  leaderlessWarning,
-  newlyFenced,
-  recoveryWarnings,
-} from '../../model/workload/fence-warnings.ts';
+import { leaderlessWarning, recoveryWarnings } from '../../model/workload/fence-warnings.ts';
 import { printable } from '../../remote/text.ts';
 import { isNeededForQuorum, namesOf } from '../../remote/upgrade-order.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
-import { printError } from './format.ts';
+import { printError, printWarnings } from './format.ts';
 
 /** Call before these nodes are restarted, one at a time. A node's own tasks have the longer lease of its announcement. */
 export async function warnOfRestarts(
@@ -36,21 +30,5 @@ export async function warnOfRestarts(
 
 export async function warnOfForcedCluster(cli: CliEnv, api: ApiConnection): Promise<void> {
   const services = await api.call('service.list', { stack: null }, { signal: cli.interrupt });
-  for (const warning of recoveryWarnings(services, "this manager's last log entry"))
-    printError(cli, `warning: ${warning}`);
-}
-
-/** @param previous the services as they were before this command. */
-export async function warnOfNewFences(
-  cli: CliEnv,
-  api: ApiConnection,
-  specs: readonly ServiceSpec[],
-  previous: readonly { readonly spec: ServiceSpec }[] = [],
-): Promise<void> {
-  const before = previous.map(({ spec }) => spec);
-  const names = newlyFenced(specs, before);
-  if (names.length === 0) return;
-  // The change may be committed already, so a failed read must not fail the command.
-  const nodes = await api.call('node.list', {}, { signal: cli.interrupt }).catch(() => []);
-  for (const warning of fewManagersWarnings(names, nodes)) printError(cli, `warning: ${warning}`);
+  printWarnings(cli, recoveryWarnings(services, "this manager's last log entry"));
 }

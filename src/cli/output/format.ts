@@ -42,6 +42,10 @@ export function printError(cli: CliEnv, line: string): void {
   cli.terminal.stderr.write(`${escapeValue(line)}\n`);
 }
 
+export function printWarnings(cli: CliEnv, warnings: Iterable<string> = []): void {
+  for (const warning of warnings) printError(cli, `warning: ${warning}`);
+}
+
 /** Prints multi-line text. The caller must escape the values within each line. */
 export function printErrorLines(cli: CliEnv, text: string): void {
   cli.terminal.stderr.write(`${text}\n`);

@@ -3,7 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import { routeOptionsText } from '../../compose/export/routes.ts';
 import type { RouteView } from '../../model/routes/api.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
-import { type Column, humanDuration, printError, type Row } from './format.ts';
+import { type Column, humanDuration, printError, type Row, printWarnings } from './format.ts';
 
 export const routeColumns: readonly Column[] = [
   ['ROUTE', 'URL'],
@@ -85,5 +85,5 @@ export async function reportRoutes(
     ...servingProblems(route),
     ...certificateProblems(route, cli.clock.nowMs()).map((text) => `certificate of ${route.host}: ${text}`),
   ]);
-  for (const warning of new Set(warnings)) printError(cli, `warning: ${warning}`);
+  printWarnings(cli, new Set(warnings));
 }

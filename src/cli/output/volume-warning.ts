@@ -2,7 +2,7 @@
 import type { ServiceSpec } from '../../model/spec.ts';
 import { specWarnings } from '../../model/workload/warnings.ts';
 import type { CliEnv } from '../context.ts';
-import { printError } from './format.ts';
+import { printWarnings } from './format.ts';
 
 const SETTINGS = {
   flag: '--volume-affinity required',
@@ -17,5 +17,5 @@ export function warnOfLocalVolumes(
   previous: readonly { readonly spec: ServiceSpec }[] = [],
 ): void {
   const before = previous.map(({ spec }) => spec);
-  for (const warning of specWarnings(specs, before, SETTINGS[source])) printError(cli, `warning: ${warning}`);
+  printWarnings(cli, specWarnings(specs, before, SETTINGS[source]));
 }

@@ -157,45 +157,55 @@ async function planNode(
   return { title: `Drain ${description.hostname}`, confirm: 'Drain', effects, action };
 }
 
-/** Applies a previewed action. */
+/** Applies a previewed action, and returns the manager's warnings. */
 export async function applyAction(
   api: Calls,
   action: ActionRequest,
   signal: AbortSignal,
   keyed: Keyed = {},
-): Promise<void> {
+): Promise<readonly string[]> {
   const { kind, id, specVersion = -1, endsRun = false } = action;
-  if (kind === 'drain' || kind === 'activate') {
-    await setAvailability(api, id, { availability: kind === 'drain' ? 'drain' : 'active' }, signal, keyed);
-    return;
-  }
-  await retryOnConflict(async () => {
+  if (kind === 'drain' || kind === 'activate')
+    return await setAvailability(
+      api,
+      id,
+      { availability: kind === 'drain' ? 'drain' : 'active' },
+      signal,
+      keyed,
+    );
+  return await retryOnConflict(async () => {
     const service = await api.call('service.inspect', { ref: id }, { signal });
     requireSameSpec(service.spec.name, { specVersion }, service, 'close this dialog and try again');
     const latest = { ref: id, version: service.meta.version, ...keyed };
     if (kind === 'run') await api.call('service.run', { ref: id, replace: endsRun, ...keyed }, { signal });
-    else if (kind === 'rollback') await api.call('service.rollback', latest, { signal });
     else if (kind === 'promote') await api.call('service.promote', latest, { signal });
     else if (kind === 'remove') await api.call('service.remove', { ref: id, ...keyed }, { signal });
-    else await api.call('service.update', { ...latest, spec: resultingSpec(service, action) }, { signal });
+    else {
+      const { warnings = [] } = await (kind === 'rollback'
+        ? api.call('service.rollback', latest, { signal })
+        : api.call('service.update', { ...latest, spec: resultingSpec(service, action) }, { signal }));
+      return warnings;
+    }
+    return [];
   });
 }
 
-/** Changes only the availability of a node, whatever else has changed meanwhile. */
+/** Changes only the availability of a node, whatever else has changed meanwhile. Returns the manager's warnings. */
 export async function setAvailability(
   api: Calls,
   ref: string,
   change: Pick<NodeSpec, 'availability' | 'forceDrain'>,
   signal: AbortSignal,
   keyed: Keyed,
-): Promise<void> {
-  await retryOnConflict(async () => {
+): Promise<readonly string[]> {
+  return await retryOnConflict(async () => {
     const { meta, spec } = await api.call('node.inspect', { ref }, { signal });
-    await api.call(
+    const { warnings = [] } = await api.call(
       'node.update',
       { ref, version: meta.version, spec: { ...spec, ...change }, ...keyed },
       { signal },
     );
+    return warnings;
   });
 }
 

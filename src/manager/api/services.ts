@@ -61,13 +61,17 @@ export async function createService(
   context: ApiContext,
   params: ApiParams<'service.create'>,
   signal: AbortSignal,
-): Promise<ServiceView> {
+): Promise<ServiceView & Warned> {
   const { view } = context;
   const service = newService(context, { spec: withPushedImages(view, params.spec) });
   requireNoCycle(view, [service.spec]);
   const credentials = credentialActions(view, service, params.registryAuth ?? null);
-  await commit(context, [{ kind: 'create', table: 'service', object: service }, ...credentials], signal);
-  return viewOf(context, view.get('service', service.id) ?? service);
+  return await commitService(
+    context,
+    service,
+    [{ kind: 'create', table: 'service', object: service }, ...credentials],
+    signal,
+  );
 }
 
 /** Validates a spec and builds the service that `service.create` would store. */
@@ -109,9 +113,7 @@ export async function updateService(
   const next = updatedService(context, current, withPushedImages(context.view, params.spec, current.spec));
   requireVersion(current, params.version);
   const credentials = credentialActions(context.view, next, params.registryAuth ?? null);
-  const warnings = serviceStopWarnings(context.view, next);
-  const updated = await replace(context, current, next, signal, credentials);
-  return warnings.length === 0 ? updated : { ...updated, warnings };
+  return await replace(context, current, next, signal, credentials);
 }
 
 /**
@@ -162,7 +164,7 @@ export async function rollbackService(
   context: ApiContext,
   params: ApiParams<'service.rollback'>,
   signal: AbortSignal,
-): Promise<ServiceView> {
+): Promise<ServiceView & Warned> {
   const current = findService(context.view, params.ref);
   requireVersion(current, params.version);
   const next = startRollback(current, context.nowMs());
@@ -303,12 +305,28 @@ async function replace(
   next: Service,
   signal: AbortSignal,
   others: readonly Action[] = [],
-): Promise<ServiceView> {
+): Promise<ServiceView & Warned> {
   requireNoCycle(context.view, [next.spec]);
   const expect = current.meta.version;
   const object = withUpdater(current, next, context.caller);
-  await commit(context, [{ kind: 'update', table: 'service', object, expect }, ...others], signal);
-  return viewOf(context, context.view.get('service', current.id) ?? next);
+  return await commitService(
+    context,
+    next,
+    [{ kind: 'update', table: 'service', object, expect }, ...others],
+    signal,
+  );
+}
+
+async function commitService(
+  context: ApiContext,
+  service: Service,
+  actions: readonly Action[],
+  signal: AbortSignal,
+): Promise<ServiceView & Warned> {
+  const warnings = serviceStopWarnings(context.view, [service]);
+  await commit(context, actions, signal);
+  const stored = viewOf(context, context.view.get('service', service.id) ?? service);
+  return warnings.length === 0 ? stored : { ...stored, warnings };
 }
 
 function requireVersion(service: Service, version: number): void {

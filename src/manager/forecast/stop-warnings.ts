@@ -1,7 +1,9 @@
-/** What a command says when its change stops tasks that nothing replaces. Cheap enough for every call, unlike a forecast. */
+/** What a command says when its change can stop tasks that nothing replaces. Cheap enough for every call, unlike a forecast. */
+import { deepEqual } from '../../base/deep-equal.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isGlobal } from '../../model/placement/service-mode.ts';
-import { deepEqual } from '../../base/deep-equal.ts';
+import { isFenced } from '../../model/workload/exclusivity.ts';
+import { leaderlessWarning } from '../../model/workload/fence-warnings.ts';
 import { nodeMismatch } from '../orchestrator/constraint-enforcer.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { isDrained } from '../orchestrator/node-fit.ts';
@@ -18,8 +20,23 @@ function suitsNoNode(view: StateView, { dependencyStatus: _held, ...service }: S
   return [...view.all('node')].every((node) => verdictOf(node) === 'stop');
 }
 
-/** For a service that is about to be stored. No refusal, since this is also how a global service is turned off. */
-export function serviceStopWarnings(view: StateView, next: Service): string[] {
+/** For services that are about to be stored. */
+export function serviceStopWarnings(view: StateView, services: readonly Service[]): string[] {
+  return [...services.flatMap((next) => noNodeWarnings(view, next)), ...newFenceWarnings(view, services)];
+}
+
+function newFenceWarnings(view: StateView, services: readonly Service[]): string[] {
+  const hasFence = (service?: Service): boolean => service !== undefined && isFenced(service.spec.task);
+  const names = services
+    .filter((next) => hasFence(next) && !hasFence(view.get('service', next.id)))
+    .map(({ spec }) => spec.name);
+  if (names.length === 0 || view.count('node') < 2) return [];
+  const managers = [...view.all('node')].filter(({ spec }) => spec.role === 'manager');
+  return managers.length < 3 ? [leaderlessWarning('restarting or upgrading a manager', names)] : [];
+}
+
+/** No refusal, since this is also how a global service is turned off. */
+function noNodeWarnings(view: StateView, next: Service): string[] {
   const { mode, name, task } = next.spec;
   if (mode.kind !== 'global' || deepEqual(view.get('service', next.id)?.spec.task.placement, task.placement))
     return [];

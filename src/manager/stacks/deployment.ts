@@ -120,7 +120,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
     warnings: [
       ...plan.warnings,
       ...followWarnings(view, request),
-      ...written.values().flatMap((service) => serviceStopWarnings(view, service)),
+      ...serviceStopWarnings(view, [...written.values()]),
     ],
   };
   const changes = (): Action[] => objectActions(view, request, plan, { networks, written, pruned });

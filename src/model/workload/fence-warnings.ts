@@ -1,5 +1,4 @@
 /** What a command says when the managers' absence or loss affects tasks that must never run twice. */
-import type { NodeView } from '../api.ts';
 import { PARTITIONED_HEARTBEATS } from '../defaults.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { isFenced } from './exclusivity.ts';
@@ -7,21 +6,6 @@ import { isFenced } from './exclusivity.ts';
 /** The warning that `restart` leaves no quorum, for the fenced services with these names. */
 export function leaderlessWarning(restart: string, names: readonly string[]): string {
   return `${restart} leaves the cluster without a leader. If that lasts ${PARTITIONED_HEARTBEATS} heartbeats (${PARTITIONED_HEARTBEATS} s by default), the other nodes stop their tasks of ${names.toSorted().join(', ')} (when-cut-off: stop) until it has one again. Three healthy managers avoid this`;
-}
-
-/** The names of the services that get a fence with this change. */
-export function newlyFenced(specs: readonly ServiceSpec[], previous: readonly ServiceSpec[]): string[] {
-  const fenced = (all: readonly ServiceSpec[]): Set<string> =>
-    new Set(all.filter(({ task }) => isFenced(task)).map(({ name }) => name));
-  return [...fenced(specs).difference(fenced(previous))];
-}
-
-/** The warning for these fenced services, if the cluster has too few managers for a restart. */
-export function fewManagersWarnings(names: readonly string[], nodes: readonly NodeView[]): string[] {
-  const managers = nodes.filter(({ spec }) => spec.role === 'manager');
-  return nodes.length > 1 && managers.length < 3
-    ? [leaderlessWarning('restarting or upgrading a manager', names)]
-    : [];
 }
 
 /** What the operator must ensure after a recovery. `state` names what the cluster continues from. */

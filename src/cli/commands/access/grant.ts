@@ -7,9 +7,9 @@ import {
   type Column,
   type ListOptions,
   naturalCompare,
-  printError,
   printLine,
   printList,
+  printWarnings,
 } from '../../output/format.ts';
 
 const columns: readonly Column[] = [
@@ -74,6 +74,6 @@ export function registerGrant(program: SwarmdCommand, run: Run): void {
 
 function report(cli: CliEnv, stack: string, result: GrantResult | null): number {
   printLine(cli, stack);
-  for (const warning of result?.warnings ?? []) printError(cli, `warning: ${warning}`);
+  printWarnings(cli, result?.warnings);
   return 0;
 }

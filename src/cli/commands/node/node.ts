@@ -10,7 +10,14 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { withApiAt, withAtFlag } from '../../connection/past.ts';
 import { retryOnConflict } from '../../connection/conflict-retry.ts';
 import { forEachRef, inspectNode } from '../../connection/lookup.ts';
-import { naturalCompare, printError, printInspect, printLine, printList } from '../../output/format.ts';
+import {
+  naturalCompare,
+  printError,
+  printInspect,
+  printLine,
+  printList,
+  printWarnings,
+} from '../../output/format.ts';
 import { printFailure } from '../../output/errors.ts';
 import { prettyNode } from '../../output/pretty.ts';
 import { nodeColumns, nodeRow } from '../../output/rows.ts';
@@ -102,7 +109,7 @@ async function setRole(
   if (node.spec.role === role) return `Node ${hostname} is already a ${role}.`;
   const params = { ref: node.id, version: node.meta.version, spec: { ...node.spec, role } };
   const updated = await api.call('node.update', params, { signal: cli.interrupt });
-  for (const warning of updated.warnings ?? []) printError(cli, `warning: ${warning}`);
+  printWarnings(cli, updated.warnings);
   return role === 'manager'
     ? `Node ${hostname} promoted to a manager in the swarm.`
     : `Manager ${hostname} demoted in the swarm.`;
@@ -148,7 +155,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
       const rows = listed.map((node) => nodeRow(node, info.nodeId));
       const extra = options.versions === true ? [['VERSION', 'Version'] as const] : [];
       printList(cli, rows, [...nodeColumns, ...extra], options);
-      if (options.format === undefined && options.quiet !== true) printWarnings(cli, listed);
+      if (options.format === undefined && options.quiet !== true) printNodeWarnings(cli, listed);
       return 0;
     }),
   );
@@ -158,7 +165,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
 const WARNINGS_MAX = 5;
 
 /** Skips nodes that are down, whose last warnings may be stale. */
-function printWarnings(cli: CliEnv, nodes: readonly NodeView[]): void {
+function printNodeWarnings(cli: CliEnv, nodes: readonly NodeView[]): void {
   const lines = nodes
     .filter(({ status }) => status.state !== 'down')
     .flatMap(({ description: { hostname, warnings = [] } }) =>
@@ -262,7 +269,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
         );
       });
       printLine(cli, args[0] ?? '');
-      for (const warning of updated.warnings ?? []) printError(cli, `warning: ${warning}`);
+      printWarnings(cli, updated.warnings);
       if (availability === 'drain') await followDrain(cli, api, updated, flags.bool('wait') === true);
       return 0;
     });
@@ -304,7 +311,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
           const node = await inspectNode(cli, api, ref);
           const removed = await api.call('node.remove', { ref: node.id, force }, { signal: cli.interrupt });
           printLine(cli, ref);
-          for (const warning of removed?.warnings ?? []) printError(cli, `warning: ${warning}`);
+          printWarnings(cli, removed?.warnings);
           for (const { name, services, required } of removed?.volumes ?? []) {
             const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
             printError(

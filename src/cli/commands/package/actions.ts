@@ -28,6 +28,7 @@ import {
   printError,
   printLine,
   printList,
+  printWarnings,
 } from '../../output/format.ts';
 import { checkRepositoryFlags, withCatalogue } from './catalogue.ts';
 import { asConfigRevision, copyToConfig } from './config-revisions.ts';
@@ -275,7 +276,7 @@ function givenOptions(
   const read = readOptionFiles(files, values, (name) => cli.env[name]);
   if (!read.ok) throw new UsageError(`--options ${read.reason}`, fullName(command));
   const given = keepFormerOptions(read.value, stack, installed);
-  for (const warning of given.warnings) printError(cli, `warning: ${warning}`);
+  printWarnings(cli, given.warnings);
   return given;
 }
 

@@ -14,7 +14,7 @@ import type { StackWarning } from '../../../compose/yaml/reader.ts';
 import type { ReadFile } from '../../../compose/load-context.ts';
 import type { CliEnv } from '../../context.ts';
 import { filesAt } from './directory.ts';
-import { printError } from '../../output/format.ts';
+import { printError, printWarnings } from '../../output/format.ts';
 
 /** The message for a failure to read `path`. */
 export function fileProblem(path: string, error: unknown): string {
@@ -67,7 +67,7 @@ export interface StackFiles {
 /** Loads compose files. Warns if a `.env` file that was not passed would change it, and adds that hint to an error. */
 export async function loadSources(cli: CliEnv, input: LoadStackInput, files: StackFiles): Promise<StackPlan> {
   const { loadStack } = await import('../../../compose/load-stack.ts');
-  for (const note of input.notes ?? []) printError(cli, `warning: ${note}`);
+  printWarnings(cli, input.notes);
   const unread = await unreadDotEnv(cli, input, files);
   // The variables that the files look up and that only the unread file defines.
   const missed = new Set<string>();

@@ -3,7 +3,7 @@ import type { StackWarning } from '../../../compose/yaml/reader.ts';
 import type { Manifests } from '../../../formats/detect.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
-import { printError, printRaw } from '../../output/format.ts';
+import { printError, printRaw, printWarnings } from '../../output/format.ts';
 import {
   ENV_FILE,
   FILES_FLAG,
@@ -47,7 +47,7 @@ async function printAsCompose(cli: CliEnv, manifests: Manifests, name: string | 
   const { convertToCompose } = await import('../../../formats/load.ts');
   const { plan, text, warnings } = convertToCompose(manifests, name);
   reportWarnings(cli, plan, false);
-  for (const warning of warnings) printError(cli, `warning: ${warning}`);
+  printWarnings(cli, warnings);
   printRaw(cli, text);
   return 0;
 }

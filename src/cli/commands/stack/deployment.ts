@@ -14,9 +14,8 @@ import { hasPriority } from '../../../model/workload/priority.ts';
 import { CONFLICT_RETRIES_MAX } from '../../connection/conflict-retry.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
-import { printError, printLine } from '../../output/format.ts';
+import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { appliedLines, dryRunLines, printDiff, victimLines } from '../../output/stack-changes.ts';
-import { warnOfNewFences } from '../../output/fence-warnings.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { warningText } from './compose-files.ts';
@@ -86,7 +85,6 @@ export async function targetOf(
 ): Promise<StackTarget> {
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, existing);
-  await warnOfNewFences(cli, api, plan.services, existing);
   const services = await withImages(api, plan.services, existing);
   const definition = {
     ...toDefinition({ ...plan, services }),
@@ -147,7 +145,7 @@ async function preemptionLines(
 }
 
 export function warnOfPlan(cli: CliEnv, { warnings }: StackChanges): void {
-  for (const warning of warnings) printError(cli, `warning: ${warning}`);
+  printWarnings(cli, warnings);
 }
 
 async function planTarget(

@@ -7,7 +7,7 @@ import { listConfigs } from '../../connection/lookup.ts';
 import { mayCall } from '../../connection/permitted.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
-import { printError, printRaw } from '../../output/format.ts';
+import { printRaw, printWarnings } from '../../output/format.ts';
 import { noStack } from './lookup.ts';
 
 export function registerStackExport(parent: SwarmdCommand, run: Run): void {
@@ -32,7 +32,7 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
           ? await fetchRunningStack(cli, api, stack)
           : (await api.call('stack.revision', { stack, revision }, { signal })).definition,
       );
-      for (const warning of warnings) printError(cli, `warning: ${warning}`);
+      printWarnings(cli, warnings);
       printRaw(cli, text);
       return 0;
     });

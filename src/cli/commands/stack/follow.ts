@@ -10,7 +10,7 @@ import { fullName, type Run, type SwarmdCommand, UsageError } from '../../comman
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { unwrap } from '../../flags/values.ts';
-import { printError, printLine } from '../../output/format.ts';
+import { printError, printLine, printWarnings } from '../../output/format.ts';
 import { sourceNotes } from '../../output/source.ts';
 import { appliedLines, dryRunLines, victimLines } from '../../output/stack-changes.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
@@ -120,7 +120,7 @@ function report(
   { commit, changes, forecast }: SourceResult,
   { quiet, dryRun }: DeployOptions,
 ): void {
-  for (const warning of changes?.warnings ?? []) printError(cli, `warning: ${warning}`);
+  printWarnings(cli, changes?.warnings);
   if (quiet && !dryRun) return;
   const lines =
     changes === null

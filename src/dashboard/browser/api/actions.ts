@@ -6,8 +6,8 @@ import { call } from './client.ts';
 import { type Query, useRead } from './query.ts';
 
 export interface Previewed extends Query<Plan> {
-  /** Applies the action as previewed; null until there is a preview. */
-  readonly apply: (() => Promise<void>) | null;
+  /** Applies the action as previewed, and returns warnings; null until there is a preview. */
+  readonly apply: (() => Promise<readonly string[]>) | null;
 }
 
 /** An idempotency key that lasts as long as `subject` is the same. */

@@ -2,7 +2,6 @@
 import type { ServiceView } from '../../../model/api.ts';
 import type { NetworkId } from '../../../model/ids.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { fewManagersWarnings, newlyFenced } from '../../../model/workload/fence-warnings.ts';
 import { specWarnings } from '../../../model/workload/warnings.ts';
 import { withEcho } from '../convert/echo.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
@@ -67,18 +66,12 @@ export async function createService(
   await check(swarm, body, read, request.signal);
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
-  const ofFence = await fenceWarnings(swarm, newlyFenced([spec], []), request.signal);
-  const { id } = await swarm.call('service.create', { spec, ...credentialsOf(request) }, request.signal);
-  return { status: 201, body: { ID: id, Warnings: warningsFor(spec, [], ofFence) } };
-}
-
-async function fenceWarnings(
-  swarm: SwarmCalls,
-  names: readonly string[],
-  signal: AbortSignal,
-): Promise<string[]> {
-  if (names.length === 0) return [];
-  return fewManagersWarnings(names, await swarm.call('node.list', {}, signal).catch(() => []));
+  const { id, warnings } = await swarm.call(
+    'service.create',
+    { spec, ...credentialsOf(request) },
+    request.signal,
+  );
+  return { status: 201, body: { ID: id, Warnings: warningsFor(spec, [], warnings) } };
 }
 
 function warningsFor(
@@ -168,8 +161,8 @@ export async function updateService(
   const ref = current.id;
   if (rollback === 'previous') {
     requirePrevious(current);
-    await swarm.call('service.rollback', { ref, version }, signal);
-    return { status: 200, body: { Warnings: null } };
+    const { warnings = null } = await swarm.call('service.rollback', { ref, version }, signal);
+    return { status: 200, body: { Warnings: warnings } };
   }
   const read = serviceSpecFromDocker(body, current.spec);
   // Docker's rule for names has no dots, but the service already has its name.
@@ -182,11 +175,7 @@ export async function updateService(
     { ref, version, spec, ...credentialsOf(request) },
     signal,
   );
-  const ofFence = await fenceWarnings(swarm, newlyFenced([spec], [current.spec]), signal);
-  return {
-    status: 200,
-    body: { Warnings: warningsFor(spec, [current.spec], ofFence.concat(warnings ?? [])) },
-  };
+  return { status: 200, body: { Warnings: warningsFor(spec, [current.spec], warnings) } };
 }
 
 function requirePrevious({ id, previousSpec }: ServiceView): void {

@@ -14,33 +14,28 @@ async function withFencedService(managers: number, workers: number) {
     const { managerStatus: _none, ...node } = api.addNode(`w${i}`);
     api.nodes.splice(-1, 1, { ...node, spec: { ...node.spec, role: 'worker' } });
   }
-  const { stderr } = await cli.run(
-    'service',
-    'create',
-    '-d',
-    '--name',
-    'db',
-    '--when-cut-off',
-    'stop',
-    'postgres',
-  );
-  return { cli, stderr };
+  await cli.run('service', 'create', '-d', '--name', 'db', '--when-cut-off', 'stop', 'postgres');
+  return cli;
 }
 
-test('a new fence gets a warning, once, where a restart leaves other nodes without a leader', async () => {
-  for (const [managers, workers, warns] of [
-    [1, 0, false],
-    [1, 1, true],
-    [2, 0, true],
-    [3, 1, false],
-  ] as const) {
-    const { cli, stderr } = await withFencedService(managers, workers);
-    assert.equal(/without a leader.*tasks of db/.test(stderr), warns, `${managers} and ${workers}`);
-    assert.equal((await cli.run('service', 'update', '-d', '--force', 'db')).stderr, '');
-    await cli.run('service', 'create', '-d', '--name', 'queue', 'redis');
-    const updated = await cli.run('service', 'update', '-d', '--when-cut-off', 'stop', 'queue');
-    assert.equal(updated.stderr.includes('tasks of queue'), warns);
-  }
+test("the commands that change a service print the manager's warnings", async () => {
+  const cli = new TestCli();
+  const call = cli.api.call.bind(cli.api);
+  cli.api.call = async (method, ...rest) => {
+    const result = await call(method, ...rest);
+    return /^service\.(create|update|rollback)$/.test(method)
+      ? Object.assign({ warnings: [method] }, result)
+      : result;
+  };
+  for (const args of [
+    ['create', '-d', '--name', 'db', 'postgres'],
+    ['update', '-d', '--force', 'db'],
+    ['rollback', '-d', 'db'],
+  ])
+    assert.match(
+      (await cli.run('service', ...args)).stderr,
+      new RegExp(`^warning: service.${args[0]}$`, 'm'),
+    );
 });
 
 test('a restart gets a warning if it costs the quorum and another node runs a fenced task', async () => {
@@ -51,7 +46,7 @@ test('a restart gets a warning if it costs the quorum and another node runs a fe
     [1, 'w0', 'm0', false],
     [3, 'm0', 'w0', false],
   ] as const) {
-    const { cli } = await withFencedService(managers, 1);
+    const cli = await withFencedService(managers, 1);
     const { api } = cli;
     const idOf = (name: string) =>
       api.nodes.find(({ description }) => description.hostname === name)?.id ?? assert.fail();

@@ -35,9 +35,9 @@ function apiWith(
 ): Pick<ApiClient, 'call'> & { readonly calls: [string, Record<string, unknown>][] } {
   const calls: [string, Record<string, unknown>][] = [];
   const call = (method: string, params: Record<string, unknown>): Promise<unknown> => {
-    if (method === 'service.inspect') return Promise.resolve(service);
+    if (method.endsWith('.inspect')) return Promise.resolve(service);
     calls.push([method, params]);
-    return Promise.resolve({ moves, shortages: [], settled: true, quorum: null });
+    return Promise.resolve({ moves, shortages: [], settled: true, quorum: null, warnings: [method] });
   };
   return { calls, call: call as ApiClient['call'] };
 }
@@ -96,6 +96,17 @@ for (const [kind, method] of [
     );
   });
 }
+
+test("an action returns the manager's warnings", async () => {
+  for (const [kind, method] of [
+    ['restart', 'service.update'],
+    ['rollback', 'service.rollback'],
+    ['drain', 'node.update'],
+  ] as const) {
+    const action = { kind, id: 'web', specVersion: WAITING.specVersion };
+    assert.deepEqual(await applyAction(apiWith(WAITING), action, signal), [method]);
+  }
+});
 
 test('a promotion counts the tasks that are left, and needs canaries', async () => {
   const { effects } = await planAction(apiWith(WAITING), { kind: 'promote', id: 'web' }, signal);

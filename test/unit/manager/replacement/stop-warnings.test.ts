@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SUPPORTED_FEATURE_LEVEL } from '../../../../src/base/feature-level.ts';
+import type { Warned } from '../../../../src/model/api.ts';
 import type { NodeSpec } from '../../../../src/model/spec.ts';
 import { makeNode } from '../../../support/fixtures/planner.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
@@ -29,6 +30,43 @@ test('a constraint that turns a global service off warns once, in a deploy and i
   const { warnings = [] } = await cluster.call('service.update', { ref: id, version: meta.version, spec });
   assert.match(warnings.join(), warning);
 });
+
+for (const [managers, workers, warns] of [
+  [1, 0, false],
+  [1, 1, true],
+  [2, 0, true],
+  [3, 1, false],
+] as const)
+  test(`with ${managers} managers and ${workers} workers, a new fence ${warns ? 'warns once' : 'does not warn'}`, async () => {
+    const cluster = new StackCluster(SUPPORTED_FEATURE_LEVEL);
+    for (const { id, meta } of Array.from(cluster.store.all('node')))
+      cluster.log.apply([{ kind: 'delete', table: 'node', id, expect: meta.version }]);
+    for (let i = 0; i < managers + workers; i++) {
+      const object = makeNode(`host${i}`, {
+        spec: { role: i < managers ? 'manager' : 'worker' },
+        description: { featureLevel: SUPPORTED_FEATURE_LEVEL },
+      });
+      cluster.log.apply([{ kind: 'create', table: 'node', object }]);
+    }
+    const says = ({ warnings = [] }: Warned): boolean =>
+      /without a leader.*tasks of \w*db /.test(warnings.join());
+    const latest = () => ({ ref: 'shop_db', version: cluster.service('shop_db').meta.version });
+    const unfenced = target('services: {db: {image: a}}');
+    assert.equal(
+      says(await cluster.apply(target('services: {db: {image: a, deploy: {x-when-cut-off: stop}}}'))),
+      warns,
+    );
+    const { spec } = cluster.service('shop_db');
+    assert.equal(says(await cluster.call('service.update', { ...latest(), spec })), false);
+    assert.equal(says(await cluster.apply(unfenced)), false);
+    assert.equal(says(await cluster.call('service.rollback', latest())), warns);
+    await cluster.apply(unfenced);
+    assert.equal(says(await cluster.call('service.update', { ...latest(), spec })), warns);
+    assert.equal(
+      says(await cluster.call('service.create', { spec: { ...spec, name: 'db', labels: {} } })),
+      warns,
+    );
+  });
 
 const changes: [string, Partial<NodeSpec>, string | undefined][] = [
   ['a harmless label', { labels: { y: 'a' } }, undefined],

@@ -25,9 +25,8 @@ import { CONFLICT_RETRIES_MAX } from '../../../connection/conflict-retry.ts';
 import { fetchIds, listConfigs } from '../../../connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../../context.ts';
 import { warnOfRootProcesses } from '../../../flags/process.ts';
-import { printError, printLine } from '../../../output/format.ts';
+import { printLine, printWarnings } from '../../../output/format.ts';
 import { appliedLines, dryRunLines } from '../../../output/stack-changes.ts';
-import { warnOfNewFences } from '../../../output/fence-warnings.ts';
 import { warnOfLocalVolumes } from '../../../output/volume-warning.ts';
 import { registryAuthFor } from '../../../registry-auth.ts';
 import type { DeployOptions } from '../deploy-options.ts';
@@ -79,7 +78,7 @@ export async function deployCallByCall(
     deployed.map(({ spec }) => spec),
   );
   if (problems.length > 0) throw undeployable(plan.name, problems);
-  for (const warning of warnings) printError(cli, `warning: ${warning}`);
+  printWarnings(cli, warnings);
   const job = { cli, api, options };
   for (let retries = 0; ; retries++) {
     try {
@@ -108,10 +107,9 @@ async function compare({ cli, api, options }: Job, requested: StackDefinition): 
   const needed = planPrerequisites(plan, all);
   if (needed.problems.length + problems.length > 0)
     throw undeployable(plan.name, [...needed.problems, ...problems]);
-  for (const note of [...kept.warnings, ...needed.notes]) printError(cli, `warning: ${note}`);
+  printWarnings(cli, [...kept.warnings, ...needed.notes]);
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, services);
-  await warnOfNewFences(cli, api, plan.services, services);
   return {
     definition: { ...plan, services: await options.withImages(api, plan.services, services) },
     existing: services,

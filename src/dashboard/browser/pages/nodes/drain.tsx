@@ -64,8 +64,8 @@ function AvailabilityDialog({ node, availability, isForced = false, close }: Dia
   const apply = async (): Promise<void> => {
     const change = { availability, ...(isForced && { forceDrain: true }) };
     // Closing the dialog does not cancel a change that was sent.
-    await setAvailability({ call }, node.id, change, new AbortController().signal, { once });
-    toast(`${node.name} is set to ${availability}.`);
+    const warnings = await setAvailability({ call }, node.id, change, new AbortController().signal, { once });
+    toast(`${node.name} is set to ${availability}.`, warnings);
   };
   return (
     <ActionDialog

@@ -59,11 +59,11 @@ function ServiceDialog({ service, offer, onClose }: ServiceDialogProps): JSX.Ele
   const isOutdated = !isApplying && specVersion > (plan.data?.action.specVersion ?? specVersion);
   const apply = async (): Promise<void> => {
     setApplying(true);
-    await plan.apply?.().catch((error: unknown) => {
+    const warnings = await plan.apply?.().catch((error: unknown) => {
       setApplying(false);
       throw error;
     });
-    toast(`${done} ${spec.name}`);
+    toast(`${done} ${spec.name}`, warnings);
     isRemoved.current = kind === 'remove';
   };
   return (

@@ -32,7 +32,7 @@ export function RemoveStackDialog({ row, view, onClose }: RemoveProps): JSX.Elem
     if (latest.revision !== view.revision)
       throw new SwarmdError('CONFLICT', `revision ${latest.revision} was just deployed; check what it added`);
     const { warnings } = await call('stack.remove', { stack, once });
-    for (const text of [`Removed ${stack}`, ...warnings]) toast(text);
+    toast(`Removed ${stack}`, warnings);
     location.hash = href(['stacks']);
   };
   return (
