@@ -11,6 +11,7 @@ import { registryOf } from '../model/image-reference.ts';
 import type { Platform, Task } from '../model/objects.ts';
 import { stopTimeMs } from '../model/pod.ts';
 import type { RuntimeKind } from '../model/spec.ts';
+import { AWAITS_SUBNET_ERROR } from '../model/status/texts.ts';
 import { isTerminalState } from '../model/task-state.ts';
 import { taskTemplateData } from '../model/task-template.ts';
 import type { AssignmentTables } from './core/assignments.ts';
@@ -313,8 +314,7 @@ export class OperationRunner {
     } catch (error) {
       if (!(error instanceof SwarmdError) || error.details['inUse'] !== true) throw error;
       if (Array.from(localTasks()).some((local) => isOnRemovedNetwork(local, assignments()))) {
-        const message = 'the tasks of a removed network are still stopping';
-        throw new SwarmdError('UNAVAILABLE', message, { cause: error, details: { waits: true } });
+        throw new SwarmdError('UNAVAILABLE', AWAITS_SUBNET_ERROR, { cause: error, details: { waits: true } });
       }
       // The last of them may have stopped since the engine refused.
       return await networks.prepare(task, assignments().network, signal);

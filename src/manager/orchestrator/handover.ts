@@ -4,7 +4,11 @@
  */
 import type { Service, Task } from '../../model/objects.ts';
 import { writtenVolumes } from '../../model/placement/local-volumes.ts';
-import { AWAITS_PLACE_MESSAGE, AWAITS_VOLUME_MESSAGE } from '../../model/status/texts.ts';
+import {
+  AWAITS_PLACE_MESSAGE,
+  AWAITS_SUBNET_ERROR,
+  AWAITS_VOLUME_MESSAGE,
+} from '../../model/status/texts.ts';
 import {
   compareTaskStates,
   foundNoNode,
@@ -25,7 +29,7 @@ import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
 import { awaitsRecovery } from '../replacement/recovery.ts';
 import { withCompanions } from '../replacement/companions.ts';
 
-/** Whether the task's node has its image and its container, and its restart delay is over. */
+/** Whether the task's node has prepared it, and its restart delay is over. */
 export function isPrepared(builder: PlanBuilder, task: Task): boolean {
   if (hasEnded(task) || compareTaskStates(task.status.state, 'ready') < 0) return false;
   const { createdAt } = task.meta;
@@ -67,10 +71,11 @@ function couldGroupFollow({ context }: PlanBuilder, view: StateView, old: Task):
   return group.length === 1 || couldPlaceGroup(view, context, group, withCompanions(view, old, 'followers'));
 }
 
-/** Whether the task gets no address or no node while the old tasks have theirs. */
+/** Whether the task gets no address, subnet or node while the old tasks have theirs. */
 function needsPlace({ context }: PlanBuilder, view: StateView, task: Task): boolean {
   const { state, message, error } = task.status;
   if (state === 'new') return error !== '';
+  if (state === 'preparing') return error === AWAITS_SUBNET_ERROR;
   // The error may be older than the room that there is now. A group needs more room than its task.
   if (foundNoNode(task)) return view.derived(sharerIndex).includesTask(task) || !fitsNow(view, task, context);
   return (

@@ -49,6 +49,14 @@ function mountsOf(spec: TaskSpec): readonly Mount[] {
   return isPod(spec) ? containersOf(spec).flatMap((one) => one.mounts) : spec.container.mounts;
 }
 
+/** Whether creating the task attaches a plugin's volume to its node: the engine mounts it to copy the image's files. */
+export function attachesAtCreate(spec: TaskSpec): boolean {
+  return mountsOf(spec).some((mount) => {
+    const { driver = '', noCopy = false } = mount.volume ?? {};
+    return outlastsTask(mount) && driver !== '' && driver !== 'local' && !noCopy;
+  });
+}
+
 /** A named volume of any driver that a task may write, and that its successor gets too. */
 export interface WrittenVolume {
   readonly name: string;

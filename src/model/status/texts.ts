@@ -66,6 +66,9 @@ export function withoutNodeCounts(text: string): string {
   return text.replace(/\b\d+ nodes?\b/g, '# nodes').replace(/ at once, room for \d+/, ' at once');
 }
 
+/** The error of a task whose network needs the subnet that a removed one still has on its node. */
+export const AWAITS_SUBNET_ERROR = 'the tasks of a removed network are still stopping';
+
 /** The status of a pending task whose best node is still occupied by the task it replaces. */
 export const AWAITS_PLACE_MESSAGE = 'waiting for the place of the task that it replaces';
 

@@ -29,6 +29,7 @@ import { beginRebuild, isIncomplete, rebuildOperation } from './rebuild.ts';
 import { awaitedProvider, lendsVolumes } from './sharing.ts';
 import type { TaskId } from '../../model/ids.ts';
 import { AWAITS_PORT_MESSAGE, progressText } from '../../model/status/texts.ts';
+import { attachesAtCreate } from '../../model/placement/local-volumes.ts';
 import { isPod } from '../../model/pod.ts';
 
 /** The next step of a task. */
@@ -154,10 +155,16 @@ function bringUp(local: LocalTask, seen: Observation | null, context: StepContex
   }
 }
 
-/** Creates a prepared task, unless it has to wait for a container that it shares with. */
-function createWhenDue(local: LocalTask, { tasks, nowMs }: StepContext): Advance | null {
+/** Creates a prepared task, unless it has to wait for a container that it shares with, or for a volume. */
+function createWhenDue(local: LocalTask, context: StepContext): Advance | null {
+  const { tasks, nowMs } = context;
   const provider = awaitedProvider(local.task, tasks);
-  if (provider === undefined) return { kind: 'run', operation: 'create' };
+  if (provider === undefined) {
+    // A disk may fit only one node at a time, and the predecessor still has it. A rebuild creates the released task.
+    if (local.task?.desiredState === 'ready' && attachesAtCreate(local.task.spec))
+      return withStatus({ ...local, neverRan: true }, context, 'ready', { message: 'prepared', error: '' });
+    return { kind: 'run', operation: 'create' };
+  }
   const message = progressText('preparing', `waiting for ${provider} to start`);
   if (local.status.message === message) return null;
   return { kind: 'status', local: { ...local, status: { ...local.status, message, at: nowMs } } };

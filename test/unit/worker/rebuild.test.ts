@@ -10,7 +10,7 @@ import { makeTask } from '../../support/fixtures/worker.ts';
 
 /** One task in the reconciler; delays elapse at once. */
 class Worker {
-  readonly task = makeTask();
+  task = makeTask();
   #state = initialWorkerState();
   #nowMs = 0;
 
@@ -79,6 +79,24 @@ function built(desiredState: Task['desiredState']): Worker {
 test('a waiting task that was pruned is created again when it is due, image and networks included', () => {
   const worker = built('ready');
   worker.sees(null);
+  assert.deepEqual([worker.status?.state, worker.pending], ['ready', null]);
+  worker.want('running');
+  worker.rebuildsAndRuns();
+});
+
+test("a waiting task does not attach a plugin's volume, which its predecessor may have on another node", () => {
+  const prepared = (volume: { driver: string; noCopy?: boolean }): Worker => {
+    const worker = new Worker();
+    const { spec } = worker.task;
+    const mounts = [{ type: 'volume', source: 'data', target: '/d', readOnly: false, volume } as const];
+    worker.task = { ...worker.task, spec: { ...spec, container: { ...spec.container, mounts } } };
+    worker.want('ready');
+    worker.done('prepare');
+    return worker;
+  };
+  assert.equal(prepared({ driver: 'local' }).pending, 'create');
+  assert.equal(prepared({ driver: 'san', noCopy: true }).pending, 'create');
+  const worker = prepared({ driver: 'san' });
   assert.deepEqual([worker.status?.state, worker.pending], ['ready', null]);
   worker.want('running');
   worker.rebuildsAndRuns();

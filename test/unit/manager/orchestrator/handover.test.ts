@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
+import { AWAITS_SUBNET_ERROR } from '../../../../src/model/status/texts.ts';
 import type { FakeCluster, TaskFate } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, images, replicated } from '../../../support/fixtures/rollout.ts';
@@ -54,6 +55,26 @@ it('an automatic rollback leaves only the old tasks', () => {
 
 it('an update that continued past its failures changes one slot at a time once the image is there', () => {
   finishOneByOne(failedUpdate({ update: { ...defaultUpdateConfig, failureAction: 'continue' } }));
+});
+
+it('the old task stops for a successor that waits for the subnet of a removed network', () => {
+  const cluster = currentCluster(1);
+  cluster.create({ mode: replicated(1) });
+  cluster.settle();
+  cluster.fate = () => 'hang';
+  cluster.updateImage('new');
+  cluster.settle();
+  const upAfter = (error: string): number => {
+    const { id, status } =
+      cluster.active().find(({ desiredState }) => desiredState === 'ready') ?? assert.fail();
+    cluster.apply([
+      { kind: 'patch-task', id, patch: { status: { ...status, state: 'preparing', error } }, expect: null },
+    ]);
+    cluster.settle();
+    return cluster.up().length;
+  };
+  assert.equal(upAfter('the registry does not answer'), 1);
+  assert.equal(upAfter(AWAITS_SUBNET_ERROR), 0);
 });
 
 it('a restart whose pull took long still waits for the old task to stop', () => {
