@@ -16,6 +16,7 @@ import { mayRestart } from '../replacement/restart-policy.ts';
 import { reserveRoom } from '../scheduler/successor-fit.ts';
 import { clusterUsage } from '../scheduler/usage.ts';
 import { homesOf } from '../scheduler/volume-affinity.ts';
+import { newMemo } from '../state/memo.ts';
 import type { StateView } from '../state/view.ts';
 import { type PlanBuilder, wakeBy } from './plan-builder.ts';
 import { type Slot, slotsOf } from './slots.ts';
@@ -38,20 +39,12 @@ export function stayingTasks(builder: PlanBuilder, view: StateView, node: Cluste
   for (const task of view.tasksOfNode(node.id)) if (servesWithoutRuntime(view, task)) undecided.add(task);
   if (undecided.size === 0) return kept;
   const usage = view.derived(clusterUsage);
-  const slots = new Map<string, readonly Slot[]>();
-  const slotOf = (task: Task): Slot | undefined => {
-    const service = view.get('service', task.serviceId);
-    if (service === undefined || isCanary(service, task)) return undefined;
-    return slots
-      .getOrInsertComputed(service.id, () => slotsOf(view, service))
-      .find(({ number }) => number === task.slot);
-  };
   usage.attempt(() => {
     for (const task of undecided) {
       const group = withCompanions(view, task);
       const stay = group.some((one) => isBound(view, one))
         ? 'wait'
-        : nextStep(builder, view, group, slotOf(task));
+        : nextStep(builder, view, group, slotOf(view, task));
       for (const one of group) {
         undecided.delete(one);
         if (stay !== null) kept.set(one, stay);
@@ -60,6 +53,18 @@ export function stayingTasks(builder: PlanBuilder, view: StateView, node: Cluste
   });
   if (kept.size > 0) wakeBy(builder, builder.context.nowMs + RECHECK_MS);
   return kept;
+}
+
+const slotsByNumber = newMemo<ReadonlyMap<number, Slot>>();
+
+function slotOf(view: StateView, task: Task): Slot | undefined {
+  const service = view.get('service', task.serviceId);
+  if (service === undefined || isCanary(service, task)) return undefined;
+  return slotsByNumber(
+    view,
+    service.id,
+    () => new Map(slotsOf(view, service).map((slot) => [slot.number, slot])),
+  ).get(task.slot);
 }
 
 /** Null if the group leaves now. */
