@@ -38,7 +38,7 @@ interface Evidence {
   readonly nowMs: number;
   /** Failed tasks of any version, newest first. */
   readonly failed: Task[];
-  /** Failed tasks of the current version and run within the failure window, newest first. */
+  /** Failed tasks of the current version and run within the failure window or still in their slot, newest first. */
   readonly recentFailures: Task[];
   /** Failed tasks that the restart policy does not replace. */
   readonly abandoned: Task[];
@@ -131,7 +131,12 @@ function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): 
     const hasEnded = state !== 'running' && isTerminalState(state);
     const hasFailed = hasEnded && findCondition(task, 'Failed') !== undefined;
     if (hasFailed) evidence.failed.push(task);
-    if (hasFailed && isCurrent && nowMs - at < FAILURE_WINDOW_MS) evidence.recentFailures.push(task);
+    // One that failed during its restart delay still has its slot, whatever its node's clock says.
+    const isRecent =
+      task.desiredState === 'ready'
+        ? isCurrent || keepsSlot(task)
+        : isCurrent && nowMs - at < FAILURE_WINDOW_MS;
+    if (hasFailed && isRecent) evidence.recentFailures.push(task);
     if (task.finished === true && (isCurrent || keepsSlot(task)))
       (hasFailed ? evidence.abandoned : evidence.done).push(task);
     if (hasEnded || !isDesired(task)) continue;

@@ -103,7 +103,11 @@ function explanation(
   // A rejected task keeps its slot until its restart delay is over.
   const isRejected = ({ desiredState, spec }: TaskView): boolean =>
     desiredState === 'ready' && isUnpullable(spec);
-  if (health?.type !== 'Available' && [...store.tasksOfService(service.id)].some(isRejected))
+  if (
+    health?.type !== 'Available' &&
+    health?.reason !== 'Starting' &&
+    [...store.tasksOfService(service.id)].some(isRejected)
+  )
     return 'Rejected';
   const awaitsData = wanted.some((task) => lacksVolume(ledger, task));
   if (awaitsData && health?.reason === 'SlowStart') return 'VolumeDeleted';

@@ -44,6 +44,18 @@ for (const mode of [
   });
 }
 
+it("a service whose tasks are rejected is unavailable, also if its node's clock is behind", () => {
+  const cluster = currentCluster();
+  cluster.fate = () => 'rejected';
+  cluster.create({ mode: replicated(2) });
+  cluster.advance(30_000);
+  const tasks = cluster
+    .tasks()
+    .map((task) => ({ ...task, status: { ...task.status, at: task.status.at - HOUR_MS } }));
+  const { type, cause } = healthOf(cluster, tasks);
+  assert.deepEqual({ type, cause }, { type: 'Unavailable', cause: tasks[0]?.status.error });
+});
+
 it('failures that are over do not hide that canaries await promotion', () => {
   const cluster = currentCluster();
   cluster.create({ mode: replicated(2), canary: { replicas: 1 } });
