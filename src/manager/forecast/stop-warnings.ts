@@ -42,9 +42,7 @@ function noNodeWarnings(view: StateView, next: Service): string[] {
     return [];
   const serves = [...view.tasksOfService(next.id)].some((one) => isAvailable(view, one));
   return serves && suitsNoNode(view, next)
-    ? [
-        `no available node matches the placement of global service ${name}, so all its tasks stop. If that is a mistake, run "swarmd service rollback ${name}"`,
-      ]
+    ? [`no available node matches the placement of global service ${name}, so all its tasks stop`]
     : [];
 }
 
