@@ -2,8 +2,9 @@
  * Tells when a ready task may stop for a successor that starts after it.
  * Invariant: a task is never kept for a successor that cannot get any further until that task has stopped.
  */
+import { LEVEL_0_3 } from '../../base/feature-level.ts';
 import type { Service, Task } from '../../model/objects.ts';
-import { writtenVolumes } from '../../model/placement/local-volumes.ts';
+import { attachesAtCreate, writtenVolumes } from '../../model/placement/local-volumes.ts';
 import {
   AWAITS_PLACE_MESSAGE,
   AWAITS_SUBNET_ERROR,
@@ -23,6 +24,7 @@ import { isAvailable } from './slots.ts';
 import { fitsNow } from '../scheduler/replaced.ts';
 import { couldPlace, couldPlaceGroup, draftSuccessor } from '../scheduler/successor-fit.ts';
 import { claimIndex } from '../state/claim-index.ts';
+import { reportedLevel } from '../state/feature-levels.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import type { StateView } from '../state/view.ts';
 import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
@@ -71,10 +73,13 @@ function couldGroupFollow({ context }: PlanBuilder, view: StateView, old: Task):
   return group.length === 1 || couldPlaceGroup(view, context, group, withCompanions(view, old, 'followers'));
 }
 
-/** Whether the task gets no address, subnet or node while the old tasks have theirs. */
+/** Whether the task gets no address, subnet, disk or node while the old tasks have theirs. */
 function needsPlace({ context }: PlanBuilder, view: StateView, task: Task): boolean {
   const { state, message, error } = task.status;
   if (state === 'new') return error !== '';
+  const node = view.get('node', task.nodeId);
+  // An older node attaches the disk while it prepares the task.
+  if (node !== undefined && reportedLevel(node) < LEVEL_0_3 && attachesAtCreate(task.spec)) return true;
   if (state === 'preparing') return error === AWAITS_SUBNET_ERROR;
   // The error may be older than the room that there is now. A group needs more room than its task.
   if (foundNoNode(task)) return view.derived(sharerIndex).includesTask(task) || !fitsNow(view, task, context);

@@ -180,7 +180,12 @@ function runUpdate(
     if (message !== status.message) next = { ...status, message };
     isOpen = step.isOpen;
   } else isOpen = startSlots(builder, view, service, status, config, progress, work) > 0;
-  if (progress.busy === 0 && !isOpen) next = completion(builder, service, next, config, progress);
+  if (progress.busy === 0 && !isOpen) {
+    const kept = work.dirty.filter(({ active }) =>
+      active.some((task) => work.isDirty(task) && !ending.has(task.id)),
+    );
+    next = completion(builder, service, next, config, progress, kept.length);
+  }
   if (next !== service.updateStatus) updateService(builder, { ...service, updateStatus: next });
 }
 
@@ -243,6 +248,7 @@ function completion(
   status: UpdateStatus,
   config: UpdateConfig,
   progress: UpdateProgress,
+  outdatedSlots: number,
 ): UpdateStatus {
   const { nowMs } = builder.context;
   const monitorMs = config.delayMs + config.monitorMs;
@@ -254,13 +260,15 @@ function completion(
     wakeBy(builder, settledAt + monitorMs);
     return status;
   }
+  const rest =
+    progress.failures > 0 && outdatedSlots > 0 ? `; slots that still run an old task: ${outdatedSlots}` : '';
   return {
     ...status,
     state: isRollback(status) ? 'rollback_completed' : 'completed',
     // No task shows why canaries were rejected, so that reason is kept.
     message: isRejectionText(status.message)
       ? status.message
-      : `${isRollback(status) ? 'rollback' : 'update'} completed`,
+      : `${isRollback(status) ? 'rollback' : 'update'} completed${rest}`,
     completedAt: nowMs,
   };
 }

@@ -54,7 +54,39 @@ it('an automatic rollback leaves only the old tasks', () => {
 });
 
 it('an update that continued past its failures changes one slot at a time once the image is there', () => {
-  finishOneByOne(failedUpdate({ update: { ...defaultUpdateConfig, failureAction: 'continue' } }));
+  const cluster = failedUpdate({ update: { ...defaultUpdateConfig, failureAction: 'continue' } });
+  assert.equal(
+    cluster.service().updateStatus?.message,
+    'update completed; slots that still run an old task: 2',
+  );
+  finishOneByOne(cluster);
+});
+
+it("an older node gets a plugin's disk before it prepares the successor", () => {
+  for (const [featureLevel, kept] of [
+    [7, 0],
+    [8, 1],
+  ]) {
+    const cluster = currentCluster();
+    for (const id of ['n1', 'n2'])
+      changeNode(cluster, id, { description: { featureLevel, plugins: [{ type: 'Volume', name: 'san' }] } });
+    const mounts = [
+      {
+        type: 'volume',
+        source: 'data',
+        target: '/d',
+        readOnly: false,
+        volume: { driver: 'san', driverOptions: {} },
+      },
+    ];
+    cluster.create({ mode: replicated(1), task: makeTaskSpec({ container: { mounts } }) });
+    cluster.settle();
+    assert.equal(cluster.up().length, 1);
+    cluster.fate = () => 'hang';
+    cluster.updateImage('new');
+    cluster.advance(5_000);
+    assert.equal(cluster.up().length, kept);
+  }
 });
 
 it('the old task stops for a successor that waits for the subnet of a removed network', () => {
