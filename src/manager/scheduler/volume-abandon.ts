@@ -62,7 +62,7 @@ export function planAbandonment(view: StateView, name: string, node: string | nu
   if (meant.length > 1) {
     const names = meant.map(({ hostname, nodeId }) => `${hostname} (${nodeId})`).toSorted();
     return refuse(
-      `volume ${name} has data on ${meant.length} nodes; choose one with --node: ${names.slice(0, 10).join(', ')}`,
+      `volume ${name} ${lost.length > 0 ? 'is out of reach' : 'has data'} on ${meant.length} nodes; choose one with --node: ${names.slice(0, 10).join(', ')}`,
     );
   }
   const { hostname, records, users } = copy;

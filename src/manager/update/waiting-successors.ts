@@ -4,6 +4,7 @@
  */
 import { isRollback, type Service, type Task, type UpdateStatus } from '../../model/objects.ts';
 import { foundNoNode, holdsPlace } from '../../model/task-state.ts';
+import { reasonToKeep } from '../orchestrator/handover.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { isAvailable, isCreatedByUpdate, type Slot } from '../orchestrator/slots.ts';
 import type { StateView } from '../state/view.ts';
@@ -55,10 +56,19 @@ export function clearSlots(
     active.some((task) => !isDirty(task) && isWatched(task)) ||
     (!active.some((task) => isAvailable(view, task)) &&
       active.some((task) => !isDirty(task) && (!foundNoNode(task) || isBehindOld(view, task))));
+  const isPreparing = (slot: Slot): boolean => {
+    const task = waitingSuccessor(view, slot, isDirty);
+    const old = view.get('task', task?.delayedStart?.afterTask ?? '');
+    if (task === undefined || old === undefined || !isWatched(task)) return false;
+    return reasonToKeep(builder, view, service, old, task) === 'unprepared';
+  };
+  // All at once is chosen so that two versions do not run together, so one slow pull keeps every old task.
+  const keepsAll = parallelism === 0 && order === 'stop-first' && slots.some(isPreparing);
   let changing: number | undefined;
   for (const slot of slots) {
     if (slot.active.length < 2) continue;
     const task = waitingSuccessor(view, slot, isDirty);
+    if (keepsAll && task !== undefined) continue;
     const isPaced = task !== undefined && !isWatched(task) && order !== 'limits' && parallelism > 0;
     if (isPaced && (changing ??= slots.filter(isChanging).length) >= parallelism) continue;
     const planned = builder.actions.length;

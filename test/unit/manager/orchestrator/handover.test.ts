@@ -178,3 +178,17 @@ for (const [event, nodeId] of [
       [[nodeId, 'running']],
     );
   });
+
+it('an update of all slots at once keeps every old task while one node still pulls', () => {
+  const cluster = currentCluster();
+  cluster.create({ mode: replicated(2), update: { ...defaultUpdateConfig, parallelism: 0 } });
+  cluster.settle();
+  const old = cluster.up();
+  cluster.fate = ({ slot }) => (slot === 2 ? 'hang' : 'run');
+  cluster.updateImage('new');
+  cluster.advance(15_000);
+  assert.deepEqual(cluster.up(), old);
+  cluster.fate = () => 'run';
+  cluster.advance(15_000);
+  assert.deepEqual(images(cluster), ['new', 'new']);
+});
