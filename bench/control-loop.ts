@@ -1,5 +1,5 @@
 /**
- * Time of the leader's control loop in a large cluster: whole iterations of src/manager/forecast/planner-chain.ts and
+ * Time of the leader's control loop in a large cluster: whole iterations of src/manager/planning/forecast/planner-chain.ts and
  * the application of their plans, without log and network.
  *
  * `node bench/control-loop.ts [--runs 3] [--nodes 1000] [--services 100] [--replicas 100] [--scale 1000] [--detail]`.
@@ -7,7 +7,7 @@
  */
 import { parseArgs } from 'node:util';
 import { seededRandom } from '../src/base/random.ts';
-import { planners } from '../src/manager/forecast/planner-chain.ts';
+import { planners } from '../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../src/manager/state/actions.ts';
 import { dirtySetOf } from '../src/manager/state/dirty-set.ts';
 import type { Store } from '../src/manager/state/store.ts';
@@ -48,7 +48,7 @@ interface Settling {
 const TURNS_MAX = 50;
 const random = seededRandom(1);
 
-/** One iteration, as in src/manager/control-loop.ts. */
+/** One iteration, as in src/manager/planning/control-loop.ts. */
 function turn(store: Store, nowMs: number, byPlanner: Map<string, number>): Action[] {
   return store.tentatively(nowMs, (apply, conclude) => {
     const attention = store.derived(dirtySetOf);

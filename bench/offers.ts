@@ -9,7 +9,10 @@
 import { EventEmitter, once } from 'node:events';
 import { parseArgs } from 'node:util';
 import { Framework, isTerminal, type Offer } from '../src/client/index.ts';
-import { OfferAllocator, REFUSE_DEFAULT_MS } from '../src/manager/frameworks/allocation/allocator.ts';
+import {
+  OfferAllocator,
+  REFUSE_DEFAULT_MS,
+} from '../src/manager/controllers/frameworks/allocation/allocator.ts';
 import { startManagers, startWorkers } from './lib/fleet.ts';
 import { print, printHeading, spreadOf, spreadText } from './lib/results.ts';
 

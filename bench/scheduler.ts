@@ -9,7 +9,7 @@
 import { parseArgs } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { planScheduling } from '../src/manager/scheduler/scheduler.ts';
+import { planScheduling } from '../src/manager/planning/scheduler/scheduler.ts';
 import type { Action } from '../src/manager/state/actions.ts';
 import { decodeBatch, encodeBatch } from '../src/manager/state/codec.ts';
 import type { Store } from '../src/manager/state/store.ts';

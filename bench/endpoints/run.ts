@@ -12,7 +12,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { silentLogger } from '../../src/base/log.ts';
-import { peerId } from '../../src/manager/dispatcher/core/scopes.ts';
+import { peerId } from '../../src/manager/cluster/dispatcher/core/scopes.ts';
 import type { NetworkId } from '../../src/model/ids.ts';
 import { WorkerStore } from '../../src/worker/store.ts';
 import { aNetwork, aServiceSpec, aTaskSpec } from '../../test/support/fixtures/builders.ts';

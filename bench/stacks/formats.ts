@@ -6,11 +6,11 @@
  * `node bench/stacks/formats.ts [--objects 500,5000] [--runs 5]`. Cleans up after itself.
  */
 import { parseArgs } from 'node:util';
-import { toDefinition } from '../../src/compose/definition.ts';
-import type { StackPlan } from '../../src/compose/load-stack.ts';
-import { YAML_TEXT_MAX } from '../../src/compose/yaml/tree.ts';
-import { type Manifests, readManifests } from '../../src/formats/detect.ts';
-import { convertToCompose, loadManifests } from '../../src/formats/load.ts';
+import { toDefinition } from '../../src/stacks/compose/definition.ts';
+import type { StackPlan } from '../../src/stacks/compose/load-stack.ts';
+import { YAML_TEXT_MAX } from '../../src/stacks/compose/yaml/tree.ts';
+import { type Manifests, readManifests } from '../../src/stacks/formats/detect.ts';
+import { convertToCompose, loadManifests } from '../../src/stacks/formats/load.ts';
 import { load } from '../../test/support/fixtures/stack-files.ts';
 import { startManagers } from '../lib/fleet.ts';
 import { msText, printHeading, printTable, ratioText, type Spread, spreadOf } from '../lib/results.ts';

@@ -7,7 +7,7 @@
  * deployment is reported separately. Cleans up after itself.
  */
 import { parseArgs } from 'node:util';
-import { toDefinition } from '../../src/compose/definition.ts';
+import { toDefinition } from '../../src/stacks/compose/definition.ts';
 import type { StackTarget } from '../../src/model/stack/api.ts';
 import { load } from '../../test/support/fixtures/stack-files.ts';
 import { waitFor } from '../../test/support/wait.ts';

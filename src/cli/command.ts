@@ -151,7 +151,7 @@ export class SwarmdCommand extends Command {
   /** Replaces spec field names in a manager's validation error with the flags that set them. */
   async #withFlagNames(error: unknown): Promise<unknown> {
     if (!(error instanceof SwarmdError) || error.code !== 'INVALID_ARGUMENT') return error;
-    const { withFlags } = await import('../compose/field-names.ts');
+    const { withFlags } = await import('../stacks/compose/field-names.ts');
     const has = (flag: string): boolean => this.options.some((option) => option.long === `--${flag}`);
     const { details, cause } = error;
     return new SwarmdError(error.code, withFlags(error.message, has), { details, cause });

@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.ts';
 import type { ApiClient } from '../model/api.ts';
 import type { TerminalSize } from '../model/task-io.ts';
 import type { NodeOptions, RunningNode, StartMode } from '../daemon/types.ts';
-import type { SshSettings } from '../remote/ssh.ts';
+import type { SshSettings } from '../host/remote/ssh.ts';
 
 /** Where a command prints. Control characters in text are escaped (`withEscapedOutput`); bytes pass unchanged. */
 export interface Terminal {

@@ -2,10 +2,10 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { escapeValue } from '../base/control-characters.ts';
-import { counted, listed } from '../doctor/core/checks.ts';
-import type { Finding } from '../doctor/core/findings.ts';
-import { diagnose, type LocalHost, type Report } from '../doctor/diagnose.ts';
-import { DEFAULT_DATA_DIR } from '../install/paths.ts';
+import { counted, listed } from '../host/doctor/core/checks.ts';
+import type { Finding } from '../host/doctor/core/findings.ts';
+import { diagnose, type LocalHost, type Report } from '../host/doctor/diagnose.ts';
+import { DEFAULT_DATA_DIR } from '../host/install/paths.ts';
 import type { CheckStatus } from '../model/doctor.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { CliEnv } from './context.ts';
@@ -49,7 +49,7 @@ function localHostOf(command: SwarmdCommand, cli: CliEnv): LocalHost | null {
     isMember: existsSync(join(dataDir, 'identity.json')),
     hasDaemonOfRoot: !cli.isRoot && existsSync(DEFAULT_DATA_DIR),
     examine: async () => {
-      const { examineHost } = await import('../doctor/observe-host.ts');
+      const { examineHost } = await import('../host/doctor/observe-host.ts');
       const configured = daemonSettingsOf(command, cli).flags.text('engine-host');
       const engineHost = engineHostFrom(
         undefined,

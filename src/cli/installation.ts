@@ -1,10 +1,10 @@
 /** Runs `install` and `uninstall`: checks privileges and flags, and holds a lock so that only one runs at a time. */
 import { join } from 'node:path';
 import { SwarmdError } from '../base/errors.ts';
-import type { InstallContext } from '../install/host.ts';
-import { install } from '../install/install.ts';
-import { CONFIG_FILE } from '../install/paths.ts';
-import { uninstall } from '../install/uninstall.ts';
+import type { InstallContext } from '../host/install/host.ts';
+import { install } from '../host/install/install.ts';
+import { CONFIG_FILE } from '../host/install/paths.ts';
+import { uninstall } from '../host/install/uninstall.ts';
 import { liveOwner, lockDataDir } from '../daemon/data-dir/lock.ts';
 import { fullName, type SwarmdCommand, UsageError } from './command.ts';
 import { withLocalApi } from './connection/host.ts';

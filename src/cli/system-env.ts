@@ -9,7 +9,7 @@ import { systemClock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { dataDirError } from '../daemon/data-dir/errors.ts';
 import { createDirectory } from '../daemon/data-dir/create.ts';
-import { type SshSettings, sshSettingsOf } from '../remote/ssh.ts';
+import { type SshSettings, sshSettingsOf } from '../host/remote/ssh.ts';
 import { executable, selfCommand, version } from '../system/program.ts';
 import { Connections } from './connection/connections.ts';
 import type { BackgroundDaemon, CliEnv, Terminal, KeyboardInput } from './context.ts';

@@ -6,7 +6,7 @@ import {
   lowestFreeBlock,
   parseBlock,
   parseIpv4,
-} from '../manager/allocator/ipv4.ts';
+} from '../manager/planning/allocator/ipv4.ts';
 
 /** The smallest pool: 256 networks of 256 addresses. */
 const PREFIX_MAX = 16;

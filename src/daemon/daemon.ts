@@ -14,7 +14,7 @@ import { createLogger, type Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
 import { EventFeed } from '../http/docker/event-feed.ts';
 import { HttpServer, type HttpServerOptions } from '../http/server.ts';
-import { isDuplicate } from '../manager/membership/node-claims.ts';
+import { isDuplicate } from '../manager/cluster/membership/node-claims.ts';
 import type { Caller } from '../model/access/caller.ts';
 import type { ApiParams, InfoView } from '../model/api.ts';
 import { parseParams } from '../model/validation/api-schema.ts';

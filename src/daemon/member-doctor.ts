@@ -8,8 +8,8 @@ import { networkInterfaces } from 'node:os';
 import { systemClock } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import type { MemberFacts } from '../doctor/core/host-facts.ts';
-import type { HostSettings } from '../doctor/observe-host.ts';
+import type { MemberFacts } from '../host/doctor/core/host-facts.ts';
+import type { HostSettings } from '../host/doctor/observe-host.ts';
 import {
   type ConnectionProbe,
   DOCTOR_NODES_MAX,
@@ -52,7 +52,7 @@ export async function examineDaemonHost(
   known: Partial<HostSettings> = {},
 ): Promise<NodeExamination> {
   // Loaded on demand: most daemons are never examined.
-  const { examineHost } = await import('../doctor/observe-host.ts');
+  const { examineHost } = await import('../host/doctor/observe-host.ts');
   return await examineHost(
     {
       dataDir,

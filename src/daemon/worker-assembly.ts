@@ -17,7 +17,7 @@ import type { AssignedNetwork, ManagerPeer } from '../model/session/messages.ts'
 import { planeCommand } from '../data-plane/command.ts';
 import { dataPlaneMetrics, trafficMetrics } from '../data-plane/metrics.ts';
 import { DataPlane } from '../data-plane/supervisor.ts';
-import { VxlanProbe } from '../doctor/vxlan-probe.ts';
+import { VxlanProbe } from '../host/doctor/vxlan-probe.ts';
 import { systemCommands } from '../network/kernel/commands.ts';
 import { OverlayNetworks } from '../network/driver.ts';
 import { kernelNetworks } from '../network/kernel/iproute/bridges.ts';

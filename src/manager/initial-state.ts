@@ -8,7 +8,7 @@ import type { Cluster, ClusterNode, Network } from '../model/objects.ts';
 import type { ClusterSpec } from '../model/spec.ts';
 import { createJoinSecret } from '../pki/join-token.ts';
 import { createUnlockKey } from '../pki/unlock-key.ts';
-import { unknownDescription } from './membership/join.ts';
+import { unknownDescription } from './cluster/membership/join.ts';
 import type { Action } from './state/actions.ts';
 
 /** The settings of a new cluster and its first node. */

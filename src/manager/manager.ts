@@ -23,37 +23,42 @@ import {
   type AnnouncementContext,
   Announcer,
   handleAnnouncement,
-} from './membership/address-announcer.ts';
+} from './cluster/membership/address-announcer.ts';
 import { IdentityVerifier } from './access/identity-verifier.ts';
-import { bootstrap } from './membership/bootstrap.ts';
-import { PendingRemovals } from './membership/pending-removals.ts';
+import { bootstrap } from './cluster/membership/bootstrap.ts';
+import { PendingRemovals } from './cluster/membership/pending-removals.ts';
 import { isLarge, isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
-import type { NodeApiContext } from './api/context.ts';
-import type { DispatcherServer } from './dispatcher/server.ts';
-import { FrameworkStreams } from './frameworks/streams.ts';
-import { openHistory } from './history/assembly.ts';
-import type { History } from './history/history.ts';
-import { BlockedNodes, translateLeaderError, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
+import type { NodeApiContext } from './calls/context.ts';
+import type { DispatcherServer } from './cluster/dispatcher/server.ts';
+import { FrameworkStreams } from './controllers/frameworks/streams.ts';
+import { openHistory } from './records/history/assembly.ts';
+import type { History } from './records/history/history.ts';
+import {
+  BlockedNodes,
+  translateLeaderError,
+  noLeaderError,
+  REMOVED_NODE,
+} from './cluster/membership/errors.ts';
 import { callLarge } from './large-calls.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
 import { ManagerMetrics } from './metrics.ts';
 import type { ManagerDependencies, ManagerOptions } from './options.ts';
-import { KeyedLock } from './keyed-lock.ts';
+import { KeyedLock } from './calls/keyed-lock.ts';
 import { Leadership } from './leadership.ts';
-import { levelChecked, logProposer } from './proposer.ts';
+import { levelChecked, logProposer } from './state/proposer.ts';
 import type { Proposer } from './state/actions.ts';
 import { clusterLevel } from './state/feature-levels.ts';
-import { STACKS_LEVEL } from '../stack/older-clusters.ts';
+import { STACKS_LEVEL } from '../stacks/plan/older-clusters.ts';
 import { RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
-import { openSamples, type Samples } from './samples/samples.ts';
+import { openSamples, type Samples } from './records/samples/samples.ts';
 import { SessionRelay } from './session-relay.ts';
-import { StoreStateMachine, takeCheckpoint } from './state-machine.ts';
-import { Watches } from './summary/watches.ts';
+import { StoreStateMachine, takeCheckpoint } from './state/state-machine.ts';
+import { Watches } from './records/summary/watches.ts';
 import { TaskAccess } from './task-access.ts';
-import { deliverEntries } from './audit/delivery.ts';
+import { deliverEntries } from './records/audit/delivery.ts';
 import type { DeliveredEntry } from '../model/audit/record.ts';
-import { followAlerts } from './webhooks/follow-alerts.ts';
-import type { AlertBacklog } from './webhooks/core/backlog.ts';
+import { followAlerts } from './controllers/webhooks/follow-alerts.ts';
+import type { AlertBacklog } from './controllers/webhooks/core/backlog.ts';
 
 /** Delay before retrying a failed ReadIndex request. */
 const LEAD_RETRY_MS = 100;

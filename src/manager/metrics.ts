@@ -12,7 +12,7 @@ import type { MetricValues, Sample } from '../model/metrics.ts';
 import type { ProposeOutcome, RaftMetrics, RaftStatus } from '../raft/types.ts';
 import { clusterMetrics, stateMetrics } from './cluster-metrics.ts';
 import type { Change } from './state/actions.ts';
-import type { StoreStateMachine } from './state-machine.ts';
+import type { StoreStateMachine } from './state/state-machine.ts';
 
 export interface ManagerMetricsDependencies {
   readonly clock: Clock;

@@ -5,9 +5,9 @@ import type { Random } from '../base/random.ts';
 import type { RaftNode } from '../raft/node.ts';
 import type { RaftMember, RaftNodeDependencies, RaftNodeOptions } from '../raft/types.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
-import type { ListenProbe } from './dispatcher/manager-probes.ts';
-import type { Repositories } from './follow/repositories.ts';
-import type { SamplesAssembly } from './samples/samples.ts';
+import type { ListenProbe } from './cluster/dispatcher/manager-probes.ts';
+import type { Repositories } from './controllers/follow/repositories.ts';
+import type { SamplesAssembly } from './records/samples/samples.ts';
 import type { Action } from './state/actions.ts';
 
 export interface ManagerOptions {

@@ -14,27 +14,27 @@ import {
   type AnnouncementContext,
   parseAnnouncement,
   handleAnnouncement,
-} from './membership/address-announcer.ts';
-import type { NodeApiContext } from './api/context.ts';
-import type { Autoscaler } from './autoscaler.ts';
+} from './cluster/membership/address-announcer.ts';
+import type { NodeApiContext } from './calls/context.ts';
+import type { Autoscaler } from './controllers/autoscaler.ts';
 import { NEEDS_METHOD } from '../model/session/needs.ts';
-import { routerCheck } from './dispatcher/core/routers.ts';
-import { hostOf, requirePeer } from './dispatcher/responses.ts';
-import type { DispatcherServer } from './dispatcher/server.ts';
-import type { BlockedNodes } from './membership/errors.ts';
-import { admitNode, parseJoinRequest, renewCertificate } from './membership/join.ts';
+import { routerCheck } from './cluster/dispatcher/core/routers.ts';
+import { hostOf, requirePeer } from './cluster/dispatcher/responses.ts';
+import type { DispatcherServer } from './cluster/dispatcher/server.ts';
+import type { BlockedNodes } from './cluster/membership/errors.ts';
+import { admitNode, parseJoinRequest, renewCertificate } from './cluster/membership/join.ts';
 import { type ForwardedCall, LARGE_CALL_METHOD, serveLarge } from './large-calls.ts';
-import { historyHandlers } from './history/assembly.ts';
-import type { History } from './history/history.ts';
-import { type ImageCallDependencies, imageCalls } from './images/calls.ts';
+import { historyHandlers } from './records/history/assembly.ts';
+import type { History } from './records/history/history.ts';
+import { type ImageCallDependencies, imageCalls } from './controllers/images/calls.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
-import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './membership/node-claims.ts';
+import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './cluster/membership/node-claims.ts';
 import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachments.ts';
 import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
-import { sampleCalls, type StepHolder } from './samples/copying.ts';
-import { FORWARDED_SUBSCRIBE, type FrameworkStreams } from './frameworks/streams.ts';
+import { sampleCalls, type StepHolder } from './records/samples/copying.ts';
+import { FORWARDED_SUBSCRIBE, type FrameworkStreams } from './controllers/frameworks/streams.ts';
 import type { TaskAccess } from './task-access.ts';
-import { auditCalls } from './audit/delivery.ts';
+import { auditCalls } from './records/audit/delivery.ts';
 import { type Caller, clusterCaller } from '../model/access/caller.ts';
 
 /** The notification method that carries Raft messages. */

@@ -9,7 +9,7 @@ import { LIVENESS_METHOD, type RelayRequest } from '../model/session/reconnect.t
 import type { HeartbeatResponse } from '../model/session/messages.ts';
 import type { RaftMember } from '../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../rpc/types.ts';
-import { requirePeer } from './dispatcher/responses.ts';
+import { requirePeer } from './cluster/dispatcher/responses.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 
 /** Call and stream from the relaying manager to the leader. */

@@ -15,11 +15,11 @@ import type { RpcContext, RpcStream } from '../rpc/types.ts';
 import { logSourceId, reachableTask } from './access/visibility.ts';
 import { admitEntry } from './admission/confinement.ts';
 import { serviceLogs } from './api/logs.ts';
-import { originOf, requireContainer } from './api/task-lookup.ts';
+import { originOf, requireContainer } from './calls/task-lookup.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
 import type { Leadership } from './leadership.ts';
 import { queryLogs } from './log-query.ts';
-import type { StoreStateMachine } from './state-machine.ts';
+import type { StoreStateMachine } from './state/state-machine.ts';
 import { ReverseConnections } from './reverse-connections.ts';
 import type { Task } from '../model/objects.ts';
 

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { isErrorCode, SwarmdError } from '../../src/base/errors.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
-import type { StackPlan } from '../../src/compose/load-stack.ts';
+import type { StackPlan } from '../../src/stacks/compose/load-stack.ts';
 import { completeImage, networkOfRequest, serviceOfRequest, type Json } from '../support/docker/requests.ts';
 import { dataPath, readVectorFile, readVectors } from '../support/shared-data.ts';
 import { DIRECTORY, load, loadPublicFile } from '../support/fixtures/stack-files.ts';

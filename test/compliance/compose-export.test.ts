@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../src/base/errors.ts';
-import { exportStack } from '../../src/compose/export/export-stack.ts';
-import type { StackPlan } from '../../src/compose/load-stack.ts';
+import { exportStack } from '../../src/stacks/compose/export/export-stack.ts';
+import type { StackPlan } from '../../src/stacks/compose/load-stack.ts';
 import { serviceSpecFromDocker } from '../../src/http/docker/convert/service-spec.ts';
 import { type Json, networkOfRequest } from '../support/docker/requests.ts';
 import { assertRoundTrip } from '../support/export-round-trip.ts';

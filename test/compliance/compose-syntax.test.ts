@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Result } from '../../src/base/result.ts';
-import { changeCapabilities, effectiveCapabilities } from '../../src/compose/service/capabilities.ts';
-import { parseEnvFile } from '../../src/compose/env-file.ts';
-import { parsePortShort } from '../../src/compose/service/ports.ts';
+import { changeCapabilities, effectiveCapabilities } from '../../src/stacks/compose/service/capabilities.ts';
+import { parseEnvFile } from '../../src/stacks/compose/env-file.ts';
+import { parsePortShort } from '../../src/stacks/compose/service/ports.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../../src/model/quantities.ts';
-import { splitShellWords } from '../../src/compose/service/shell-words.ts';
-import { substitute } from '../../src/compose/substitute.ts';
-import { parseVolumeShort } from '../../src/compose/service/volume-syntax.ts';
+import { splitShellWords } from '../../src/stacks/compose/service/shell-words.ts';
+import { substitute } from '../../src/stacks/compose/substitute.ts';
+import { parseVolumeShort } from '../../src/stacks/compose/service/volume-syntax.ts';
 import type { Json } from '../support/docker/requests.ts';
 import { readVectorFile } from '../support/shared-data.ts';
 

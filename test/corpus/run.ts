@@ -3,8 +3,8 @@
  * `node test/corpus/run.ts [PART-OF-A-NAME...]`, as root. A unit's name is like `kubernetes/058-sock-shop`.
  */
 import assert from 'node:assert/strict';
-import type { StackSource } from '../../src/compose/load-stack.ts';
-import type { Format } from '../../src/formats/detect.ts';
+import type { StackSource } from '../../src/stacks/compose/load-stack.ts';
+import type { Format } from '../../src/stacks/formats/detect.ts';
 import type { Task } from '../../src/model/objects.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import { describeTask } from '../e2e/lib/daemon.ts';

@@ -2,7 +2,7 @@
  * Replaces all that a public unit would pull, fetch, run, or use of its node. Volumes, users, variables, configs and
  * secrets stay.
  */
-import type { StackPlan } from '../../src/compose/load-stack.ts';
+import type { StackPlan } from '../../src/stacks/compose/load-stack.ts';
 import { mapContainers } from '../../src/model/pod.ts';
 import type { ContainerSpec, Mount, Probe, ServiceSpec } from '../../src/model/spec.ts';
 import { BUSYBOX_IMAGE } from '../e2e/lib/images.ts';

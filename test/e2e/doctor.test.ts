@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import type { Finding } from '../../src/doctor/core/findings.ts';
+import type { Finding } from '../../src/host/doctor/core/findings.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon } from './lib/daemon.ts';
 import { Engine } from './lib/engine.ts';

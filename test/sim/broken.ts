@@ -2,12 +2,12 @@
  * Mutants: deliberate defects that the checks must find within a given number of seeds and events. Each is patched in
  * for one run and then restored.
  */
-import { planners } from '../../src/manager/forecast/planner-chain.ts';
-import { DispatcherServer } from '../../src/manager/dispatcher/server.ts';
+import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
+import { DispatcherServer } from '../../src/manager/cluster/dispatcher/server.ts';
 import type { Planner } from '../../src/manager/state/planner.ts';
 import type { StateView } from '../../src/manager/state/view.ts';
 import { checkpointPieces, decodeCheckpoint } from '../../src/manager/state/codec.ts';
-import { StoreStateMachine } from '../../src/manager/state-machine.ts';
+import { StoreStateMachine } from '../../src/manager/state/state-machine.ts';
 import type { TableName, Tables } from '../../src/model/objects.ts';
 import { taskStateRank } from '../../src/model/task-state.ts';
 import { RaftLog } from '../../src/raft/core/log.ts';

@@ -19,7 +19,7 @@ import {
 import { isUnready } from '../../src/model/network/selected-endpoints.ts';
 import type { EndpointRecord } from '../../src/model/session/messages.ts';
 import { isUp, taskStateRank } from '../../src/model/task-state.ts';
-import { isCreatedByUpdate, slotKey } from '../../src/manager/orchestrator/slots.ts';
+import { isCreatedByUpdate, slotKey } from '../../src/manager/planning/orchestrator/slots.ts';
 import type { Change } from '../../src/manager/state/actions.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import { isCanary } from '../../src/model/canary/status.ts';

@@ -1,5 +1,5 @@
 /** The liveness check: lists where a healed cluster still differs from its desired state. */
-import { slotsOf } from '../../src/manager/orchestrator/slots.ts';
+import { slotsOf } from '../../src/manager/planning/orchestrator/slots.ts';
 import { runsOnce } from '../../src/manager/state/dependency-index.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { Service, Task } from '../../src/model/objects.ts';

@@ -12,7 +12,7 @@
  */
 import { silentLogger } from '../../src/base/log.ts';
 import { decodeCheckpoint } from '../../src/manager/state/codec.ts';
-import { StoreStateMachine } from '../../src/manager/state-machine.ts';
+import { StoreStateMachine } from '../../src/manager/state/state-machine.ts';
 import { decodeFrame } from '../../src/raft/transport/codec.ts';
 import { configChangeOf } from '../../src/raft/core/config-codec.ts';
 import type { Entry, HardState, Message, Snapshot } from '../../src/raft/core/types.ts';

@@ -6,7 +6,7 @@
  * - After healing, a service waits only for a dependency in trouble, and the planner has missed no change.
  */
 import { seededRandom } from '../../src/base/random.ts';
-import { planDependencies } from '../../src/manager/dependencies/planner.ts';
+import { planDependencies } from '../../src/manager/planning/dependencies/planner.ts';
 import type { Change } from '../../src/manager/state/actions.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { ServiceView } from '../../src/model/api.ts';

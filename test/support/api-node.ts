@@ -14,7 +14,7 @@ import { HttpServer } from '../../src/http/server.ts';
 import { eventsOf } from '../../src/manager/api/events.ts';
 import { isLeaderMethod, runMethod } from '../../src/manager/api/methods.ts';
 import { initialActions } from '../../src/manager/initial-state.ts';
-import { planners } from '../../src/manager/forecast/planner-chain.ts';
+import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
 import { isForOwnContainers } from '../../src/manager/container-attachments.ts';
 import { type Caller, LOCAL_ADMIN } from '../../src/model/access/caller.ts';
 import type { InfoView, ServiceLogBatch } from '../../src/model/api.ts';

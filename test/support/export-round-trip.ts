@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { toDefinition } from '../../src/compose/definition.ts';
-import { exportStack } from '../../src/compose/export/export-stack.ts';
-import type { StackPlan } from '../../src/compose/load-stack.ts';
+import { toDefinition } from '../../src/stacks/compose/definition.ts';
+import { exportStack } from '../../src/stacks/compose/export/export-stack.ts';
+import type { StackPlan } from '../../src/stacks/compose/load-stack.ts';
 import { containersOf } from '../../src/model/pod.ts';
 import { load } from './fixtures/stack-files.ts';
 

@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type OutputChunk, rolldown } from 'rolldown';
-import { BUILT_IN_PACKAGES, builtInPath } from '../../src/compose/package/built-in.ts';
+import { BUILT_IN_PACKAGES, builtInPath } from '../../src/stacks/compose/package/built-in.ts';
 
 const SOURCE = fileURLToPath(new URL('../../src/dashboard/browser', import.meta.url));
 

@@ -10,8 +10,8 @@ import { systemErrorCode } from '../../src/base/errors.ts';
 import { manPage } from '../../src/cli/output/man-page.ts';
 import { systemEnv } from '../../src/cli/system-env.ts';
 import { createProgram } from '../../src/cli/program.ts';
-import { completionFiles, configTemplate, unitFile } from '../../src/install/contents.ts';
-import { CONFIG_FILE, packageLayout } from '../../src/install/paths.ts';
+import { completionFiles, configTemplate, unitFile } from '../../src/host/install/contents.ts';
+import { CONFIG_FILE, packageLayout } from '../../src/host/install/paths.ts';
 import { readProgramFile } from '../../src/system/program.ts';
 
 export interface DebOptions {

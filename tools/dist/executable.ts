@@ -36,7 +36,7 @@ const nodeOf = (arch: string): string => join(packageDirectory(`node-linux-${arc
 
 function assetsOf(bundle: Bundle, { arch, version }: Target): Map<string, string | Buffer> {
   const assets = new Map<string, string | Buffer>([
-    // src/remote/binary.ts finds this text to read the version of an executable that it cannot run.
+    // src/host/remote/binary.ts finds this text to read the version of an executable that it cannot run.
     ['package.json', JSON.stringify({ name: 'swarmd', version })],
     ['loader.js', bundle.loader],
     [DASHBOARD_BUNDLE, bundle.dashboard],

@@ -1,5 +1,5 @@
 /** Generates the table of the service keys that the compose loader ignores. */
-import { serviceKeys } from '../../src/compose/service/keys.ts';
+import { serviceKeys } from '../../src/stacks/compose/service/keys.ts';
 import { code, table } from './markdown.ts';
 
 export function ignoredComposeKeys(): string {

@@ -3,8 +3,8 @@ import { resolve } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
 import { parseTarget } from '../../http/client.ts';
 import { parseToken } from '../../model/access/token.ts';
-import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
-import { printable } from '../../remote/text.ts';
+import { isSshUrl, parseSshAddress } from '../../host/remote/ssh-address.ts';
+import { printable } from '../../host/remote/text.ts';
 import { readClientCertificates } from '../connection/client-certificates.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
 import {

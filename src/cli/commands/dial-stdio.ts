@@ -1,7 +1,7 @@
 /** `dial-stdio`: the command that ssh runs on the remote host of an `ssh://` address. */
 import { existsSync } from 'node:fs';
-import { CONFIG_FILE, DEFAULT_DATA_DIR } from '../../install/paths.ts';
-import { NO_PERMISSION, probeSocket, serveTunnel } from '../../remote/tunnel-server.ts';
+import { CONFIG_FILE, DEFAULT_DATA_DIR } from '../../host/install/paths.ts';
+import { NO_PERMISSION, probeSocket, serveTunnel } from '../../host/remote/tunnel-server.ts';
 import type { SwarmdCommand } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { localSocketOf } from '../daemon/data-dir.ts';

@@ -9,7 +9,7 @@ import { hasEnded } from '../../model/task-state.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
 import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
-import { compact } from '../../compose/yaml/reader.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
 import { endpointOf, withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef, withNearestName } from '../connection/lookup.ts';

@@ -10,7 +10,7 @@ import { sleep } from '../../base/clock.ts';
 import type { ServiceView } from '../../model/api.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import type { NodeOptions, RunningNode } from '../../daemon/types.ts';
-import type { StackPlan } from '../../compose/load-stack.ts';
+import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { readProgramFile } from '../../system/program.ts';
 import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';

@@ -4,7 +4,7 @@
  */
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import { compact } from '../../compose/yaml/reader.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';

@@ -8,9 +8,9 @@ import {
   pinnedTransport,
   type Transport,
 } from '../../http/client.ts';
-import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
-import { type SshSettings, sshLauncher } from '../../remote/ssh.ts';
-import type { Tunnel } from '../../remote/tunnel.ts';
+import { isSshUrl, parseSshAddress } from '../../host/remote/ssh-address.ts';
+import { type SshSettings, sshLauncher } from '../../host/remote/ssh.ts';
+import type { Tunnel } from '../../host/remote/tunnel.ts';
 import { readClientCertificates } from './client-certificates.ts';
 import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
 import { retryChanges } from './idempotent-retry.ts';
@@ -76,7 +76,7 @@ export class Connections {
     const settings = this.#sshSettings();
     const silent = sshLauncher(address, { ...settings, prompts: 'forbidden' });
     // Loaded lazily: commands that use a local socket start faster without HTTP/2.
-    const { Tunnel } = await import('../../remote/tunnel.ts');
+    const { Tunnel } = await import('../../host/remote/tunnel.ts');
     const launcher = neverPrompts === true ? silent : sshLauncher(address, settings);
     return new Tunnel({ launcher, relauncher: silent, socketPath: address.socketPath });
   }

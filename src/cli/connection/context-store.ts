@@ -11,7 +11,7 @@ import {
 import { dirname, isAbsolute, join } from 'node:path';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { rejectNewerFormat } from '../../base/stored-format.ts';
-import { printable } from '../../remote/text.ts';
+import { printable } from '../../host/remote/text.ts';
 import type { CliEnv } from '../context.ts';
 
 const FORMAT = 1;

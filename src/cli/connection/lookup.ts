@@ -4,7 +4,7 @@ import { didYouMean } from '../../base/nearest-name.ts';
 import type { NodeView } from '../../model/api.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { Config, Network, Secret } from '../../model/objects.ts';
-import type { IdsByName } from '../../stack/resolve.ts';
+import type { IdsByName } from '../../stacks/plan/resolve.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 
 function byName<T extends { readonly id: string; readonly spec: { readonly name: string } }>(

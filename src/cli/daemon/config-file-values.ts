@@ -1,6 +1,6 @@
 /** Derives the configuration file's keys from the daemon's flags, and converts its entries to flag values. */
 import type { Option } from 'commander';
-import type { YamlNode } from '../../compose/yaml/tree.ts';
+import type { YamlNode } from '../../stacks/compose/yaml/tree.ts';
 import type { SwarmdCommand } from '../command.ts';
 import { configError, isNull, pathOf, textOf } from './config-file.ts';
 

@@ -9,7 +9,7 @@ import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { decodeText, withLineFeeds } from '../../base/text-file.ts';
-import type { MappingEntry, Mark, parseYaml, YamlNode } from '../../compose/yaml/tree.ts';
+import type { MappingEntry, Mark, parseYaml, YamlNode } from '../../stacks/compose/yaml/tree.ts';
 import { type SwarmdCommand, UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { inheritedFlags } from '../flags/inherited.ts';
@@ -34,7 +34,7 @@ export function withConfigFile(program: SwarmdCommand, cli: CliEnv): void {
     // `install` reads the default file whatever the environment names.
     const paths = [namedConfigPath(command as SwarmdCommand, cli), defaultConfigPath(cli)];
     if (paths.some((path) => path !== undefined && needsParser(path)))
-      parse = (await import('../../compose/yaml/tree.ts')).parseYaml;
+      parse = (await import('../../stacks/compose/yaml/tree.ts')).parseYaml;
   });
 }
 

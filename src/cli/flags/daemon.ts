@@ -9,7 +9,7 @@ import { parseGenericResources } from '../../model/placement/generic-resources.t
 import type { ClusterSpec } from '../../model/spec.ts';
 import type { NodeOptions } from '../../daemon/types.ts';
 import { formatAddress, parseEndpoint } from '../../rpc/address.ts';
-import { compact } from '../../compose/yaml/reader.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
 import { UsageError, fullName, SwarmdCommand } from '../command.ts';
 import { withConfigFlag } from '../daemon/config-file.ts';
 import { type ConfigKey, configKeysOf, flagValueOf } from '../daemon/config-file-values.ts';

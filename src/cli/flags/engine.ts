@@ -1,6 +1,6 @@
 /** The flags `--privileged`, `--pull` and `--runtime`. A default is stored as an absent field, which every node can run. */
-import { runtimeOf } from '../../compose/service/engine.ts';
-import { compact } from '../../compose/yaml/reader.ts';
+import { runtimeOf } from '../../stacks/compose/service/engine.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { ContainerSpec, TaskSpec } from '../../model/spec.ts';
 import { UsageError } from '../command.ts';
 import type { FlagReader } from './values.ts';

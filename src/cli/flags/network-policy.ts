@@ -1,5 +1,5 @@
 /** `--allow-from`, `--allow-to` and `--network-policy-optional`. */
-import { compact } from '../../compose/yaml/reader.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { NetworkPolicy, PolicyRule } from '../../model/workload/network-policy.ts';
 import { ANY_RULE, NO_RULE, parsePolicyRule } from '../../model/workload/policy-syntax.ts';
 import { type SwarmdCommand, UsageError } from '../command.ts';

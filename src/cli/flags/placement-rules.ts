@@ -1,5 +1,5 @@
 /** The flags for taints, tolerations, limits by attribute and alternative constraints. */
-import { compact } from '../../compose/yaml/reader.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { Placement } from '../../model/spec.ts';
 import type { ReplicaLimit, SpreadLimit } from '../../model/workload/spread.ts';
 import {

@@ -1,6 +1,6 @@
 /** Placement flags that Docker lacks: strategy, preferred constraints and affinities. */
 import type { AffinityTerm, Placement, TaskSpec } from '../../model/spec.ts';
-import { compact } from '../../compose/yaml/reader.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { SwarmdCommand } from '../command.ts';
 import { UsageError } from '../command.ts';
 import { commaPairs, type FlagReader } from './values.ts';

@@ -1,5 +1,5 @@
 /** The flags of `swarm update` for the HTTP router and for ACME. */
-import { compact } from '../../compose/yaml/reader.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { AcmeConfig, RouterConfig } from '../../model/routes/settings.ts';
 import { UsageError, type SwarmdCommand } from '../command.ts';
 import type { FlagReader } from './values.ts';

@@ -5,7 +5,7 @@ import type { ConfigId, SecretId } from '../../model/ids.ts';
 import type { RouteFileLookup } from '../../model/routes/parse-options.ts';
 import { changeRoute, parseRoute, parseRouteUrl, splitRoute } from '../../model/routes/parse.ts';
 import { type RouteConfig, type RouteFile, routeKey } from '../../model/routes/route.ts';
-import type { IdsByName } from '../../stack/resolve.ts';
+import type { IdsByName } from '../../stacks/plan/resolve.ts';
 import { UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
 

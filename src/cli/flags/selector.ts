@@ -1,5 +1,5 @@
 /** The flags of selector services, and of the ports that services expose to them. */
-import { compact } from '../../compose/yaml/reader.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import {
   parseExposedPort,

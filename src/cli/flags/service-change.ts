@@ -9,10 +9,10 @@ import type {
   TaskSpec,
 } from '../../model/spec.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
-import { mergeHostIps } from '../../compose/service/ports.ts';
-import { compact } from '../../compose/yaml/reader.ts';
-import type { IdsByName } from '../../stack/resolve.ts';
-import { changeCapabilities } from '../../compose/service/capabilities.ts';
+import { mergeHostIps } from '../../stacks/compose/service/ports.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
+import type { IdsByName } from '../../stacks/plan/resolve.ts';
+import { changeCapabilities } from '../../stacks/compose/service/capabilities.ts';
 import { artifactsDirectoryOf, changedArtifacts } from './artifact.ts';
 import { autoUpdateOf } from './auto-update.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale.ts';

@@ -20,11 +20,11 @@ import type {
   UpdateConfig,
 } from '../../model/spec.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
-import { runtimeOf } from '../../compose/service/engine.ts';
-import { mergeHostIps } from '../../compose/service/ports.ts';
-import { compact } from '../../compose/yaml/reader.ts';
-import type { IdsByName } from '../../stack/resolve.ts';
-import { effectiveCapabilities } from '../../compose/service/capabilities.ts';
+import { runtimeOf } from '../../stacks/compose/service/engine.ts';
+import { mergeHostIps } from '../../stacks/compose/service/ports.ts';
+import { compact } from '../../stacks/compose/yaml/reader.ts';
+import type { IdsByName } from '../../stacks/plan/resolve.ts';
+import { effectiveCapabilities } from '../../stacks/compose/service/capabilities.ts';
 import { notFound, SwarmdError } from '../../base/errors.ts';
 import { didYouMean } from '../../base/nearest-name.ts';
 import { artifactsDirectoryOf, parseArtifact } from './artifact.ts';

@@ -1,10 +1,10 @@
 /** Parsers for the values of service flags. They throw a UsageError that names the flag. */
 import type { EndpointSpec, Mount, PortConfig } from '../../model/spec.ts';
 import type { Result } from '../../base/result.ts';
-import { isPort, parseHostIp, parsePortShort, parseProtocol } from '../../compose/service/ports.ts';
+import { isPort, parseHostIp, parsePortShort, parseProtocol } from '../../stacks/compose/service/ports.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../../model/quantities.ts';
-import { splitShellWords } from '../../compose/service/shell-words.ts';
-import { PROPAGATIONS } from '../../compose/service/volume-syntax.ts';
+import { splitShellWords } from '../../stacks/compose/service/shell-words.ts';
+import { PROPAGATIONS } from '../../stacks/compose/service/volume-syntax.ts';
 import { UsageError } from '../command.ts';
 import { VOLUME_OPTIONS, volumeSettings } from './volume.ts';
 

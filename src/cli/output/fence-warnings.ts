@@ -2,8 +2,8 @@
 import { keepsRunning } from '../../model/task-state.ts';
 import { isFenced } from '../../model/workload/exclusivity.ts';
 import { leaderlessWarning, recoveryWarnings } from '../../model/workload/fence-warnings.ts';
-import { printable } from '../../remote/text.ts';
-import { isNeededForQuorum, namesOf } from '../../remote/upgrade-order.ts';
+import { printable } from '../../host/remote/text.ts';
+import { isNeededForQuorum, namesOf } from '../../host/remote/upgrade-order.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { printError, printWarnings } from './format.ts';
 

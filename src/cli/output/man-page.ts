@@ -1,6 +1,6 @@
 /** The manual page, generated from the command tree so that it always matches `--help`. */
 import type { Command } from 'commander';
-import { type CommandHelp, renderManPage } from '../../install/man-page.ts';
+import { type CommandHelp, renderManPage } from '../../host/install/man-page.ts';
 import { fullName } from '../command.ts';
 
 /** swarmd(1) in roff. */

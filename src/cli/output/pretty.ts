@@ -1,6 +1,6 @@
 /** Formats objects as labelled lines for `inspect --pretty`. */
 import { escapeValue } from '../../base/control-characters.ts';
-import { routeText } from '../../compose/export/routes.ts';
+import { routeText } from '../../stacks/compose/export/routes.ts';
 import type { NetworkPolicy, PolicyRule } from '../../model/workload/network-policy.ts';
 import { NO_RULE, policyRuleText } from '../../model/workload/policy-syntax.ts';
 import type { NodeView, ScaledView } from '../../model/api.ts';

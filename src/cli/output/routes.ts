@@ -1,6 +1,6 @@
 /** Formats routes and the router's settings. */
 import { SwarmdError } from '../../base/errors.ts';
-import { routeOptionsText } from '../../compose/export/routes.ts';
+import { routeOptionsText } from '../../stacks/compose/export/routes.ts';
 import type { RouteView } from '../../model/routes/api.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { type Column, humanDuration, printError, type Row, printWarnings } from './format.ts';

@@ -1,5 +1,5 @@
 /** Converts objects to the rows of listings. */
-import { hostAndPath } from '../../compose/export/routes.ts';
+import { hostAndPath } from '../../stacks/compose/export/routes.ts';
 import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
 import type { ClusterNode, PortMapping, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';

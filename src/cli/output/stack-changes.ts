@@ -1,7 +1,7 @@
 /** Formats what a deployment changes: as the lines of `stack deploy`, and as a diff in the terms of a compose file. */
 import { escapeValue } from '../../base/control-characters.ts';
-import { routeText } from '../../compose/export/routes.ts';
-import { composeKeyAt, keyOf } from '../../compose/field-names.ts';
+import { routeText } from '../../stacks/compose/export/routes.ts';
+import { composeKeyAt, keyOf } from '../../stacks/compose/field-names.ts';
 import type { Forecast } from '../../model/forecast.ts';
 import type { ChangedTasks } from '../../model/history/past.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';

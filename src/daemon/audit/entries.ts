@@ -3,11 +3,11 @@
  * Invariant: of a call's parameters only names, paths and commands are used, and every text is bounded.
  */
 import { isObject } from '../../base/is-object.ts';
-import { withoutUrlSecrets } from '../../manager/audit/difference.ts';
+import { withoutUrlSecrets } from '../../manager/records/audit/difference.ts';
 import { AUDIT_NAME_MAX, AUDIT_TEXT_MAX, type AuditEntry, clip } from '../../model/audit/record.ts';
 import { STACK_LABEL, type Task } from '../../model/objects.ts';
 import type { ChannelPurpose } from '../../model/task-io.ts';
-import { holdsCredential } from '../../stack/fields.ts';
+import { holdsCredential } from '../../stacks/plan/fields.ts';
 
 export type Subject = Pick<AuditEntry, 'objects' | 'stack' | 'detail'>;
 

@@ -1,7 +1,7 @@
 /** Reports the nodes that ask to join with a token that is not valid. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { AccessObserver } from '../../http/access/gate.ts';
-import { hostOf } from '../../manager/dispatcher/responses.ts';
+import { hostOf } from '../../manager/cluster/dispatcher/responses.ts';
 import type { RpcHandlers } from '../../rpc/types.ts';
 
 const JOIN_METHOD = 'node.join';

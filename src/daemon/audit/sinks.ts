@@ -1,6 +1,6 @@
 /** How a manager, a worker and a locked manager reach the audit log. */
 import { SwarmdError } from '../../base/errors.ts';
-import { AUDIT_METHOD } from '../../manager/audit/delivery.ts';
+import { AUDIT_METHOD } from '../../manager/records/audit/delivery.ts';
 import type { Manager } from '../../manager/manager.ts';
 import type { AuditSink } from './auditor.ts';
 

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { normalize } from 'node:path/posix';
 import { systemErrorCode } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
-import type { ReadFile } from '../../compose/load-context.ts';
+import type { ReadFile } from '../../stacks/compose/load-context.ts';
 
 const VIRTUAL = '/.followed';
 /**

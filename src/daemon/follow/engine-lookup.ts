@@ -1,7 +1,7 @@
 /** Serves the leader's image lookups through this node's engine, which has the mirrors and certificates of its pulls. */
 import { SwarmdError } from '../../base/errors.ts';
 import { askEngine } from '../../http/client.ts';
-import { type ImageQuery, RESOLVE_IMAGE_METHOD } from '../../manager/follow/image-lookup.ts';
+import { type ImageQuery, RESOLVE_IMAGE_METHOD } from '../../manager/controllers/follow/image-lookup.ts';
 import type { DistributionInfo } from '../../model/image-origin.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
 import {

@@ -13,7 +13,7 @@ import {
   HOLDER_METHOD,
   HOLDER_PROBE_MS,
   INSTANCE_METHOD,
-} from '../../manager/membership/node-claims.ts';
+} from '../../manager/cluster/membership/node-claims.ts';
 import { formatAddress, parseAddress } from '../../rpc/address.ts';
 import { connect } from '../../rpc/client.ts';
 import type { RpcConnection, RpcHandlers } from '../../rpc/types.ts';

@@ -7,7 +7,7 @@
 import { join } from 'node:path';
 import type { Logger } from '../../base/log.ts';
 import { signingAuthority, trustedRoots } from '../../manager/api/root-trust.ts';
-import { StoreStateMachine } from '../../manager/state-machine.ts';
+import { StoreStateMachine } from '../../manager/state/state-machine.ts';
 import type { Store } from '../../manager/state/store.ts';
 import { issueNodeCertificate } from '../../pki/certificate-authority.ts';
 import { verifyNodeCertificate } from '../../pki/node-certificate.ts';

@@ -7,7 +7,7 @@
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { FATES_METHOD, type NodeFate } from '../../manager/membership/node-claims.ts';
+import { FATES_METHOD, type NodeFate } from '../../manager/cluster/membership/node-claims.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
 import type { EngineNetworks } from '../../network/engine-networks.ts';
 import { formatAddress } from '../../rpc/address.ts';

@@ -18,10 +18,10 @@ import { stackOf } from '../admission/patterns.ts';
 import { proposalOf } from '../admission/proposal.ts';
 import { ProposedState } from '../admission/proposed-state.ts';
 import { ServiceNeeds } from '../admission/service-needs.ts';
-import { commitLatest } from '../api/commit.ts';
-import type { ApiContext, StackContext } from '../api/context.ts';
+import { commitLatest } from '../calls/commit.ts';
+import type { ApiContext, StackContext } from '../calls/context.ts';
 import { required } from '../api/services.ts';
-import { commitPrepared } from '../stacks/methods.ts';
+import { commitPrepared } from '../controllers/stacks/methods.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 

@@ -13,8 +13,8 @@ import type { ApiParams, ApiResult } from '../../model/api.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { rootDigest } from '../../pki/join-token.ts';
-import { commit } from '../api/commit.ts';
-import type { ApiContext } from '../api/context.ts';
+import { commit } from '../calls/commit.ts';
+import type { ApiContext } from '../calls/context.ts';
 import { theCluster } from '../api/nodes.ts';
 import { clusterLevel, requireLevel } from '../state/feature-levels.ts';
 import {

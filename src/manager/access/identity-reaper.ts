@@ -1,6 +1,6 @@
 /** Deletes expired identities on the leader. They are kept for a day, so that their holders learn why they fail. */
 import { type Clock, sleep } from '../../base/clock.ts';
-import { proposeAll } from '../api/propose-all.ts';
+import { proposeAll } from '../state/propose-all.ts';
 import type { Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { deletionOf, isExpired } from './identity-records.ts';

@@ -11,7 +11,7 @@ import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Caller } from '../../model/access/caller.ts';
 import type { Credential } from '../../model/access/identity.ts';
 import { unauthenticated } from '../../model/access/token.ts';
-import type { StoreStateMachine } from '../state-machine.ts';
+import type { StoreStateMachine } from '../state/state-machine.ts';
 import { identify, lapseOf } from './identity-records.ts';
 
 /** How often open requests are checked for expiry, and the quorum for contact. */

@@ -12,9 +12,9 @@ import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import type { Task } from '../../model/objects.ts';
 import type { Annotations } from '../../model/spec.ts';
 import type { StackTarget } from '../../model/stack/api.ts';
-import { findConfig, findNetwork, findSecret, findService, findTask } from '../api/lookup.ts';
-import { findLogSource, findReachableTask } from '../api/task-lookup.ts';
-import { findStack } from '../stacks/views.ts';
+import { findConfig, findNetwork, findSecret, findService, findTask } from '../calls/lookup.ts';
+import { findLogSource, findReachableTask } from '../calls/task-lookup.ts';
+import { findStack } from '../controllers/stacks/views.ts';
 import type { NamedTable, StateView } from '../state/view.ts';
 import {
   shownChanges,

@@ -4,7 +4,7 @@
  * Plans and dry runs call `admit` with the actions that the change would propose.
  */
 import type { Caller } from '../../model/access/caller.ts';
-import { withReservation } from '../quotas/reservation.ts';
+import { withReservation } from './quotas/reservation.ts';
 import type { Action, Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { checkConfinement } from './confinement.ts';

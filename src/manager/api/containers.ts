@@ -5,9 +5,9 @@ import type { ApiParams } from '../../model/api.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/network/ip-address.ts';
 import type { AttachedContainer, ClusterNode } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
-import { commitLatest } from './commit.ts';
-import type { ApiContext } from './context.ts';
-import { findNetwork, findNode } from './lookup.ts';
+import { commitLatest } from '../calls/commit.ts';
+import type { ApiContext } from '../calls/context.ts';
+import { findNetwork, findNode } from '../calls/lookup.ts';
 
 /** Limit on manual attachments per node. */
 const CONTAINERS_MAX = 1_000;

@@ -8,12 +8,12 @@ import type { ApiParams, DeployedService } from '../../model/api.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { deployedServiceSchema } from '../../model/validation/rpc-schema.ts';
 import type { Action } from '../state/actions.ts';
-import { commitLatest, rejectionError } from './commit.ts';
+import { commitLatest, rejectionError } from '../calls/commit.ts';
 import { credentialActions } from './credentials.ts';
 import { requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
-import { findService } from './lookup.ts';
-import type { NodeApiContext } from './context.ts';
+import { findService } from '../calls/lookup.ts';
+import type { NodeApiContext } from '../calls/context.ts';
 import { newService, removal, updatedService } from './services.ts';
 
 export async function deployServices(

@@ -17,8 +17,8 @@ import {
 import { readExamination, readVxlanMeasurement } from '../../model/validation/doctor-schema.ts';
 import { newId } from '../../model/ids.ts';
 import type { ClusterNode } from '../../model/objects.ts';
-import { findNode } from './lookup.ts';
-import type { NodeApiContext } from './context.ts';
+import { findNode } from '../calls/lookup.ts';
+import type { NodeApiContext } from '../calls/context.ts';
 
 type Examined = Extract<NodeResult, { kind: 'examined' }>;
 type Call = (node: ClusterNode, method: string, params: unknown, timeoutMs: number) => Promise<unknown>;

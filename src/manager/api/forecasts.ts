@@ -4,12 +4,12 @@ import type { ApiParams } from '../../model/api.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from '../../model/forecast.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import { admit } from '../admission/admission.ts';
-import { explainService, explainTask } from '../forecast/explain.ts';
-import { forecastChange, forecastNodes, type ForecastOutcome } from '../forecast/forecast.ts';
+import { explainService, explainTask } from '../planning/forecast/explain.ts';
+import { forecastChange, forecastNodes, type ForecastOutcome } from '../planning/forecast/forecast.ts';
 import type { Action } from '../state/actions.ts';
-import { rejectionError } from './commit.ts';
-import { findNode, findService, findTask } from './lookup.ts';
-import type { NodeApiContext } from './context.ts';
+import { rejectionError } from '../calls/commit.ts';
+import { findNode, findService, findTask } from '../calls/lookup.ts';
+import type { NodeApiContext } from '../calls/context.ts';
 import { newService, updatedService } from './services.ts';
 
 export function explainServiceOf(

@@ -15,9 +15,9 @@ import type { Task } from '../../model/objects.ts';
 import type { LogWish, WorkerLogs } from '../../model/task-io.ts';
 import { compareTaskStates } from '../../model/task-state.ts';
 import type { RpcConnection, RpcStream } from '../../rpc/types.ts';
-import type { ChangeListener } from '../state-machine.ts';
+import type { ChangeListener } from '../state/state-machine.ts';
 import type { StateView } from '../state/view.ts';
-import { findLogSource, hasContainer, originOf, requireContainer } from './task-lookup.ts';
+import { findLogSource, hasContainer, originOf, requireContainer } from '../calls/task-lookup.ts';
 import { selectsTask } from '../../model/workload/selection.ts';
 
 export interface LogSources {

@@ -8,22 +8,22 @@ import { identityMethods, lostTokenError } from '../access/identity-methods.ts';
 import { callersKey, runVisibly } from '../access/visibility.ts';
 import { grantMethods } from '../access/grants.ts';
 import { withAdmission } from '../admission/admission.ts';
-import { withAudit } from '../audit/changes.ts';
-import { listAudit } from '../audit/list.ts';
-import { contextAt, diffHistory } from '../history/methods.ts';
-import { lookUpForCaller } from '../follow/image-lookup.ts';
-import { inspectImage, listImages } from '../images/records.ts';
-import type { Claims } from '../keyed-lock.ts';
-import { joinTokenMethods } from '../membership/join-tokens.ts';
-import { oidcMethods } from '../oidc/sign-in.ts';
+import { withAudit } from '../records/audit/changes.ts';
+import { listAudit } from '../records/audit/list.ts';
+import { contextAt, diffHistory } from '../records/history/methods.ts';
+import { lookUpForCaller } from '../controllers/follow/image-lookup.ts';
+import { inspectImage, listImages } from '../controllers/images/records.ts';
+import type { Claims } from '../calls/keyed-lock.ts';
+import { joinTokenMethods } from '../cluster/membership/join-tokens.ts';
+import { oidcMethods } from '../access/oidc/sign-in.ts';
 import type { Outcome } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
-import { atMostOnce, type IdempotencyKey, idempotencyKey } from './idempotency.ts';
+import { atMostOnce, type IdempotencyKey, idempotencyKey } from '../calls/idempotency.ts';
 import { connectContainer, disconnectContainer } from './containers.ts';
 import { deployServices } from './deploy.ts';
 import { examineCluster } from './doctor.ts';
 import { explainServiceOf, explainTaskOf, forecastNodesOf, forecastService } from './forecasts.ts';
-import { findConfig, findNetwork, findSecret } from './lookup.ts';
+import { findConfig, findNetwork, findSecret } from '../calls/lookup.ts';
 import {
   inspectCluster,
   inspectNode,
@@ -34,7 +34,7 @@ import {
   updateCluster,
   updateNode,
 } from './nodes.ts';
-import type { NodeApiContext } from './context.ts';
+import type { NodeApiContext } from '../calls/context.ts';
 import { createNetwork, ofStack, removeNetwork } from './objects.ts';
 import { configMethods, secretMethods, withoutData } from './payloads.ts';
 import { rotateRoot } from './root-rotation.ts';
@@ -51,20 +51,26 @@ import {
   runService,
   updateService,
 } from './services.ts';
-import { listEvents } from '../events/list.ts';
-import { timelineOf } from '../events/timeline.ts';
-import { followSource, syncSourceNow, unfollowSource } from '../follow/sources.ts';
-import { untagImage } from '../images/untag.ts';
-import { frameworkMethods } from '../frameworks/methods.ts';
-import { quotaMethods } from '../quotas/methods.ts';
+import { listEvents } from '../records/events/list.ts';
+import { timelineOf } from '../records/events/timeline.ts';
+import { followSource, syncSourceNow, unfollowSource } from '../controllers/follow/sources.ts';
+import { untagImage } from '../controllers/images/untag.ts';
+import { frameworkMethods } from '../controllers/frameworks/methods.ts';
+import { quotaMethods } from '../admission/quotas/methods.ts';
 import { listReferences } from '../resources/references.ts';
 import { listVolumes } from '../resources/volumes.ts';
-import { applyStack, forecastStack, planStack, removeStack } from '../stacks/methods.ts';
-import { inspectRevision, inspectStack, listStacks, repeatedResult, stackHistory } from '../stacks/views.ts';
-import { summarizeCluster } from '../summary/summarize.ts';
-import { certificateMethods } from '../certificates/methods.ts';
-import { createdWebhook, webhookMethods } from '../webhooks/methods.ts';
-import { sampleMethods } from '../samples/methods.ts';
+import { applyStack, forecastStack, planStack, removeStack } from '../controllers/stacks/methods.ts';
+import {
+  inspectRevision,
+  inspectStack,
+  listStacks,
+  repeatedResult,
+  stackHistory,
+} from '../controllers/stacks/views.ts';
+import { summarizeCluster } from '../records/summary/summarize.ts';
+import { certificateMethods } from '../controllers/certificates/methods.ts';
+import { createdWebhook, webhookMethods } from '../controllers/webhooks/methods.ts';
+import { sampleMethods } from '../records/samples/methods.ts';
 import { taskStats } from './stats.ts';
 import { listRoutes } from '../routes/list.ts';
 import { abandonVolume } from './volumes.ts';

@@ -5,11 +5,11 @@ import { type NetworkId, newId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { STACK_LABEL, type Network, type Service } from '../../model/objects.ts';
 import { parseNetworkSpec } from '../../model/validation/objects.ts';
-import { creationRefusals } from '../allocator/network-allocation.ts';
+import { creationRefusals } from '../planning/allocator/network-allocation.ts';
 import type { StateView } from '../state/view.ts';
-import { commit } from './commit.ts';
-import type { ApiContext } from './context.ts';
-import { findNetwork, requireFreeName } from './lookup.ts';
+import { commit } from '../calls/commit.ts';
+import type { ApiContext } from '../calls/context.ts';
+import { findNetwork, requireFreeName } from '../calls/lookup.ts';
 import { required } from './services.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 

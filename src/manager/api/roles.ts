@@ -14,11 +14,11 @@ import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import type { NodeSpec } from '../../model/spec.ts';
 import type { RaftMember } from '../../raft/types.ts';
-import { newRaftId } from '../membership/raft-id.ts';
+import { newRaftId } from '../cluster/membership/raft-id.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
-import { commit, commitLatest } from './commit.ts';
-import type { ApiContext, NodeApiContext } from './context.ts';
+import { commit, commitLatest } from '../calls/commit.ts';
+import type { ApiContext, NodeApiContext } from '../calls/context.ts';
 import { nodeView } from './node-view.ts';
 
 /** Makes a worker a manager. It takes part in consensus once it has caught up, a moment after this returns. */

@@ -9,10 +9,10 @@ import {
 } from '../../pki/certificate-authority.ts';
 import { createJoinSecret, rootDigest } from '../../pki/join-token.ts';
 import { nodesToRenew, signingAuthority } from './root-trust.ts';
-import { removeAllJoinTokens } from '../membership/join-tokens.ts';
+import { removeAllJoinTokens } from '../cluster/membership/join-tokens.ts';
 import type { Action } from '../state/actions.ts';
-import { commit, commitLatest } from './commit.ts';
-import type { ApiContext } from './context.ts';
+import { commit, commitLatest } from '../calls/commit.ts';
+import type { ApiContext } from '../calls/context.ts';
 import { inspectCluster, theCluster } from './nodes.ts';
 
 /** Starts a rotation to the given root or a generated one. Throws FAILED_PRECONDITION if one is in progress. */

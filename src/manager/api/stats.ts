@@ -4,9 +4,9 @@ import type { TaskStatsView } from '../../model/api.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import type { TaskStats } from '../../model/task-io.ts';
-import type { NodeApiContext } from './context.ts';
-import { findReachableTask, originOf, runningTasks } from './task-lookup.ts';
-import { findService } from './lookup.ts';
+import type { NodeApiContext } from '../calls/context.ts';
+import { findReachableTask, originOf, runningTasks } from '../calls/task-lookup.ts';
+import { findService } from '../calls/lookup.ts';
 
 /** A node that does not respond in time is reported as missing; the others are still returned. */
 const STATS_TIMEOUT_MS = 5_000;

@@ -4,7 +4,7 @@ import { isRequiredData, localVolumes, volumeName } from '../../model/placement/
 import type { ClusterNode, Task, VolumeLocation } from '../../model/objects.ts';
 import { warningNote } from '../../model/status/texts.ts';
 import { currentHolder, reportsVolume } from '../state/volume-index.ts';
-import { volumeWarnings } from '../scheduler/volume-records.ts';
+import { volumeWarnings } from '../planning/scheduler/volume-records.ts';
 import type { StateView } from '../state/view.ts';
 
 /**

@@ -1,12 +1,12 @@
 /** The API method `volume.abandon`. It runs on the leader. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
-import { releaseClaims } from '../replacement/claims.ts';
-import { planAbandonment } from '../scheduler/volume-abandon.ts';
-import { recordReleasedClaim } from '../scheduler/volume-records.ts';
+import { releaseClaims } from '../planning/replacement/claims.ts';
+import { planAbandonment } from '../planning/scheduler/volume-abandon.ts';
+import { recordReleasedClaim } from '../planning/scheduler/volume-records.ts';
 import type { Action } from '../state/actions.ts';
-import { commitLatest } from './commit.ts';
-import type { ApiContext } from './context.ts';
+import { commitLatest } from '../calls/commit.ts';
+import type { ApiContext } from '../calls/context.ts';
 
 export async function abandonVolume(
   context: ApiContext,

@@ -7,12 +7,12 @@ import { hasNewerMatching, type RouteConfig, ROUTES_LEVEL, routeKey } from '../.
 import type { RouteCondition } from '../../model/status/conditions.ts';
 import { isRouterPortWarning } from '../../model/status/texts.ts';
 import { WORKLOADS_LEVEL } from '../../model/workload/level.ts';
-import { certificateStatusOf } from '../certificates/core/sources.ts';
+import { certificateStatusOf } from '../controllers/certificates/core/sources.ts';
 import { routerConfigOf } from '../state/ingress-nodes.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
 import { type RouteClaim, routeIndex, routesOf } from '../state/route-index.ts';
 import type { StateView } from '../state/view.ts';
-import type { ApiContext, NodeApiContext } from '../api/context.ts';
+import type { ApiContext, NodeApiContext } from '../calls/context.ts';
 
 export type ServingContext = Pick<ApiContext, 'view' | 'nowMs'> & Pick<NodeApiContext, 'isPast'>;
 

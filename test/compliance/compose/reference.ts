@@ -11,8 +11,8 @@ import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { ok, refuse } from '../../../src/base/result.ts';
-import { loadStack, type StackPlan } from '../../../src/compose/load-stack.ts';
-import { withVariableFiles } from '../../../src/compose/variables.ts';
+import { loadStack, type StackPlan } from '../../../src/stacks/compose/load-stack.ts';
+import { withVariableFiles } from '../../../src/stacks/compose/variables.ts';
 import { STACK_LABEL } from '../../../src/model/objects.ts';
 
 const HOME = '/nonexistent';

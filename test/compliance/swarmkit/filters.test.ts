@@ -1,8 +1,8 @@
 /** The scheduler's filters, one by one, against recorded answers of the reference. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { filters } from '../../../src/manager/scheduler/filters.ts';
-import { newNodeInfo, type NodeInfo } from '../../../src/manager/scheduler/node-info.ts';
+import { filters } from '../../../src/manager/planning/scheduler/filters.ts';
+import { newNodeInfo, type NodeInfo } from '../../../src/manager/planning/scheduler/node-info.ts';
 import type { ServiceId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import type { Mount, PortConfig, PortProtocol } from '../../../src/model/spec.ts';

@@ -6,7 +6,7 @@ import {
   countTask,
   newNodeInfo,
   type NodeInfo,
-} from '../../../src/manager/scheduler/node-info.ts';
+} from '../../../src/manager/planning/scheduler/node-info.ts';
 import {
   type GenericResources,
   parseGenericResources,

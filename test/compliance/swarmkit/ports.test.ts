@@ -1,8 +1,8 @@
 /** Published ports over service updates, against recorded answers of the reference. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { serviceActions } from '../../../src/manager/allocator/allocator.ts';
-import { planPorts, portsAgree } from '../../../src/manager/allocator/port-allocation.ts';
+import { serviceActions } from '../../../src/manager/planning/allocator/allocator.ts';
+import { planPorts, portsAgree } from '../../../src/manager/planning/allocator/port-allocation.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { PortConfig, PortProtocol } from '../../../src/model/spec.ts';
 import { applyAll, makeService, makeStore } from '../../support/fixtures/planner.ts';

@@ -1,7 +1,7 @@
 /** Scheduling scenarios with every outcome seen of the reference scheduler: ours must be one of them. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { planScheduling } from '../../../src/manager/scheduler/scheduler.ts';
+import { planScheduling } from '../../../src/manager/planning/scheduler/scheduler.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { NodeSpec, PortConfig } from '../../../src/model/spec.ts';
 import {

@@ -1,7 +1,7 @@
 /** Whether a task must change with its service, and what restarts it, against recorded answers of the reference. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { dirtyCheck } from '../../../src/manager/update/dirty.ts';
+import { dirtyCheck } from '../../../src/manager/planning/update/dirty.ts';
 import { defaultRestartPolicy, defaultTaskSpec } from '../../../src/model/defaults.ts';
 import type { RestartPolicy, TaskSpec } from '../../../src/model/spec.ts';
 import { parseServiceSpec } from '../../../src/model/validation/service.ts';

@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
-import { packageLayout } from '../../../src/install/paths.ts';
+import { packageLayout } from '../../../src/host/install/paths.ts';
 import { buildDeb } from '../../../tools/dist/deb.ts';
 import { otherVersion, type PrivateHost, privateHost } from '../../support/install/private-host.ts';
 import { builtBinary } from '../../support/swarmd-command.ts';

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { installLayout } from '../../../src/install/paths.ts';
+import { installLayout } from '../../../src/host/install/paths.ts';
 import { version } from '../../../src/system/program.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
 import { otherVersion, type PrivateHost, privateHost } from '../../support/install/private-host.ts';

@@ -92,7 +92,7 @@ test('npm i into a project, whose lock file npm ci then accepts', async () => {
   // Overrides do not apply here, so the ACME library has other dependencies than in the checkout.
   await execChecked([
     process.execPath,
-    join(project, 'node_modules/swarmd/lib/manager/certificates/acme.js'),
+    join(project, 'node_modules/swarmd/lib/manager/controllers/certificates/acme.js'),
   ]);
   await checkClient(project);
   await checkWholeProduct(

@@ -13,7 +13,7 @@ import type { Decoder } from '../../../src/http/docker/go-json.ts';
 import * as dockerSchema from '../../../src/http/docker/schema.ts';
 import { metricDefinitions } from '../../../src/model/metrics.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
-import * as composeKeys from '../../../src/compose/service/keys.ts';
+import * as composeKeys from '../../../src/stacks/compose/service/keys.ts';
 import { TestCli } from '../../support/cli.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
 import { importFrom, type Release } from '../../support/release.ts';
@@ -52,7 +52,7 @@ export async function releasedInterface(tree: string, release: Release): Promise
     dockerSchema: await importFrom(tree, 'src/http/docker/schema.ts'),
     composeKeys: await importFrom(
       tree,
-      isFirst ? 'src/stack/service-keys.ts' : 'src/compose/service/keys.ts',
+      isFirst ? 'src/stacks/plan/service-keys.ts' : 'src/stacks/compose/service/keys.ts',
     ),
   });
 }
@@ -120,8 +120,8 @@ export async function loadedFiles(tree: string, released: string): Promise<unkno
   type Module = Record<string, (...args: unknown[]) => Record<string, unknown>>;
   const { load } = await importFrom<Module>(tree, 'test/support/fixtures/stack-files.ts');
   const { translateText } = await importFrom<Module>(tree, 'test/support/fixtures/formats.ts');
-  const { readKubernetes } = await importFrom<Module>(tree, 'src/formats/kubernetes/front-end.ts');
-  const { readMarathon } = await importFrom<Module>(tree, 'src/formats/marathon/front-end.ts');
+  const { readKubernetes } = await importFrom<Module>(tree, 'src/stacks/formats/kubernetes/front-end.ts');
+  const { readMarathon } = await importFrom<Module>(tree, 'src/stacks/formats/marathon/front-end.ts');
   const text = (path: string): string => readFileSync(join(released, 'test', path), 'utf8');
   return [
     load(text('support/fixtures/every-key.yml')),

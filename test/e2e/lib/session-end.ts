@@ -9,7 +9,7 @@ import { readFileSync } from 'node:fs';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { systemRandom } from '../../../src/base/random.ts';
-import { DispatcherServer } from '../../../src/manager/dispatcher/server.ts';
+import { DispatcherServer } from '../../../src/manager/cluster/dispatcher/server.ts';
 import { connect } from '../../../src/rpc/client.ts';
 import { RpcServer } from '../../../src/rpc/server.ts';
 import type { RpcHandlers, ServerCredentials } from '../../../src/rpc/types.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { decodeFrames } from '../../../src/manager/history/frames.ts';
+import { decodeFrames } from '../../../src/manager/records/history/frames.ts';
 import type { Daemon } from '../../e2e/lib/daemon.ts';
 import { waitFor } from '../../support/wait.ts';
 import { addressOf, LocalCluster, NODE_FLAGS, waitUntilReady } from '../lib/cluster.ts';

@@ -8,7 +8,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import type { Action, ApplyResult, Batch } from '../../../src/manager/state/actions.ts';
 import { encodeBatch } from '../../../src/manager/state/codec.ts';
 import { OUTCOME_ENTRIES_MIN, OUTCOME_TTL_MS } from '../../../src/manager/state/idempotency-keys.ts';
-import { StoreStateMachine } from '../../../src/manager/state-machine.ts';
+import { StoreStateMachine } from '../../../src/manager/state/state-machine.ts';
 import { checkConfig, coreDefaults } from '../../../src/raft/core/config.ts';
 import type { ReadState } from '../../../src/raft/core/types.ts';
 import { aNode } from '../../support/fixtures/builders.ts';

@@ -1,9 +1,9 @@
 /** Loads and deploys a public unit, and finds the tasks that its files speak of. */
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { toDefinition } from '../../../src/compose/definition.ts';
-import type { StackPlan, StackSource } from '../../../src/compose/load-stack.ts';
-import { readManifests } from '../../../src/formats/detect.ts';
-import { loadManifests } from '../../../src/formats/load.ts';
+import { toDefinition } from '../../../src/stacks/compose/definition.ts';
+import type { StackPlan, StackSource } from '../../../src/stacks/compose/load-stack.ts';
+import { readManifests } from '../../../src/stacks/formats/detect.ts';
+import { loadManifests } from '../../../src/stacks/formats/load.ts';
 import { connectApi } from '../../../src/http/client.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { Destination, Target, Workload } from './expected.ts';

@@ -1,6 +1,6 @@
 /** Reads Services and NetworkPolicies as Kubernetes does, from the plain YAML. */
 import { loadAll } from 'js-yaml';
-import type { StackSource } from '../../../src/compose/load-stack.ts';
+import type { StackSource } from '../../../src/stacks/compose/load-stack.ts';
 import { type Destination, type Expected, SOME_PORT, type Target } from './expected.ts';
 
 type Labels = Readonly<Record<string, string>>;

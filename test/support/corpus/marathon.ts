@@ -1,7 +1,7 @@
 /** Reads Mesos-DNS names and named VIPs as DC/OS does, from the plain JSON. */
 import { isIP } from 'node:net';
 import { posix } from 'node:path';
-import type { StackSource } from '../../../src/compose/load-stack.ts';
+import type { StackSource } from '../../../src/stacks/compose/load-stack.ts';
 import { type Destination, type Expected, SOME_PORT } from './expected.ts';
 
 interface Port {

@@ -5,7 +5,7 @@
  * Ids are replaced by the list of those that exist, never by their look, so that no name is taken for one.
  */
 import { callEngineJson } from '../../../examples/voting/lib/engine-api.ts';
-import { splitShellWords } from '../../../src/compose/service/shell-words.ts';
+import { splitShellWords } from '../../../src/stacks/compose/service/shell-words.ts';
 import { waitFor } from '../wait.ts';
 import type { Step } from './steps.ts';
 import { execCommand } from '../../e2e/lib/processes.ts';

@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict';
 import { seededRandom, type Random } from '../../../src/base/random.ts';
-import { planRecovery } from '../../../src/manager/replacement/recovery.ts';
-import { planStarts } from '../../../src/manager/replacement/starts.ts';
+import { planRecovery } from '../../../src/manager/planning/replacement/recovery.ts';
+import { planStarts } from '../../../src/manager/planning/replacement/starts.ts';
 import type { NodeId, ServiceId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import type { ClusterSpec, ServiceSpec } from '../../../src/model/spec.ts';
@@ -19,25 +19,25 @@ import {
   type TaskState,
   taskStateRank,
 } from '../../../src/model/task-state.ts';
-import { planDependencies } from '../../../src/manager/dependencies/planner.ts';
-import { holdStart } from '../../../src/manager/orchestrator/hold.ts';
+import { planDependencies } from '../../../src/manager/planning/dependencies/planner.ts';
+import { holdStart } from '../../../src/manager/planning/orchestrator/hold.ts';
 import { awaitsDependency } from '../../../src/model/status/texts.ts';
-import { planGlobal } from '../../../src/manager/orchestrator/global.ts';
-import { planJobs } from '../../../src/manager/orchestrator/jobs.ts';
-import { planReaping } from '../../../src/manager/orchestrator/reaper.ts';
-import { planReplicated } from '../../../src/manager/orchestrator/replicated.ts';
-import { planSchedules, scheduled } from '../../../src/manager/orchestrator/schedules.ts';
-import { planScheduling } from '../../../src/manager/scheduler/scheduler.ts';
-import { planVolumeRecords } from '../../../src/manager/scheduler/volume-records.ts';
+import { planGlobal } from '../../../src/manager/planning/orchestrator/global.ts';
+import { planJobs } from '../../../src/manager/planning/orchestrator/jobs.ts';
+import { planReaping } from '../../../src/manager/planning/orchestrator/reaper.ts';
+import { planReplicated } from '../../../src/manager/planning/orchestrator/replicated.ts';
+import { planSchedules, scheduled } from '../../../src/manager/planning/orchestrator/schedules.ts';
+import { planScheduling } from '../../../src/manager/planning/scheduler/scheduler.ts';
+import { planVolumeRecords } from '../../../src/manager/planning/scheduler/volume-records.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import { earlier, type Plan, type Planner, type PlanContext } from '../../../src/manager/state/planner.ts';
 import { Store } from '../../../src/manager/state/store.ts';
 import type { StateView } from '../../../src/manager/state/view.ts';
-import { startRollback, startUpdate } from '../../../src/manager/update/start.ts';
-import { planUpdates } from '../../../src/manager/update/updates.ts';
+import { startRollback, startUpdate } from '../../../src/manager/planning/update/start.ts';
+import { planUpdates } from '../../../src/manager/planning/update/updates.ts';
 import { makeCluster, makeNode, makeService, NOW_MS, type NodeOptions } from '../fixtures/planner.ts';
-import { planCanaries, planCanaryEnds } from '../../../src/manager/update/canaries.ts';
-import { preemptor } from '../../../src/manager/preemption/preempt.ts';
+import { planCanaries, planCanaryEnds } from '../../../src/manager/planning/update/canaries.ts';
+import { preemptor } from '../../../src/manager/planning/preemption/preempt.ts';
 
 /** What a worker makes of a task: where it ends up when nothing stops it. */
 export type TaskFate = 'run' | 'hang' | 'unhealthy' | Extract<TaskState, 'rejected' | 'failed' | 'complete'>;

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { refuse } from '../../../src/base/result.ts';
 import { type BindOptions, prepareBinds } from '../../../src/cli/commands/stack/binds.ts';
 import type { ApiConnection } from '../../../src/cli/context.ts';
-import { loadStack } from '../../../src/compose/load-stack.ts';
+import { loadStack } from '../../../src/stacks/compose/load-stack.ts';
 import { TestCli } from '../../support/cli.ts';
 
 /** The directories that were created beside the file, and the messages, with that directory written as DIR. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { STACK_LABEL } from '../../../src/model/objects.ts';
-import { composeError } from '../../../src/compose/compose-error.ts';
+import { composeError } from '../../../src/stacks/compose/compose-error.ts';
 import { TestCli } from '../../support/cli.ts';
 
 const TEXT = 'a\u001b[2J\u0007\r\u007f\u009b\u202e\u2066\tb\nforged';

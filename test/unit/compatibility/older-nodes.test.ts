@@ -1,9 +1,9 @@
 /** What a cluster or a worker below feature level 6 is given. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DispatcherCore } from '../../../src/manager/dispatcher/core/sessions.ts';
-import { preparePipeline } from '../../../src/manager/scheduler/pipeline.ts';
-import { clusterUsage } from '../../../src/manager/scheduler/usage.ts';
+import { DispatcherCore } from '../../../src/manager/cluster/dispatcher/core/sessions.ts';
+import { preparePipeline } from '../../../src/manager/planning/scheduler/pipeline.ts';
+import { clusterUsage } from '../../../src/manager/planning/scheduler/usage.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import { featureTable, proposalRefusal } from '../../../src/manager/state/feature-levels.ts';
 import type { Store } from '../../../src/manager/state/store.ts';

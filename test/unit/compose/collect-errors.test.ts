@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { ERRORS_MAX, REREADS_MAX } from '../../../src/compose/collect-errors.ts';
+import { ERRORS_MAX, REREADS_MAX } from '../../../src/stacks/compose/collect-errors.ts';
 import { load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
 
 /** Lines of a file, each in a valid form and optionally an invalid one. */

@@ -1,7 +1,7 @@
 /** The reader of `NAME=value` files. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { parseEnvFile, type EnvFormat } from '../../../src/compose/env-file.ts';
+import { parseEnvFile, type EnvFormat } from '../../../src/stacks/compose/env-file.ts';
 import { savedForms } from '../../support/fixtures/saved-forms.ts';
 
 const known = (name: string): string | undefined => (name === 'HOME' ? '/root' : undefined);

@@ -1,7 +1,7 @@
 /** Pods, from the compose file to placement, and their validation errors. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planScheduling } from '../../../src/manager/scheduler/scheduler.ts';
+import { planScheduling } from '../../../src/manager/planning/scheduler/scheduler.ts';
 import { podContainers, stopTimeMs } from '../../../src/model/pod.ts';
 import type { TaskSpec } from '../../../src/model/spec.ts';
 import { splitPod } from '../../../src/worker/core/pod.ts';

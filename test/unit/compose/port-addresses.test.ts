@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { mergeHostIps, parsePortShort } from '../../../src/compose/service/ports.ts';
+import { mergeHostIps, parsePortShort } from '../../../src/stacks/compose/service/ports.ts';
 
 /** The addresses of each port that remains of these entries; `*` for all. */
 function addresses(...entries: string[]): string[] {

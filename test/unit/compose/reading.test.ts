@@ -1,9 +1,9 @@
 /** YAML as Docker's parser takes it, profiles, the project's name, and keys that no reader looks at. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { get, mapping, type Warnings } from '../../../src/compose/yaml/reader.ts';
-import { parseYaml } from '../../../src/compose/yaml/tree.ts';
-import { tracked, warnOfUnread, withEntry } from '../../../src/compose/yaml/unread.ts';
+import { get, mapping, type Warnings } from '../../../src/stacks/compose/yaml/reader.ts';
+import { parseYaml } from '../../../src/stacks/compose/yaml/tree.ts';
+import { tracked, warnOfUnread, withEntry } from '../../../src/stacks/compose/yaml/unread.ts';
 import type { ContainerSpec } from '../../../src/model/spec.ts';
 import { load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
 

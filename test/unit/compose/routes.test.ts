@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { composePath } from '../../../src/cli/output/stack-changes.ts';
-import { toDefinition } from '../../../src/compose/definition.ts';
-import { exportStack } from '../../../src/compose/export/export-stack.ts';
-import { routeText } from '../../../src/compose/export/routes.ts';
-import { runningStack } from '../../../src/compose/export/running-stack.ts';
-import type { StackPlan } from '../../../src/compose/load-stack.ts';
+import { toDefinition } from '../../../src/stacks/compose/definition.ts';
+import { exportStack } from '../../../src/stacks/compose/export/export-stack.ts';
+import { routeText } from '../../../src/stacks/compose/export/routes.ts';
+import { runningStack } from '../../../src/stacks/compose/export/running-stack.ts';
+import type { StackPlan } from '../../../src/stacks/compose/load-stack.ts';
 import type { ConfigId } from '../../../src/model/ids.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
-import { serviceFields } from '../../../src/stack/fields.ts';
-import { withFileReferences } from '../../../src/stack/file-versions.ts';
-import { omitNewerSettings } from '../../../src/stack/older-clusters.ts';
+import { serviceFields } from '../../../src/stacks/plan/fields.ts';
+import { withFileReferences } from '../../../src/stacks/plan/file-versions.ts';
+import { omitNewerSettings } from '../../../src/stacks/plan/older-clusters.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 const FILES = 'secrets: {users: {content: x}, tls: {external: true}}\nconfigs: {page: {content: back soon}}';

@@ -1,10 +1,10 @@
 /** Compose keys that tie services together, and the placement variables of classic Swarm. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { StackPlan } from '../../../src/compose/load-stack.ts';
+import type { StackPlan } from '../../../src/stacks/compose/load-stack.ts';
 import type { TaskSpec } from '../../../src/model/spec.ts';
 import { parseServiceSpec } from '../../../src/model/validation/service.ts';
-import { omitNewerSettings } from '../../../src/stack/older-clusters.ts';
+import { omitNewerSettings } from '../../../src/stacks/plan/older-clusters.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 /** Loads one service per line, starting at line 2. Every spec must be valid for the managers. */

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { nearestName } from '../../../src/base/nearest-name.ts';
-import { parsePortShort } from '../../../src/compose/service/ports.ts';
+import { parsePortShort } from '../../../src/stacks/compose/service/ports.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../../../src/model/quantities.ts';
-import { splitShellWords } from '../../../src/compose/service/shell-words.ts';
-import { substitute } from '../../../src/compose/substitute.ts';
-import { resolvePlainScalar } from '../../../src/compose/yaml/scalar.ts';
-import { parseYaml } from '../../../src/compose/yaml/tree.ts';
+import { splitShellWords } from '../../../src/stacks/compose/service/shell-words.ts';
+import { substitute } from '../../../src/stacks/compose/substitute.ts';
+import { resolvePlainScalar } from '../../../src/stacks/compose/yaml/scalar.ts';
+import { parseYaml } from '../../../src/stacks/compose/yaml/tree.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 
 describe('plain scalars', () => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ok, refuse } from '../../../src/base/result.ts';
-import { loadStack } from '../../../src/compose/load-stack.ts';
+import { loadStack } from '../../../src/stacks/compose/load-stack.ts';
 import { taskSpecFromDocker, taskSpecToDocker } from '../../../src/http/docker/convert/task-spec.ts';
 import { originsOf } from '../../../src/manager/admission/volume-origins.ts';
 import { engineRequirements } from '../../../src/model/placement/engine-requirements.ts';

@@ -3,7 +3,7 @@ import { beforeEach, describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import { renewCertificate } from '../../../src/manager/membership/join.ts';
+import { renewCertificate } from '../../../src/manager/cluster/membership/join.ts';
 import type { Credentials } from '../../../src/daemon/identity/identity.ts';
 import { CertificateRenewal } from '../../../src/daemon/identity/renewal.ts';
 import {

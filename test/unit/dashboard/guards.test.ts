@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FORWARDED_CHANGES } from '../../../src/dashboard/server/forwarding.ts';
 import { webRefusal } from '../../../src/http/web/front.ts';
-import { checkedRedirect } from '../../../src/manager/oidc/redirect.ts';
+import { checkedRedirect } from '../../../src/manager/access/oidc/redirect.ts';
 import { isOperation, permissions } from '../../../src/model/access/permissions.ts';
 import { readSources } from '../../../tools/imports/check.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Finding } from '../../../src/doctor/core/findings.ts';
-import { checkCluster } from '../../../src/doctor/core/check-cluster.ts';
+import type { Finding } from '../../../src/host/doctor/core/findings.ts';
+import { checkCluster } from '../../../src/host/doctor/core/check-cluster.ts';
 import type { NodeView } from '../../../src/model/api.ts';
 import type { ConnectionProbe, NodeExamination, NodeResult } from '../../../src/model/doctor.ts';
 import { aNode } from '../../support/fixtures/builders.ts';

@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ok, refuse } from '../../../src/base/result.ts';
-import type { HostFacts } from '../../../src/doctor/core/host-facts.ts';
-import { readIptables } from '../../../src/doctor/core/iptables-rules.ts';
-import { allowCommand, checkFirewall, suspectFirewalls } from '../../../src/doctor/core/check-firewall.ts';
-import { readNftables } from '../../../src/doctor/core/nftables-rules.ts';
-import { drops, type Packet, type RuleSet } from '../../../src/doctor/core/rule-set.ts';
+import type { HostFacts } from '../../../src/host/doctor/core/host-facts.ts';
+import { readIptables } from '../../../src/host/doctor/core/iptables-rules.ts';
+import {
+  allowCommand,
+  checkFirewall,
+  suspectFirewalls,
+} from '../../../src/host/doctor/core/check-firewall.ts';
+import { readNftables } from '../../../src/host/doctor/core/nftables-rules.ts';
+import { drops, type Packet, type RuleSet } from '../../../src/host/doctor/core/rule-set.ts';
 import { healthyHost, healthyMember } from '../../support/fixtures/doctor.ts';
 
 const VXLAN: Packet = { hook: 'input', device: { kind: 'named', name: 'eth0' }, protocol: 'udp', port: 4790 };

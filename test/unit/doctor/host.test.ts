@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ok, refuse } from '../../../src/base/result.ts';
-import type { CertificateFacts, DiskFacts, HostFacts } from '../../../src/doctor/core/host-facts.ts';
-import { checkHost } from '../../../src/doctor/core/check-host.ts';
-import { examineHost } from '../../../src/doctor/observe-host.ts';
+import type { CertificateFacts, DiskFacts, HostFacts } from '../../../src/host/doctor/core/host-facts.ts';
+import { checkHost } from '../../../src/host/doctor/core/check-host.ts';
+import { examineHost } from '../../../src/host/doctor/observe-host.ts';
 import { DAY_MS, healthyHost, healthyMember } from '../../support/fixtures/doctor.ts';
 
 const host = 'unix:///engine.sock';

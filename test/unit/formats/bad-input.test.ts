@@ -3,10 +3,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { randomBelow, seededRandom } from '../../../src/base/random.ts';
-import type { StackPlan } from '../../../src/compose/load-stack.ts';
-import { mapChildren, parseYaml, type SequenceNode, type YamlNode } from '../../../src/compose/yaml/tree.ts';
-import { type Manifests, readManifests } from '../../../src/formats/detect.ts';
-import { loadManifests } from '../../../src/formats/load.ts';
+import type { StackPlan } from '../../../src/stacks/compose/load-stack.ts';
+import {
+  mapChildren,
+  parseYaml,
+  type SequenceNode,
+  type YamlNode,
+} from '../../../src/stacks/compose/yaml/tree.ts';
+import { type Manifests, readManifests } from '../../../src/stacks/formats/detect.ts';
+import { loadManifests } from '../../../src/stacks/formats/load.ts';
 import { readData } from '../../support/shared-data.ts';
 
 const load = (text: string): StackPlan =>

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readManifests } from '../../../src/formats/detect.ts';
-import { loadManifests } from '../../../src/formats/load.ts';
+import { readManifests } from '../../../src/stacks/formats/detect.ts';
+import { loadManifests } from '../../../src/stacks/formats/load.ts';
 
 const POD = 'apiVersion: v1\nkind: Pod\nmetadata: { name: web }\n';
 const APP = '{\n  "id": "/web",\n  "cmd": "sleep 1"\n}\n';

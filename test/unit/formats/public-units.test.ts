@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { toDefinition } from '../../../src/compose/definition.ts';
-import { readManifests } from '../../../src/formats/detect.ts';
-import { convertToCompose, loadManifests } from '../../../src/formats/load.ts';
+import { toDefinition } from '../../../src/stacks/compose/definition.ts';
+import { readManifests } from '../../../src/stacks/formats/detect.ts';
+import { convertToCompose, loadManifests } from '../../../src/stacks/formats/load.ts';
 import { connectApi } from '../../../src/http/client.ts';
 import { startApiNode } from '../../support/api-node.ts';
 import { publicUnits } from '../../support/fixtures/public-units.ts';

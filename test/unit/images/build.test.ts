@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import { inBuildOrder, withSkippedBuilds } from '../../../src/cli/commands/image/build.ts';
 import { buildxCommand } from '../../../src/cli/commands/image/builders.ts';
 import { contextPaths } from '../../../src/cli/commands/image/context.ts';
-import type { StackPlan } from '../../../src/compose/load-stack.ts';
+import type { StackPlan } from '../../../src/stacks/compose/load-stack.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 const recipeOf = ({ builds }: StackPlan) => [...inBuildOrder(builds).values()].at(-1) ?? assert.fail();

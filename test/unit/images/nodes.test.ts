@@ -10,7 +10,7 @@ import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { pack } from 'tar-stream';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { nodeCalls } from '../../../src/manager/images/calls.ts';
+import { nodeCalls } from '../../../src/manager/controllers/images/calls.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { type BlobRequest, READ_METHOD } from '../../../src/model/images/messages.ts';
 import { engineImage, hexOf } from '../../../src/model/images/reference.ts';

@@ -5,7 +5,7 @@ import {
   planImages,
   UNUSED_NAMED_MS,
   UNUSED_UNNAMED_MS,
-} from '../../../src/manager/images/plan.ts';
+} from '../../../src/manager/controllers/images/plan.ts';
 import {
   holderChanges,
   inspectImage,
@@ -13,8 +13,8 @@ import {
   registration,
   released,
   untagging,
-} from '../../../src/manager/images/records.ts';
-import { planScheduling } from '../../../src/manager/scheduler/scheduler.ts';
+} from '../../../src/manager/controllers/images/records.ts';
+import { planScheduling } from '../../../src/manager/planning/scheduler/scheduler.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { imageReferenceProblem } from '../../../src/model/image-reference.ts';

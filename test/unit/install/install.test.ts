@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Command, Option } from 'commander';
 import { manPage } from '../../../src/cli/output/man-page.ts';
-import { isShippedUnit, unitFile } from '../../../src/install/contents.ts';
-import { installLayout } from '../../../src/install/paths.ts';
-import { compareVersions, parseVersionOutput } from '../../../src/install/version.ts';
+import { isShippedUnit, unitFile } from '../../../src/host/install/contents.ts';
+import { installLayout } from '../../../src/host/install/paths.ts';
+import { compareVersions, parseVersionOutput } from '../../../src/host/install/version.ts';
 
 test('versions are ordered by number, and pre-releases before their release', () => {
   const preReleases = ['1.0.0-2', '1.0.0-10', '1.0.0-rc', '1.0.0-rc.2', '1.0.0-rc.11', '1.0.0-rc.x'];

@@ -6,14 +6,14 @@ import { describe, it } from 'node:test';
 import { type Clock, ManualClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import { unpack } from '../../../src/manager/audit/records.ts';
-import { Autoscaler } from '../../../src/manager/autoscaler.ts';
-import { SAMPLE_INTERVAL_MS } from '../../../src/manager/orchestrator/autoscale.ts';
+import { unpack } from '../../../src/manager/records/audit/records.ts';
+import { Autoscaler } from '../../../src/manager/controllers/autoscaler.ts';
+import { SAMPLE_INTERVAL_MS } from '../../../src/manager/planning/orchestrator/autoscale.ts';
 import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';
 import type { ServiceId } from '../../../src/model/ids.ts';
 import { type Service, STACK_LABEL } from '../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
-import { startUpdate } from '../../../src/manager/update/start.ts';
+import { startUpdate } from '../../../src/manager/planning/update/start.ts';
 import { aCluster, aService, aServiceSpec, aTask } from '../../support/fixtures/builders.ts';
 import { aConnection, MemoryLog, peerOf } from '../../support/fixtures/manager.ts';
 

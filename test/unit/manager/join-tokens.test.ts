@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { beforeEach, it } from 'node:test';
 import { seededRandom } from '../../../src/base/random.ts';
-import type { NodeApiContext } from '../../../src/manager/api/context.ts';
+import type { NodeApiContext } from '../../../src/manager/calls/context.ts';
 import { runMethod } from '../../../src/manager/api/methods.ts';
 import { finishRotation } from '../../../src/manager/api/root-rotation.ts';
-import { admitNode, parseJoinRequest } from '../../../src/manager/membership/join.ts';
+import { admitNode, parseJoinRequest } from '../../../src/manager/cluster/membership/join.ts';
 import { JOIN_TOKENS_MAX, SPENT_JOIN_TOKEN_MS } from '../../../src/model/access/join-token.ts';
 import { createCertificateAuthority } from '../../../src/pki/certificate-authority.ts';
 import {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type Claims, KeyedLock } from '../../../src/manager/keyed-lock.ts';
+import { type Claims, KeyedLock } from '../../../src/manager/calls/keyed-lock.ts';
 
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 

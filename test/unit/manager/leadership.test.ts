@@ -6,13 +6,13 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { runMethod, withKey } from '../../../src/manager/api/methods.ts';
-import { translateLeaderError, noLeaderError } from '../../../src/manager/membership/errors.ts';
-import { admitNode, parseJoinRequest } from '../../../src/manager/membership/join.ts';
+import { translateLeaderError, noLeaderError } from '../../../src/manager/cluster/membership/errors.ts';
+import { admitNode, parseJoinRequest } from '../../../src/manager/cluster/membership/join.ts';
 import { CALL_RETRY_MS, LEADER_WAIT_MS, LeaderForwarder } from '../../../src/manager/leader-forwarder.ts';
 import { Leadership } from '../../../src/manager/leadership.ts';
-import { newRaftId } from '../../../src/manager/membership/raft-id.ts';
+import { newRaftId } from '../../../src/manager/cluster/membership/raft-id.ts';
 import { encodeBatch } from '../../../src/manager/state/codec.ts';
-import { StoreStateMachine } from '../../../src/manager/state-machine.ts';
+import { StoreStateMachine } from '../../../src/manager/state/state-machine.ts';
 import { createCertificateAuthority } from '../../../src/pki/certificate-authority.ts';
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../../src/pki/join-token.ts';
 import { generatePrivateKey } from '../../../src/pki/key-pair.ts';
@@ -32,7 +32,7 @@ import {
   recordingLogger,
 } from '../../support/fixtures/manager.ts';
 import { waitFor } from '../../support/wait.ts';
-import { followAlerts } from '../../../src/manager/webhooks/follow-alerts.ts';
+import { followAlerts } from '../../../src/manager/controllers/webhooks/follow-alerts.ts';
 
 const quick = { timeoutMs: 2_000, everyMs: 1 };
 const soon = (): AbortSignal => AbortSignal.timeout(10_000);

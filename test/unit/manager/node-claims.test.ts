@@ -7,7 +7,7 @@ import {
   nodeFates,
   rejectDuplicate,
   RESTORED,
-} from '../../../src/manager/membership/node-claims.ts';
+} from '../../../src/manager/cluster/membership/node-claims.ts';
 import type { StateView } from '../../../src/manager/state/view.ts';
 import type { ClusterNode } from '../../../src/model/objects.ts';
 import type { RpcConnection } from '../../../src/rpc/types.ts';

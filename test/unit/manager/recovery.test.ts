@@ -9,8 +9,8 @@ import {
   Announcer,
   parseAnnouncement,
   handleAnnouncement,
-} from '../../../src/manager/membership/address-announcer.ts';
-import { retireForceRemoved } from '../../../src/manager/membership/force-removed.ts';
+} from '../../../src/manager/cluster/membership/address-announcer.ts';
+import { retireForceRemoved } from '../../../src/manager/cluster/membership/force-removed.ts';
 import type { RaftMember, RaftStatus } from '../../../src/raft/types.ts';
 import type { RpcConnection } from '../../../src/rpc/types.ts';
 import { aNode } from '../../support/fixtures/builders.ts';

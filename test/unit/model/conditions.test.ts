@@ -1,8 +1,8 @@
 /** Ties each status text to its reason code, by running the code that writes it where that is a planner. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { planEnforcement } from '../../../src/manager/orchestrator/constraint-enforcer.ts';
-import { planScheduling } from '../../../src/manager/scheduler/scheduler.ts';
+import { planEnforcement } from '../../../src/manager/planning/orchestrator/constraint-enforcer.ts';
+import { planScheduling } from '../../../src/manager/planning/scheduler/scheduler.ts';
 import { conditionsOf, taskConditions, withConditions } from '../../../src/model/status/conditions.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import {

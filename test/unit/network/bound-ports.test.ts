@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { IngressTable } from '../../../src/ingress/table.ts';
-import { portsAgree } from '../../../src/manager/allocator/port-allocation.ts';
-import { filters } from '../../../src/manager/scheduler/filters.ts';
-import type { NodeInfo } from '../../../src/manager/scheduler/node-info.ts';
+import { portsAgree } from '../../../src/manager/planning/allocator/port-allocation.ts';
+import { filters } from '../../../src/manager/planning/scheduler/filters.ts';
+import type { NodeInfo } from '../../../src/manager/planning/scheduler/node-info.ts';
 import { defaultTaskSpec } from '../../../src/model/defaults.ts';
 import { taskEndpoint } from '../../../src/model/task-currency.ts';
 import { recordPorts } from '../../../src/model/network/port-addresses.ts';

@@ -1,7 +1,7 @@
 /** Tasks on their node's network that join a network for names only, and the other names of single tasks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { endpointOf } from '../../../src/manager/dispatcher/core/assignments.ts';
+import { endpointOf } from '../../../src/manager/cluster/dispatcher/core/assignments.ts';
 import { defaultContainerSpec } from '../../../src/model/defaults.ts';
 import { namesOnlyProblem } from '../../../src/model/network/names-only.ts';
 import { parseResolvConf } from '../../../src/model/network/resolv-conf.ts';

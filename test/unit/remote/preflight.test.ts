@@ -4,15 +4,15 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { type Binary, BinarySet } from '../../../src/remote/binary.ts';
-import type { DaemonFacts, MachineFacts } from '../../../src/remote/host-facts.ts';
+import { type Binary, BinarySet } from '../../../src/host/remote/binary.ts';
+import type { DaemonFacts, MachineFacts } from '../../../src/host/remote/host-facts.ts';
 import {
   type AddGoal,
   type InspectedHost,
   planAdd,
   planUpgrade,
   supportedArchitecture,
-} from '../../../src/remote/preflight.ts';
+} from '../../../src/host/remote/preflight.ts';
 
 const MIB = 1024 * 1024;
 const dataDir = '/var/lib/swarmd';

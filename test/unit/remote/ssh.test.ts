@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { withSettings } from '../../../src/remote/config-text.ts';
-import { parseSshAddress } from '../../../src/remote/ssh-address.ts';
-import { sshLauncher, sshSettingsOf } from '../../../src/remote/ssh.ts';
-import { printable, shellQuote } from '../../../src/remote/text.ts';
+import { withSettings } from '../../../src/host/remote/config-text.ts';
+import { parseSshAddress } from '../../../src/host/remote/ssh-address.ts';
+import { sshLauncher, sshSettingsOf } from '../../../src/host/remote/ssh.ts';
+import { printable, shellQuote } from '../../../src/host/remote/text.ts';
 
 test('an address has an optional user, port and socket', () => {
   const parts = (url: string): unknown[] => Object.values(parseSshAddress(url)).slice(1);

@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { connectApi } from '../../../src/http/client.ts';
-import { shellQuote } from '../../../src/remote/text.ts';
-import { Tunnel } from '../../../src/remote/tunnel.ts';
+import { shellQuote } from '../../../src/host/remote/text.ts';
+import { Tunnel } from '../../../src/host/remote/tunnel.ts';
 import { swarmdCommand } from '../../support/swarmd-command.ts';
 
 /** `program` is the body of the script that the host has as `swarmd`. Each start of it is noted in `starts()`. */

@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeView } from '../../../src/model/api.ts';
-import { namesOf, orderObstacle, quorumObstacle, upgradeOrder } from '../../../src/remote/upgrade-order.ts';
+import {
+  namesOf,
+  orderObstacle,
+  quorumObstacle,
+  upgradeOrder,
+} from '../../../src/host/remote/upgrade-order.ts';
 
 type Kind = 'worker' | 'follower' | 'unreachable' | 'leader';
 

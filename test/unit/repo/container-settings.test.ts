@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { test } from 'node:test';
-import { serviceKeys } from '../../../src/compose/service/keys.ts';
+import { serviceKeys } from '../../../src/stacks/compose/service/keys.ts';
 import { taskFields } from '../../support/spec-fields.ts';
 
 const read = (path: string): string =>

@@ -3,19 +3,19 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { it } from 'node:test';
 import { REPOSITORY_PACKAGES_MAX } from '../../../src/cli/commands/package/catalogue.ts';
-import { STACK_NAME_MAX } from '../../../src/compose/package/release.ts';
-import { PACKAGE_BYTES_MAX } from '../../../src/compose/package/package.ts';
-import { ENV_EXPANSION_MAX } from '../../../src/compose/env-file.ts';
+import { STACK_NAME_MAX } from '../../../src/stacks/compose/package/release.ts';
+import { PACKAGE_BYTES_MAX } from '../../../src/stacks/compose/package/package.ts';
+import { ENV_EXPANSION_MAX } from '../../../src/stacks/compose/env-file.ts';
 import {
   YAML_DEPTH_MAX,
   YAML_EXPANDED_TEXT_MAX,
   YAML_NODES_MAX,
   YAML_TEXT_MAX,
-} from '../../../src/compose/yaml/tree.ts';
-import { EXPANDED_TOTAL_MAX } from '../../../src/formats/kubernetes/pod/variables.ts';
-import { ID_LENGTH_MAX } from '../../../src/formats/marathon/definitions.ts';
-import { PORTS_MAX } from '../../../src/formats/marathon/ports.ts';
-import { MANIFEST_LIMITS } from '../../../src/formats/syntax.ts';
+} from '../../../src/stacks/compose/yaml/tree.ts';
+import { EXPANDED_TOTAL_MAX } from '../../../src/stacks/formats/kubernetes/pod/variables.ts';
+import { ID_LENGTH_MAX } from '../../../src/stacks/formats/marathon/definitions.ts';
+import { PORTS_MAX } from '../../../src/stacks/formats/marathon/ports.ts';
+import { MANIFEST_LIMITS } from '../../../src/stacks/formats/syntax.ts';
 import { UNPACKED_BYTES_MAX } from '../../../src/worker/runtime/artifacts/content.ts';
 import { FLUSH_INTERVAL_MS } from '../../../src/daemon/audit/denials.ts';
 import { QUEUED_ENTRIES_MAX } from '../../../src/daemon/audit/outbox.ts';
@@ -38,7 +38,7 @@ import * as streams from '../../../src/http/streams/server.ts';
 import { TILES_MAX } from '../../../src/dashboard/browser/pages/nodes/map-layout.ts';
 import { EVENTS_SHOWN_MAX } from '../../../src/dashboard/browser/pages/history/feeds.ts';
 import { PING_MS } from '../../../src/http/streams/socket.ts';
-import { QUEUE_MAX as WATCH_QUEUE_MAX } from '../../../src/manager/summary/broadcast.ts';
+import { QUEUE_MAX as WATCH_QUEUE_MAX } from '../../../src/manager/records/summary/broadcast.ts';
 import { WATCHES_MAX } from '../../../src/model/summary/api.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admission/refusal.ts';
@@ -49,7 +49,7 @@ import { POLICY_ENTRIES_MAX } from '../../../src/model/workload/network-policy.t
 import { LISTED_VOLUMES_MAX } from '../../../src/model/workload/resource-api.ts';
 import { HOST_LENGTH_MAX, PATH_LENGTH_MAX } from '../../../src/model/routes/normalize.ts';
 import { GRANT_LENGTH_MAX, GRANTS_MAX } from '../../../src/model/access/grant.ts';
-import { SUBNET_PREFIX_MAX } from '../../../src/manager/allocator/network-allocation.ts';
+import { SUBNET_PREFIX_MAX } from '../../../src/manager/planning/allocator/network-allocation.ts';
 import {
   EVENT_FILTER_VALUES_MAX,
   EVENT_PAGE_MAX,
@@ -57,14 +57,18 @@ import {
   TIMELINE_LINES_MAX,
 } from '../../../src/model/history/event-api.ts';
 import { HISTORY_AGE_MS, HISTORY_BYTES } from '../../../src/model/history/retention.ts';
-import { CALLS_PER_ROUND, ROUTE_ROWS_MAX, TASKS_PER_ROUND } from '../../../src/manager/samples/collector.ts';
-import { CATALOG_MAX } from '../../../src/manager/samples/core/catalog.ts';
-import { ROWS_MAX, TIERS } from '../../../src/manager/samples/core/step.ts';
-import { FREE_BYTES } from '../../../src/manager/samples/step-files.ts';
+import {
+  CALLS_PER_ROUND,
+  ROUTE_ROWS_MAX,
+  TASKS_PER_ROUND,
+} from '../../../src/manager/records/samples/collector.ts';
+import { CATALOG_MAX } from '../../../src/manager/records/samples/core/catalog.ts';
+import { ROWS_MAX, TIERS } from '../../../src/manager/records/samples/core/step.ts';
+import { FREE_BYTES } from '../../../src/manager/records/samples/step-files.ts';
 import { DEPLOYMENTS_MAX, MEMBERS_MAX } from '../../../src/model/samples/api.ts';
 import { READS_PER_ROUND_MAX, REPORT_ROWS_MAX } from '../../../src/model/samples/report.ts';
-import { PAST_CALLS_MAX } from '../../../src/manager/history/past-views.ts';
-import { recorderLimits } from '../../../src/manager/history/recorder.ts';
+import { PAST_CALLS_MAX } from '../../../src/manager/records/history/past-views.ts';
+import { recorderLimits } from '../../../src/manager/records/history/recorder.ts';
 import { MEASURED_ROUTES_MAX } from '../../../src/data-plane/metrics.ts';
 import {
   ACCESS_LOG_BUFFER_BYTES,
@@ -82,20 +86,24 @@ import { MEASURED_SERVICES_MAX } from '../../../src/manager/cluster-metrics.ts';
 import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../../src/daemon/follow/git.ts';
 import { repositoryLimits as git } from '../../../src/daemon/follow/repositories.ts';
-import { CONCURRENT_POLLS_MAX, POLL_BACKOFF_MS_MAX } from '../../../src/manager/follow/poller.ts';
+import { CONCURRENT_POLLS_MAX, POLL_BACKOFF_MS_MAX } from '../../../src/manager/controllers/follow/poller.ts';
 import {
   POLL_INTERVAL_MS_MAX,
   POLL_INTERVAL_MS_MIN,
   REJECTED_DIGESTS_MAX,
 } from '../../../src/model/follow/auto-update.ts';
-import { unreachableManagerMs } from '../../../src/manager/dispatcher/core/grace-period.ts';
+import { unreachableManagerMs } from '../../../src/manager/cluster/dispatcher/core/grace-period.ts';
 import {
   HEARTBEATS_PER_SECOND,
   keepaliveExtraSilenceMs,
-} from '../../../src/manager/dispatcher/core/heartbeat-period.ts';
-import { IMAGES_MAX, UNUSED_NAMED_MS, UNUSED_UNNAMED_MS } from '../../../src/manager/images/plan.ts';
+} from '../../../src/manager/cluster/dispatcher/core/heartbeat-period.ts';
+import {
+  IMAGES_MAX,
+  UNUSED_NAMED_MS,
+  UNUSED_UNNAMED_MS,
+} from '../../../src/manager/controllers/images/plan.ts';
 import { CALL_RETRY_MS, LEADER_WAIT_MS } from '../../../src/manager/leader-forwarder.ts';
-import { CHECKPOINT_BYTES_MAX } from '../../../src/manager/state-machine.ts';
+import { CHECKPOINT_BYTES_MAX } from '../../../src/manager/state/state-machine.ts';
 import { BATCH_ACTIONS_MAX, BATCH_BYTES_MAX } from '../../../src/manager/state/actions.ts';
 import { OUTCOMES_MAX, OUTCOME_TTL_MS } from '../../../src/manager/state/idempotency-keys.ts';
 import {
@@ -146,8 +154,8 @@ import * as signIn from '../../../src/http/access/sign-in-limits.ts';
 import {
   PROVIDER_RESPONSE_BYTES_MAX,
   PROVIDER_TIMEOUT_MS,
-} from '../../../src/manager/oidc/provider-fetch.ts';
-import { PROVIDER_CALLS_MAX } from '../../../src/manager/oidc/sign-in.ts';
+} from '../../../src/manager/access/oidc/provider-fetch.ts';
+import { PROVIDER_CALLS_MAX } from '../../../src/manager/access/oidc/sign-in.ts';
 import { REPLICAS_MAX } from '../../../src/model/validation/service-schema.ts';
 import {
   backdateMs,
@@ -178,19 +186,19 @@ import {
   MESSAGE_EVENTS_MAX,
   QUEUE_MESSAGES_MAX,
   RETRY_FOR_MS,
-} from '../../../src/manager/webhooks/core/queue.ts';
-import { ATTEMPT_TIMEOUT_MS } from '../../../src/manager/webhooks/post.ts';
-import { GATHER_MS, RETRY_MAX_MS } from '../../../src/manager/webhooks/sender.ts';
+} from '../../../src/manager/controllers/webhooks/core/queue.ts';
+import { ATTEMPT_TIMEOUT_MS } from '../../../src/manager/controllers/webhooks/post.ts';
+import { GATHER_MS, RETRY_MAX_MS } from '../../../src/manager/controllers/webhooks/sender.ts';
 import {
   WAITING_PER_CLIENT_MAX,
   WAITING_PER_ROUTE_MAX,
 } from '../../../src/ingress/routing/password-queue.ts';
 import { RATE_CLIENTS_MAX } from '../../../src/ingress/routing/rate-limiter.ts';
 import { BCRYPT_COST_MAX } from '../../../src/model/routes/htpasswd.ts';
-import * as acme from '../../../src/manager/certificates/acme.ts';
-import * as orders from '../../../src/manager/certificates/core/orders.ts';
-import { CHAIN_LENGTH_MAX } from '../../../src/manager/certificates/core/pem.ts';
-import { ORDERS_AT_ONCE } from '../../../src/manager/certificates/keeper.ts';
+import * as acme from '../../../src/manager/controllers/certificates/acme.ts';
+import * as orders from '../../../src/manager/controllers/certificates/core/orders.ts';
+import { CHAIN_LENGTH_MAX } from '../../../src/manager/controllers/certificates/core/pem.ts';
+import { ORDERS_AT_ONCE } from '../../../src/manager/controllers/certificates/keeper.ts';
 import { QUOTAS_MAX } from '../../../src/model/access/quota.ts';
 import { WEBHOOKS_MAX } from '../../../src/model/history/webhook.ts';
 import { defaultCanaryAnalysis as analysis } from '../../../src/model/canary/config.ts';

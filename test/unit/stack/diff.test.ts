@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { planPrerequisites, planServices, servicesToPrune } from '../../../src/stack/diff.ts';
-import { resolveSpec, type IdsByName } from '../../../src/stack/resolve.ts';
+import { planPrerequisites, planServices, servicesToPrune } from '../../../src/stacks/plan/diff.ts';
+import { resolveSpec, type IdsByName } from '../../../src/stacks/plan/resolve.ts';
 import { idsOf } from '../../../src/cli/connection/lookup.ts';
 import { FakeApi } from '../../support/fakes/api.ts';
 import { load as loadPlan } from '../../support/fixtures/stack-files.ts';
-import { toDefinition } from '../../../src/compose/definition.ts';
+import { toDefinition } from '../../../src/stacks/compose/definition.ts';
 import type { StackDefinition } from '../../../src/model/stack/definition.ts';
 
 const load = (...input: Parameters<typeof loadPlan>): StackDefinition => toDefinition(loadPlan(...input));

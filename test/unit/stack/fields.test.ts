@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { ContainerSpec, ServiceSpec } from '../../../src/model/spec.ts';
-import { payloadFields, serviceFields } from '../../../src/stack/fields.ts';
+import { payloadFields, serviceFields } from '../../../src/stacks/plan/fields.ts';
 import { aServiceSpec, aTaskSpec } from '../../support/fixtures/builders.ts';
 
 const container = (fields: Partial<ContainerSpec>): ContainerSpec => ({

@@ -1,8 +1,8 @@
 /** A service that 0.1.0 deployed keeps its data and its restart policy. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { toDefinition } from '../../../src/compose/definition.ts';
-import { keepFormerValues } from '../../../src/stack/former-values.ts';
+import { toDefinition } from '../../../src/stacks/compose/definition.ts';
+import { keepFormerValues } from '../../../src/stacks/plan/former-values.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 const db = (mount: string): string => `services: {db: {image: d, volumes: [${mount}]}}\n`;

@@ -3,10 +3,10 @@
  * order follow from the script alone.
  */
 import { seededRandom } from '../../../src/base/random.ts';
-import { explainService } from '../../../src/manager/forecast/explain.ts';
-import { planners } from '../../../src/manager/forecast/planner-chain.ts';
+import { explainService } from '../../../src/manager/planning/forecast/explain.ts';
+import { planners } from '../../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
-import { startUpdate } from '../../../src/manager/update/start.ts';
+import { startUpdate } from '../../../src/manager/planning/update/start.ts';
 import type { ClusterNode, Service, Task } from '../../../src/model/objects.ts';
 import type { ServiceMode, ServiceSpec } from '../../../src/model/spec.ts';
 import { isTerminalState, taskStateRank, type TaskState } from '../../../src/model/task-state.ts';

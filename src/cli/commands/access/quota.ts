@@ -1,5 +1,5 @@
 /** The `quota` commands. */
-import { compact } from '../../../compose/yaml/reader.ts';
+import { compact } from '../../../stacks/compose/yaml/reader.ts';
 import {
   amountText,
   type QuotaResource,

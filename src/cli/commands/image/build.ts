@@ -4,8 +4,8 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
-import type { StackPlan } from '../../../compose/load-stack.ts';
-import type { BuildRecipe, ServiceBuild } from '../../../compose/service/build.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
+import type { BuildRecipe, ServiceBuild } from '../../../stacks/compose/service/build.ts';
 import type { ImageView } from '../../../model/images/objects.ts';
 import { CLUSTER_IMAGES_LEVEL, clusterDigest, imageName } from '../../../model/images/reference.ts';
 import { withExactImages } from '../../../model/images/resolve.ts';

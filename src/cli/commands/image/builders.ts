@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { readFile, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { errorMessage } from '../../../base/errors.ts';
-import { type BuildRecipe, isRemoteContext } from '../../../compose/service/build.ts';
+import { type BuildRecipe, isRemoteContext } from '../../../stacks/compose/service/build.ts';
 import { imageReferenceProblem } from '../../../model/image-reference.ts';
 import type { CliEnv } from '../../context.ts';
 import { registryAuthFor } from '../../registry-auth.ts';

@@ -6,20 +6,20 @@
  */
 import { dirname } from 'node:path/posix';
 import { SwarmdError } from '../../../base/errors.ts';
-import { compareVersions } from '../../../install/version.ts';
+import { compareVersions } from '../../../host/install/version.ts';
 import type { InfoView, NodeView } from '../../../model/api.ts';
-import { planUpgrade } from '../../../remote/preflight.ts';
-import { RootShell } from '../../../remote/root-shell.ts';
-import type { HostChange } from '../../../remote/scripts.ts';
-import { isSshUrl, parseSshAddress, type SshAddress } from '../../../remote/ssh-address.ts';
-import { printable } from '../../../remote/text.ts';
+import { planUpgrade } from '../../../host/remote/preflight.ts';
+import { RootShell } from '../../../host/remote/root-shell.ts';
+import type { HostChange } from '../../../host/remote/scripts.ts';
+import { isSshUrl, parseSshAddress, type SshAddress } from '../../../host/remote/ssh-address.ts';
+import { printable } from '../../../host/remote/text.ts';
 import {
   namesOf,
   orderObstacle,
   quorumObstacle,
   upgradeOrder,
   upgradeRoleOf,
-} from '../../../remote/upgrade-order.ts';
+} from '../../../host/remote/upgrade-order.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { Endpoint, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';

@@ -7,15 +7,15 @@ import {
   type GivenOptions,
   keepFormerOptions,
   readOptionFiles,
-} from '../../../compose/package/options-file.ts';
-import { notesOf, planPackage } from '../../../compose/package/plan.ts';
+} from '../../../stacks/compose/package/options-file.ts';
+import { notesOf, planPackage } from '../../../stacks/compose/package/plan.ts';
 import {
   checkSecrecy,
   type OptionValues,
   type Package,
   rangeOf,
   rejectValues,
-} from '../../../compose/package/package.ts';
+} from '../../../stacks/compose/package/package.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { withApi } from '../../connection/host.ts';
@@ -38,7 +38,7 @@ import {
   type Revision,
   STACK_NAME_MAX,
   storedRelease,
-} from '../../../compose/package/release.ts';
+} from '../../../stacks/compose/package/release.ts';
 import { listInstallations, readRevision } from './revisions.ts';
 import { fetchPackage, readEntry, type SourceFlags } from './source.ts';
 import { readGivenBytes } from '../stack/compose-files.ts';

@@ -9,7 +9,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { isNewerDataError, rejectNewerFormat } from '../../../base/stored-format.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
-import { type Package, readPackage } from '../../../compose/package/package.ts';
+import { type Package, readPackage } from '../../../stacks/compose/package/package.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { ApiConnection } from '../../context.ts';
 import { listConfigs } from '../../connection/lookup.ts';
@@ -19,7 +19,7 @@ import {
   type Release,
   type Revision,
   storedRelease,
-} from '../../../compose/package/release.ts';
+} from '../../../stacks/compose/package/release.ts';
 
 const REVISION_FORMAT = 1;
 

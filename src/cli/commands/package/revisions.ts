@@ -1,11 +1,11 @@
 /** The history of installed packages: the revisions of their stacks that name a package, and those in configs. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { readPackage } from '../../../compose/package/package.ts';
+import { readPackage } from '../../../stacks/compose/package/package.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { ApiConnection } from '../../context.ts';
 import { storesStacks } from '../stack/managers.ts';
 import { listConfigRevisions, readConfigRevision } from './config-revisions.ts';
-import { type Installation, type Release, type Revision } from '../../../compose/package/release.ts';
+import { type Installation, type Release, type Revision } from '../../../stacks/compose/package/release.ts';
 
 /** The installed packages by the name of their stack. */
 export async function listInstallations(

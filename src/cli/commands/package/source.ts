@@ -10,7 +10,7 @@ import {
   type Package,
   PACKAGE_BYTES_MAX,
   readPackage,
-} from '../../../compose/package/package.ts';
+} from '../../../stacks/compose/package/package.ts';
 import type { CliEnv } from '../../context.ts';
 import { readSourceBytes } from '../stack/compose-files.ts';
 import {

@@ -34,6 +34,6 @@ async function down(cli: CliEnv, command: SwarmdCommand): Promise<number> {
 /** Reads no more than the name, so that a project whose variables are missing can still be removed. */
 async function projectName(cli: CliEnv, flags: ProjectFlags): Promise<string> {
   if (flags.projectName !== undefined) return flags.projectName;
-  const { readStackName } = await import('../../../compose/load-stack.ts');
+  const { readStackName } = await import('../../../stacks/compose/load-stack.ts');
   return readStackName((await findProject(cli, flags)).input);
 }

@@ -2,8 +2,8 @@
 import { statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { SwarmdError } from '../../../base/errors.ts';
-import type { LoadStackInput } from '../../../compose/load-stack.ts';
-import { DEFAULT_FILES } from '../../../compose/paths.ts';
+import type { LoadStackInput } from '../../../stacks/compose/load-stack.ts';
+import { DEFAULT_FILES } from '../../../stacks/compose/paths.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';

@@ -1,6 +1,6 @@
 /** What ties a Compose project to one machine: its directories, its volumes and containers of Compose itself. */
 import { SwarmdError } from '../../../base/errors.ts';
-import type { StackPlan } from '../../../compose/load-stack.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { isRemote } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv, Endpoint } from '../../context.ts';
 import { printError } from '../../output/format.ts';
@@ -21,7 +21,7 @@ export async function keepWithData(
   }
   const { nodeId } = await api.call('info', {}, { signal: cli.interrupt });
   const { bindConflicts, leavingTheirData, stayWithData } = await import(
-    '../../../compose/stay-with-data.ts'
+    '../../../stacks/compose/stay-with-data.ts'
   );
   if (first !== undefined) {
     const node = await api.call('node.inspect', { ref: nodeId }, { signal: cli.interrupt });

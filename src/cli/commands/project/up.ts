@@ -1,5 +1,5 @@
 /** `swarmd up`: builds and deploys the Compose project of the working directory. */
-import type { StackPlan } from '../../../compose/load-stack.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { helpGroups, type Run, type SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { errorMessage } from '../../../base/errors.ts';
 import { randomBase36, systemRandom } from '../../../base/random.ts';
-import { parseEnvFile } from '../../../compose/env-file.ts';
+import { parseEnvFile } from '../../../stacks/compose/env-file.ts';
 import { pinsDigest } from '../../../model/placement/pull-policy.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';

@@ -6,8 +6,8 @@
  */
 import { mkdirSync, statSync } from 'node:fs';
 import { errorMessage } from '../../../base/errors.ts';
-import type { StackBind } from '../../../compose/load-context.ts';
-import type { StackPlan } from '../../../compose/load-stack.ts';
+import type { StackBind } from '../../../stacks/compose/load-context.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { isTemplate } from '../../../model/task-template.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';

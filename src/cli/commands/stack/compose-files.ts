@@ -7,11 +7,11 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { decodeText } from '../../../base/text-file.ts';
-import type { Lookup } from '../../../compose/substitute.ts';
-import type { FileVariables, VariablesFile } from '../../../compose/variables.ts';
-import type { LoadStackInput, StackPlan, StackSource } from '../../../compose/load-stack.ts';
-import type { StackWarning } from '../../../compose/yaml/reader.ts';
-import type { ReadFile } from '../../../compose/load-context.ts';
+import type { Lookup } from '../../../stacks/compose/substitute.ts';
+import type { FileVariables, VariablesFile } from '../../../stacks/compose/variables.ts';
+import type { LoadStackInput, StackPlan, StackSource } from '../../../stacks/compose/load-stack.ts';
+import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
+import type { ReadFile } from '../../../stacks/compose/load-context.ts';
 import type { CliEnv } from '../../context.ts';
 import { filesAt } from './directory.ts';
 import { printError, printWarnings } from '../../output/format.ts';
@@ -66,7 +66,7 @@ export interface StackFiles {
 
 /** Loads compose files. Warns if a `.env` file that was not passed would change it, and adds that hint to an error. */
 export async function loadSources(cli: CliEnv, input: LoadStackInput, files: StackFiles): Promise<StackPlan> {
-  const { loadStack } = await import('../../../compose/load-stack.ts');
+  const { loadStack } = await import('../../../stacks/compose/load-stack.ts');
   printWarnings(cli, input.notes);
   const unread = await unreadDotEnv(cli, input, files);
   // The variables that the files look up and that only the unread file defines.
@@ -129,7 +129,7 @@ async function readVariables(
   environment: Lookup,
   paths: readonly string[],
 ): Promise<Result<FileVariables>> {
-  const { withVariableFiles } = await import('../../../compose/variables.ts');
+  const { withVariableFiles } = await import('../../../stacks/compose/variables.ts');
   const files: VariablesFile[] = [];
   for (const file of paths) {
     const content = readFile(resolve(cli.cwd, file));

@@ -1,6 +1,6 @@
 /** `stack config`. */
-import type { StackWarning } from '../../../compose/yaml/reader.ts';
-import type { Manifests } from '../../../formats/detect.ts';
+import type { StackWarning } from '../../../stacks/compose/yaml/reader.ts';
+import type { Manifests } from '../../../stacks/formats/detect.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
 import { printError, printRaw, printWarnings } from '../../output/format.ts';
@@ -29,7 +29,7 @@ export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
     const flags = self.opts<StackFiles & { skipInterpolation?: boolean }>();
     if (flags.composeFile.length === 0)
       throw new UsageError('specify at least one compose file with -c', fullName(self), 1);
-    const { renderStack } = await import('../../../compose/render.ts');
+    const { renderStack } = await import('../../../stacks/compose/render.ts');
     // Any name will do for validation, but it must not appear in the output as COMPOSE_PROJECT_NAME.
     const input = await readSources(cli, name ?? 'stack', flags);
     const manifests = await manifestsOf(cli, input, flags);
@@ -44,7 +44,7 @@ export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
 }
 
 async function printAsCompose(cli: CliEnv, manifests: Manifests, name: string | null): Promise<number> {
-  const { convertToCompose } = await import('../../../formats/load.ts');
+  const { convertToCompose } = await import('../../../stacks/formats/load.ts');
   const { plan, text, warnings } = convertToCompose(manifests, name);
   reportWarnings(cli, plan, false);
   printWarnings(cli, warnings);

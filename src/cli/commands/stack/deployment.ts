@@ -5,8 +5,8 @@
  */
 import { escapeValue } from '../../../base/control-characters.ts';
 import { SwarmdError } from '../../../base/errors.ts';
-import { toDefinition } from '../../../compose/definition.ts';
-import type { StackPlan } from '../../../compose/load-stack.ts';
+import { toDefinition } from '../../../stacks/compose/definition.ts';
+import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';

@@ -1,6 +1,6 @@
 /** `stack export`. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { type ExportedStack, runningStack } from '../../../compose/export/running-stack.ts';
+import { type ExportedStack, runningStack } from '../../../stacks/compose/export/running-stack.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
@@ -26,7 +26,7 @@ export function registerStackExport(parent: SwarmdCommand, run: Run): void {
           'PERMISSION_DENIED',
           `a viewer cannot export stack ${stack}, because the values of its variables and configs are hidden; it needs the role deployer`,
         );
-      const { exportStack } = await import('../../../compose/export/export-stack.ts');
+      const { exportStack } = await import('../../../stacks/compose/export/export-stack.ts');
       const { text, warnings } = exportStack(
         revision === undefined
           ? await fetchRunningStack(cli, api, stack)

@@ -1,8 +1,8 @@
 /** Loads a stack in whichever format its files have. */
-import type { LoadStackInput, StackPlan } from '../../../compose/load-stack.ts';
-import { clusterFacts } from '../../../formats/cluster-facts.ts';
-import type { Manifests } from '../../../formats/detect.ts';
-import type { ClusterFacts } from '../../../formats/stack-builder.ts';
+import type { LoadStackInput, StackPlan } from '../../../stacks/compose/load-stack.ts';
+import { clusterFacts } from '../../../stacks/formats/cluster-facts.ts';
+import type { Manifests } from '../../../stacks/formats/detect.ts';
+import type { ClusterFacts } from '../../../stacks/formats/stack-builder.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
@@ -30,7 +30,7 @@ export async function loadAnyFormat(
 ): Promise<StackPlan> {
   const manifests = await manifestsOf(cli, input, files);
   if (manifests === null) return await loadSources(cli, input, files);
-  const { loadManifests, requireStackName } = await import('../../../formats/load.ts');
+  const { loadManifests, requireStackName } = await import('../../../stacks/formats/load.ts');
   const name = requireStackName(input.stack ?? input.fallbackName);
   return loadManifests(manifests, name, await withApi(command, cli, (api) => factsOf(cli, api, name)));
 }
@@ -41,7 +41,7 @@ export async function manifestsOf(
   { sources, readsDotEnv }: LoadStackInput,
   { envFile = [], profile = [] }: StackFiles,
 ): Promise<Manifests | null> {
-  const manifests = (await import('../../../formats/detect.ts')).readManifests(sources);
+  const manifests = (await import('../../../stacks/formats/detect.ts')).readManifests(sources);
   if (manifests !== null && (profile.length > 0 || (envFile.length > 0 && readsDotEnv !== true)))
     printError(cli, 'warning: --env-file and --profile apply to compose files only');
   return manifests;

@@ -6,7 +6,7 @@
  */
 import type { HookAction, Hooks, Probe, ProbeAction, Probes } from '../../../model/spec.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
-import { splitShellWords } from '../../../compose/service/shell-words.ts';
+import { splitShellWords } from '../../../stacks/compose/service/shell-words.ts';
 import { UsageError } from '../../command.ts';
 import { type FlagReader, unwrap } from '../values.ts';
 

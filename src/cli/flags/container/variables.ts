@@ -1,8 +1,8 @@
 /** The flags for variables from secrets and configs, `$(NAME)`, discovery variables and hooks. */
-import { compact } from '../../../compose/yaml/reader.ts';
+import { compact } from '../../../stacks/compose/yaml/reader.ts';
 import type { ConfigId, SecretId } from '../../../model/ids.ts';
 import type { FileReference, TaskSpec } from '../../../model/spec.ts';
-import type { IdsByName } from '../../../stack/resolve.ts';
+import type { IdsByName } from '../../../stacks/plan/resolve.ts';
 import { UsageError } from '../../command.ts';
 import { hooksOf } from './probe.ts';
 import type { FlagReader } from '../values.ts';

@@ -1,5 +1,5 @@
 /** In the healed cluster, the engines run what each service asks for, or its conditions give a reason that can last. */
-import type { ReadContext } from '../../../../src/manager/api/context.ts';
+import type { ReadContext } from '../../../../src/manager/calls/context.ts';
 import { healthViewOf, listTasks } from '../../../../src/manager/api/services.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ServiceView } from '../../../../src/model/api.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type ErrorCode, SwarmdError } from '../../../../src/base/errors.ts';
-import { readPackage } from '../../../../src/compose/package/package.ts';
+import { readPackage } from '../../../../src/stacks/compose/package/package.ts';
 import { applyOnce, newKey } from '../../../../src/dashboard/browser/pages/deploy/apply.ts';
 import { changesBetween, isVariable } from '../../../../src/dashboard/browser/pages/deploy/changes.ts';
 import {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import { parseYamlDocuments } from '../../../../src/compose/yaml/tree.ts';
-import { readKubernetes } from '../../../../src/formats/kubernetes/front-end.ts';
-import { translate } from '../../../../src/formats/translate.ts';
+import { parseYamlDocuments } from '../../../../src/stacks/compose/yaml/tree.ts';
+import { readKubernetes } from '../../../../src/stacks/formats/kubernetes/front-end.ts';
+import { translate } from '../../../../src/stacks/formats/translate.ts';
 import { readData } from '../../../support/shared-data.ts';
 
 const index = readData('kubernetes/index.json');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { routeText } from '../../../../src/compose/export/routes.ts';
-import { readKubernetes } from '../../../../src/formats/kubernetes/front-end.ts';
-import type { ClusterFacts } from '../../../../src/formats/stack-builder.ts';
+import { routeText } from '../../../../src/stacks/compose/export/routes.ts';
+import { readKubernetes } from '../../../../src/stacks/formats/kubernetes/front-end.ts';
+import type { ClusterFacts } from '../../../../src/stacks/formats/stack-builder.ts';
 import { translateText } from '../../../support/fixtures/formats.ts';
 
 const VERSIONS: Record<string, string> = {

@@ -1,9 +1,9 @@
 /** Public Marathon definitions: which are refused and why, and which of their fields are unknown. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { parseYamlDocuments } from '../../../../src/compose/yaml/tree.ts';
-import { readMarathon } from '../../../../src/formats/marathon/front-end.ts';
-import { translate } from '../../../../src/formats/translate.ts';
+import { parseYamlDocuments } from '../../../../src/stacks/compose/yaml/tree.ts';
+import { readMarathon } from '../../../../src/stacks/formats/marathon/front-end.ts';
+import { translate } from '../../../../src/stacks/formats/translate.ts';
 import { readData } from '../../../support/shared-data.ts';
 
 const index = readData('marathon/index.json');

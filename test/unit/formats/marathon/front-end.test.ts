@@ -1,7 +1,7 @@
 /** What Marathon's apps, pods and groups become. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { readMarathon } from '../../../../src/formats/marathon/front-end.ts';
+import { readMarathon } from '../../../../src/stacks/formats/marathon/front-end.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { translateText } from '../../../support/fixtures/formats.ts';
 

@@ -1,7 +1,7 @@
 /** Marathon's operators and roles, from JSON to placed tasks. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { readMarathon } from '../../../../src/formats/marathon/front-end.ts';
+import { readMarathon } from '../../../../src/stacks/formats/marathon/front-end.ts';
 import type { NodeSpec } from '../../../../src/model/spec.ts';
 import { translateText } from '../../../support/fixtures/formats.ts';
 import { PlannedCluster } from '../../../support/fixtures/planned-cluster.ts';

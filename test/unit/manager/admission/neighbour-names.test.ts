@@ -6,7 +6,7 @@ import { seededRandom } from '../../../../src/base/random.ts';
 import { recordTypes, resolveName } from '../../../../src/dns/resolve.ts';
 import { NameTable } from '../../../../src/dns/table.ts';
 import { stackOf } from '../../../../src/manager/admission/patterns.ts';
-import { endpointOf, serviceItem } from '../../../../src/manager/dispatcher/core/assignments.ts';
+import { endpointOf, serviceItem } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../../../../src/base/feature-level.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { network, routing } from '../../../support/fixtures/routing.ts';

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { planAllocation, planAttachments } from '../../../../src/manager/allocator/allocator.ts';
+import { planAllocation, planAttachments } from '../../../../src/manager/planning/allocator/allocator.ts';
 import {
   blocksOverlap,
   lastAddress,
   parseAttachmentAddress,
   parseBlock,
-} from '../../../../src/manager/allocator/ipv4.ts';
-import { portsAgree } from '../../../../src/manager/allocator/port-allocation.ts';
+} from '../../../../src/manager/planning/allocator/ipv4.ts';
+import { portsAgree } from '../../../../src/manager/planning/allocator/port-allocation.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
 import { waitingTasks } from '../../../../src/manager/state/waiting-tasks.ts';

@@ -4,8 +4,8 @@ import {
   PENDING_MESSAGE,
   planAllocation,
   planAttachments,
-} from '../../../../src/manager/allocator/allocator.ts';
-import { creationRefusals } from '../../../../src/manager/allocator/network-allocation.ts';
+} from '../../../../src/manager/planning/allocator/allocator.ts';
+import { creationRefusals } from '../../../../src/manager/planning/allocator/network-allocation.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../../src/model/ids.ts';
 import type { ClusterNode, Network, Service, Task } from '../../../../src/model/objects.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { connectedServices } from '../../../../src/manager/allocator/connected-services.ts';
+import { connectedServices } from '../../../../src/manager/planning/allocator/connected-services.ts';
 import type { Service } from '../../../../src/model/objects.ts';
 import type { PortConfig } from '../../../../src/model/spec.ts';
 import { aService, aServiceSpec, aTaskSpec } from '../../../support/fixtures/builders.ts';

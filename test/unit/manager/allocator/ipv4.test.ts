@@ -10,7 +10,7 @@ import {
   parseBlock,
   parseIpv4,
   type Ipv4Block,
-} from '../../../../src/manager/allocator/ipv4.ts';
+} from '../../../../src/manager/planning/allocator/ipv4.ts';
 
 function block(text: string): Ipv4Block {
   const parsed = parseBlock(text);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planAllocation } from '../../../../src/manager/allocator/allocator.ts';
-import { endpointOf } from '../../../../src/manager/dispatcher/core/assignments.ts';
-import { newTask } from '../../../../src/manager/replacement/task-factory.ts';
-import { filters } from '../../../../src/manager/scheduler/filters.ts';
-import type { NodeInfo } from '../../../../src/manager/scheduler/node-info.ts';
+import { planAllocation } from '../../../../src/manager/planning/allocator/allocator.ts';
+import { endpointOf } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { newTask } from '../../../../src/manager/planning/replacement/task-factory.ts';
+import { filters } from '../../../../src/manager/planning/scheduler/filters.ts';
+import type { NodeInfo } from '../../../../src/manager/planning/scheduler/node-info.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
-import { dirtyCheck } from '../../../../src/manager/update/dirty.ts';
+import { dirtyCheck } from '../../../../src/manager/planning/update/dirty.ts';
 import type { NetworkId, NodeId } from '../../../../src/model/ids.ts';
 import type { Service, Task } from '../../../../src/model/objects.ts';
 import { ROUTES_LEVEL } from '../../../../src/model/routes/route.ts';

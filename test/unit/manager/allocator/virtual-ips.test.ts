@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { planAllocation } from '../../../../src/manager/allocator/allocator.ts';
-import { creationRefusals } from '../../../../src/manager/allocator/network-allocation.ts';
+import { planAllocation } from '../../../../src/manager/planning/allocator/allocator.ts';
+import { creationRefusals } from '../../../../src/manager/planning/allocator/network-allocation.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
 import type { NetworkId } from '../../../../src/model/ids.ts';
 import type { ClusterNode, NetworkAttachment, Service, Task } from '../../../../src/model/objects.ts';

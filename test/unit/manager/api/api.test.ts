@@ -7,8 +7,8 @@ import {
   leaderMethodNames,
   runMethod,
 } from '../../../../src/manager/api/methods.ts';
-import { nearest } from '../../../../src/manager/api/lookup.ts';
-import type { NodeApiContext } from '../../../../src/manager/api/context.ts';
+import { nearest } from '../../../../src/manager/calls/lookup.ts';
+import type { NodeApiContext } from '../../../../src/manager/calls/context.ts';
 import { type Action, BATCH_BYTES_MAX } from '../../../../src/manager/state/actions.ts';
 import type { ApiParams, ApiResult } from '../../../../src/model/api.ts';
 import {

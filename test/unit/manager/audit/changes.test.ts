@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
-import { recordingRollbacks } from '../../../../src/manager/audit/changes.ts';
-import { DIFFERENCE_LENGTH_MAX, differenceOf } from '../../../../src/manager/audit/difference.ts';
-import { tableRules } from '../../../../src/manager/audit/tables.ts';
+import { recordingRollbacks } from '../../../../src/manager/records/audit/changes.ts';
+import { DIFFERENCE_LENGTH_MAX, differenceOf } from '../../../../src/manager/records/audit/difference.ts';
+import { tableRules } from '../../../../src/manager/records/audit/tables.ts';
 import { isLeaderMethod } from '../../../../src/manager/api/methods.ts';
 import { BATCH_BYTES_MAX } from '../../../../src/manager/state/actions.ts';
 import { encodeBatch } from '../../../../src/manager/state/codec.ts';
-import { automaticRollback } from '../../../../src/manager/update/start.ts';
+import { automaticRollback } from '../../../../src/manager/planning/update/start.ts';
 import { permissions } from '../../../../src/model/access/permissions.ts';
 import { defaultContainerSpec } from '../../../../src/model/defaults.ts';
 import { tableNames } from '../../../../src/model/objects.ts';

@@ -5,22 +5,22 @@ import { describe, it, type TestContext } from 'node:test';
 import { type Clock, ManualClock } from '../../../../src/base/clock.ts';
 import { refuse } from '../../../../src/base/result.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
-import { certificateMetrics } from '../../../../src/manager/certificates/core/metrics.ts';
-import { DAY_MS, type OrderError } from '../../../../src/manager/certificates/core/orders.ts';
-import { readKeyedChain } from '../../../../src/manager/certificates/core/pem.ts';
-import { UNUSED_KEPT_MS } from '../../../../src/manager/certificates/core/plan.ts';
+import { certificateMetrics } from '../../../../src/manager/controllers/certificates/core/metrics.ts';
+import { DAY_MS, type OrderError } from '../../../../src/manager/controllers/certificates/core/orders.ts';
+import { readKeyedChain } from '../../../../src/manager/controllers/certificates/core/pem.ts';
+import { UNUSED_KEPT_MS } from '../../../../src/manager/controllers/certificates/core/plan.ts';
 import {
   acmeThumbprintOf,
   certificateRecordOf,
   certificateStatusOf,
   isPublicName,
-} from '../../../../src/manager/certificates/core/sources.ts';
+} from '../../../../src/manager/controllers/certificates/core/sources.ts';
 import {
   CertificateKeeper,
   ORDERS_AT_ONCE,
   type PlaceOrder,
-} from '../../../../src/manager/certificates/keeper.ts';
-import { deriveEvents } from '../../../../src/manager/events/core/derive.ts';
+} from '../../../../src/manager/controllers/certificates/keeper.ts';
+import { deriveEvents } from '../../../../src/manager/records/events/core/derive.ts';
 import type { HistoryEvent } from '../../../../src/model/history/event.ts';
 import type { SecretId } from '../../../../src/model/ids.ts';
 import { NEW_META } from '../../../../src/model/meta.ts';

@@ -5,8 +5,8 @@ import { inspectService, listTasks } from '../../../../src/manager/api/services.
 import { replicasText } from '../../../../src/cli/output/rows.ts';
 import { progressView } from '../../../../src/cli/output/progress.ts';
 import { DEPENDENCY_FAILED_MS, ProgressDeadline } from '../../../../src/cli/progress-deadline.ts';
-import { planDependencies } from '../../../../src/manager/dependencies/planner.ts';
-import { explainService } from '../../../../src/manager/forecast/explain.ts';
+import { planDependencies } from '../../../../src/manager/planning/dependencies/planner.ts';
+import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { dirtySetOf } from '../../../../src/manager/state/dirty-set.ts';
 import {
   defaultRestartPolicy,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
+import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import { completeSet } from '../../../support/fixtures/needed-records.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';

@@ -1,7 +1,7 @@
 /** How long a new or stalled leader waits for a node (ADR 34). */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
+import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { ClusterNode } from '../../../../src/model/objects.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';

@@ -7,8 +7,8 @@ import {
   nextHeartbeat,
   plainHeartbeat,
   KeepaliveOffers,
-} from '../../../../src/manager/dispatcher/core/heartbeat-period.ts';
-import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
+} from '../../../../src/manager/cluster/dispatcher/core/heartbeat-period.ts';
+import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
 import { type Liveness, aliveUntil, withoutKeepalive } from '../../../../src/model/session/liveness.ts';
 import { PARTITIONED_HEARTBEATS } from '../../../../src/model/defaults.ts';

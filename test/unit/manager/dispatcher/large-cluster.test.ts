@@ -4,7 +4,7 @@ import { it, type TestContext } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { DispatcherServer } from '../../../../src/manager/dispatcher/server.ts';
+import { DispatcherServer } from '../../../../src/manager/cluster/dispatcher/server.ts';
 import type { SessionMessage } from '../../../../src/model/session/messages.ts';
 import {
   BACKLOG_MS_PER_NODE,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
+import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Service, Task } from '../../../../src/model/objects.ts';
 import { WORKLOADS_LEVEL } from '../../../../src/model/workload/level.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
+import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { ClusterNode } from '../../../../src/model/objects.ts';

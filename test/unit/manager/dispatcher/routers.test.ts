@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
+import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { SecretId } from '../../../../src/model/ids.ts';

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { DispatcherServer } from '../../../../src/manager/dispatcher/server.ts';
+import { DispatcherServer } from '../../../../src/manager/cluster/dispatcher/server.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { SessionMessage } from '../../../../src/model/session/messages.ts';
-import { COMPLETE_SETS_MAX } from '../../../../src/manager/dispatcher/session-writer.ts';
+import { COMPLETE_SETS_MAX } from '../../../../src/manager/cluster/dispatcher/session-writer.ts';
 import { encodeMessage } from '../../../../src/rpc/message-pack.ts';
 import { aCluster, aNode, aTask, aService } from '../../../support/fixtures/builders.ts';
 import {

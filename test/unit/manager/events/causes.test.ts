@@ -1,8 +1,8 @@
 /** The cause of each kind of change, as derived from what the real planners propose. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Story } from '../../../../src/manager/events/core/story.ts';
-import { withDecision } from '../../../../src/manager/orchestrator/autoscale.ts';
+import { Story } from '../../../../src/manager/records/events/core/story.ts';
+import { withDecision } from '../../../../src/manager/planning/orchestrator/autoscale.ts';
 import { EXIT_UNCONFIRMED } from '../../../../src/model/status/texts.ts';
 import { aTaskSpec } from '../../../support/fixtures/builders.ts';
 import { target } from '../../../support/fixtures/stack-cluster.ts';

@@ -9,7 +9,7 @@ import {
   EventWaiters,
   pageOf,
   parseCursor,
-} from '../../../../src/manager/history/event-log.ts';
+} from '../../../../src/manager/records/history/event-log.ts';
 import type { HistoryEvent } from '../../../../src/model/history/event.ts';
 
 export class MemoryEventLog implements EventLog {

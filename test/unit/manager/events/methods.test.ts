@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { deriveEvents } from '../../../../src/manager/events/core/derive.ts';
-import { Story } from '../../../../src/manager/events/core/story.ts';
+import { deriveEvents } from '../../../../src/manager/records/events/core/derive.ts';
+import { Story } from '../../../../src/manager/records/events/core/story.ts';
 import type { StateView } from '../../../../src/manager/state/view.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { type EventListParams, TIMELINE_LINES_MAX } from '../../../../src/model/history/event-api.ts';

@@ -5,14 +5,17 @@ import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { ok, refuse } from '../../../../src/base/result.ts';
 import { type LeaderMethod, runMethod } from '../../../../src/manager/api/methods.ts';
-import { unpack } from '../../../../src/manager/audit/records.ts';
-import { decideAutoUpdate, lookupNodes } from '../../../../src/manager/follow/core/auto-update.ts';
-import { Following } from '../../../../src/manager/follow/following.ts';
-import type { ImageQuery } from '../../../../src/manager/follow/image-lookup.ts';
-import type { Repositories } from '../../../../src/manager/follow/repositories.ts';
-import { registration } from '../../../../src/manager/images/records.ts';
-import { inspectStack, stackHistory } from '../../../../src/manager/stacks/views.ts';
-import { automaticRollback } from '../../../../src/manager/update/start.ts';
+import { unpack } from '../../../../src/manager/records/audit/records.ts';
+import {
+  decideAutoUpdate,
+  lookupNodes,
+} from '../../../../src/manager/controllers/follow/core/auto-update.ts';
+import { Following } from '../../../../src/manager/controllers/follow/following.ts';
+import type { ImageQuery } from '../../../../src/manager/controllers/follow/image-lookup.ts';
+import type { Repositories } from '../../../../src/manager/controllers/follow/repositories.ts';
+import { registration } from '../../../../src/manager/controllers/images/records.ts';
+import { inspectStack, stackHistory } from '../../../../src/manager/controllers/stacks/views.ts';
+import { automaticRollback } from '../../../../src/manager/planning/update/start.ts';
 import type { NodeId, ServiceId } from '../../../../src/model/ids.ts';
 import type { ClusterNode, Service } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';

@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../../src/base/clock.ts';
-import { CONCURRENT_POLLS_MAX, pollDelayMs, Poller } from '../../../../src/manager/follow/poller.ts';
+import {
+  CONCURRENT_POLLS_MAX,
+  pollDelayMs,
+  Poller,
+} from '../../../../src/manager/controllers/follow/poller.ts';
 
 test('failures stretch a short interval to ten minutes, and shorten a long one at first', () => {
   const delays = (intervalS: number): number[] =>

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { explainService } from '../../../../src/manager/forecast/explain.ts';
-import { forecastChange } from '../../../../src/manager/forecast/forecast.ts';
+import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
+import { forecastChange } from '../../../../src/manager/planning/forecast/forecast.ts';
 import type { Service } from '../../../../src/model/objects.ts';
 import type { Placement } from '../../../../src/model/spec.ts';
 import {

@@ -1,8 +1,8 @@
 /** Forecasts and explanations: they report what the planners do, and leave nothing behind. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { explainService, explainTask } from '../../../../src/manager/forecast/explain.ts';
-import { forecastChange, forecastNodes } from '../../../../src/manager/forecast/forecast.ts';
+import { explainService, explainTask } from '../../../../src/manager/planning/forecast/explain.ts';
+import { forecastChange, forecastNodes } from '../../../../src/manager/planning/forecast/forecast.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Forecast } from '../../../../src/model/forecast.ts';

@@ -1,8 +1,11 @@
 /** Frameworks beside services: who gets resources, and what a framework that misbehaves can harm. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { OFFER_TIMEOUT_MS, REFUSE_MIN_MS } from '../../../../src/manager/frameworks/allocation/allocator.ts';
-import { subscribe } from '../../../../src/manager/frameworks/subscribe.ts';
+import {
+  OFFER_TIMEOUT_MS,
+  REFUSE_MIN_MS,
+} from '../../../../src/manager/controllers/frameworks/allocation/allocator.ts';
+import { subscribe } from '../../../../src/manager/controllers/frameworks/subscribe.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import {
   CALL_ITEMS_MAX,

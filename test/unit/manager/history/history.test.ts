@@ -5,11 +5,11 @@ import { mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } 
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { zstdDecompressSync } from 'node:zlib';
-import { gapsOf, spanAt } from '../../../../src/manager/history/coverage.ts';
-import type { EventQuery } from '../../../../src/manager/history/event-log.ts';
-import { decodeFrames } from '../../../../src/manager/history/frames.ts';
-import { PAST_CALLS_MAX } from '../../../../src/manager/history/past-views.ts';
-import { RETRY_MS } from '../../../../src/manager/history/recorder.ts';
+import { gapsOf, spanAt } from '../../../../src/manager/records/history/coverage.ts';
+import type { EventQuery } from '../../../../src/manager/records/history/event-log.ts';
+import { decodeFrames } from '../../../../src/manager/records/history/frames.ts';
+import { PAST_CALLS_MAX } from '../../../../src/manager/records/history/past-views.ts';
+import { RETRY_MS } from '../../../../src/manager/records/history/recorder.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { aCluster, aService, aServiceSpec } from '../../../support/fixtures/builders.ts';
 import { type Host, START_MS, signal, World } from './hosts.ts';

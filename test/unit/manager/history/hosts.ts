@@ -4,16 +4,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import type { Logger } from '../../../../src/base/log.ts';
-import { deriveEvents } from '../../../../src/manager/events/core/derive.ts';
-import { follow } from '../../../../src/manager/history/assembly.ts';
-import { History } from '../../../../src/manager/history/history.ts';
-import { isRecorded, recordedPart, recordedTables } from '../../../../src/manager/history/recorded-tables.ts';
-import { type RecorderLimits, recorderLimits } from '../../../../src/manager/history/recorder.ts';
+import { deriveEvents } from '../../../../src/manager/records/events/core/derive.ts';
+import { follow } from '../../../../src/manager/records/history/assembly.ts';
+import { History } from '../../../../src/manager/records/history/history.ts';
+import {
+  isRecorded,
+  recordedPart,
+  recordedTables,
+} from '../../../../src/manager/records/history/recorded-tables.ts';
+import { type RecorderLimits, recorderLimits } from '../../../../src/manager/records/history/recorder.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { encodeBatch, encodeCheckpoint } from '../../../../src/manager/state/codec.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
 import type { StateView } from '../../../../src/manager/state/view.ts';
-import { StoreStateMachine } from '../../../../src/manager/state-machine.ts';
+import { StoreStateMachine } from '../../../../src/manager/state/state-machine.ts';
 import type { HistoryEvent } from '../../../../src/model/history/event.ts';
 import type { ClusterSpec } from '../../../../src/model/spec.ts';
 import { Sealer } from '../../../../src/raft/storage/encryption.ts';

@@ -9,7 +9,7 @@ import {
   SIGN_IN_CALLS_PER_ADDRESS,
   SignInLimits,
 } from '../../../../src/http/access/sign-in-limits.ts';
-import { isComplete, personOf } from '../../../../src/manager/oidc/claims.ts';
+import { isComplete, personOf } from '../../../../src/manager/access/oidc/claims.ts';
 import { anonymousCaller } from '../../../../src/model/access/caller.ts';
 import { authorityOfGroups, coversAuthority } from '../../../../src/model/access/oidc.ts';
 import { isPermitted, permissions } from '../../../../src/model/access/permissions.ts';

@@ -17,7 +17,7 @@ import {
   type TaskUsage,
   usageOf,
   withDecision,
-} from '../../../../src/manager/orchestrator/autoscale.ts';
+} from '../../../../src/manager/planning/orchestrator/autoscale.ts';
 import { makeService, makeTask, makeTaskSpec, NOW_MS } from '../../../support/fixtures/planner.ts';
 
 const MINUTE_MS = 60_000;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { planEnforcement } from '../../../../src/manager/orchestrator/constraint-enforcer.ts';
+import { planEnforcement } from '../../../../src/manager/planning/orchestrator/constraint-enforcer.ts';
 import { LEVEL_0_3 } from '../../../../src/base/feature-level.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { Task } from '../../../../src/model/objects.ts';

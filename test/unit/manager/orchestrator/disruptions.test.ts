@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { forecastNodes } from '../../../../src/manager/forecast/forecast.ts';
-import { drainHold } from '../../../../src/manager/replacement/budgets.ts';
+import { forecastNodes } from '../../../../src/manager/planning/forecast/forecast.ts';
+import { drainHold } from '../../../../src/manager/planning/replacement/budgets.ts';
 import { dirtySetOf } from '../../../../src/manager/state/dirty-set.ts';
 import { defaultRestartPolicy } from '../../../../src/model/defaults.ts';
 import { STACK_LABEL, type Task } from '../../../../src/model/objects.ts';

@@ -1,7 +1,7 @@
 /** Global services: one task for each node that fits, and what becomes of it when the node changes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeVerdict } from '../../../../src/manager/orchestrator/global.ts';
+import { nodeVerdict } from '../../../../src/manager/planning/orchestrator/global.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeNode, makeService, makeTaskSpec, type NodeOptions } from '../../../support/fixtures/planner.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { planEnforcement } from '../../../../src/manager/orchestrator/constraint-enforcer.ts';
-import { planRebalancing } from '../../../../src/manager/orchestrator/rebalance.ts';
+import { planEnforcement } from '../../../../src/manager/planning/orchestrator/constraint-enforcer.ts';
+import { planRebalancing } from '../../../../src/manager/planning/orchestrator/rebalance.ts';
 import { defaultRebalanceConfig } from '../../../../src/model/defaults.ts';
 import { endpointNames } from '../../../../src/model/network/endpoint-names.ts';
 import { STACK_LABEL, type Task } from '../../../../src/model/objects.ts';

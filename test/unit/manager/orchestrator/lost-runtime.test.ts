@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SUPPORTED_FEATURE_LEVEL } from '../../../../src/base/feature-level.ts';
-import { endpointOf } from '../../../../src/manager/dispatcher/core/assignments.ts';
-import { planEnforcement } from '../../../../src/manager/orchestrator/constraint-enforcer.ts';
+import { endpointOf } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { planEnforcement } from '../../../../src/manager/planning/orchestrator/constraint-enforcer.ts';
 import { makeNode, planContext } from '../../../support/fixtures/planner.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
 

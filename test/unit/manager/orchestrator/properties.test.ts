@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { planReplicated } from '../../../../src/manager/orchestrator/replicated.ts';
-import { dirtyCheck } from '../../../../src/manager/update/dirty.ts';
+import { planReplicated } from '../../../../src/manager/planning/orchestrator/replicated.ts';
+import { dirtyCheck } from '../../../../src/manager/planning/update/dirty.ts';
 import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { Task, UpdateStatus } from '../../../../src/model/objects.ts';
 import type { ServiceMode } from '../../../../src/model/spec.ts';

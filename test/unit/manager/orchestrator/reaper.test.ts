@@ -1,7 +1,7 @@
 /** What leaves the state, and what must stay in it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planReaping } from '../../../../src/manager/orchestrator/reaper.ts';
+import { planReaping } from '../../../../src/manager/planning/orchestrator/reaper.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { DesiredState, TaskState } from '../../../../src/model/task-state.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';

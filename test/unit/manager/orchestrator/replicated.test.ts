@@ -1,7 +1,7 @@
 /** Replicated services: slots, scaling, lost and drained nodes, removal. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planReplicated } from '../../../../src/manager/orchestrator/replicated.ts';
+import { planReplicated } from '../../../../src/manager/planning/orchestrator/replicated.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Service, Task } from '../../../../src/model/objects.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';

@@ -1,9 +1,9 @@
 /** Restart supervision: conditions, delays, attempts, windows, and starts that wait for the task before. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planReplicated } from '../../../../src/manager/orchestrator/replicated.ts';
-import { mayRestart } from '../../../../src/manager/replacement/restart-policy.ts';
-import { planStarts } from '../../../../src/manager/replacement/starts.ts';
+import { planReplicated } from '../../../../src/manager/planning/orchestrator/replicated.ts';
+import { mayRestart } from '../../../../src/manager/planning/replacement/restart-policy.ts';
+import { planStarts } from '../../../../src/manager/planning/replacement/starts.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import { defaultRestartPolicy } from '../../../../src/model/defaults.ts';
 import type { RestartPolicy } from '../../../../src/model/spec.ts';

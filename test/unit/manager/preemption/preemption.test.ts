@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { explainService } from '../../../../src/manager/forecast/explain.ts';
-import { forecastChange } from '../../../../src/manager/forecast/forecast.ts';
-import { stopCause } from '../../../../src/manager/events/core/task-causes.ts';
+import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
+import { forecastChange } from '../../../../src/manager/planning/forecast/forecast.ts';
+import { stopCause } from '../../../../src/manager/records/events/core/task-causes.ts';
 import { defaultRestartPolicy, defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { Placement, ServiceSpec } from '../../../../src/model/spec.ts';

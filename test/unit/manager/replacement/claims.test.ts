@@ -1,9 +1,9 @@
 /** One writer: every way to a new task, against every kind of claim. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { releaseClaims } from '../../../../src/manager/replacement/claims.ts';
-import { removalWarnings, withHolds } from '../../../../src/manager/replacement/holds.ts';
-import { recovering } from '../../../../src/manager/replacement/recovery.ts';
+import { releaseClaims } from '../../../../src/manager/planning/replacement/claims.ts';
+import { removalWarnings, withHolds } from '../../../../src/manager/planning/replacement/holds.ts';
+import { recovering } from '../../../../src/manager/planning/replacement/recovery.ts';
 import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { Mount, ServiceSpec } from '../../../../src/model/spec.ts';
 import { specWarnings } from '../../../../src/model/workload/warnings.ts';

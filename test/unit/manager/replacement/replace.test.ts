@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { it } from 'node:test';
-import { endpointOf } from '../../../../src/manager/dispatcher/core/assignments.ts';
-import { drainHold } from '../../../../src/manager/replacement/budgets.ts';
+import { endpointOf } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { drainHold } from '../../../../src/manager/planning/replacement/budgets.ts';
 import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import * as taskState from '../../../../src/model/task-state.ts';
@@ -23,7 +23,7 @@ it('no other module changes a desired state or records an end', () => {
   const writers = sourcesWith(writes).filter((file) => !file.startsWith('src/worker/'));
   assert.deepEqual(
     writers.sort(),
-    ['claims', 'replace', 'starts'].map((name) => `src/manager/replacement/${name}.ts`),
+    ['claims', 'replace', 'starts'].map((name) => `src/manager/planning/replacement/${name}.ts`),
   );
 });
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Routers } from '../../../../src/manager/dispatcher/core/routers.ts';
+import { Routers } from '../../../../src/manager/cluster/dispatcher/core/routers.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { CLUSTER_ROUTES_MAX, SERVICE_ROUTES_MAX } from '../../../../src/model/routes/limits.ts';
 import { aService } from '../../../support/fixtures/builders.ts';

@@ -8,11 +8,15 @@ import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger as log } from '../../../../src/base/log.ts';
-import { CALLS_PER_ROUND, Collector, TASKS_PER_ROUND } from '../../../../src/manager/samples/collector.ts';
-import { Catalog } from '../../../../src/manager/samples/core/catalog.ts';
-import { sampleCalls } from '../../../../src/manager/samples/copying.ts';
-import { usageSamples } from '../../../../src/manager/samples/core/query.ts';
-import { Samples } from '../../../../src/manager/samples/samples.ts';
+import {
+  CALLS_PER_ROUND,
+  Collector,
+  TASKS_PER_ROUND,
+} from '../../../../src/manager/records/samples/collector.ts';
+import { Catalog } from '../../../../src/manager/records/samples/core/catalog.ts';
+import { sampleCalls } from '../../../../src/manager/records/samples/copying.ts';
+import { usageSamples } from '../../../../src/manager/records/samples/core/query.ts';
+import { Samples } from '../../../../src/manager/records/samples/samples.ts';
 import { OWN_CALLER } from '../../../../src/model/access/caller.ts';
 import {
   parseReport,

@@ -1,7 +1,7 @@
 /** What rounds add up to, and who may read it. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { sharedUsageSamples } from '../../../../src/manager/samples/core/query.ts';
+import { sharedUsageSamples } from '../../../../src/manager/records/samples/core/query.ts';
 import { OWN_CALLER } from '../../../../src/model/access/caller.ts';
 import { aTaskSpec } from '../../../support/fixtures/builders.ts';
 import { change, restart, SampledCluster, SHOP_VIEWER, START_MS } from './sampled-cluster.ts';

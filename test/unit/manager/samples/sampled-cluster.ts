@@ -1,9 +1,9 @@
 /** A state with two stacks on two nodes, and a store that rounds are added to by hand. */
-import { trafficSamples, usageSamples } from '../../../../src/manager/samples/core/query.ts';
-import { type Occurrences, occurrencesOf } from '../../../../src/manager/samples/core/occurrences.ts';
-import { Round, type ServedRoutes } from '../../../../src/manager/samples/core/round.ts';
-import { type Step, type Tier, TIERS } from '../../../../src/manager/samples/core/step.ts';
-import { StepStore } from '../../../../src/manager/samples/core/store.ts';
+import { trafficSamples, usageSamples } from '../../../../src/manager/records/samples/core/query.ts';
+import { type Occurrences, occurrencesOf } from '../../../../src/manager/records/samples/core/occurrences.ts';
+import { Round, type ServedRoutes } from '../../../../src/manager/records/samples/core/round.ts';
+import { type Step, type Tier, TIERS } from '../../../../src/manager/records/samples/core/step.ts';
+import { StepStore } from '../../../../src/manager/records/samples/core/store.ts';
 import { type Caller, OWN_CALLER } from '../../../../src/model/access/caller.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';
 import { FINE_STEP_MS, type TrafficParams, type UsageScope } from '../../../../src/model/samples/api.ts';

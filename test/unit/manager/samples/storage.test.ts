@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { decodeStep } from '../../../../src/manager/samples/codec.ts';
-import { Catalog, CATALOG_MAX } from '../../../../src/manager/samples/core/catalog.ts';
-import { stepBytes, TIERS } from '../../../../src/manager/samples/core/step.ts';
-import { StepStore } from '../../../../src/manager/samples/core/store.ts';
-import { StepFiles } from '../../../../src/manager/samples/step-files.ts';
+import { decodeStep } from '../../../../src/manager/records/samples/codec.ts';
+import { Catalog, CATALOG_MAX } from '../../../../src/manager/records/samples/core/catalog.ts';
+import { stepBytes, TIERS } from '../../../../src/manager/records/samples/core/step.ts';
+import { StepStore } from '../../../../src/manager/records/samples/core/store.ts';
+import { StepFiles } from '../../../../src/manager/records/samples/step-files.ts';
 import { Sealer } from '../../../../src/raft/storage/encryption.ts';
 import { restart, SampledCluster, START_MS } from './sampled-cluster.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { preparePipeline } from '../../../../src/manager/scheduler/pipeline.ts';
-import { clusterUsage } from '../../../../src/manager/scheduler/usage.ts';
+import { preparePipeline } from '../../../../src/manager/planning/scheduler/pipeline.ts';
+import { clusterUsage } from '../../../../src/manager/planning/scheduler/usage.ts';
 import { WORKLOADS_LEVEL } from '../../../../src/model/workload/level.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../../../support/fixtures/planner.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { newNodeInfo } from '../../../../src/manager/scheduler/node-info.ts';
-import { NodeOrder } from '../../../../src/manager/scheduler/node-order.ts';
+import { newNodeInfo } from '../../../../src/manager/planning/scheduler/node-info.ts';
+import { NodeOrder } from '../../../../src/manager/planning/scheduler/node-order.ts';
 import { makeNode } from '../../../support/fixtures/planner.ts';
 
 const NODES = 500;

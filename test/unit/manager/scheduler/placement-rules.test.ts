@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { explainService } from '../../../../src/manager/forecast/explain.ts';
+import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { defaultRebalanceConfig, defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { Placement, ServiceSpec } from '../../../../src/model/spec.ts';
 import type { Taint } from '../../../../src/model/workload/taints.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { planScheduling } from '../../../../src/manager/scheduler/scheduler.ts';
+import { planScheduling } from '../../../../src/manager/planning/scheduler/scheduler.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ClusterNode, Service, Task } from '../../../../src/model/objects.ts';
 import type { AffinityTerm, Placement } from '../../../../src/model/spec.ts';

@@ -1,9 +1,9 @@
 /** A required volume that has had data starts empty only after a person said so. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { assignedTask } from '../../../../src/manager/dispatcher/core/assignments.ts';
-import { planAbandonment } from '../../../../src/manager/scheduler/volume-abandon.ts';
-import { explainService } from '../../../../src/manager/forecast/explain.ts';
+import { assignedTask } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { planAbandonment } from '../../../../src/manager/planning/scheduler/volume-abandon.ts';
+import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { existingVolumes } from '../../../../src/manager/state/volume-index.ts';
 import { specWarnings } from '../../../../src/model/workload/warnings.ts';
 import { makeService } from '../../../support/fixtures/planner.ts';

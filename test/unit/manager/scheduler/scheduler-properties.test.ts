@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { planScheduling } from '../../../../src/manager/scheduler/scheduler.ts';
+import { planScheduling } from '../../../../src/manager/planning/scheduler/scheduler.ts';
 import { constraintsHold, parseConstraints } from '../../../../src/model/placement/constraint.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
 import type { PortConfig } from '../../../../src/model/spec.ts';

@@ -4,7 +4,7 @@ import {
   ASSIGNED_MESSAGE,
   planScheduling,
   REASON_REFRESH_MS,
-} from '../../../../src/manager/scheduler/scheduler.ts';
+} from '../../../../src/manager/planning/scheduler/scheduler.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planScheduling } from '../../../../src/manager/scheduler/scheduler.ts';
+import { planScheduling } from '../../../../src/manager/planning/scheduler/scheduler.ts';
 import {
   applyAll,
   makeNode,

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { preparePipeline } from '../../../../src/manager/scheduler/pipeline.ts';
-import { rankAll, type RankedGroup } from '../../../../src/manager/scheduler/ranking.ts';
-import { rankFor } from '../../../../src/manager/scheduler/shortlist.ts';
-import { clusterUsage } from '../../../../src/manager/scheduler/usage.ts';
+import { preparePipeline } from '../../../../src/manager/planning/scheduler/pipeline.ts';
+import { rankAll, type RankedGroup } from '../../../../src/manager/planning/scheduler/ranking.ts';
+import { rankFor } from '../../../../src/manager/planning/scheduler/shortlist.ts';
+import { clusterUsage } from '../../../../src/manager/planning/scheduler/usage.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';

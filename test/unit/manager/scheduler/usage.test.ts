@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { clusterUsage, ClusterUsage } from '../../../../src/manager/scheduler/usage.ts';
+import { clusterUsage, ClusterUsage } from '../../../../src/manager/planning/scheduler/usage.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NodeId, TaskId } from '../../../../src/model/ids.ts';

@@ -1,9 +1,9 @@
 /** Volumes of a slot: its tasks return to the node that holds their data. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { explainService } from '../../../../src/manager/forecast/explain.ts';
-import { planScheduling } from '../../../../src/manager/scheduler/scheduler.ts';
-import { planVolumeRecords } from '../../../../src/manager/scheduler/volume-records.ts';
+import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
+import { planScheduling } from '../../../../src/manager/planning/scheduler/scheduler.ts';
+import { planVolumeRecords } from '../../../../src/manager/planning/scheduler/volume-records.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NodeId, TaskId, VolumeId } from '../../../../src/model/ids.ts';
 import { NEW_META } from '../../../../src/model/meta.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { planners } from '../../../../src/manager/forecast/planner-chain.ts';
+import { planners } from '../../../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { dirtySetOf } from '../../../../src/manager/state/dirty-set.ts';
 import type { PlanContext } from '../../../../src/manager/state/planner.ts';
@@ -13,8 +13,8 @@ import type { ClusterNode, Service } from '../../../../src/model/objects.ts';
 import type { ServiceMode, ServiceSpec } from '../../../../src/model/spec.ts';
 import { taskStateRank, type TaskState } from '../../../../src/model/task-state.ts';
 import { defaultScheduleConfig } from '../../../../src/model/defaults.ts';
-import { scheduled } from '../../../../src/manager/orchestrator/schedules.ts';
-import { startUpdate } from '../../../../src/manager/update/start.ts';
+import { scheduled } from '../../../../src/manager/planning/orchestrator/schedules.ts';
+import { startUpdate } from '../../../../src/manager/planning/update/start.ts';
 import {
   applyAll,
   makeNetwork,

@@ -5,8 +5,8 @@ import fc from 'fast-check';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { isNewerDataError } from '../../../../src/base/stored-format.ts';
-import { LevelRaiser } from '../../../../src/manager/membership/feature-level-raiser.ts';
-import { levelChecked } from '../../../../src/manager/proposer.ts';
+import { LevelRaiser } from '../../../../src/manager/cluster/membership/feature-level-raiser.ts';
+import { levelChecked } from '../../../../src/manager/state/proposer.ts';
 import type { Action, ApplyResult, Proposer } from '../../../../src/manager/state/actions.ts';
 import { decodeCheckpoint, encodeBatch, encodeCheckpoint } from '../../../../src/manager/state/codec.ts';
 import {
@@ -16,7 +16,7 @@ import {
   planRaise,
   reportedLevel,
 } from '../../../../src/manager/state/feature-levels.ts';
-import { StoreStateMachine } from '../../../../src/manager/state-machine.ts';
+import { StoreStateMachine } from '../../../../src/manager/state/state-machine.ts';
 import type { ConfigId } from '../../../../src/model/ids.ts';
 import { type ClusterNode, tableNames } from '../../../../src/model/objects.ts';
 import { aCluster, aNode } from '../../../support/fixtures/builders.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { TICK_MS } from '../../../../src/manager/summary/broadcast.ts';
+import { TICK_MS } from '../../../../src/manager/records/summary/broadcast.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import type { NetworkId, NodeId } from '../../../../src/model/ids.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { BATCH_MS, GATHER_MS, QUEUE_MAX, TICK_MS } from '../../../../src/manager/summary/broadcast.ts';
-import { MEASURE_MS } from '../../../../src/manager/summary/watches.ts';
+import {
+  BATCH_MS,
+  GATHER_MS,
+  QUEUE_MAX,
+  TICK_MS,
+} from '../../../../src/manager/records/summary/broadcast.ts';
+import { MEASURE_MS } from '../../../../src/manager/records/summary/watches.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { defaultAutoscaleConfig } from '../../../../src/model/defaults.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';

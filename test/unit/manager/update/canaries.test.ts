@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { readinessOf } from '../../../../src/manager/dependencies/readiness.ts';
-import { endpointOf } from '../../../../src/manager/dispatcher/core/assignments.ts';
-import { forecastChange } from '../../../../src/manager/forecast/forecast.ts';
-import { demandOf } from '../../../../src/manager/quotas/demand.ts';
-import { startPromotion } from '../../../../src/manager/update/canary-changes.ts';
-import { startUpdate } from '../../../../src/manager/update/start.ts';
+import { readinessOf } from '../../../../src/manager/planning/dependencies/readiness.ts';
+import { endpointOf } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
+import { forecastChange } from '../../../../src/manager/planning/forecast/forecast.ts';
+import { demandOf } from '../../../../src/manager/admission/quotas/demand.ts';
+import { startPromotion } from '../../../../src/manager/planning/update/canary-changes.ts';
+import { startUpdate } from '../../../../src/manager/planning/update/start.ts';
 import type { CanaryConfig } from '../../../../src/model/canary/config.ts';
 import { ownerOf } from '../../../../src/model/canary/endpoints.ts';
 import { awaitsPromotion, canaryCount, isCanary } from '../../../../src/model/canary/status.ts';

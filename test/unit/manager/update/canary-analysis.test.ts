@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { analyzeCanaries, type Verdict } from '../../../../src/manager/canary/verdict.ts';
+import { analyzeCanaries, type Verdict } from '../../../../src/manager/controllers/canary/verdict.ts';
 import { defaultCanaryAnalysis } from '../../../../src/model/canary/config.ts';
 import {
   addResponses,

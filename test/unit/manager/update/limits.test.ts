@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { startPromotion } from '../../../../src/manager/update/canary-changes.ts';
+import { startPromotion } from '../../../../src/manager/planning/update/canary-changes.ts';
 import { defaultServiceSpec, defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec.ts';
 import {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { explainService } from '../../../../src/manager/forecast/explain.ts';
+import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { AWAITS_PLACE_MESSAGE } from '../../../../src/model/status/texts.ts';
 import { defaultUpdateConfig, STOP_WAIT_MS } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';

@@ -2,8 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deepEqual } from '../../../../src/base/deep-equal.ts';
-import { dirtyCheck } from '../../../../src/manager/update/dirty.ts';
-import { automaticRollback, startRollback, startUpdate } from '../../../../src/manager/update/start.ts';
+import { dirtyCheck } from '../../../../src/manager/planning/update/dirty.ts';
+import {
+  automaticRollback,
+  startRollback,
+  startUpdate,
+} from '../../../../src/manager/planning/update/start.ts';
 import type { Service, UpdateState } from '../../../../src/model/objects.ts';
 import { isUpToDate } from '../../../../src/model/task-currency.ts';
 import type { PortConfig, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';

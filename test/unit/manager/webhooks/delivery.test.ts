@@ -2,11 +2,15 @@
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { type Clock, ManualClock } from '../../../../src/base/clock.ts';
-import { AlertBacklog } from '../../../../src/manager/webhooks/core/backlog.ts';
-import { RETRY_FOR_MS } from '../../../../src/manager/webhooks/core/queue.ts';
-import { signatureHeaders } from '../../../../src/manager/webhooks/message.ts';
-import { ATTEMPT_TIMEOUT_MS } from '../../../../src/manager/webhooks/post.ts';
-import { GATHER_MS, RETRY_MAX_MS, WebhookSender } from '../../../../src/manager/webhooks/sender.ts';
+import { AlertBacklog } from '../../../../src/manager/controllers/webhooks/core/backlog.ts';
+import { RETRY_FOR_MS } from '../../../../src/manager/controllers/webhooks/core/queue.ts';
+import { signatureHeaders } from '../../../../src/manager/controllers/webhooks/message.ts';
+import { ATTEMPT_TIMEOUT_MS } from '../../../../src/manager/controllers/webhooks/post.ts';
+import {
+  GATHER_MS,
+  RETRY_MAX_MS,
+  WebhookSender,
+} from '../../../../src/manager/controllers/webhooks/sender.ts';
 import type { ApiParams } from '../../../../src/model/api.ts';
 import type { Alert, HistoryEvent } from '../../../../src/model/history/event.ts';
 import { WEBHOOKS_MAX } from '../../../../src/model/history/webhook.ts';

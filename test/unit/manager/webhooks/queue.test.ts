@@ -9,7 +9,7 @@ import {
   MESSAGE_EVENTS_MAX,
   QUEUE_MESSAGES_MAX,
   RETRY_FOR_MS,
-} from '../../../../src/manager/webhooks/core/queue.ts';
+} from '../../../../src/manager/controllers/webhooks/core/queue.ts';
 import type { HistoryEvent } from '../../../../src/model/history/event.ts';
 import { alertKinds, type Webhook } from '../../../../src/model/history/webhook.ts';
 

@@ -1,12 +1,12 @@
 /** The spelling of hosts and paths, and the rules of routes and of the router's settings that need no state. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { specChanges } from '../../../../src/manager/events/core/spec-changes.ts';
+import { specChanges } from '../../../../src/manager/records/events/core/spec-changes.ts';
 import { parseGrant } from '../../../../src/model/access/grant.ts';
 import { SERVICE_ROUTES_MAX } from '../../../../src/model/routes/limits.ts';
 import { normalizeHost, normalizePath } from '../../../../src/model/routes/normalize.ts';
 import { parseClusterSpec } from '../../../../src/model/validation/objects.ts';
-import { serviceFields } from '../../../../src/stack/fields.ts';
+import { serviceFields } from '../../../../src/stacks/plan/fields.ts';
 import { ACME, routes } from '../../../support/fixtures/routed-cluster.ts';
 import { aSpec } from '../../../support/fixtures/ways-out.ts';
 

@@ -4,8 +4,8 @@
  */
 import { escapeValue } from '../../../../base/control-characters.ts';
 import { type ErrorCode, SwarmdError } from '../../../../base/errors.ts';
-import { toDefinition } from '../../../../compose/definition.ts';
-import type { StackPlan } from '../../../../compose/load-stack.ts';
+import { toDefinition } from '../../../../stacks/compose/definition.ts';
+import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
 import type { DeployedService } from '../../../../model/api.ts';
 import type { Service } from '../../../../model/objects.ts';
 import type { ObjectChange } from '../../../../model/stack/api.ts';
@@ -17,10 +17,10 @@ import {
   type ServiceChange,
   servicesToPrune,
   undeployable,
-} from '../../../../stack/diff.ts';
-import { serviceFields } from '../../../../stack/fields.ts';
-import { omitNewerSettings } from '../../../../stack/older-clusters.ts';
-import type { IdsByName } from '../../../../stack/resolve.ts';
+} from '../../../../stacks/plan/diff.ts';
+import { serviceFields } from '../../../../stacks/plan/fields.ts';
+import { omitNewerSettings } from '../../../../stacks/plan/older-clusters.ts';
+import type { IdsByName } from '../../../../stacks/plan/resolve.ts';
 import { CONFLICT_RETRIES_MAX } from '../../../connection/conflict-retry.ts';
 import { fetchIds, listConfigs } from '../../../connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../../context.ts';

@@ -2,19 +2,19 @@
 import { SwarmdError } from '../../../../base/errors.ts';
 import type { SecretSpec } from '../../../../model/spec.ts';
 import type { FormerPayload, StackDefinition } from '../../../../model/stack/definition.ts';
-import type { ExistingObjects } from '../../../../stack/diff.ts';
+import type { ExistingObjects } from '../../../../stacks/plan/diff.ts';
 import {
   chooseVersions as choose,
   type FileKind,
   type FileObject,
   unusedFiles,
-} from '../../../../stack/file-versions.ts';
+} from '../../../../stacks/plan/file-versions.ts';
 import {
   formerPayloadsIn,
   keepFormerPayloads,
   keepFormerValues,
   type KeptValues,
-} from '../../../../stack/former-values.ts';
+} from '../../../../stacks/plan/former-values.ts';
 import type { ApiConnection } from '../../../context.ts';
 import { retryOnConflict } from '../../../connection/conflict-retry.ts';
 

@@ -1,7 +1,7 @@
 /** Compares two revisions of a stack. */
 import type { FieldChange, ObjectChange } from '../../../../model/stack/api.ts';
 import type { StackDefinition } from '../../../../model/stack/definition.ts';
-import { serviceFields } from '../../../../stack/fields.ts';
+import { serviceFields } from '../../../../stacks/plan/fields.ts';
 
 /** Networks, secrets and configs never change: another content has another name. */
 export function changesBetween(before: StackDefinition | null, after: StackDefinition): ObjectChange[] {

@@ -1,8 +1,8 @@
 /** Reads from the cluster what the loaders need, with the calls that the command line makes. */
 import { SwarmdError } from '../../../../base/errors.ts';
-import type { StackExport } from '../../../../compose/export/export-stack.ts';
-import { clusterFacts } from '../../../../formats/cluster-facts.ts';
-import type { ClusterFacts } from '../../../../formats/stack-builder.ts';
+import type { StackExport } from '../../../../stacks/compose/export/export-stack.ts';
+import { clusterFacts } from '../../../../stacks/formats/cluster-facts.ts';
+import type { ClusterFacts } from '../../../../stacks/formats/stack-builder.ts';
 import type { ResolveMode } from '../../../../model/image-origin.ts';
 import type { StackDefinition } from '../../../../model/stack/definition.ts';
 import { pinServices } from '../../../../registry/pin-images.ts';

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { ServiceView } from '../../../../model/api.ts';
 import { keepScaledReplicas } from '../../../../model/autoscale.ts';
-import { serviceFields } from '../../../../stack/fields.ts';
+import { serviceFields } from '../../../../stacks/plan/fields.ts';
 import { usePlan } from '../../api/actions.ts';
 import { href, useParameter } from '../../app/location.ts';
 import { ActionDialog, useMayChange } from '../../ui/dialog.tsx';

@@ -8,7 +8,7 @@ import { MASK } from '../../../../model/access/masks.ts';
 import type { ServiceView } from '../../../../model/api.ts';
 import type { Network } from '../../../../model/objects.ts';
 import type { ContainerSpec, PodContainer } from '../../../../model/spec.ts';
-import { splitVariable } from '../../../../stack/fields.ts';
+import { splitVariable } from '../../../../stacks/plan/fields.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
 import { useAt, useNow } from '../../app/location.ts';
 import { shellWord } from '../../ui/command-line.ts';

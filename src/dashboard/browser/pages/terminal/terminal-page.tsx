@@ -3,7 +3,7 @@ import type { Terminal } from '@xterm/xterm';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { toSwarmdError } from '../../../../base/errors.ts';
-import { splitShellWords } from '../../../../compose/service/shell-words.ts';
+import { splitShellWords } from '../../../../stacks/compose/service/shell-words.ts';
 import { podContainers } from '../../../../model/pod.ts';
 import type { TaskView } from '../../../../model/status/conditions.ts';
 import { live, useQuery } from '../../api/query.ts';

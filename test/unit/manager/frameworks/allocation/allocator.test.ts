@@ -9,8 +9,13 @@ import {
   OfferAllocator,
   REFUSE_DEFAULT_MS,
   REFUSE_MIN_MS,
-} from '../../../../../src/manager/frameworks/allocation/allocator.ts';
-import { covers, minus, NOTHING, plus } from '../../../../../src/manager/frameworks/allocation/amounts.ts';
+} from '../../../../../src/manager/controllers/frameworks/allocation/allocator.ts';
+import {
+  covers,
+  minus,
+  NOTHING,
+  plus,
+} from '../../../../../src/manager/controllers/frameworks/allocation/amounts.ts';
 
 const amount = (cpus: number, gigabytes: number, generic = {}): Amount => ({
   nanoCpus: cpus * 1e9,

@@ -7,15 +7,15 @@ import {
   type Launch,
   type Offer,
   OfferAllocator,
-} from '../../../../../src/manager/frameworks/allocation/allocator.ts';
+} from '../../../../../src/manager/controllers/frameworks/allocation/allocator.ts';
 import {
   covers,
   minus,
   NOTHING,
   plus,
   same,
-} from '../../../../../src/manager/frameworks/allocation/amounts.ts';
-import { Deadlines } from '../../../../../src/manager/frameworks/allocation/deadlines.ts';
+} from '../../../../../src/manager/controllers/frameworks/allocation/amounts.ts';
+import { Deadlines } from '../../../../../src/manager/controllers/frameworks/allocation/deadlines.ts';
 
 const TOTAL: Amount = { nanoCpus: 4e9, memoryBytes: 4e9, generic: { gpu: 4 } };
 const amounts = fc.tuple(fc.nat(4), fc.nat(4), fc.nat(1)).map(

@@ -1,6 +1,6 @@
 /** What is being edited, and how opened files join it. */
 import { decodeText, withLineFeeds } from '../../../../../base/text-file.ts';
-import type { StackSource } from '../../../../../compose/load-stack.ts';
+import type { StackSource } from '../../../../../stacks/compose/load-stack.ts';
 
 /** An attachment of this name is read like `--env-file`. */
 export const ENV_FILE = '.env';

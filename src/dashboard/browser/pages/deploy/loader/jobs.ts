@@ -1,12 +1,12 @@
 /** What the worker does. Inputs and results are plain data. */
 import type { ErrorCode } from '../../../../../base/errors.ts';
 import { systemRandom } from '../../../../../base/random.ts';
-import { toDefinition } from '../../../../../compose/definition.ts';
-import { exportStack, type StackExport } from '../../../../../compose/export/export-stack.ts';
-import { type ClusterObjects, runningStack } from '../../../../../compose/export/running-stack.ts';
-import { type Package, readPackage } from '../../../../../compose/package/package.ts';
-import { notesOf, planPackage } from '../../../../../compose/package/plan.ts';
-import { storedRelease } from '../../../../../compose/package/release.ts';
+import { toDefinition } from '../../../../../stacks/compose/definition.ts';
+import { exportStack, type StackExport } from '../../../../../stacks/compose/export/export-stack.ts';
+import { type ClusterObjects, runningStack } from '../../../../../stacks/compose/export/running-stack.ts';
+import { type Package, readPackage } from '../../../../../stacks/compose/package/package.ts';
+import { notesOf, planPackage } from '../../../../../stacks/compose/package/plan.ts';
+import { storedRelease } from '../../../../../stacks/compose/package/release.ts';
 import type { StackDefinition, StackPackage } from '../../../../../model/stack/definition.ts';
 import { specWarnings } from '../../../../../model/workload/warnings.ts';
 import { type Checked, type LoadRequest, loadProject } from './project.ts';

@@ -1,5 +1,5 @@
 /** The loaders' errors and warnings as items with a place. */
-import type { StackWarning } from '../../../../../compose/yaml/reader.ts';
+import type { StackWarning } from '../../../../../stacks/compose/yaml/reader.ts';
 
 export interface Problem {
   readonly level: 'error' | 'warning' | 'info';

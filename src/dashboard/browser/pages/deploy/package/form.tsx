@@ -1,6 +1,6 @@
 /** The fields of a package's options, wherever the package came from. */
 import type { JSX } from 'preact';
-import { type PackageOption, rangeOf } from '../../../../../compose/package/package.ts';
+import { type PackageOption, rangeOf } from '../../../../../stacks/compose/package/package.ts';
 import { Field } from '../../../ui/form.tsx';
 import type { Values } from './options.ts';
 

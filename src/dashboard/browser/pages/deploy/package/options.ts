@@ -1,5 +1,5 @@
 /** The values of a package's form, and the command that sets them. */
-import type { Package } from '../../../../../compose/package/package.ts';
+import type { Package } from '../../../../../stacks/compose/package/package.ts';
 import type { Base } from '../editor/draft.ts';
 
 export type Values = Readonly<Record<string, string>>;

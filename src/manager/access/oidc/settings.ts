@@ -1,0 +1,143 @@
+/**
+ * Sets, shows and removes the identity provider.
+ * Invariant: the entry that changes the settings also ends the sign-ins that they no longer support.
+ */
+import { X509Certificate } from 'node:crypto';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { randomBase36 } from '../../../base/random.ts';
+import { ACCESS_LEVEL } from '../../../model/access/caller.ts';
+import type { Identity } from '../../../model/access/identity.ts';
+import {
+  authorityOfGroups,
+  coversAuthority,
+  type OidcProvider,
+  type OidcSettings,
+  type OidcView,
+} from '../../../model/access/oidc.ts';
+import type { ApiParams, ApiResult } from '../../../model/api.ts';
+import { NEW_META } from '../../../model/meta.ts';
+import { parseOidcSettings } from '../../../model/validation/methods/oidc.ts';
+import { rootDigest } from '../../../pki/join-token.ts';
+import { checkedAuthority, deletionOf, isExpired } from '../identity-records.ts';
+import { commit } from '../../calls/commit.ts';
+import type { ApiContext, StackContext } from '../../calls/context.ts';
+import { theCluster } from '../../api/nodes.ts';
+import { required } from '../../api/services.ts';
+import type { Action } from '../../state/actions.ts';
+import { requireLevel } from '../../state/feature-levels.ts';
+import type { StateView } from '../../state/view.ts';
+
+const PROVIDER_ID = 'oidc';
+/** About 256 bits. */
+const KEY_DIGITS = 50;
+
+/** Orders sign-ins against changes of the settings. It is never held while the provider is asked. */
+export const SIGN_INS_LOCK = ['sign-ins'];
+
+export function theProvider(view: StateView): OidcProvider {
+  const provider = view.get('provider', PROVIDER_ID);
+  if (provider !== undefined) return provider;
+  throw new SwarmdError(
+    'FAILED_PRECONDITION',
+    'the cluster has no identity provider; an admin sets one with "swarmd oidc set"',
+  );
+}
+
+export function providerStatus({ view }: ApiContext): ApiResult<'oidc.status'> {
+  return { hasProvider: view.get('provider', PROVIDER_ID) !== undefined };
+}
+
+/** Oldest first, including the expired ones. */
+export function signInsOf(view: StateView): Identity[] {
+  const signIns = [...view.all('identity')].filter(({ kind }) => kind === 'oidc');
+  return signIns.sort((a, b) => a.meta.version - b.meta.version);
+}
+
+function countLive(signIns: readonly Identity[], nowMs: number): number {
+  return signIns.filter((one) => !isExpired(one, nowMs)).length;
+}
+
+export function inspectProvider(context: ApiContext): OidcView {
+  const { issuer, clientId, clientSecret, caPem, groupsClaim, groups } = theProvider(context.view);
+  const signIns = countLive(signInsOf(context.view), context.nowMs());
+  return {
+    issuer,
+    clientId,
+    hasClientSecret: clientSecret !== '',
+    caPem,
+    groupsClaim,
+    groups,
+    signIns,
+    rootDigest: rootDigest(theCluster(context.view).rootCertificatePem),
+  };
+}
+
+export async function setProvider(
+  context: StackContext,
+  params: ApiParams<'oidc.set'>,
+  signal: AbortSignal,
+): Promise<ApiResult<'oidc.set'>> {
+  const { view } = context;
+  requireLevel(view, ACCESS_LEVEL, 'sign-in by OpenID Connect');
+  const known = view.get('provider', PROVIDER_ID);
+  const isSameClient = known?.issuer === params.issuer && known.clientId === params.clientId;
+  const kept = isSameClient ? { clientSecret: known.clientSecret, caPem: known.caPem } : {};
+  const settings = checkedSettings({ ...kept, ...params });
+  // An admin must be able to take a role away while the provider is down.
+  if (!isSameClient || known.caPem !== settings.caPem)
+    await (await import('./relying-party.ts')).RelyingParty.discover(settings);
+  return await context.withLocks(SIGN_INS_LOCK, async () => {
+    const before = view.get('provider', PROVIDER_ID);
+    const keepsPeople = (['issuer', 'clientId', 'groupsClaim'] as const).every(
+      (field) => before?.[field] === settings[field],
+    );
+    const object: OidcProvider = {
+      ...settings,
+      id: PROVIDER_ID,
+      meta: before?.meta ?? NEW_META,
+      ticketKey:
+        keepsPeople && before !== undefined ? before.ticketKey : randomBase36(context.random, KEY_DIGITS),
+    };
+    const ended = signInsOf(view).filter(
+      (one) =>
+        !keepsPeople || !coversAuthority(authorityOfGroups(settings.groups, one.origin?.groups ?? []), one),
+    );
+    const write: Action =
+      before === undefined
+        ? { kind: 'create', table: 'provider', object }
+        : { kind: 'update', table: 'provider', object, expect: before.meta.version };
+    await commit(context, [write, ...ended.map(deletionOf)], signal);
+    return { ...inspectProvider(context), endedSignIns: countLive(ended, context.nowMs()) };
+  });
+}
+
+function checkedSettings(value: unknown): OidcSettings {
+  const settings = required(parseOidcSettings(value));
+  const check = (what: string, run: () => unknown): void => {
+    try {
+      run();
+    } catch (error) {
+      throw new SwarmdError('INVALID_ARGUMENT', `${what}: ${errorMessage(error)}`);
+    }
+  };
+  for (const mapping of settings.groups) check(`group ${mapping.group}`, () => checkedAuthority(mapping));
+  if (settings.caPem !== '') check('the CA is no PEM certificate', () => new X509Certificate(settings.caPem));
+  return settings;
+}
+
+export function unsetProvider(
+  context: StackContext,
+  _params: unknown,
+  signal: AbortSignal,
+): Promise<ApiResult<'oidc.unset'>> {
+  return context.withLocks(SIGN_INS_LOCK, async () => {
+    const { id } = theProvider(context.view);
+    const ended = signInsOf(context.view);
+    await commit(
+      context,
+      [{ kind: 'delete', table: 'provider', id, expect: null }, ...ended.map(deletionOf)],
+      signal,
+    );
+    return { endedSignIns: countLive(ended, context.nowMs()) };
+  });
+}

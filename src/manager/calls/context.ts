@@ -1,0 +1,73 @@
+/** What the manager provides to API methods. */
+import type { Random } from '../../base/random.ts';
+import type { Caller } from '../../model/access/caller.ts';
+import type { AutoscaleView } from '../../model/api.ts';
+import type { NodeId, ServiceId } from '../../model/ids.ts';
+import type { RaftStatus } from '../../raft/types.ts';
+import type { RpcConnection } from '../../rpc/types.ts';
+import type { Repositories } from '../controllers/follow/repositories.ts';
+import type { DraftStore } from '../planning/forecast/forecast.ts';
+import type { FrameworkLeader } from '../controllers/frameworks/leader.ts';
+import type { EventLog } from '../records/history/event-log.ts';
+import type { History } from '../records/history/history.ts';
+import type { Claims } from './keyed-lock.ts';
+import type { PendingRemovals } from '../cluster/membership/pending-removals.ts';
+import type { SampleSource } from '../records/samples/core/query.ts';
+import type { Proposer } from '../state/actions.ts';
+import type { StateView } from '../state/view.ts';
+import type { IdempotencyKey } from './idempotency.ts';
+
+/** The dependencies of API methods. */
+export interface ApiContext {
+  readonly caller: Caller;
+  readonly view: StateView;
+  readonly proposer: Proposer;
+  readonly random: Random;
+  /** Wall-clock milliseconds. */
+  nowMs(): number;
+  /** The call's idempotency key, if it has one. */
+  readonly call?: IdempotencyKey;
+}
+
+/** The dependencies of changes that span many objects. */
+export interface StackContext extends ApiContext {
+  /** The state, with support for tentative changes. */
+  readonly view: DraftStore;
+  /** Runs a change while holding the locks in `claims`, so that what it validates still holds when it is applied. */
+  withLocks<T>(claims: Claims, run: () => Promise<T>): Promise<T>;
+  /** Runs a change while the control loop proposes nothing. */
+  withoutPlanning<T>(run: () => Promise<T>): Promise<T>;
+}
+
+/** The dependencies of following repositories and image tags. */
+export interface FollowContext extends StackContext {
+  /** The connection of a node's worker to this leader; null if there is none. */
+  connectionOf(nodeId: NodeId): RpcConnection | null;
+  /** Absent in the simulator. */
+  readonly repositories?: Repositories | undefined;
+}
+
+/** The dependencies of methods that need more than the replicated state. */
+export interface NodeApiContext extends FollowContext {
+  raftStatus(): RaftStatus;
+  /** The events that this manager has recorded. Absent in the simulator. */
+  readonly events?: EventLog | undefined;
+  /** This manager's past states. Absent in the simulator. */
+  readonly history?: Pick<History, 'viewAt'> | undefined;
+  /** This manager's time series. Absent in the simulator. */
+  readonly samples?: SampleSource | undefined;
+  /** Absent on a follower. */
+  readonly frameworks?: FrameworkLeader | undefined;
+  /** Set if `view` and `nowMs` are those of a past time, for which `raftStatus` does not hold. */
+  readonly isPast?: true;
+  /** Removes a manager from the Raft cluster; resolves once that is committed. */
+  removeMember(raftId: number, signal: AbortSignal): Promise<void>;
+  /** Transfers leadership to another manager. */
+  transferLeadership(signal: AbortSignal): Promise<void>;
+  /** Members that are being removed and must not be added again meanwhile. */
+  readonly leaving: PendingRemovals;
+  /** This leader's last measurement of each autoscaled service. */
+  autoscaling(): ReadonlyMap<ServiceId, AutoscaleView>;
+  /** The same from any manager, by service id; null if the leader does not answer. Absent in tests of one method. */
+  leaderMeasurements?(): Promise<Readonly<Record<string, AutoscaleView>> | null>;
+}

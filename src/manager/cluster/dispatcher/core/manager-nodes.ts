@@ -1,0 +1,24 @@
+/** The nodes that are members of the Raft cluster. They are asked for at every node change, and are few among many. */
+import type { ClusterNode } from '../../../../model/objects.ts';
+import type { Change } from '../../../state/actions.ts';
+import type { Follower, StateView } from '../../../state/view.ts';
+
+class ManagerIndex implements Follower {
+  readonly nodes = new Map<string, ClusterNode>();
+
+  constructor(view: StateView) {
+    for (const node of view.all('node')) if (node.manager !== undefined) this.nodes.set(node.id, node);
+  }
+
+  changed({ table, id, after }: Change): void {
+    if (table !== 'node') return;
+    if (after?.manager === undefined) this.nodes.delete(id);
+    else this.nodes.set(id, after);
+  }
+}
+
+const managerIndex = (view: StateView): ManagerIndex => new ManagerIndex(view);
+
+export function managerNodes(view: StateView): ClusterNode[] {
+  return [...view.derived(managerIndex).nodes.values()];
+}

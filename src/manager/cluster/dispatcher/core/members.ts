@@ -1,0 +1,83 @@
+/**
+ * The records of the tasks that network policies concern (ADR 72).
+ * Invariant: a task has one exactly while it is assigned and has not ended, and its service has a policy or is a peer in
+ * one. A cluster without policies sends none.
+ */
+import type { Service, Task } from '../../../../model/objects.ts';
+import type { AssignmentItem, SessionMessage } from '../../../../model/session/messages.ts';
+import { holdsPlace } from '../../../../model/task-state.ts';
+import { peerServices } from '../../../../model/workload/network-policy.ts';
+import type { Change } from '../../../state/actions.ts';
+import type { Follower, StateView } from '../../../state/view.ts';
+
+type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
+
+/** Counts, by the name of a service, the policies that it has or is a peer in. */
+class PolicyIndex implements Follower {
+  readonly counts = new Map<string, number>();
+
+  constructor(view: StateView) {
+    for (const service of view.all('service')) this.#add(service, 1);
+  }
+
+  changed({ table, before, after }: Change): void {
+    if (table !== 'service' || before?.spec === after?.spec) return;
+    this.#add(before, -1);
+    this.#add(after, 1);
+  }
+
+  #add(service: Service | null, step: number): void {
+    for (const name of concernedBy(service)) {
+      const count = (this.counts.get(name) ?? 0) + step;
+      if (count === 0) this.counts.delete(name);
+      else this.counts.set(name, count);
+    }
+  }
+}
+
+function policyIndex(view: StateView): PolicyIndex {
+  return new PolicyIndex(view);
+}
+
+function concernedBy(service: Service | null): Set<string> {
+  if (service?.spec.networkPolicy === undefined) return new Set();
+  return peerServices(service.spec.networkPolicy).add(service.spec.name);
+}
+
+export function memberOf(view: StateView, task: Task | null): AssignmentItem | null {
+  if (!holdsPlace(task)) return null;
+  const {
+    id,
+    serviceId,
+    nodeId,
+    serviceAnnotations: { name: service },
+  } = task;
+  if (!view.derived(policyIndex).counts.has(service)) return null;
+  const networks = task.networks.map(({ networkId, address, address6 }) => ({
+    networkId,
+    address,
+    ...(address6 !== undefined && { address6 }),
+  }));
+  return { kind: 'member', id, value: { taskId: id, serviceId, service, nodeId, networks } };
+}
+
+/** The tasks whose records a batch's changes of policies add or remove. `view` is the state after it. */
+export function changedMembers(view: StateView, changes: readonly Change[]): Task[] {
+  const names = new Set<string>();
+  for (const { table, before, after } of changes) {
+    if (table !== 'service' || before?.spec.networkPolicy === after?.spec.networkPolicy) continue;
+    for (const name of concernedBy(before).symmetricDifference(concernedBy(after))) names.add(name);
+  }
+  return [...names].flatMap((name) => {
+    const service = view.byName('service', name);
+    return service === undefined ? [] : [...view.tasksOfService(service.id)].filter(holdsPlace);
+  });
+}
+
+/** Converts a message for an older worker, which refuses a set with a kind that it does not know. */
+export function withoutMembers(message: AssignmentMessage): AssignmentMessage {
+  const isKnown = ({ kind }: { readonly kind: string }): boolean => kind !== 'member';
+  // Preserve the identity of shared lists, so that they are encoded only once.
+  if (message.put.every(isKnown) && message.remove.every(isKnown)) return message;
+  return { ...message, put: message.put.filter(isKnown), remove: message.remove.filter(isKnown) };
+}

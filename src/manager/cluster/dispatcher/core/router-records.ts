@@ -1,0 +1,71 @@
+/** Computes the records that the nodes which serve routes get. */
+import { Buffer } from 'node:buffer';
+import { type Service, STACK_LABEL } from '../../../../model/objects.ts';
+import type { RoutedService, RouteRecord, RouterRecord } from '../../../../model/routes/records.ts';
+import type { RouteConfig } from '../../../../model/routes/route.ts';
+import { routerDefaults } from '../../../../model/routes/settings.ts';
+import { hasRoutes } from '../../../../model/routes/task-ports.ts';
+import {
+  acmeThumbprintOf,
+  certificateIdOf,
+  usesAcme,
+} from '../../../controllers/certificates/core/sources.ts';
+import { routerConfigOf } from '../../../state/ingress-nodes.ts';
+import type { StateView } from '../../../state/view.ts';
+import { canaryWeightOf } from '../../../../model/canary/status.ts';
+import { routeIndex } from '../../../state/route-index.ts';
+
+export function routerRecordOf(view: StateView): RouterRecord {
+  const { httpPort, httpsPort, trustedProxies = [] } = routerConfigOf(view);
+  const acmeThumbprint = acmeThumbprintOf(view);
+  return {
+    httpPort: httpPort ?? routerDefaults.httpPort,
+    httpsPort: httpsPort ?? routerDefaults.httpsPort,
+    trustedProxies,
+    ...(acmeThumbprint === undefined ? {} : { acmeThumbprint }),
+  };
+}
+
+/** Null for a service without routes. A removed service releases its routes at once, like its name. */
+export function routedServiceOf(view: StateView, service: Service): RoutedService | null {
+  const { id, spec } = service;
+  if (service.pendingDelete || !hasRoutes(spec)) return null;
+  const canaryWeight = canaryWeightOf(service);
+  const index = view.derived(routeIndex);
+  return {
+    id,
+    name: spec.name,
+    stack: spec.labels[STACK_LABEL] ?? '',
+    routes: (spec.routes ?? [])
+      .filter((route) => index.at(route)[0]?.serviceId === id)
+      .map((route) => routeRecordOf(view, route)),
+    ...(spec.autoscale?.min === 0 ? { wakes: true } : {}),
+    ...(canaryWeight === undefined ? {} : { canaryWeight }),
+  };
+}
+
+/** The services whose records depend on this one's, because they claim one of its routes too. */
+export function rivalsOf(view: StateView, service: Service | null): string[] {
+  return (service?.spec.routes ?? []).flatMap((route) =>
+    view
+      .derived(routeIndex)
+      .at(route)
+      .map(({ serviceId }) => serviceId),
+  );
+}
+
+function routeRecordOf(view: StateView, route: RouteConfig): RouteRecord {
+  const { certificate: _, basicAuth, maintenance, ...rest } = route;
+  const certificateId = certificateIdOf(route);
+  const page =
+    maintenance?.page === undefined ? undefined : view.get('config', maintenance.page.id)?.spec.data;
+  // Without its secret a protected route has no users, and admits nobody.
+  const users = basicAuth === undefined ? undefined : (view.get('secret', basicAuth.id)?.spec.data ?? '');
+  return {
+    ...rest,
+    ...(certificateId === undefined ? {} : { certificateId }),
+    ...(usesAcme(view, route) ? { usesAcme: true } : {}),
+    ...(users === undefined ? {} : { basicAuth: Buffer.from(users, 'base64').toString() }),
+    ...(maintenance === undefined ? {} : { maintenance: page === undefined ? {} : { page } }),
+  };
+}

@@ -1,0 +1,145 @@
+/**
+ * Follows the state for the nodes that serve routes: which nodes they are, and the items that only they get.
+ * Invariants:
+ * - A node has these items exactly while the router's constraints select it and its swarmd knows their kinds.
+ * - There is a `router` item exactly while a route exists, and a certificate only while a route uses it.
+ * - A change costs as much as the services that it affects, except for a change of the ACME settings.
+ */
+import { deepEqual } from '../../../../base/deep-equal.ts';
+import type { NodeId } from '../../../../model/ids.ts';
+import type { ClusterNode } from '../../../../model/objects.ts';
+import { ROUTER_ID } from '../../../../model/routes/records.ts';
+import type { AssignmentItem } from '../../../../model/session/messages.ts';
+import { certificateRecordOf } from '../../../controllers/certificates/core/sources.ts';
+import type { Change } from '../../../state/actions.ts';
+import { servesRoutes } from '../../../state/ingress-nodes.ts';
+import type { StateView } from '../../../state/view.ts';
+import type { ChangeSink } from './changes.ts';
+import { rivalsOf, routedServiceOf, routerRecordOf } from './router-records.ts';
+import { routeFileIds } from '../../../../model/routes/files.ts';
+
+type RouterKind = 'router' | 'routedService' | 'certificate';
+type RouterItem = Extract<AssignmentItem, { readonly kind: RouterKind }>;
+
+/** The predicate for the nodes that serve routes. */
+export function routerCheck(view: StateView): (node: ClusterNode) => boolean {
+  return (node) => servesRoutes(view, node);
+}
+
+/** Which services use which objects, in both directions. */
+class Uses {
+  readonly #byService = new Map<string, readonly string[]>();
+  readonly #byObject = new Map<string, Set<string>>();
+
+  usersOf(id: string): ReadonlySet<string> | undefined {
+    return this.#byObject.get(id);
+  }
+
+  /** Replaces what the service uses, and returns what it used before. */
+  set(serviceId: string, ids: readonly string[]): readonly string[] {
+    const before = this.#byService.get(serviceId) ?? [];
+    for (const id of before) {
+      const users = this.#byObject.get(id);
+      users?.delete(serviceId);
+      if (users?.size === 0) this.#byObject.delete(id);
+    }
+    for (const id of ids) this.#byObject.getOrInsertComputed(id, () => new Set()).add(serviceId);
+    if (ids.length === 0) this.#byService.delete(serviceId);
+    else this.#byService.set(serviceId, ids);
+    return before;
+  }
+}
+
+export class Routers {
+  readonly #sink: Pick<ChangeSink, 'mark'>;
+  readonly #items: Readonly<Record<RouterKind, Map<string, RouterItem>>> = {
+    router: new Map(),
+    routedService: new Map(),
+    certificate: new Map(),
+  };
+  readonly #files = new Uses();
+  readonly #certificates = new Uses();
+  /** The selected nodes, among those that have opened a session or changed under this leader. */
+  readonly #selected = new Set<NodeId>();
+  #selects: (node: ClusterNode) => boolean;
+
+  constructor(view: StateView, sink: Pick<ChangeSink, 'mark'>) {
+    this.#sink = sink;
+    this.#selects = routerCheck(view);
+    const services = [...view.all('service')].filter(({ spec }) => spec.routes !== undefined);
+    this.#refresh(view, new Set(services.map(({ id }) => id)), new Set());
+  }
+
+  /** The items of a node's complete set. */
+  open(node: ClusterNode): RouterItem[] {
+    if (!this.#selects(node)) {
+      this.#selected.delete(node.id);
+      return [];
+    }
+    this.#selected.add(node.id);
+    return this.#all();
+  }
+
+  /** Marks the items that one applied batch changes. `view` is the state after it. */
+  changed(view: StateView, changes: readonly Change[]): void {
+    const [services, certificates, nodes] = [new Set<string>(), new Set<string>(), new Set<NodeId>()];
+    let hasNewSettings = false;
+    for (const { table, id, before, after } of changes) {
+      if (table === 'service' && (before?.spec.routes ?? after?.spec.routes) !== undefined)
+        for (const one of [id, ...rivalsOf(view, before), ...rivalsOf(view, after)]) services.add(one);
+      else if (table === 'certificate') certificates.add(id);
+      else if (table === 'node') nodes.add(id as NodeId);
+      else if (table === 'acmeAccount') hasNewSettings = true;
+      else if (table === 'secret' || table === 'config')
+        for (const user of this.#files.usersOf(id) ?? []) services.add(user);
+      else if (table === 'cluster') {
+        hasNewSettings = true;
+        if (!deepEqual(before?.spec.acme, after?.spec.acme))
+          for (const serviceId of this.#items.routedService.keys()) services.add(serviceId);
+        if (deepEqual(before?.spec.router?.constraints, after?.spec.router?.constraints)) continue;
+        this.#selects = routerCheck(view);
+        for (const node of view.all('node')) nodes.add(node.id);
+      }
+    }
+    // First, so that a node which this batch deselects learns nothing of it.
+    for (const id of nodes) this.#select(id, view.get('node', id));
+    if (hasNewSettings || services.size + certificates.size > 0) this.#refresh(view, services, certificates);
+  }
+
+  #select(nodeId: NodeId, node: ClusterNode | undefined): void {
+    const isSelected = node !== undefined && this.#selects(node);
+    if (isSelected === this.#selected.has(nodeId)) return;
+    if (isSelected) this.#selected.add(nodeId);
+    else this.#selected.delete(nodeId);
+    for (const item of this.#all()) this.#sink.mark(nodeId, item.kind, item.id, isSelected ? item : null);
+  }
+
+  #refresh(view: StateView, services: ReadonlySet<string>, certificates: Set<string>): void {
+    for (const id of services) {
+      const service = view.get('service', id);
+      const value = service === undefined ? null : routedServiceOf(view, service);
+      this.#put('routedService', id, value && { kind: 'routedService', id: value.id, value });
+      this.#files.set(id, service === undefined || value === null ? [] : routeFileIds(service.spec));
+      const used = value?.routes.flatMap(({ certificateId }) => certificateId ?? []) ?? [];
+      for (const one of [...used, ...this.#certificates.set(id, used)]) certificates.add(one);
+    }
+    for (const id of certificates) {
+      const value = this.#certificates.usersOf(id) === undefined ? undefined : certificateRecordOf(view, id);
+      this.#put('certificate', id, value === undefined ? null : { kind: 'certificate', id, value });
+    }
+    const value = this.#items.routedService.size === 0 ? null : routerRecordOf(view);
+    this.#put('router', ROUTER_ID, value && { kind: 'router', id: ROUTER_ID, value });
+  }
+
+  #put(kind: RouterKind, id: string, item: RouterItem | null): void {
+    const items = this.#items[kind];
+    if (deepEqual(items.get(id) ?? null, item)) return;
+    if (item === null) items.delete(id);
+    else items.set(id, item);
+    for (const nodeId of this.#selected) this.#sink.mark(nodeId, kind, id, item);
+  }
+
+  #all(): RouterItem[] {
+    return Object.values(this.#items).flatMap((items) => [...items.values()]);
+  }
+}

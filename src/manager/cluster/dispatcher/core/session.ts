@@ -1,0 +1,101 @@
+/** The leader's state for one node's session, including the pending changes specific to that node. */
+import type { Liveness } from '../../../../model/session/liveness.ts';
+import type { NodeId, TaskId } from '../../../../model/ids.ts';
+import type { AssignmentItem, SessionMessage } from '../../../../model/session/messages.ts';
+import type { StateView } from '../../../state/view.ts';
+import type { Part } from './parts.ts';
+import type { Silence } from './grace-period.ts';
+import { fileChanges, sentFiles, type SentFiles, withPeersInside } from './assignments.ts';
+import { withoutMembers } from './members.ts';
+import { hasNewerMatching } from '../../../../model/routes/route.ts';
+
+type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
+
+const ownKinds = ['network', 'task', 'router', 'routedService', 'certificate'] as const;
+export type OwnKind = (typeof ownKinds)[number];
+
+export interface Session {
+  readonly id: string;
+  readonly nodeId: NodeId;
+  /** @see SessionRequest.takesPeers */
+  readonly takesPeers: boolean;
+  /** Whether its swarmd knows the kind `member`, and routes for any host or an exact path. */
+  readonly takesWorkloads: boolean;
+  liveness: Liveness;
+  hasKeepalive: boolean;
+  /** While its heartbeats may be keepalive bytes: how far apart they are, and by when the node sends the next. */
+  keepalive: { readonly everyMs: number; readonly dueMs: number } | null;
+  /** Managers send every period: they are few, and a new leader must soon know if its predecessor is down. */
+  isManager: boolean;
+  /** Time since the last heartbeat during which the leader itself was stalled. */
+  stalledMs: number;
+  grace: Silence['grace'];
+  readonly dialsConcurrently: boolean;
+  /** The heartbeat period last sent to the node. */
+  heartbeatMs: number;
+  sequence: number;
+  /** Something that its scopes depend on has changed since its last set. */
+  mayHaveNewScopes: boolean;
+  /** Unsent node-specific changes by id. Null is a removal. */
+  readonly pending: Readonly<Record<OwnKind, Map<string, AssignmentItem | null>>>;
+  /** The secrets, configs and credentials that the node was sent. */
+  files: SentFiles;
+  /** The last withdrawal version sent to the node. */
+  withdrawal: number;
+  /** The node's tasks that no node routes to any more, and that it has yet to be notified of. */
+  unrouted: TaskId[];
+}
+
+export function nothingPending(): Session['pending'] {
+  return {
+    network: new Map(),
+    task: new Map(),
+    router: new Map(),
+    routedService: new Map(),
+    certificate: new Map(),
+  };
+}
+
+/** The messages in the form that the session's version of swarmd takes. */
+export function convertedFor(
+  view: StateView,
+  { nodeId, takesPeers, takesWorkloads }: Pick<Session, 'nodeId' | 'takesPeers' | 'takesWorkloads'>,
+  list: AssignmentMessage[],
+): AssignmentMessage[] {
+  const known = takesWorkloads ? list : list.map(withoutMembers).map(withoutNewerRoutes);
+  return takesPeers ? known : known.map((message) => withPeersInside(view, nodeId, message));
+}
+
+/**
+ * An older router would take an exact path as a prefix. It gets no route of that service: without only this one, a
+ * shorter route would admit requests that this one's password or address list keeps out.
+ */
+function withoutNewerRoutes(message: AssignmentMessage): AssignmentMessage {
+  const converted = (item: AssignmentItem): AssignmentItem =>
+    item.kind === 'routedService' && item.value.routes.some(hasNewerMatching)
+      ? { ...item, value: { ...item.value, routes: [] } }
+      : item;
+  // Preserve the identity of shared lists, so that they are encoded only once.
+  if (message.put.every((item) => converted(item) === item)) return message;
+  return { ...message, put: message.put.map(converted) };
+}
+
+/** Whether node-specific changes are pending. */
+export function hasOwnUpdates({ pending, unrouted, mayHaveNewScopes }: Session): boolean {
+  return mayHaveNewScopes || unrouted.length > 0 || ownKinds.some((kind) => pending[kind].size > 0);
+}
+
+/** Removes and returns the pending changes, with the files that the node's tasks now need. */
+export function takePending(view: StateView, session: Session): Part {
+  const files = session.pending.task.size > 0 ? sentFiles(view, session.nodeId) : session.files;
+  const { put, remove } = fileChanges(view, session.files, files);
+  session.files = files;
+  for (const kind of ownKinds) {
+    for (const [id, item] of session.pending[kind]) {
+      if (item !== null) put.push(item);
+      else remove.push({ kind, id });
+    }
+    session.pending[kind].clear();
+  }
+  return { put, remove };
+}

@@ -1,0 +1,90 @@
+/**
+ * Keeps the services, endpoints, members and peers in their topics as the state has them.
+ * Invariant: a service is published on every network on which it has an endpoint.
+ */
+import type { NodeId, ServiceId } from '../../../../model/ids.ts';
+import type { ClusterNode } from '../../../../model/objects.ts';
+import type { AssignmentItem, AssignmentKind } from '../../../../model/session/messages.ts';
+import type { StateView } from '../../../state/view.ts';
+import { endpointOf, peerOf, serviceItem } from './assignments.ts';
+import { memberOf } from './members.ts';
+import {
+  peerPublications,
+  type Publication,
+  type Scope,
+  servicePublication,
+  taskPublication,
+} from './scopes.ts';
+import type { Topics } from './topics.ts';
+import { ownerOf } from '../../../../model/canary/endpoints.ts';
+import { UNREADY } from '../../../../model/network/selected-endpoints.ts';
+
+export class SharedRecords {
+  readonly #topics: Topics;
+  readonly #onChange: (isUrgent: boolean) => void;
+  /** How many endpoints each service has in each network's scope. */
+  readonly #inUse = new Map<string, Map<Scope, number>>();
+  /** The ids of each node's peer items. */
+  readonly #peers = new Map<NodeId, readonly string[]>();
+
+  /** `onChange` is called for each change that concerns a node. Only a new service, which has no endpoint yet, is not urgent. */
+  constructor(view: StateView, topics: Topics, onChange: (isUrgent: boolean) => void) {
+    this.#topics = topics;
+    this.#onChange = onChange;
+    for (const { id } of view.all('node')) this.refreshNode(view, id);
+    for (const { id } of view.all('service')) this.refreshService(view, id);
+    for (const { id } of view.all('task')) this.refreshTask(view, id);
+  }
+
+  refreshService(view: StateView, id: string): void {
+    const service = view.get('service', id);
+    const inUse = this.#inUse.get(id)?.keys() ?? [];
+    const isNew = this.#topics.get('service', id) === null;
+    const publication = service && servicePublication(view, service, serviceItem(service), inUse);
+    this.#publish('service', id, publication ?? null, !isNew);
+  }
+
+  /** The task's endpoint and its member record. */
+  refreshTask(view: StateView, id: string): void {
+    const task = view.get('task', id);
+    const published = (item: AssignmentItem | null): Publication | null =>
+      task === undefined || item === null ? null : taskPublication(view, task, item);
+    const value = task === undefined ? null : endpointOf(view, task);
+    const before = this.#topics.get('endpoint', id);
+    const endpoint = published(value && { kind: 'endpoint', id: value.taskId, value });
+    this.#publish('endpoint', id, endpoint);
+    this.#publish('member', id, published(memberOf(view, task ?? null)));
+    this.#count(view, endpoint, 1);
+    this.#count(view, before, -1);
+  }
+
+  refreshNode(view: StateView, id: NodeId): void {
+    const node: ClusterNode | null = view.get('node', id) ?? null;
+    const peer = peerOf(node);
+    const publications = node === null || peer === null ? [] : peerPublications(view, node, peer);
+    const ids: string[] = publications.map(({ item }) => item.id);
+    for (const old of this.#peers.get(id) ?? []) if (!ids.includes(old)) this.#publish('peer', old, null);
+    for (const publication of publications) this.#publish('peer', publication.item.id, publication);
+    if (ids.length === 0) this.#peers.delete(id);
+    else this.#peers.set(id, ids);
+  }
+
+  #count(view: StateView, endpoint: Publication | null, step: 1 | -1): void {
+    if (endpoint?.item.kind !== 'endpoint') return;
+    const id = ownerOf(endpoint.item.value).replace(UNREADY, '') as ServiceId;
+    const counts = this.#inUse.getOrInsertComputed(id, () => new Map());
+    const { size } = counts;
+    for (const scope of endpoint.scopes) {
+      if (!scope.startsWith('network/')) continue;
+      const count = (counts.get(scope) ?? 0) + step;
+      if (count === 0) counts.delete(scope);
+      else counts.set(scope, count);
+    }
+    if (counts.size === 0) this.#inUse.delete(id);
+    if (counts.size !== size) this.refreshService(view, id);
+  }
+
+  #publish(kind: AssignmentKind, id: string, publication: Publication | null, isUrgent = true): void {
+    if (this.#topics.publish(kind, id, publication)) this.#onChange(isUrgent);
+  }
+}

@@ -1,0 +1,291 @@
+/**
+ * Delivers shared records by scope. Each scope has a topic: its records, its subscribers and a log of its changes.
+ * Invariants:
+ * - Applying what `take` returns gives a subscriber exactly the visible parts of the records in its scopes.
+ * - No result of `take` both puts and removes a record.
+ * - Publishing costs as much as the record has scopes. Only `release` visits subscribers, and only of changed topics.
+ * - Subscribers that see a record alike get the identical item, which can be encoded once.
+ */
+import { deepEqual } from '../../../../base/deep-equal.ts';
+import type { NodeId } from '../../../../model/ids.ts';
+import type { AssignmentItem, AssignmentKind } from '../../../../model/session/messages.ts';
+import { type Part, partsOf } from './parts.ts';
+import { isOnlyScope, type Publication, type Scope, visiblePart } from './scopes.ts';
+
+interface Entry {
+  readonly name: { readonly kind: AssignmentKind; readonly id: string };
+  /** Null once removed. */
+  publication: Publication | null;
+  /** In the order of the publication's scopes. */
+  topics: readonly Topic[];
+  /** The visible parts, by the bits of the common scopes. */
+  variants: Map<number, AssignmentItem> | null;
+  /** The last call of `take` that dealt with it. */
+  takenIn: number;
+}
+
+interface Topic {
+  readonly scope: Scope;
+  /** The records that all its subscribers see alike, and the others. */
+  readonly uniform: Set<Entry>;
+  readonly varying: Set<Entry>;
+  /** The cached items of `uniform`. */
+  pages: readonly Part[] | null;
+  /** Oldest first: the changes that a connected subscriber may still lack. */
+  readonly log: { readonly version: number; readonly entry: Entry }[];
+  readonly subscribers: Set<Subscriber>;
+}
+
+/** A topic's changes since some version: the lists that its subscribers share, and the records that each resolves itself. */
+interface Difference {
+  readonly parts: readonly Part[];
+  readonly others: readonly Entry[];
+}
+
+interface Subscriber {
+  readonly nodeId: NodeId;
+  topics: ReadonlySet<Topic>;
+  /** The version that it was last brought up to; null while it has no session. */
+  version: number | null;
+}
+
+/** A record with more scopes than a number has exact bits is projected again for each subscriber. */
+const CACHED_SCOPES_MAX = 52;
+/** Fewer records than this are not worth a message of their own. */
+const SHARED_RECORDS_MIN = 16;
+
+/** The topics of one term of leadership. */
+export class Topics {
+  #version = 0;
+  #takes = 0;
+  readonly #entries = new Map<string, Entry>();
+  readonly #topics = new Map<Scope, Topic>();
+  readonly #subscribers = new Map<NodeId, Subscriber>();
+  /** The topics whose logs have grown since the last `release`. */
+  readonly #changed = new Set<Topic>();
+  /** The differences that were computed since the last change, by the version of their first change. */
+  readonly #differences = new Map<Topic, Map<number, Difference>>();
+
+  get(kind: AssignmentKind, id: string): Publication | null {
+    return this.#entries.get(`${kind}/${id}`)?.publication ?? null;
+  }
+
+  /** Sets or removes a record. Returns whether that concerns any subscriber. */
+  publish(kind: AssignmentKind, id: string, publication: Publication | null): boolean {
+    const key = `${kind}/${id}`;
+    const known = this.#entries.get(key);
+    const before = known?.publication ?? null;
+    if (deepEqual(before, publication)) return false;
+    const entry = known ?? { name: { kind, id }, publication, topics: [], variants: null, takenIn: 0 };
+    const [left, topics] = [entry.topics, publication?.scopes.map((scope) => this.#topic(scope)) ?? []];
+    if (publication === null) this.#entries.delete(key);
+    else this.#entries.set(key, entry);
+    for (const topic of left) {
+      if (topic.uniform.delete(entry)) topic.pages = null;
+      topic.varying.delete(entry);
+    }
+    for (const topic of topics) {
+      if (publication !== null && isOnlyScope(publication, topic.scope)) {
+        topic.uniform.add(entry);
+        topic.pages = null;
+      } else topic.varying.add(entry);
+    }
+    entry.publication = publication;
+    entry.topics = topics;
+    entry.variants = null;
+    this.#version += 1;
+    if (this.#differences.size > 0) this.#differences.clear();
+    let isAwaited = false;
+    for (const topic of new Set([...left, ...topics])) {
+      this.#dropIfUnused(topic);
+      if (topic.subscribers.size === 0 || looksAlike(before, publication, topic.scope)) continue;
+      topic.log.push({ version: this.#version, entry });
+      this.#changed.add(topic);
+      isAwaited = true;
+    }
+    return isAwaited;
+  }
+
+  *subscribersOf(scope: Scope): Iterable<NodeId> {
+    for (const { nodeId } of this.#topics.get(scope)?.subscribers ?? []) yield nodeId;
+  }
+
+  /** Adds a node that has no session, but may still use the records that it got in an earlier one. */
+  expect(nodeId: NodeId, scopes: ReadonlySet<Scope>): void {
+    this.#subscribe(this.#subscriber(nodeId), scopes);
+  }
+
+  /** The node's next `take` returns all of its records. */
+  disconnect(nodeId: NodeId): void {
+    const subscriber = this.#subscribers.get(nodeId);
+    if (subscriber !== undefined) subscriber.version = null;
+  }
+
+  remove(nodeId: NodeId): void {
+    this.#subscribe(this.#subscriber(nodeId), new Set());
+    this.#subscribers.delete(nodeId);
+  }
+
+  /** Adds the connected subscribers that lack a change since the last call to `behind`, and trims the logs. */
+  release(behind: Set<NodeId>): void {
+    for (const { log, subscribers } of this.#changed) {
+      const latest = log.at(-1)?.version ?? 0;
+      let oldest = latest;
+      for (const { nodeId, version } of subscribers) {
+        if (version === null || version >= latest) continue;
+        behind.add(nodeId);
+        oldest = Math.min(oldest, version);
+      }
+      log.splice(0, firstAfter(log, oldest));
+    }
+    this.#changed.clear();
+  }
+
+  /** What brings the node up to date. `scopes` are its new ones; null if they have not changed. */
+  take(nodeId: NodeId, scopes: ReadonlySet<Scope> | null): Part[] {
+    const subscriber = this.#subscriber(nodeId);
+    const since = subscriber.version;
+    const before: ReadonlySet<Topic> = since === null ? new Set() : subscriber.topics;
+    if (scopes !== null) this.#subscribe(subscriber, scopes);
+    subscriber.version = this.#version;
+    const { topics } = subscriber;
+    const joined = topics === before ? [] : [...topics].filter((topic) => !before.has(topic));
+    const paged = joined.filter(({ uniform }) => uniform.size >= SHARED_RECORDS_MIN);
+    const [put, remove]: [AssignmentItem[], Entry['name'][]] = [[], []];
+    const take = ++this.#takes;
+    const parts = paged.flatMap(pagesOf);
+    const visit = (entry: Entry): void => {
+      if (entry.takenIn === take) return;
+      entry.takenIn = take;
+      const item = variantOf(entry, topics);
+      if (item === null) remove.push(entry.name);
+      else put.push(item);
+    };
+    for (const topic of joined) {
+      topic.varying.forEach(visit);
+      if (!paged.includes(topic)) topic.uniform.forEach(visit);
+    }
+    for (const topic of before) {
+      const { log } = topic;
+      const first = firstAfter(log, since ?? 0);
+      if (!topics.has(topic)) {
+        for (const entries of [this.#logged(topic, first), topic.uniform, topic.varying])
+          entries.forEach(visit);
+      } else if (first < log.length) {
+        const difference = this.#difference(topic, first);
+        parts.push(...difference.parts);
+        difference.others.forEach(visit);
+      }
+    }
+    return [...parts, ...partsOf(put, remove)];
+  }
+
+  /** The records in the log from index `first`. One that was removed and published again has a new entry. */
+  #logged({ log }: Topic, first: number): Set<Entry> {
+    const current = ({ entry }: Topic['log'][number]): Entry =>
+      entry.publication === null
+        ? (this.#entries.get(`${entry.name.kind}/${entry.name.id}`) ?? entry)
+        : entry;
+    return new Set(log.slice(first).map(current));
+  }
+
+  #difference(topic: Topic, first: number): Difference {
+    const known = this.#differences.getOrInsertComputed(topic, () => new Map());
+    return known.getOrInsertComputed(topic.log[first]?.version ?? 0, () => {
+      const all = [...this.#logged(topic, first)];
+      const {
+        put = [],
+        gone = [],
+        others = [],
+      } = Object.groupBy(all, (entry) => {
+        if (entry.publication === null) return 'gone';
+        return topic.uniform.has(entry) ? 'put' : 'others';
+      });
+      if (put.length + gone.length < SHARED_RECORDS_MIN) return { parts: [], others: all };
+      return {
+        parts: partsOf(
+          itemsIn(topic, put),
+          gone.map(({ name }) => name),
+        ),
+        others,
+      };
+    });
+  }
+
+  #subscriber(nodeId: NodeId): Subscriber {
+    return this.#subscribers.getOrInsertComputed(nodeId, () => ({
+      nodeId,
+      topics: new Set(),
+      version: null,
+    }));
+  }
+
+  #subscribe(subscriber: Subscriber, scopes: ReadonlySet<Scope>): void {
+    const topics = new Set(Array.from(scopes, (scope) => this.#topic(scope)));
+    for (const topic of topics) topic.subscribers.add(subscriber);
+    for (const topic of subscriber.topics) {
+      if (topics.has(topic)) continue;
+      topic.subscribers.delete(subscriber);
+      this.#dropIfUnused(topic);
+    }
+    subscriber.topics = topics;
+  }
+
+  #topic(scope: Scope): Topic {
+    return this.#topics.getOrInsertComputed(scope, () => ({
+      scope,
+      uniform: new Set(),
+      varying: new Set(),
+      pages: null,
+      log: [],
+      subscribers: new Set(),
+    }));
+  }
+
+  #dropIfUnused({ scope, uniform, varying, subscribers }: Topic): void {
+    if (uniform.size + varying.size + subscribers.size === 0) this.#topics.delete(scope);
+  }
+}
+
+/** The index of the first change after `version`, by bisection. */
+function firstAfter(log: Topic['log'], version: number): number {
+  let [low, high] = [0, log.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((log[middle]?.version ?? 0) <= version) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Whether only the record's other scopes have changed, which their own logs report. */
+function looksAlike(before: Publication | null, after: Publication | null, scope: Scope): boolean {
+  if (!before?.scopes.includes(scope) || !after?.scopes.includes(scope)) return false;
+  return before.ingressId === after.ingressId && deepEqual(before.item, after.item);
+}
+
+/** The part of the record that a subscriber of `topics` sees; null if none. */
+function variantOf(entry: Entry, topics: ReadonlySet<Topic>): AssignmentItem | null {
+  const { publication } = entry;
+  let bits = 0;
+  for (const topic of entry.topics) bits = bits * 2 + (topics.has(topic) ? 1 : 0);
+  if (bits === 0 || publication === null) return null;
+  if (publication.item.kind === 'peer') return publication.item;
+  const known = entry.variants?.get(bits);
+  if (known !== undefined) return known;
+  const common = entry.topics.filter((topic) => topics.has(topic)).map(({ scope }) => scope);
+  const item = visiblePart(publication, common);
+  if (entry.topics.length <= CACHED_SCOPES_MAX) (entry.variants ??= new Map()).set(bits, item);
+  return item;
+}
+
+/** The uniform records of a topic, as lists that its new subscribers share. */
+function pagesOf(topic: Topic): readonly Part[] {
+  topic.pages ??= partsOf(itemsIn(topic, [...topic.uniform]), []);
+  return topic.pages;
+}
+
+function itemsIn(topic: Topic, uniform: readonly Entry[]): AssignmentItem[] {
+  const only = new Set([topic]);
+  return uniform.flatMap((entry) => variantOf(entry, only) ?? []);
+}

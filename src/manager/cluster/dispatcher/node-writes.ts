@@ -1,0 +1,62 @@
+/** The dispatcher's writes to nodes, serialized per node so that a late "down" cannot overwrite a newer "ready". */
+import { SwarmdError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import type { ClusterNode } from '../../../model/objects.ts';
+import type { Action, Proposer } from '../../state/actions.ts';
+import type { StateView } from '../../state/view.ts';
+import { removed } from './responses.ts';
+
+/** Limit on attempts after version conflicts. */
+const ATTEMPTS_MAX = 20;
+
+export class NodeWrites {
+  readonly #view: StateView;
+  readonly #proposer: Proposer;
+  readonly #last = new Map<NodeId, Promise<void>>();
+
+  constructor(view: StateView, proposer: Proposer) {
+    this.#view = view;
+    this.#proposer = proposer;
+  }
+
+  /** Resolves once all writes in flight have settled. */
+  async settled(): Promise<void> {
+    await Promise.all(this.#last.values());
+  }
+
+  /** Runs `run` after the node's earlier writes have settled. */
+  async serially<T>(nodeId: NodeId, run: () => Promise<T>): Promise<T> {
+    const result = (this.#last.get(nodeId) ?? Promise.resolve()).then(run);
+    const settled = result.then(
+      () => {},
+      () => {},
+    );
+    this.#last.set(nodeId, settled);
+    try {
+      return await result;
+    } finally {
+      if (this.#last.get(nodeId) === settled) this.#last.delete(nodeId);
+    }
+  }
+
+  /** Writes the result of `change` unless it is null. Rejects with NOT_FOUND (node removed) or UNAVAILABLE. */
+  async update(
+    nodeId: NodeId,
+    change: (node: ClusterNode) => ClusterNode | null,
+    signal: AbortSignal,
+  ): Promise<void> {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const node = this.#view.get('node', nodeId);
+      if (node === undefined) throw removed(nodeId);
+      const next = change(node);
+      if (next === null) return;
+      const action: Action = { kind: 'update', table: 'node', object: next, expect: node.meta.version };
+      const result = await this.#proposer.propose([action], signal);
+      if (result.kind === 'applied') return;
+      if (result.kind !== 'refused') {
+        throw new SwarmdError('UNAVAILABLE', `failed to write the node's state (${result.kind})`);
+      }
+    }
+    throw new SwarmdError('UNAVAILABLE', `the state of node ${nodeId} changes too fast to be written`);
+  }
+}

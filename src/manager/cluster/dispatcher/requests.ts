@@ -1,0 +1,202 @@
+/**
+ * Schemas of what workers send. Only the fields listed here reach the Raft log or a planner.
+ *
+ * Strings and lists are truncated. A missing or invalid field gets a default where that is safe, because the worker may
+ * be older or newer; otherwise the request is rejected.
+ */
+import * as z from 'zod';
+import { SwarmdError } from '../../../base/errors.ts';
+import { BASE_FEATURE_LEVEL } from '../../../base/feature-level.ts';
+import { isObject } from '../../../base/is-object.ts';
+import type { NodeId, TaskId } from '../../../model/ids.ts';
+import type {
+  ContainerStatus,
+  NodeDescription,
+  NodeVolumes,
+  PortMapping,
+  TaskStatus,
+} from '../../../model/objects.ts';
+import { type TaskState, taskStateOwner } from '../../../model/task-state.ts';
+import type { SessionRequest } from '../../../model/session/messages.ts';
+import { type NeededNames, NEEDS_NAMES_MAX } from '../../../model/session/needs.ts';
+import { openObject } from '../../../model/validation/schema.ts';
+import type { Action } from '../../state/actions.ts';
+
+/** Characters kept of a status message or error; the task's logs have the rest. */
+const STATUS_TEXT_MAX = 1_024;
+/** Length of a root certificate's digest. */
+const ROOT_DIGEST_DIGITS = 50;
+/** Characters kept of any other string. */
+const TEXT_MAX = 255;
+/** Entries kept of any list or record. */
+const ENTRIES_MAX = 256;
+
+type TaskReport = Extract<Action, { kind: 'report-task' }>;
+
+const truncated = (max: number): z.ZodString => z.string().overwrite((value) => value.slice(0, max));
+const text = truncated(TEXT_MAX).catch('');
+const longText = truncated(STATUS_TEXT_MAX).catch('');
+const amount = z.number().positive().catch(0);
+const requiredAmount = z.custom((value) => typeof value === 'number').pipe(amount);
+
+/** An optional field that counts as absent if it is invalid. */
+function ifValid<T>(schema: z.ZodType<T>): z.ZodType<T | undefined> {
+  return schema.optional().catch(undefined);
+}
+
+/** Treats anything but an object as `{}`. */
+function orEmpty<T>(schema: z.ZodType<T>): z.ZodType<T> {
+  return z.preprocess((value) => (isObject(value) ? value : {}), schema);
+}
+
+/** A truncated list without its invalid items. */
+function validItems<T>(item: z.ZodType<T>): z.ZodType<T[]> {
+  return z
+    .preprocess(
+      (value) => (Array.isArray(value) ? value.slice(0, ENTRIES_MAX) : value),
+      z.array(ifValid(item)),
+    )
+    .transform((items) => items.filter((one) => one !== undefined));
+}
+
+function list<T>(item: z.ZodType<T>): z.ZodType<T[]> {
+  return z.preprocess((value) => (Array.isArray(value) ? value.slice(0, ENTRIES_MAX) : []), z.array(item));
+}
+
+function record<T>(item: z.ZodType<T>): z.ZodType<Record<string, T>> {
+  return z
+    .preprocess(
+      (value) => (typeof value === 'object' ? Object.entries(value ?? {}).slice(0, ENTRIES_MAX) : []),
+      z.array(z.tuple([text, item])),
+    )
+    .transform((entries) => Object.fromEntries(entries));
+}
+
+/** Removes the members that {@link ifValid} left undefined, so that they are not stored. */
+function compact<T extends object>(value: T): T {
+  if (!Object.values(value).includes(undefined)) return value;
+  return Object.fromEntries(Object.entries(value).filter(([, member]) => member !== undefined)) as T;
+}
+
+const runtimes = validItems(z.enum(['docker', 'process']));
+const capability = ifValid(z.literal(true));
+
+const description = openObject<NodeDescription>({
+  hostname: truncated(TEXT_MAX),
+  platform: z.object({ os: truncated(TEXT_MAX), architecture: text }),
+  resources: openObject<NodeDescription['resources']>({
+    nanoCpus: requiredAmount,
+    memoryBytes: requiredAmount,
+    generic: record(amount),
+    genericNames: record(list(text)).optional(),
+  }).overwrite(compact),
+  runtimes,
+  engineVersion: text,
+  engineRuntimes: list(text).optional(),
+  engineLabels: record(text),
+  plugins: list(orEmpty(z.object({ type: text, name: text }))),
+  volumes: orEmpty(
+    openObject<NodeVolumes>({ engineId: text, local: list(text), other: list(text) }),
+  ).optional(),
+  swarmdVersion: text,
+  featureLevel: ifValid(z.int().min(BASE_FEATURE_LEVEL)),
+  networkRung: z.enum(['overlay', 'host-ports']).catch('host-ports'),
+  wireguardKey: ifValid(truncated(TEXT_MAX)),
+  fencedRuntimes: ifValid(runtimes),
+  emulates: list(text).optional(),
+  runsPods: capability,
+  runsEarlySidecars: capability,
+  mountsSubpaths: capability,
+  dialsConcurrently: capability,
+  servesHostDns: capability,
+  isEnginePending: capability,
+  serviceRung: ifValid(
+    z.object({
+      virtualIps: z.enum(['direct', 'translated', 'none']),
+      mesh: z.enum(['direct', 'translated', 'proxy']),
+      missing: list(longText),
+    }),
+  ),
+  certificateAuthority: truncated(ROOT_DIGEST_DIGITS).catch('').optional(),
+  goneContainers: list(text).optional(),
+  warnings: list(longText),
+}).overwrite(compact);
+
+const sessionRequest = openObject<SessionRequest>({
+  description,
+  address: text,
+  rpcAddress: text,
+  previousSession: text,
+  takesPeers: z.boolean().catch(false),
+});
+
+const port = z.int().min(1).max(65_535);
+const workerStates = (Object.keys(taskStateOwner) as TaskState[]).filter(
+  (state) => taskStateOwner[state] === 'worker',
+);
+
+const containerStatus = openObject<ContainerStatus>({
+  containerId: text,
+  pid: amount,
+  exitCode: ifValid(z.int()),
+});
+
+const status = openObject<Omit<TaskStatus, 'nominatedNodeId'>>({
+  state: z.enum(workerStates),
+  at: z.number(),
+  message: truncated(STATUS_TEXT_MAX),
+  error: truncated(STATUS_TEXT_MAX),
+  container: orEmpty(containerStatus.overwrite(compact))
+    .nullable()
+    .transform((container) => container ?? undefined)
+    .optional(),
+  ports: ifValid(
+    validItems(
+      openObject<PortMapping>({ protocol: z.enum(['tcp', 'udp', 'sctp']), targetPort: port, hostPort: port }),
+    ),
+  ),
+  healthy: ifValid(z.boolean()),
+}).overwrite(compact);
+
+const statusUpdate = z.compile(z.object({ taskId: truncated(TEXT_MAX), status }));
+
+/** The session ID of a request; '' if it has none. */
+export function sessionIdOf(params: unknown): string {
+  return isObject(params) ? text.parse(params['sessionId'] ?? '') : '';
+}
+
+const names = z.array(z.string()).max(NEEDS_NAMES_MAX);
+const neededNames = z.object({ images: names, services: names, volumes: names.optional() });
+
+/** Never truncates: a name that went unanswered would count as not needed. */
+export function parseNeededNames(params: unknown): NeededNames {
+  const parsed = neededNames.safeParse(params);
+  if (parsed.success) return parsed.data;
+  throw new SwarmdError(
+    'INVALID_ARGUMENT',
+    `images, services and volumes must be lists of at most ${NEEDS_NAMES_MAX} names`,
+  );
+}
+
+/** The withdrawal that a heartbeat acknowledges; 0 if none. */
+export function withdrawalOf(params: unknown): number {
+  return isObject(params) && params['withdrawal'] ? amount.parse(params['withdrawal']) : 0;
+}
+
+/** Parses a session request. Throws INVALID_ARGUMENT if the host name, resources, runtimes or platform are missing. */
+export function parseSessionRequest(params: unknown): SessionRequest {
+  const request = sessionRequest.safeParse(params);
+  if (request.success) return request.data;
+  throw new SwarmdError('INVALID_ARGUMENT', 'the session request has no valid node description');
+}
+
+/** Converts a status report to actions. One malformed update rejects the whole report. */
+export function parseReports(nodeId: NodeId, params: unknown): TaskReport[] {
+  const updates = isObject(params) ? params['updates'] : undefined;
+  if (!Array.isArray(updates)) throw new SwarmdError('INVALID_ARGUMENT', 'a status report has no updates');
+  return updates.map((update: unknown): TaskReport => {
+    const { data } = statusUpdate.safeParse(update);
+    if (data === undefined) throw new SwarmdError('INVALID_ARGUMENT', 'a status report is malformed');
+    return { kind: 'report-task', id: data.taskId as TaskId, nodeId, status: data.status };
+  });
+}

@@ -1,0 +1,488 @@
+/**
+ * The leader's side of worker sessions: drives the dispatcher core from RPCs, the clock and the change feed.
+ * Invariants:
+ * - Only the leader serves sessions. They all end with its term, and workers then find the new leader.
+ * - A status report is acknowledged only after it is committed.
+ * - Writes to a node's state follow the order of its sessions.
+ * - A slow worker costs bounded memory.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { Clock, Timer } from '../../../base/clock.ts';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import { randomBase36, type Random } from '../../../base/random.ts';
+import { idleTimeoutMs } from '../../../model/session/liveness.ts';
+import { defaultClusterSpec } from '../../../model/defaults.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import type { Cluster, ClusterNode, NodeState } from '../../../model/objects.ts';
+import { type DownReason, RESTARTING_MESSAGE } from '../../../model/status/node-status.ts';
+import type { NeededNames } from '../../../model/session/needs.ts';
+import type { HeartbeatResponse, SessionRequest } from '../../../model/session/messages.ts';
+import { unpingedMs } from '../../../model/session/reconnect.ts';
+import { compareTaskStates } from '../../../model/task-state.ts';
+import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../../rpc/types.ts';
+import { trustOf } from '../../api/root-trust.ts';
+import { rejectDuplicate } from '../membership/node-claims.ts';
+import type { Change, Proposer } from '../../state/actions.ts';
+import type { Store } from '../../state/store.ts';
+import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf } from './responses.ts';
+import { nextHeartbeat } from './core/heartbeat-period.ts';
+import { neededAmong } from './core/needed-names.ts';
+import { DispatcherCore } from './core/sessions.ts';
+import { StallTimer } from './stall-timer.ts';
+import { type Directions, directionsOf, hasRoomForKeepalive, scanIntervalMs } from './core/cluster-size.ts';
+import { type ListenProbe, probeManagers } from './manager-probes.ts';
+import { NodeWrites } from './node-writes.ts';
+import { BroadcastPace } from './core/pace.ts';
+import { cleanStatus } from '../../access/hidden-values.ts';
+import { StatusBatcher } from './status-batcher.ts';
+import { KeepaliveResponder } from './keepalives.ts';
+import { type OpenSession, SessionWriter } from './session-writer.ts';
+import {
+  parseNeededNames,
+  parseReports,
+  parseSessionRequest,
+  sessionIdOf,
+  withdrawalOf,
+} from './requests.ts';
+
+export interface DispatcherDependencies {
+  readonly store: Store;
+  readonly proposer: Proposer;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+  /** Overrides the default heartbeat budget. */
+  readonly heartbeatsPerSecond?: number;
+  /** How many sockets of nodes this manager can hold. If omitted, any number. */
+  readonly socketsMax?: number;
+  /** The node of this leader. */
+  readonly ownNode?: NodeId;
+  /** Probes other managers' ports. If omitted, none is probed. */
+  readonly isListening?: ListenProbe;
+}
+
+/** Worker sessions of one term of leadership. */
+export class DispatcherServer {
+  readonly #dependencies: DispatcherDependencies;
+  readonly #core: DispatcherCore;
+  readonly #sessions = new Map<NodeId, OpenSession>();
+  readonly #abort = new AbortController();
+  readonly #timer: StallTimer;
+  #flushPlanned = false;
+  readonly #pace = new BroadcastPace();
+  readonly #writer: SessionWriter;
+  readonly #keepalives: KeepaliveResponder;
+  /** Set while a broadcast is being delayed. */
+  #broadcastTimer: Timer | null = null;
+  readonly #reports: StatusBatcher;
+  #directions: Directions = { managers: [] };
+  #keepaliveCount = 0;
+  readonly #nodes: NodeWrites;
+
+  constructor(dependencies: DispatcherDependencies) {
+    this.#dependencies = dependencies;
+    const { store, clock, heartbeatsPerSecond, ownNode } = dependencies;
+    const [cluster] = store.all('cluster');
+    const { heartbeatMs } = cluster?.spec ?? defaultClusterSpec;
+    this.#reports = new StatusBatcher(dependencies.proposer, this.#abort.signal);
+    this.#nodes = new NodeWrites(store, dependencies.proposer);
+    this.#writer = new SessionWriter({
+      clock,
+      log: dependencies.log,
+      onDrained: ({ nodeId }) => {
+        // Send the changes that accumulated while the worker was busy.
+        if (this.#core.acceptsAgain(nodeId)) this.#flushSoon();
+      },
+      onSlow: (session) => {
+        if (this.#sessions.get(session.nodeId) === session) this.#sessions.delete(session.nodeId);
+      },
+    });
+    this.#keepalives = new KeepaliveResponder(clock, (nodeId, nowMs) =>
+      this.#core.keepaliveReceived(nodeId, nowMs),
+    );
+    this.#core = new DispatcherCore(store, {
+      heartbeatMs,
+      nowMs: clock.monotonicMs(),
+      heartbeatsPerSecond,
+      ownNode,
+    });
+    const compensate = (lateMs: number): void => this.#core.compensateForPause(lateMs, clock.monotonicMs());
+    this.#timer = new StallTimer(clock, () => this.#expire(), compensate);
+    this.#arm();
+    const { isListening } = dependencies;
+    if (isListening !== undefined)
+      probeManagers(store, this.#core, { clock, isListening }, this.#abort.signal);
+  }
+
+  /** The open connection of a node, for logs and the like. */
+  connectionOf(nodeId: NodeId): RpcConnection | null {
+    return this.#sessions.get(nodeId)?.connection ?? null;
+  }
+
+  /** Nodes with an open session. */
+  get sessionCount(): number {
+    return this.#sessions.size;
+  }
+
+  /** The change feed: call after each applied batch. */
+  changed(changes: readonly Change[]): void {
+    const { store } = this.#dependencies;
+    this.#core.changed(store, changes);
+    for (const change of changes) {
+      if (change.table === 'cluster' && change.after !== null) {
+        this.#core.setHeartbeat(change.after.spec.heartbeatMs);
+        // Nodes learn the new period from their next full heartbeat.
+        this.#keepalives.clear();
+      }
+      if (change.table !== 'node') continue;
+      if (change.after === null) this.#end(change.before?.id, removed(change.id));
+      else this.#sendRole(change.before, change.after);
+    }
+    if (changes.some((change) => change.table === 'node')) this.#sendPeers();
+    for (const change of changes)
+      if (change.table === 'cluster') this.#sendTrust(change.before, change.after);
+    this.#flushSoon();
+  }
+
+  #sendRole(before: ClusterNode | null, after: ClusterNode): void {
+    const session = this.#sessions.get(after.id);
+    if (session === undefined || (before !== null && isDeepStrictEqual(roleOf(before), roleOf(after))))
+      return;
+    this.#writer.send(session, roleOf(after));
+  }
+
+  #sendTrust(before: Cluster | null, after: Cluster | null): void {
+    if (after === null || (before !== null && isDeepStrictEqual(trustOf(before), trustOf(after)))) return;
+    for (const session of this.#sessions.values()) this.#writer.send(session, trustOf(after));
+  }
+
+  #sendPeers(): void {
+    const before = this.#directions;
+    this.#directions = directionsOf(this.#dependencies.store);
+    if (isDeepStrictEqual(this.#directions, before)) return;
+    for (const session of this.#sessions.values())
+      this.#writer.send(session, { kind: 'managers', ...this.#directions });
+  }
+
+  #allowSilence(connection: RpcConnection, silenceMs: number): void {
+    const { backlogMs = 0 } = this.#directions;
+    connection.allowSilence(Math.max(silenceMs, unpingedMs(this.#core.heartbeatMs, backlogMs)));
+  }
+
+  #flushSoon(): void {
+    if (this.#flushPlanned) return;
+    this.#flushPlanned = true;
+    setImmediate(() => {
+      this.#flushPlanned = false;
+      if (!this.#abort.signal.aborted) this.#flush();
+    });
+  }
+
+  /** Serves one session until the worker, a newer session or this leader ends it. */
+  async session(params: unknown, stream: RpcStream, context: RpcContext): Promise<void> {
+    const nodeId = requirePeer(context);
+    const request = parseSessionRequest(params);
+    this.#core.requested(nodeId, this.#dependencies.clock.monotonicMs());
+    this.#arm();
+    await rejectDuplicate(this, this.#dependencies.store, params, context);
+    const session = await this.#nodes.serially(nodeId, () => this.#open(nodeId, request, context));
+    const { log } = this.#dependencies;
+    const leave = (): void => session.over.abort();
+    // Closing the stream or the connection ends the session at once. The node is marked down only when its heartbeat
+    // deadline passes, so a quick reconnect costs nothing.
+    context.signal.addEventListener('abort', leave, { once: true });
+    void stream.closed.then(leave);
+    if (context.signal.aborted) leave();
+    session.over.signal.addEventListener('abort', () => session.wake?.(), { once: true });
+    try {
+      await this.#writer.pump(session, stream);
+    } finally {
+      leave();
+      context.signal.removeEventListener('abort', leave);
+      if (this.#sessions.get(nodeId) === session) this.#sessions.delete(nodeId);
+      this.#closeKeepalive(session);
+      log.info('session ended', { node: nodeId });
+    }
+  }
+
+  /** Registers the node as ready and opens its session, ending any older one. */
+  async #open(nodeId: NodeId, request: SessionRequest, context: RpcContext): Promise<OpenSession> {
+    const { store, random, clock, log } = this.#dependencies;
+    await this.#register(nodeId, request, context);
+    // During the write, the term may have ended or the worker may have left. An abandoned request must not replace a
+    // session that the worker has opened since.
+    if (this.#abort.signal.aborted) throw notLeading();
+    if (context.signal.aborted)
+      throw new SwarmdError('CANCELLED', 'the worker left before its session opened');
+    const node = store.get('node', nodeId);
+    if (node === undefined) throw removed(nodeId);
+    this.#end(nodeId, null);
+    const session: OpenSession = {
+      id: randomBase36(random, 25),
+      nodeId,
+      connection: context.connection,
+      queue: [],
+      over: new AbortController(),
+      wake: null,
+      keepaliveToken: null,
+      keepalive: null,
+    };
+    this.#sendPeers();
+    this.#sessions.set(nodeId, session);
+    if (this.#directions.backlogMs !== undefined) this.#allowSilence(session.connection, 0);
+    this.#writer.send(session, {
+      kind: 'welcome',
+      sessionId: session.id,
+      heartbeatMs: this.#core.heartbeatMs,
+      ...this.#directions,
+    });
+    this.#writer.send(session, roleOf(node));
+    const [cluster] = store.all('cluster');
+    if (cluster !== undefined) this.#writer.send(session, trustOf(cluster));
+    for (const message of this.#core.open(store, node, session.id, clock.monotonicMs(), request.takesPeers))
+      this.#writer.sendSet(session, message);
+    this.#flushSoon();
+    this.#arm();
+    log.info('session opened', { node: nodeId, hostname: node.description.hostname });
+    return session;
+  }
+
+  heartbeat(params: unknown, context: RpcContext): HeartbeatResponse {
+    const nodeId = requirePeer(context);
+    const { clock, random } = this.#dependencies;
+    const next = this.#core.heartbeat(nodeId, sessionIdOf(params), clock.monotonicMs());
+    if (next === null) throw sessionOver();
+    if (this.#core.confirm(nodeId, withdrawalOf(params))) this.#flushSoon();
+    const { heartbeatMs } = this.#core;
+    const { nextMs, extraSilenceMs, offersKeepalive, allowsKeepaliveBytes } = next;
+    const session = this.#sessions.get(nodeId);
+    const shortBeats = allowsKeepaliveBytes
+      ? this.#keepalives.expect(nodeId, session?.keepalive, nextMs, heartbeatMs)
+      : 0;
+    if (shortBeats > 0) {
+      context.connection.allowSilence(idleTimeoutMs(nextMs, shortBeats, heartbeatMs));
+      return { heartbeatMs, nextMs, shortBeats };
+    }
+    this.#allowSilence(context.connection, extraSilenceMs);
+    if (allowsKeepaliveBytes) return { heartbeatMs, nextMs: nextHeartbeat(clock.monotonicMs(), nextMs) };
+    const { store, socketsMax } = this.#dependencies;
+    const hasRoom = hasRoomForKeepalive(store, this.#keepaliveCount, socketsMax);
+    if (!offersKeepalive || !hasRoom || session === undefined) return { heartbeatMs, nextMs };
+    session.keepaliveToken = randomBase36(random, 25);
+    return { heartbeatMs, nextMs, watch: `${nodeId}.${session.keepaliveToken}` };
+  }
+
+  /** Handles a liveness notice: the node's heartbeats get no response, and it may be about to reconnect. */
+  alive(params: unknown, context: RpcContext): null {
+    const nowMs = this.#dependencies.clock.monotonicMs();
+    if (!this.#core.alive(requirePeer(context), sessionIdOf(params), nowMs)) throw sessionOver();
+    return null;
+  }
+
+  /** Tells a node which of its images and services are still needed. */
+  needs(params: unknown, context: RpcContext): NeededNames {
+    if (!this.#core.isCurrent(requirePeer(context), sessionIdOf(params))) throw sessionOver();
+    return neededAmong(this.#dependencies.store, parseNeededNames(params));
+  }
+
+  /** Accepts a keepalive connection. False if its token was not offered. */
+  acceptKeepalive(token: string, keepalive: KeepaliveConnection): boolean {
+    const [nodeId, secret] = token.split('.') as [NodeId, string?];
+    const session = this.#sessions.get(nodeId);
+    if (session === undefined || session.keepaliveToken === null || session.keepaliveToken !== secret)
+      return false;
+    session.keepaliveToken = null;
+    session.keepalive = keepalive;
+    this.#keepaliveCount++;
+    this.#core.keepaliveOpened(nodeId);
+    void keepalive.lost.then((silentMs) => this.#keepaliveLost(session, silentMs));
+    return true;
+  }
+
+  /** Closes an ended session's keepalive connection, which proves only that the machine is up. */
+  #closeKeepalive({ id, nodeId, keepalive }: OpenSession): void {
+    if (keepalive === null) return;
+    keepalive.close();
+    if (!this.#core.isCurrent(nodeId, id)) return;
+    this.#core.keepaliveLost(nodeId, this.#dependencies.clock.monotonicMs());
+    this.#arm();
+  }
+
+  #keepaliveLost(session: OpenSession, silentMs: number): void {
+    this.#keepaliveCount--;
+    session.keepalive = null;
+    if (this.#sessions.get(session.nodeId) !== session) return;
+    this.#dependencies.log.debug('keepalive connection lost; waiting for a heartbeat', {
+      node: session.nodeId,
+      silentMs,
+    });
+    this.#allowSilence(session.connection, 0);
+    this.#core.keepaliveLost(session.nodeId, this.#dependencies.clock.monotonicMs() - silentMs, silentMs > 0);
+    this.#arm();
+  }
+
+  /** Handles a worker's status reports, and resolves once they are committed. */
+  async status(params: unknown, context: RpcContext): Promise<null> {
+    const nodeId = requirePeer(context);
+    if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
+    const { store } = this.#dependencies;
+    const actions = parseReports(nodeId, params).flatMap((report) => {
+      const task = store.get('task', report.id);
+      // A global service's task names its node before the scheduler admits it. A report must not skip that step.
+      if (task?.nodeId !== nodeId || compareTaskStates(task.status.state, 'assigned') < 0) return [];
+      return { ...report, status: cleanStatus(store, task, report.status) };
+    });
+    if (actions.length > 0) await this.#reports.commit(actions);
+    return null;
+  }
+
+  /** Handles a restart notice: the node keeps its tasks while its daemon is away. Resolves once that is committed. */
+  async restart(params: unknown, context: RpcContext): Promise<null> {
+    const nodeId = requirePeer(context);
+    const { clock, log } = this.#dependencies;
+    await this.#nodes.serially(nodeId, async () => {
+      if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
+      this.#core.restarts(nodeId, clock.monotonicMs());
+      log.info('node is restarting', { node: nodeId });
+      await this.#setState(nodeId, 'disconnected', RESTARTING_MESSAGE);
+    });
+    return null;
+  }
+
+  /** Handles the notice of a node that has stopped its tasks to leave the cluster: it is down, but not lost. */
+  async leave(params: unknown, context: RpcContext): Promise<null> {
+    const nodeId = requirePeer(context);
+    await this.#nodes.serially(nodeId, async () => {
+      if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
+      // If this write fails, the session expires as usual.
+      await this.#setState(nodeId, 'down', 'it left the cluster', { reason: 'Left' });
+      this.#core.forget(nodeId);
+      this.#flushSoon();
+      this.#dependencies.log.info('node left the cluster', { node: nodeId });
+    });
+    return null;
+  }
+
+  /** Ends every session. */
+  async stop(): Promise<void> {
+    this.#abort.abort(notLeading());
+    this.#timer.cancel();
+    this.#broadcastTimer?.cancel();
+    this.#keepalives.clear();
+    for (const nodeId of [...this.#sessions.keys()]) this.#end(nodeId, null);
+    await this.#reports.settled;
+    await this.#nodes.settled();
+  }
+
+  /** Writes the node's own description and marks it ready. */
+  async #register(nodeId: NodeId, request: SessionRequest, context: RpcContext): Promise<void> {
+    const address = request.address === '' ? hostOf(context.connection.remoteAddress) : request.address;
+    await this.#nodes.update(
+      nodeId,
+      (node) => {
+        const status = statusOf(node, 'ready', '', address, this.#dependencies.clock.nowMs());
+        const rpcAddress = request.rpcAddress === '' ? node.rpcAddress : request.rpcAddress;
+        // A description without the engine would end the node's containers, only because the engine is slow.
+        const keepsEngine =
+          request.description.isEnginePending === true && node.description.runtimes.includes('docker');
+        const description = keepsEngine ? node.description : request.description;
+        const reported = [status, description, rpcAddress];
+        if (isDeepStrictEqual([node.status, node.description, node.rpcAddress], reported)) return null;
+        const reached = rpcAddress === undefined ? {} : { rpcAddress };
+        return { ...node, ...reached, status, description };
+      },
+      context.signal,
+    );
+  }
+
+  #setState(nodeId: NodeId, state: NodeState, message: string, why: DownReason = {}): Promise<void> {
+    const change = (node: ClusterNode): ClusterNode | null => {
+      if (node.status.state === state) return null;
+      const nowMs = this.#dependencies.clock.nowMs();
+      return { ...node, status: { ...statusOf(node, state, message, node.status.address, nowMs), ...why } };
+    };
+    return this.#nodes.update(nodeId, change, this.#abort.signal);
+  }
+
+  #flush(): void {
+    // Backpressure: a worker with queued messages gets its changes later, coalesced into one set.
+    const accepts = (nodeId: NodeId): boolean => this.#sessions.get(nodeId)?.queue.length === 0;
+    const { store, clock } = this.#dependencies;
+    const nowMs = clock.monotonicMs();
+    const { isUrgent } = this.#core;
+    const broadcast = nowMs >= this.#pace.nextMs(isUrgent);
+    const sets = this.#core.flush(store, accepts, broadcast);
+    for (const { nodeId, sessionId, messages } of sets) {
+      const session = this.#sessions.get(nodeId);
+      if (session === undefined || session.id !== sessionId) continue;
+      for (const message of messages) this.#writer.sendSet(session, message);
+    }
+    if (broadcast) this.#pace.recordBroadcast(nowMs, sets.length, isUrgent);
+    this.#broadcastTimer?.cancel();
+    this.#broadcastTimer = this.#core.isBehind
+      ? clock.setTimer(this.#pace.nextMs(this.#core.isUrgent) - nowMs, () => this.#flushSoon())
+      : null;
+  }
+
+  #end(nodeId: NodeId | undefined, reason: SwarmdError | null): void {
+    const session = nodeId === undefined ? undefined : this.#sessions.get(nodeId);
+    if (session === undefined) return;
+    this.#sessions.delete(session.nodeId);
+    session.over.abort(reason ?? undefined);
+  }
+
+  /** Call when a deadline may have come closer. */
+  #arm(): void {
+    const intervalMs = scanIntervalMs(this.#dependencies.store);
+    if (intervalMs === 0 || this.#abort.signal.aborted) this.#armExactly();
+    else this.#timer.within(intervalMs);
+  }
+
+  #armExactly(): void {
+    this.#timer.set((nowMs) => {
+      const nextMs = this.#abort.signal.aborted ? null : this.#core.nextExpiryMs(nowMs);
+      // Only a late timer reveals a stall, so it fires at least once a period.
+      if (nextMs === null) return null;
+      const earliestMs = nowMs + scanIntervalMs(this.#dependencies.store);
+      return Math.min(Math.max(nextMs, earliestMs), nowMs + this.#core.heartbeatMs);
+    });
+  }
+
+  #expire(): void {
+    const nowMs = this.#dependencies.clock.monotonicMs();
+    for (const nodeId of this.#core.expire(nowMs)) {
+      const silentMs = this.#core.silenceMs(nodeId, nowMs);
+      this.#end(nodeId, null);
+      void this.#nodes.serially(nodeId, () => this.#markDown(nodeId, silentMs));
+      this.#flushSoon();
+    }
+    this.#armExactly();
+  }
+
+  /** Never rejects: if the write fails, the node expires again. */
+  async #markDown(nodeId: NodeId, silentMs: number): Promise<void> {
+    const { clock, log, store, ownNode } = this.#dependencies;
+    const node = store.get('node', nodeId);
+    // The node reconnected or was removed while this write was queued.
+    if (this.#sessions.has(nodeId) || this.#core.isAwaited(nodeId) || node === undefined) return;
+    try {
+      if (nodeId === ownNode) {
+        // This process is running, so its tasks are too. Only stop scheduling new ones on it.
+        if (node.status.state === 'ready')
+          await this.#setState(nodeId, 'disconnected', 'its worker has no session');
+        return;
+      }
+      log.warn('node is down: heartbeats missed', { node: nodeId });
+      if (node.status.state === 'disconnected') {
+        const why = { reason: 'RestartOverdue', silentMs } as const;
+        await this.#setState(nodeId, 'down', 'its daemon is not back from a restart', why);
+      } else await this.#setState(nodeId, 'down', 'heartbeat failure', { silentMs });
+    } catch (error) {
+      if (this.#abort.signal.aborted) return;
+      log.warn('failed to mark node down', { node: nodeId, error: errorMessage(error) });
+      this.#core.expireAgain(nodeId, clock.monotonicMs());
+      this.#arm();
+    }
+  }
+}

@@ -1,0 +1,124 @@
+/** Queues a session's messages and writes them to its stream. A worker that reads too slowly loses its session. */
+import type { Clock } from '../../../base/clock.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import { Semaphore } from '../../../base/semaphore.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import type { SessionMessage } from '../../../model/session/messages.ts';
+import { encodeOnce } from '../../../rpc/message-pack.ts';
+import type { RpcConnection, RpcStream, KeepaliveConnection } from '../../../rpc/types.ts';
+import { sharingParts } from './core/assignments.ts';
+import { Throttle } from './throttle.ts';
+
+type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
+
+export interface OpenSession {
+  readonly id: string;
+  readonly nodeId: NodeId;
+  readonly connection: RpcConnection;
+  readonly queue: SessionMessage[];
+  /** Aborts when the session ends. If the reason is a SwarmdError, it is sent to the worker. */
+  readonly over: AbortController;
+  wake: (() => void) | null;
+  /** The token that authorizes the node's next keepalive connection; null if none is on offer. */
+  keepaliveToken: string | null;
+  keepalive: KeepaliveConnection | null;
+}
+
+/** Limit on messages queued for a slow worker. Beyond it the session ends and the worker opens a new one. */
+const SESSION_QUEUE_MAX = 10_000;
+/** A worker that reads no message for this long loses its session. */
+const SESSION_STALL_MS = 30_000;
+/** Large messages written per event loop iteration: about 20 ms of work, where writing to all nodes takes seconds. */
+const LARGE_MESSAGES_PER_ITERATION = 64;
+
+/** Complete sets of several messages that are written at a time. It bounds the data in flight after a failover. */
+export const COMPLETE_SETS_MAX = 128;
+
+function continuesCompleteSet(message: SessionMessage): boolean {
+  return message.kind === 'assignments' && message.type === 'complete' && message.more;
+}
+
+function isLarge(message: SessionMessage): boolean {
+  return message.kind === 'assignments' && message.put.length + message.remove.length > 32;
+}
+
+export interface SessionWriterDependencies {
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** The session's queue is empty. */
+  onDrained(session: OpenSession): void;
+  /** The session is about to end, because its worker is too slow. */
+  onSlow(session: OpenSession): void;
+}
+
+export class SessionWriter {
+  readonly #dependencies: SessionWriterDependencies;
+  readonly #largeMessages = new Throttle(LARGE_MESSAGES_PER_ITERATION);
+  readonly #completeSets = new Semaphore(COMPLETE_SETS_MAX);
+
+  constructor(dependencies: SessionWriterDependencies) {
+    this.#dependencies = dependencies;
+  }
+
+  /** Writes queued messages as fast as the worker reads them. Throws the error that ended the session, if any. */
+  async pump(session: OpenSession, stream: RpcStream): Promise<void> {
+    const { signal } = session.over;
+    while (!signal.aborted) {
+      const message = session.queue.shift();
+      if (message === undefined) {
+        this.#dependencies.onDrained(session);
+        await new Promise<void>((resolve) => (session.wake = resolve));
+        continue;
+      }
+      const write = (): Promise<void> => this.#write(session, stream, message);
+      try {
+        await (continuesCompleteSet(message) ? this.#completeSets.run(signal, write) : write());
+      } catch (error) {
+        if (!signal.aborted) throw error;
+      }
+    }
+    if (signal.reason instanceof SwarmdError) throw signal.reason;
+  }
+
+  /** Writes the message and, if it begins a complete set, the rest of that. */
+  async #write(session: OpenSession, stream: RpcStream, first: SessionMessage): Promise<void> {
+    let message: SessionMessage | undefined = first;
+    while (message !== undefined) {
+      if (isLarge(message)) await this.#largeMessages.pass();
+      const stall = this.#dependencies.clock.setTimer(SESSION_STALL_MS, () => this.#endSlow(session));
+      try {
+        await stream.write(message, session.over.signal);
+      } finally {
+        stall.cancel();
+      }
+      message = continuesCompleteSet(message) ? session.queue.shift() : undefined;
+    }
+  }
+
+  /** Items shared between nodes are encoded once, and so are parts shared between tasks. */
+  sendSet(session: OpenSession, message: AssignmentMessage): void {
+    const sent = sharingParts(message);
+    if (sent === message && message.put.length > 0) encodeOnce(message.put);
+    if (sent.parts !== undefined) encodeOnce(sent.parts);
+    if (message.remove.length > 0) encodeOnce(message.remove);
+    this.send(session, sent);
+  }
+
+  send(session: OpenSession, message: SessionMessage): void {
+    if (session.queue.length >= SESSION_QUEUE_MAX) {
+      this.#endSlow(session);
+      return;
+    }
+    session.queue.push(message);
+    session.wake?.();
+  }
+
+  #endSlow(session: OpenSession): void {
+    this.#dependencies.log.warn('session ended: the worker is too slow', { node: session.nodeId });
+    const error = new SwarmdError('RESOURCE_EXHAUSTED', 'the worker is too slow; open a new session');
+    this.#dependencies.onSlow(session);
+    session.queue.length = 0;
+    session.over.abort(error);
+  }
+}

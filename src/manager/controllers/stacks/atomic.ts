@@ -1,0 +1,164 @@
+/**
+ * Decides whether an atomic deployment has succeeded or failed, from the state alone, so that any leader can.
+ * Invariants: only the services that the deployment changed or restarts count. One that waits, for a node or for a
+ * dependency, fails only at the deadline, or when that dependency has failed.
+ */
+import { isNodeUp, type Service, type Task } from '../../../model/objects.ts';
+import { isJob } from '../../../model/placement/service-mode.ts';
+import { providerNames } from '../../../model/placement/sharing.ts';
+import type { AtomicDeployment } from '../../../model/stack/objects.ts';
+import { runSameTasks } from '../../../model/task-currency.ts';
+import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
+import { readinessOf } from '../../planning/dependencies/readiness.ts';
+import { owesRestart } from '../../planning/dependencies/restarts.ts';
+import { isDue } from '../../planning/orchestrator/deadline.ts';
+import { nodeVerdict } from '../../planning/orchestrator/global.ts';
+import { byCreation, slotKey } from '../../planning/orchestrator/slots.ts';
+import { runsOnce } from '../../state/dependency-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { dirtyCheck } from '../../planning/update/dirty.ts';
+import { revisionOf, servicesOf } from './revisions.ts';
+import { awaitsPromotion } from '../../../model/canary/status.ts';
+
+/** Tasks of one slot that end by themselves before the service counts as crash-looping. */
+const CRASHES_MAX = 3;
+
+export type Verdict =
+  | { readonly kind: 'succeeded' }
+  | { readonly kind: 'failed'; readonly message: string }
+  /** Without a change of the state, the verdict is the same until `wakeAt`. */
+  | { readonly kind: 'waiting'; readonly wakeAt: number };
+
+export function atomicVerdict(
+  view: StateView,
+  stack: string,
+  atomic: AtomicDeployment,
+  nowMs: number,
+): Verdict {
+  let wakeAt = Infinity;
+  const late: Service[] = [];
+  for (const [service, since] of watchedServices(view, stack, atomic)) {
+    const tasks = currentTasks(view, service);
+    const failure = failureOf(service, tasks, since);
+    if (failure !== null) return { kind: 'failed', message: `service ${service.spec.name}: ${failure}` };
+    if (!isReady(view, service, tasks, nowMs)) late.push(service);
+    else wakeAt = Math.min(wakeAt, monitoredUntil(service, tasks, nowMs));
+  }
+  // After the loop, so that a dependency that is part of the deployment is named for its own failure.
+  for (const { spec, dependencyStatus } of late)
+    if (dependencyStatus?.wait?.state === 'failed')
+      return { kind: 'failed', message: `service ${spec.name}: ${dependencyStatus.wait.problem}` };
+  if (late.length > 0 && nowMs >= atomic.deadline) return { kind: 'failed', message: lateText(view, late) };
+  if (late.length > 0) wakeAt = Math.min(wakeAt, atomic.deadline);
+  return wakeAt === Infinity ? { kind: 'succeeded' } : { kind: 'waiting', wakeAt };
+}
+
+/** The services that count, each with the time from which its failures do. */
+function watchedServices(view: StateView, stack: string, atomic: AtomicDeployment): Map<Service, number> {
+  const revision = revisionOf(view, stack, atomic.revision);
+  const before = new Map(
+    servicesOf(view, revisionOf(view, stack, atomic.previous)).map((spec) => [spec.name, spec]),
+  );
+  const since = new Map<string, number>();
+  const replaced = new Set<string>();
+  const followers = new Map<string, string[]>();
+  for (const spec of servicesOf(view, revision)) {
+    const old = before.get(spec.name);
+    // Revisions share the parts that did not change.
+    if (old !== spec) since.set(spec.name, 0);
+    if (old !== spec && (old === undefined || !runSameTasks(old, spec))) replaced.add(spec.name);
+    const restartsAfter = (spec.dependsOn ?? []).flatMap(({ service, restart }) => (restart ? service : []));
+    for (const name of [...restartsAfter, ...providerNames(spec.task)])
+      followers.getOrInsert(name, []).push(spec.name);
+  }
+  for (const name of replaced) for (const next of followers.get(name) ?? []) replaced.add(next);
+  for (const name of replaced) since.getOrInsert(name, revision?.meta.createdAt ?? 0);
+  const watched = new Map<Service, number>();
+  for (const [name, from] of since) {
+    const service = view.byName('service', name);
+    // An update that was paused before is not this deployment's to judge, and holds back a restart.
+    const { state = '', startedAt = from } = service?.updateStatus ?? {};
+    if (service !== undefined && !(state.endsWith('paused') && startedAt < from)) watched.set(service, from);
+  }
+  return watched;
+}
+
+/** The tasks that have the service's spec, oldest first. */
+function currentTasks(view: StateView, service: Service): Task[] {
+  const isDirty = dirtyCheck(view, service);
+  const isCurrent = (task: Task): boolean =>
+    isJob(service.spec) ? (task.jobIteration ?? 0) === (service.jobIteration ?? 0) : !isDirty(task);
+  return [...view.tasksOfService(service.id)]
+    .filter((task) => task.desiredState !== 'remove' && isCurrent(task))
+    .sort(byCreation);
+}
+
+function reasonOf(task: Task | undefined): string {
+  const text = task?.status.error || task?.status.message || '';
+  return text === '' ? '' : `: ${text}`;
+}
+
+function failureOf(service: Service, all: readonly Task[], since: number): string | null {
+  // A scheduled job has nothing to start until its next run.
+  if (service.spec.schedule !== undefined) return null;
+  const { state, message, startedAt = 0 } = service.updateStatus ?? {};
+  if (state === 'paused') return `${message}${reasonOf(all.findLast(hasFailed))}`;
+  if (state?.startsWith('rollback') === true && startedAt >= since) return 'its update was rolled back';
+  const ends = new Map<string, number>();
+  for (const task of all) {
+    if (task.specVersion !== service.specVersion || task.meta.createdAt < since) continue;
+    if (hasFailed(task) && task.finished === true)
+      return `a task failed and is not restarted${reasonOf(task)}`;
+    const isRestarted =
+      task.status.state === 'complete' && !isJob(service.spec) && !isActive(task) && task.finished !== true;
+    if (!hasFailed(task) && !isRestarted) continue;
+    const count = (ends.get(slotKey(service, task)) ?? 0) + 1;
+    if (count === CRASHES_MAX) return `its tasks keep exiting${reasonOf(task)}`;
+    ends.set(slotKey(service, task), count);
+  }
+  return null;
+}
+
+/** Whether every slot has a task that is up, or that has completed for good. */
+function isReady(view: StateView, service: Service, tasks: readonly Task[], nowMs: number): boolean {
+  const { mode, schedule } = service.spec;
+  if (schedule !== undefined) return true;
+  // A promotion may take days, and is not part of the deployment.
+  if (awaitsPromotion(service)) return service.canaryStatus?.state === 'ready';
+  if (owesRestart(view, service)) return false;
+  if (runsOnce(view, service)) return readinessOf(view, service, 'completed', nowMs).state === 'ready';
+  const isDone = (task: Task): boolean =>
+    task.status.state === 'complete'
+      ? isJob(service.spec) || task.finished === true
+      : !isJob(service.spec) && isActive(task) && isUp(task);
+  const done = new Set(tasks.filter(isDone).map((task) => slotKey(service, task)));
+  if (mode.kind === 'replicated') return done.size >= mode.replicas;
+  if (mode.kind === 'replicated-job') return done.size >= mode.totalCompletions;
+  const verdictOf = nodeVerdict(view, service);
+  return [...view.all('node')].every(
+    (node) => !isNodeUp(node) || verdictOf(node) !== 'run' || done.has(node.id),
+  );
+}
+
+/** When the service's new tasks will have been up for its monitor time; Infinity if they have. */
+function monitoredUntil({ spec, specVersion }: Service, tasks: readonly Task[], nowMs: number): number {
+  const { monitorMs } = spec.update;
+  const ends = tasks
+    .filter((task) => task.specVersion === specVersion && isUp(task))
+    .map((task) => task.update?.runningAt ?? task.meta.updatedAt)
+    .filter((since) => !isDue(since, monitorMs, nowMs))
+    .map((since) => since + monitorMs);
+  return ends.reduce((earliest, end) => Math.min(earliest, end), Infinity);
+}
+
+/** Names a late service that does not itself wait for another late one. */
+function lateText(view: StateView, late: readonly Service[]): string {
+  const names = new Set(late.map(({ spec }) => spec.name));
+  const waits = ({ spec }: Service): boolean =>
+    spec.dependsOn?.some(({ service }) => names.has(service)) === true;
+  const service = late.find((one) => !waits(one)) ?? (late[0] as Service);
+  const tasks = currentTasks(view, service);
+  const task = tasks.findLast(({ status }) => status.error !== '') ?? tasks.findLast((one) => !isUp(one));
+  const others = late.length > 1 ? ` (and ${late.length - 1} more)` : '';
+  return `service ${service.spec.name}${others}: not up in time${reasonOf(task)}`;
+}

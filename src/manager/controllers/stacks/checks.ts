@@ -1,0 +1,95 @@
+/** Validates a deployment against the rest of the cluster. Every check takes linear time. */
+import { PAYLOADS_BYTES_MAX } from '../../../model/defaults.ts';
+import { namesOnlyProblem } from '../../../model/network/names-only.ts';
+import type { Network, Service } from '../../../model/objects.ts';
+import type { PortConfig, ServiceSpec } from '../../../model/spec.ts';
+import { ingressByNameText, noRoomText, portInUseText } from '../../../model/status/texts.ts';
+import type { DeploymentPlan } from '../../../stacks/plan/plan.ts';
+import { located } from '../../../stacks/plan/resolve.ts';
+import { creationRefusals } from '../../planning/allocator/network-allocation.ts';
+import { payloadsLength } from '../../state/payload-length.ts';
+import type { StateView } from '../../state/view.ts';
+
+/** Why the plan cannot be applied to `view`. `networks` are those that it creates. */
+export function conflictsOf(view: StateView, plan: DeploymentPlan, networks: readonly Network[]): string[] {
+  return [
+    ...Array.from(creationRefusals(view, networks), ([{ spec }, reason]) =>
+      located(plan.definition, 'network', spec.name, reason),
+    ),
+    ...ingressUses(view, plan),
+    ...namesOnlyUses(view, plan, networks),
+    ...portConflicts(view, plan),
+    ...lackOfRoom(view, plan),
+  ];
+}
+
+function namesOnlyUses(
+  view: StateView,
+  { definition, services }: DeploymentPlan,
+  created: readonly Network[],
+): string[] {
+  const byId = new Map<string, Network>(created.map((network) => [network.id, network]));
+  return services.flatMap(({ spec }) => {
+    const problem = namesOnlyProblem(spec.task, (id) => (byId.get(id) ?? view.get('network', id))?.spec);
+    return problem === null ? [] : [located(definition, 'service', spec.name, problem)];
+  });
+}
+
+function ingressUses(view: StateView, { definition, services }: DeploymentPlan): string[] {
+  return services.flatMap(({ spec }) =>
+    spec.task.networks
+      .flatMap(({ target }) => view.get('network', target) ?? [])
+      .filter((network) => network.spec.ingress)
+      .map((network) =>
+        located(definition, 'service', spec.name, ingressByNameText(spec.name, network.spec.name)),
+      ),
+  );
+}
+
+/** Compares the ports as they are after the deployment, so that one may move from a service to another. */
+function portConflicts(view: StateView, { definition, services, removed }: DeploymentPlan): string[] {
+  const owners = new Map<string, { readonly port: PortConfig; readonly name: string; readonly id: string }>();
+  const keyOf = (port: PortConfig): string => `${port.publishedPort}/${port.protocol}`;
+  const hold = ({ name }: ServiceSpec, id: string, port: PortConfig): void => {
+    // An ingress port conflicts with more than one in host mode does.
+    if (owners.get(keyOf(port))?.port.publishMode !== 'ingress') owners.set(keyOf(port), { port, name, id });
+  };
+  const changed = services.filter(({ kind }) => kind !== 'unchanged');
+  const next = new Map(
+    changed.flatMap((one) => (one.kind === 'update' ? [[one.existing, one.spec] as const] : [])),
+  );
+  const leaving = new Set(removed);
+  for (const service of view.all('service')) {
+    if (service.pendingDelete || leaving.has(service)) continue;
+    for (const port of portsKept(service, next.get(service))) hold(service.spec, service.id, port);
+  }
+  const problems: string[] = [];
+  for (const change of changed) {
+    const { spec } = change;
+    for (const port of spec.endpoint.ports.filter(({ publishedPort }) => publishedPort !== 0)) {
+      const owner = owners.get(keyOf(port));
+      const isShared = port.publishMode === 'host' && owner?.port.publishMode === 'host';
+      if (owner === undefined || owner.name === spec.name || isShared)
+        hold(spec, change.kind === 'create' ? 'new' : change.existing.id, port);
+      else
+        problems.push(
+          located(definition, 'service', spec.name, portInUseText(owner.port, owner.name, owner.id)),
+        );
+    }
+  }
+  return problems;
+}
+
+/** The ports that a service keeps. One that is updated to `next` keeps only the numbers of its dynamic ports. */
+function portsKept({ endpoint, spec }: Service, next: ServiceSpec | undefined): readonly PortConfig[] {
+  if (next === undefined) return [...endpoint.ports, ...spec.endpoint.ports];
+  const keyOf = ({ targetPort, protocol }: PortConfig): string => `${targetPort}/${protocol}`;
+  const dynamic = new Set(next.endpoint.ports.filter((port) => port.publishedPort === 0).map(keyOf));
+  return endpoint.ports.filter((port) => dynamic.has(keyOf(port)));
+}
+
+function lackOfRoom(view: StateView, { secrets, configs }: DeploymentPlan): string[] {
+  const added = [...secrets, ...configs].reduce((sum, { spec }) => sum + spec.data.length, 0);
+  const bytes = ((payloadsLength(view) + added) / 4) * 3;
+  return added === 0 || bytes <= PAYLOADS_BYTES_MAX ? [] : [noRoomText(bytes, PAYLOADS_BYTES_MAX)];
+}

@@ -1,0 +1,387 @@
+/**
+ * Turns a target into the actions of one deployment, and its description.
+ * Invariants:
+ * - Planning and applying run the same code, so a plan finds every error that applying would.
+ * - A deployment that changes nothing has no actions.
+ * - What ran before a deployment is a revision: if the current one does not describe it, it is adopted first.
+ */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { Random } from '../../../base/random.ts';
+import type { Caller } from '../../../model/access/caller.ts';
+import { withRejectedDigest } from '../../../model/follow/auto-update.ts';
+import { newId, type NetworkId, type ServiceId } from '../../../model/ids.ts';
+import { NEW_META } from '../../../model/meta.ts';
+import type { Network, Service } from '../../../model/objects.ts';
+import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
+import type { StackDefinition } from '../../../model/stack/definition.ts';
+import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
+import type { Stack, StoredRevision } from '../../../model/stack/objects.ts';
+import { undeployable } from '../../../stacks/plan/diff.ts';
+import { type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
+import { type DeploymentPlan, planDeployment } from '../../../stacks/plan/plan.ts';
+import { rejectionError } from '../../calls/commit.ts';
+import { credentialActions } from '../../api/credentials.ts';
+import { requireNoCycle } from '../../admission/service-conflicts.ts';
+import { withUpdater } from '../../admission/spec-checks.ts';
+import { removal, serviceOf } from '../../api/services.ts';
+import { cancelRemovals } from '../../planning/dependencies/networks.ts';
+import type { DraftStore } from '../../planning/forecast/forecast.ts';
+import type { Action } from '../../state/actions.ts';
+import { serviceStopWarnings } from '../../planning/forecast/stop-warnings.ts';
+import type { StateView } from '../../state/view.ts';
+import { startUpdate } from '../../planning/update/start.ts';
+import { describeChanges, planDigest } from './changes.ts';
+import { conflictsOf } from './checks.ts';
+import {
+  addRevisions,
+  definitionOf,
+  type NewRevision,
+  packageOf,
+  revisionOf,
+  revisionsOf,
+  servicesOf,
+} from './revisions.ts';
+import {
+  differingServices,
+  objectsOf,
+  packageIn,
+  packageRevisionNumber,
+  type StackSnapshot,
+  takeSnapshot,
+} from './snapshot.ts';
+
+export interface DeploymentContext {
+  readonly view: DraftStore;
+  readonly random: Random;
+  nowMs(): number;
+}
+
+/** A validated target, and how to apply it. */
+export interface DeploymentRequest extends StackTarget {
+  readonly note?: string;
+  readonly baseRevision?: number;
+  readonly atomicTimeoutMs?: number;
+  readonly registryAuth?: Readonly<Record<string, string>>;
+  /** Set if it deploys a commit of the repository that the stack follows. */
+  readonly isFromSource?: true;
+  /** Set if this is the rollback of an atomic deployment: why it failed. */
+  readonly failure?: string;
+  /** The non-admin for whom it is made. */
+  readonly by?: Caller;
+}
+
+export interface Deployment {
+  readonly plan: StackChanges;
+  /** The result once the actions are applied. */
+  applied(): StackChanges;
+  /** The changes of services, networks, secrets and configs, which are all that a plan needs. */
+  objectActions(): readonly Action[];
+  /** The first action writes the stack. */
+  actions(): readonly Action[];
+}
+
+/** Throws if the target cannot be deployed. Use the result before the state changes. */
+export function prepareDeployment(context: DeploymentContext, request: DeploymentRequest): Deployment {
+  const { view, random } = context;
+  const { stack } = request;
+  const existing = {
+    services: [...view.all('service')],
+    networks: [...view.all('network')],
+    secrets: [...view.all('secret')],
+    configs: [...view.all('config')],
+  };
+  const planned = planDeployment(request.definition ?? restored(view, stack, request.revision), existing, {
+    prune: request.prune,
+    isRevision: request.definition === null,
+    newId: () => newId(random),
+  });
+  if (!planned.ok) throw undeployable(stack, planned.reason);
+  const plan = planned.value;
+  const networks = plan.networks.map(({ id, spec }) => ({
+    id: id as NetworkId,
+    meta: NEW_META,
+    spec,
+    subnet: '',
+    vni: 0,
+  }));
+  const conflicts = conflictsOf(view, plan, networks);
+  if (conflicts.length > 0) throw undeployable(stack, conflicts);
+  // A removed service ends every chain that leads to it.
+  const removed = plan.removed.map(({ spec }) => ({ ...spec, dependsOn: [] }));
+  requireNoCycle(view, [...removed, ...plan.definition.services]);
+  const written = writtenServices(context, plan, request);
+  const pruned = plan.superseded.length === 0 ? [] : unusedFiles(plan.superseded, [], [...view.all('task')]);
+  const described: StackChanges = {
+    stack,
+    revision: view.get('stack', stack)?.revision ?? 0,
+    digest: planDigest(view, request, plan),
+    changes: describeChanges(view, plan, written, pruned),
+    warnings: [
+      ...plan.warnings,
+      ...followWarnings(view, request),
+      ...serviceStopWarnings(view, [...written.values()]),
+    ],
+  };
+  const changes = (): Action[] => objectActions(view, request, plan, { networks, written, pruned });
+  return {
+    plan: described,
+    applied: () => ({
+      ...described,
+      revision: view.get('stack', stack)?.revision ?? 0,
+      changes: described.changes.map((change) => {
+        const id = change.id ?? view.byName(change.kind, change.name)?.id;
+        return id === undefined ? change : { ...change, id };
+      }),
+    }),
+    objectActions: changes,
+    actions: () =>
+      withRenewals(view, request, plan, withRevisions(context, request, plan, pruned, changes())),
+  };
+}
+
+/** Adds the new registry credentials of the services that stay as they are. Those alone make no revision. */
+function withRenewals(
+  view: StateView,
+  { stack: name, registryAuth = {} }: DeploymentRequest,
+  plan: DeploymentPlan,
+  actions: readonly Action[],
+): Action[] {
+  const auths = new Map(Object.entries(registryAuth));
+  const renewals = plan.services.flatMap((one) =>
+    one.kind === 'unchanged' ? credentialActions(view, one.existing, auths.get(one.spec.name) ?? null) : [],
+  );
+  const stack = view.get('stack', name);
+  const needsSubject = actions.length === 0 && renewals.length > 0 && stack !== undefined;
+  return [...(needsSubject ? [stackAction(stack, stack)] : actions), ...renewals];
+}
+
+function followWarnings(view: StateView, { stack, isFromSource }: DeploymentRequest): string[] {
+  const source = view.get('source', stack);
+  if (source === undefined || isFromSource === true) return [];
+  return [
+    `stack ${stack} follows ${source.spec.url}, and the next commit that changes it replaces this; to stop that: swarmd stack unfollow ${stack}`,
+  ];
+}
+
+/** The stack's revision, or NOT_FOUND. */
+export function findRevision(view: StateView, stack: string, number: number | null): StoredRevision {
+  const revision = revisionOf(view, stack, number ?? 0);
+  if (revision !== undefined) return revision;
+  const numbers = revisionsOf(view, stack).map((one) => one.number);
+  const kept = numbers.length === 0 ? 'it has no revisions' : `these are kept: ${numbers.join(', ')}`;
+  throw new SwarmdError('NOT_FOUND', `stack ${stack} has no revision ${number}; ${kept}`);
+}
+
+function restored(view: StateView, stack: string, number: number | null): StackDefinition {
+  return definitionOf(view, findRevision(view, stack, number));
+}
+
+/** The services that the plan creates or updates, by name. */
+function writtenServices(
+  context: DeploymentContext,
+  plan: DeploymentPlan,
+  { definition, by }: DeploymentRequest,
+): Map<string, Service> {
+  const isRollback = definition === null;
+  const nowMs = context.nowMs();
+  const written = new Map<string, Service>();
+  for (const change of plan.services) {
+    const { spec } = change;
+    if (change.kind === 'create')
+      written.set(spec.name, serviceOf(newId<ServiceId>(context.random), spec, nowMs));
+    else if (change.kind === 'update') {
+      const updated = withUpdater(change.existing, startUpdate(change.existing, spec, nowMs, isRollback), by);
+      written.set(spec.name, isRollback ? withRejectedDigest(change.existing, updated) : updated);
+    }
+  }
+  return written;
+}
+
+interface Writes {
+  readonly networks: readonly Network[];
+  readonly written: ReadonlyMap<string, Service>;
+  readonly pruned: readonly StackFile[];
+}
+
+function objectActions(
+  view: StateView,
+  { stack, definition, registryAuth = {} }: DeploymentRequest,
+  plan: DeploymentPlan,
+  { networks, written, pruned }: Writes,
+): Action[] {
+  const formerAuths = new Map(
+    definition === null
+      ? revisionsOf(view, stack).flatMap(({ credentials = {} }) => Object.entries(credentials))
+      : [],
+  );
+  const services = [...written].flatMap(([name, object]): Action[] => {
+    const current = view.get('service', object.id);
+    const auth = Object.hasOwn(registryAuth, name) ? registryAuth[name] : undefined;
+    const credentials = credentialActions(view, object, auth ?? null);
+    if (current !== undefined)
+      return [{ kind: 'update', table: 'service', object, expect: current.meta.version }, ...credentials];
+    const auths = formerAuths.get(name);
+    if (auths !== undefined && credentials.length === 0)
+      credentials.push({
+        kind: 'create',
+        table: 'credential',
+        object: { id: object.id, meta: NEW_META, auths },
+      });
+    return [{ kind: 'create', table: 'service', object }, ...credentials];
+  });
+  return [
+    ...networks.map((object) => ({ kind: 'create', table: 'network', object }) as const),
+    ...cancelRemovals(
+      view,
+      Array.from(written.values(), ({ spec }) => spec),
+    ),
+    ...(['secret', 'config'] as const).flatMap((table) =>
+      plan[`${table}s`].map(
+        (one) => ({ kind: 'create', table, object: { ...one, meta: NEW_META } }) as Action,
+      ),
+    ),
+    ...plan.removed.flatMap(({ id }) => removal(view, id)),
+    ...services,
+    ...pruned.map(
+      ({ kind, object }) =>
+        ({ kind: 'delete', table: kind, id: object.id, expect: object.meta.version }) as const,
+    ),
+  ];
+}
+
+/** Adds the stack and its new revisions to the changes of objects. */
+function withRevisions(
+  context: DeploymentContext,
+  request: DeploymentRequest,
+  plan: DeploymentPlan,
+  pruned: readonly StackFile[],
+  actions: readonly Action[],
+): Action[] {
+  const { view, random } = context;
+  const { stack: name } = request;
+  const stack = view.get('stack', name);
+  const current = revisionOf(view, name, stack?.revision ?? 0);
+  const { before, adoptedAs } = stateBefore(view, name, current);
+  const after =
+    actions.length === 0 ? takeSnapshot(view, plan.definition) : snapshotAfter(context, plan, actions);
+  const recorded = servicesOf(view, current);
+  // What a failed deployment left behind is not worth returning to.
+  const adopts =
+    before.services.length > 0 &&
+    request.failure === undefined &&
+    (current === undefined ||
+      (actions.length > 0 && differingServices(recorded, before.services).length > 0));
+  const added: NewRevision[] = [];
+  if (adopts) {
+    const note = current === undefined ? '' : 'changed by other commands';
+    added.push({ number: adoptedAs, cause: 'adopted', note, snapshot: before });
+  }
+  const last = added[0]?.number ?? current?.number ?? (before.package === undefined ? 0 : adoptedAs);
+  const isNew =
+    actions.length > 0 ||
+    request.failure !== undefined ||
+    !deepEqual(before.package, after.package) ||
+    (!adopts && differingServices(recorded, after.services).length > 0);
+  if (isNew)
+    added.push({ number: last + 1, ...causeOf(request), ...credentialsOf(view, plan), snapshot: after });
+  const revision = added.at(-1)?.number;
+  if (revision === undefined) return [];
+  const { atomic: earlier, ...rest } = stack ?? { id: name, meta: NEW_META, revision };
+  const previous = before.services.length > 0 ? last : 0;
+  const atomic =
+    actions.length === 0 && request.failure === undefined
+      ? earlier
+      : atomicOf(context, request, earlier, { revision, previous });
+  const object: Stack = { ...rest, revision, ...(atomic === undefined ? {} : { atomic }) };
+  const removed = pruned.map((file) => file.object);
+  return [
+    stackAction(stack, object),
+    ...actions,
+    ...addRevisions(view, name, added, removed, () => newId(random)),
+  ];
+}
+
+export function stackAction(current: Stack | undefined, object: Stack): Action {
+  if (current === undefined) return { kind: 'create', table: 'stack', object };
+  return { kind: 'update', table: 'stack', object, expect: current.meta.version };
+}
+
+/** What runs now, and the number that it would get as a revision. */
+function stateBefore(
+  view: StateView,
+  name: string,
+  current: StoredRevision | undefined,
+): { readonly before: StackSnapshot; readonly adoptedAs: number } {
+  // The last revision that 0.1.0 recorded of a package is what runs, so adoption keeps its number.
+  const [legacy] = (current === undefined ? objectsOf(view, name).configs : [])
+    .filter((config) => packageRevisionNumber(config) > 0)
+    .sort((a, b) => packageRevisionNumber(b) - packageRevisionNumber(a));
+  const from = legacy === undefined ? packageOf(view, current) : packageIn(legacy);
+  const none = { networks: [], secrets: [], configs: [] };
+  const before = takeSnapshot(view, {
+    name,
+    ...none,
+    external: none,
+    versioned: current?.versioned ?? { secrets: [], configs: [] },
+    origins: current?.origins ?? {},
+    ...(from === undefined ? {} : { package: from }),
+  });
+  return {
+    before,
+    adoptedAs: legacy === undefined ? (current?.number ?? 0) + 1 : packageRevisionNumber(legacy),
+  };
+}
+
+function snapshotAfter(
+  context: DeploymentContext,
+  plan: DeploymentPlan,
+  actions: readonly Action[],
+): StackSnapshot {
+  const snapshots: StackSnapshot[] = [];
+  context.view.tentatively(context.nowMs(), (apply) => {
+    const refusal = apply(actions);
+    if (refusal !== null) throw rejectionError(refusal);
+    snapshots.push(takeSnapshot(context.view, plan.definition));
+  });
+  return snapshots[0] as StackSnapshot;
+}
+
+function causeOf({ revision, note, failure }: DeploymentRequest): Pick<NewRevision, 'cause' | 'note'> {
+  if (revision === null && failure === undefined) return { cause: 'deploy', note: note ?? '' };
+  const target = revision === null ? 'services removed' : `to revision ${revision}`;
+  const reason = failure ?? note ?? '';
+  return { cause: 'rollback', note: reason === '' ? target : `${target}: ${reason}` };
+}
+
+/** The registry credentials of the services that the plan removes, which a rollback needs again. */
+function credentialsOf(view: StateView, { removed }: DeploymentPlan): Pick<NewRevision, 'credentials'> {
+  const entries = removed.flatMap(({ id, spec }) => {
+    const auths = view.get('credential', id)?.auths;
+    return auths === undefined ? [] : [[spec.name, auths] as const];
+  });
+  return entries.length === 0 ? {} : { credentials: Object.fromEntries(entries) };
+}
+
+/** The stack's watch after a deployment. A newer deployment ends the watch of an older one. */
+function atomicOf(
+  context: DeploymentContext,
+  { failure, atomicTimeoutMs, by }: DeploymentRequest,
+  earlier: Stack['atomic'],
+  revisions: { readonly revision: number; readonly previous: number },
+): Stack['atomic'] {
+  if (failure !== undefined && earlier !== undefined)
+    return { ...earlier, state: 'rolled-back', message: failure };
+  if (atomicTimeoutMs === undefined) return undefined;
+  // An undecided deployment is not worth returning to, as long as the revision before it is kept.
+  const inherits = earlier?.state === 'watching' && revisions.revision - earlier.previous < REVISIONS_MAX;
+  const previous = inherits ? earlier.previous : revisions.previous;
+  return {
+    ...revisions,
+    previous,
+    state: 'watching',
+    deadline: context.nowMs() + atomicTimeoutMs,
+    message: '',
+    ...(by === undefined ? {} : { by }),
+  };
+}

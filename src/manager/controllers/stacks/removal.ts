@@ -1,0 +1,78 @@
+/** Plans the removal of a whole stack. Its services are marked together, so that they can stop in order. */
+import { STACK_LABEL } from '../../../model/objects.ts';
+import type { ObjectChange, StackChanges } from '../../../model/stack/api.ts';
+import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
+import { fileIdsOf } from '../../../stacks/plan/file-versions.ts';
+import { removal } from '../../api/services.ts';
+import { deferRemoval, networksOfDependants } from '../../planning/dependencies/networks.ts';
+import type { Action } from '../../state/actions.ts';
+import type { StateView } from '../../state/view.ts';
+import { serviceRemoval } from './changes.ts';
+import { deleteRevisions, retainPayload, revisionsOf } from './revisions.ts';
+import { objectsOf } from './snapshot.ts';
+import { routeFileIds } from '../../../model/routes/files.ts';
+
+/** The actions that delete the stack's record, its source and its revisions. */
+export function forgetStack(view: StateView, stack: string): Action[] {
+  return [
+    { kind: 'delete', table: 'stack', id: stack, expect: null },
+    { kind: 'delete', table: 'source', id: stack, expect: null },
+    ...deleteRevisions(view, revisionsOf(view, stack)),
+  ];
+}
+
+/** An object that something outside the stack uses stays, with the action `keep` and a warning. */
+export function planRemoval(
+  view: StateView,
+  stack: string,
+): { readonly actions: Action[]; readonly changes: StackChanges } {
+  const objects = objectsOf(view, stack);
+  const users = outsideUsers(view, stack);
+  const actions = [...forgetStack(view, stack), ...objects.services.flatMap(({ id }) => removal(view, id))];
+  const changes: ObjectChange[] = objects.services.map((service) => serviceRemoval(view, service));
+  const warnings: string[] = [];
+  const stillNeeded = networksOfDependants(objects.services);
+  const ofOthers = new Set(
+    [...view.all('revision')].flatMap((one) => (one.stack === stack ? [] : [...one.secrets, ...one.configs])),
+  );
+  for (const kind of ['secret', 'config', 'network'] as const) {
+    for (const object of objects[`${kind}s`]) {
+      const { id, spec } = object;
+      const using = users.get(id);
+      changes.push({
+        kind,
+        name: spec.name,
+        action: using === undefined ? 'remove' : 'keep',
+        id,
+        fields: [],
+      });
+      if (using !== undefined)
+        warnings.push(`${kind} ${spec.name} is in use by ${using.sort().join(', ')}, and was kept`);
+      else if ('vni' in object && stillNeeded.has(id)) actions.push(deferRemoval(object));
+      else actions.push({ kind: 'delete', table: kind, id, expect: null });
+      // Its label may once have named another stack.
+      if (using === undefined && !('vni' in object) && ofOthers.has(id))
+        actions.push(...retainPayload(view, object));
+    }
+  }
+  return { actions, changes: { stack, revision: 0, digest: '', changes, warnings } };
+}
+
+/** The services of other stacks and the standalone containers that use each object, by its id. */
+function outsideUsers(view: StateView, stack: string): Map<string, string[]> {
+  const users = new Map<string, string[]>();
+  for (const service of view.all('service')) {
+    const { spec, pendingDelete } = service;
+    if (pendingDelete || spec.labels[STACK_LABEL] === stack) continue;
+    const tasks = taskSpecsInUse(service);
+    const networks = new Set(tasks.flatMap((task) => task.networks.map(({ target }) => target)));
+    for (const id of new Set([...fileIdsOf(tasks), ...routeFileIds(spec), ...networks]))
+      users.getOrInsert(id, []).push(`service ${spec.name}`);
+  }
+  for (const { containers = [] } of view.all('node'))
+    for (const { networkId, container } of containers)
+      users.getOrInsert(networkId, []).push(`container ${container}`);
+  for (const { id, spec } of view.all('network'))
+    if (spec.ingress) users.getOrInsert(id, []).push('published ports');
+  return users;
+}

@@ -1,0 +1,193 @@
+/**
+ * An incrementally maintained index of the addresses that tasks, nodes and services use on each network. It keeps the
+ * cost of an allocation independent of the number of addresses in use.
+ * Invariants:
+ * - The index equals one rebuilt from the view, whatever the order of changes.
+ * - A task holds its addresses until it terminates. Gateways and VIPs are held as long as their node or service lists
+ *   them.
+ */
+import { tally, tallyIn } from '../../../base/tally.ts';
+import type { ClusterNode, NetworkAttachment, Service, Task } from '../../../model/objects.ts';
+import { hasEnded, isTerminalState } from '../../../model/task-state.ts';
+import type { Change } from '../../state/actions.ts';
+import type { Follower, StateView } from '../../state/view.ts';
+import { parseAttachmentAddress } from './ipv4.ts';
+
+/** An inclusive range of addresses. */
+export interface AddressRange {
+  readonly first: number;
+  readonly last: number;
+}
+
+export function isInRange(address: number, { first, last }: AddressRange): boolean {
+  return address >= first && address <= last;
+}
+
+/** The leases of one network. In the `count…` methods, `by` is 1 to add a lease and -1 to remove it. */
+export class NetworkLeases {
+  /** Number of unscheduled tasks with an address on this network. */
+  unplaced = 0;
+  /** Nodes with a gateway on this network. */
+  readonly gateways = new Map<string, number>();
+  /** Nodes with tasks on this network but no gateway yet. */
+  readonly nodesNeedingGateway = new Set<string>();
+  readonly #tasksByNode = new Map<string, number>();
+  readonly #held = new Map<number, number>();
+  /** Address -> termination times of the terminated tasks that still list it. */
+  readonly #freed = new Map<number, Map<number, number>>();
+  /** Task creation time -> addresses of those tasks. */
+  readonly #byCreationTime = new Map<number, Map<number, number>>();
+  /** Upper bound of the tasks' creation times. */
+  #newestAt = Number.NEGATIVE_INFINITY;
+  /** Cache for `heldIn`: the last range queried, and the number of held addresses in it. */
+  #counted = { first: 1, last: 0, held: 0 };
+
+  get isEmpty(): boolean {
+    return this.#held.size + this.#freed.size === 0;
+  }
+
+  isHeld(address: number): boolean {
+    return this.#held.has(address);
+  }
+
+  /** Whether a terminated task still lists the address. */
+  isFreed(address: number): boolean {
+    return this.#freed.has(address);
+  }
+
+  heldIn(range: AddressRange): number {
+    if (range.first !== this.#counted.first || range.last !== this.#counted.last) {
+      const held = [...this.#held.keys()].filter((address) => isInRange(address, range)).length;
+      this.#counted = { ...range, held };
+    }
+    return this.#counted.held;
+  }
+
+  /** The addresses of terminated tasks, the least recently freed last. */
+  freedIn(range: AddressRange): number[] {
+    return [...this.#freed]
+      .filter(([address]) => isInRange(address, range))
+      .map(([address, ends]) => ({ address, endedAt: Math.max(...ends.keys()) }))
+      .sort((a, b) => b.endedAt - a.endedAt || b.address - a.address)
+      .map(({ address }) => address);
+  }
+
+  /** The highest address of the newest tasks with an address in the range; null if there are none. */
+  lastAllocatedIn(range: AddressRange): number | null {
+    const newest = this.#highestOf(this.#newestAt, range);
+    if (newest !== null) return newest;
+    const times = Float64Array.from(this.#byCreationTime.keys()).sort().reverse();
+    this.#newestAt = times[0] ?? Number.NEGATIVE_INFINITY;
+    for (const at of times) {
+      const highest = this.#highestOf(at, range);
+      if (highest !== null) return highest;
+    }
+    return null;
+  }
+
+  #highestOf(createdAt: number, range: AddressRange): number | null {
+    let highest = -1;
+    for (const address of this.#byCreationTime.get(createdAt)?.keys() ?? [])
+      if (address > highest && isInRange(address, range)) highest = address;
+    return highest < 0 ? null : highest;
+  }
+
+  countTask({ meta, status, nodeId }: Task, address: number, by: 1 | -1): void {
+    tallyIn(this.#byCreationTime, meta.createdAt, address, by);
+    this.#newestAt = Math.max(this.#newestAt, meta.createdAt);
+    if (isTerminalState(status.state)) {
+      tallyIn(this.#freed, address, status.at, by);
+      return;
+    }
+    this.countHeld(address, by);
+    if (nodeId === '') this.unplaced += by;
+    else this.#countOnNode(this.#tasksByNode, nodeId, by);
+  }
+
+  countGateway(nodeId: string, address: number, by: 1 | -1): void {
+    this.countHeld(address, by);
+    this.#countOnNode(this.gateways, nodeId, by);
+  }
+
+  countHeld(address: number, by: 1 | -1): void {
+    const before = this.#held.size;
+    tally(this.#held, address, by);
+    if (isInRange(address, this.#counted)) this.#counted.held += this.#held.size - before;
+  }
+
+  #countOnNode(counts: Map<string, number>, nodeId: string, by: 1 | -1): void {
+    tally(counts, nodeId, by);
+    if (this.#tasksByNode.has(nodeId) && !this.gateways.has(nodeId)) this.nodesNeedingGateway.add(nodeId);
+    else this.nodesNeedingGateway.delete(nodeId);
+  }
+}
+
+/** Whether a live task keeps its node and addresses, which is true of most changes. */
+function holdsSame(before: Task | null, after: Task | null): boolean {
+  if (before === null || after === null) return false;
+  if (hasEnded(before) || hasEnded(after)) return false;
+  return before.networks === after.networks && before.nodeId === after.nodeId;
+}
+
+/** The leases of all networks. Obtain with `view.derived(leasesOf)`. */
+export class Leases implements Follower {
+  readonly #networks = new Map<string, NetworkLeases>();
+
+  constructor(view: StateView) {
+    for (const node of view.all('node')) this.#countNode(node, 1);
+    for (const task of view.all('task')) this.#countTask(task, 1);
+    for (const service of view.all('service')) this.#countService(service, 1);
+  }
+
+  /** The result is valid until the view changes. */
+  on(networkId: string): NetworkLeases {
+    return this.#networks.get(networkId) ?? new NetworkLeases();
+  }
+
+  changed({ table, before, after }: Change): void {
+    if (table === 'task' && !holdsSame(before, after)) {
+      this.#countTask(after, 1);
+      this.#countTask(before, -1);
+    } else if (table === 'node') {
+      this.#countNode(after, 1);
+      this.#countNode(before, -1);
+    } else if (table === 'service') {
+      this.#countService(after, 1);
+      this.#countService(before, -1);
+    }
+  }
+
+  #countTask(task: Task | null, by: 1 | -1): void {
+    if (task === null || task.networks.length === 0) return;
+    this.#each(task.networks, (leases, address) => leases.countTask(task, address, by));
+  }
+
+  #countNode(node: ClusterNode | null, by: 1 | -1): void {
+    if (node === null) return;
+    this.#each(node.attachments, (leases, address) => leases.countGateway(node.id, address, by));
+    this.#each(node.containers ?? [], (leases, address) => leases.countHeld(address, by));
+  }
+
+  #countService(service: Service | null, by: 1 | -1): void {
+    this.#each(service?.endpoint.virtualIps ?? [], (leases, address) => leases.countHeld(address, by));
+  }
+
+  #each(
+    attachments: readonly NetworkAttachment[],
+    count: (leases: NetworkLeases, address: number) => void,
+  ): void {
+    for (const { networkId, address } of attachments) {
+      const number = parseAttachmentAddress(address);
+      if (number === null) continue;
+      const leases = this.on(networkId);
+      count(leases, number);
+      if (leases.isEmpty) this.#networks.delete(networkId);
+      else this.#networks.set(networkId, leases);
+    }
+  }
+}
+
+/** Factory for `view.derived`. */
+export function leasesOf(view: StateView): Leases {
+  return new Leases(view);
+}

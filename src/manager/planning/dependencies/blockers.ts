@@ -1,0 +1,114 @@
+/**
+ * Finds the dependency that a service has to wait for.
+ *
+ * - A direct dependency blocks until it is ready. An optional one is skipped once it is in trouble.
+ * - An indirect dependency blocks only while it is on its way, so that one deployment keeps its order across services
+ *   that it does not change.
+ */
+import type { Service } from '../../../model/objects.ts';
+import type { DependencyCondition, ServiceDependency } from '../../../model/stack/dependencies.ts';
+import { type DependencyWait, holdsNewTasks } from '../../../model/status/dependency-status.ts';
+import { awaitsDependencyText, dependencyProblemText } from '../../../model/status/texts.ts';
+import { type PlanBuilder, wakeBy } from '../orchestrator/plan-builder.ts';
+import type { StateView } from '../../state/view.ts';
+import { type Readiness, readinessOf, SEVERITY, UPDATING } from './readiness.ts';
+import { owesRestart } from './restarts.ts';
+
+/** The state of one plan. */
+export interface Survey {
+  readonly view: StateView;
+  readonly builder: PlanBuilder;
+  /** The services that this plan has changed, by id. */
+  readonly changed: Map<string, Service>;
+  /** Memoizes `readinessOf`, so that many dependants cost one pass over the tasks of their dependency. */
+  readonly readiness: WeakMap<Service, Partial<Record<DependencyCondition, Readiness>>>;
+}
+
+const GOALS: Readonly<Record<DependencyCondition, string>> = {
+  started: 'start',
+  healthy: 'be healthy',
+  completed: 'complete',
+};
+
+function serviceNamed({ view, changed }: Survey, name: string): Service | undefined {
+  const service = view.byName('service', name);
+  return service === undefined ? undefined : (changed.get(service.id) ?? service);
+}
+
+/** The direct dependencies whose last update was rolled back, as `ID/SPEC-VERSION`. */
+export function rollbacksOf(survey: Survey, { spec }: Service): string[] {
+  return (spec.dependsOn ?? []).flatMap(({ service }) => rollbackOf(serviceNamed(survey, service)) ?? []);
+}
+
+function rollbackOf(service: Service | undefined): string | null {
+  return service?.updateStatus?.state === 'rollback_completed'
+    ? `${service.id}/${service.specVersion}`
+    : null;
+}
+
+/** What the service must wait for, the worst first; undefined if it may go on. */
+export function blockerOf(survey: Survey, service: Service): DependencyWait | undefined {
+  const earlier = service.dependencyStatus?.hold?.earlierRollbacks;
+  const ready: string[] = [];
+  let worst: DependencyWait | undefined;
+  for (const dependency of service.spec.dependsOn ?? []) {
+    const rollback = rollbackOf(serviceNamed(survey, dependency.service));
+    const wait =
+      rollback !== null && earlier?.includes(rollback) === false
+        ? waitOf(dependency, { state: 'failed', cause: 'its update was rolled back' })
+        : waitFor(survey, dependency);
+    if (wait === undefined) ready.push(dependency.service);
+    else if (wait.state !== 'waiting' && !dependency.required) continue;
+    else if (SEVERITY[wait.state] > SEVERITY[worst?.state ?? 'ready']) worst = wait;
+  }
+  return worst ?? indirectBlocker(survey, service, ready);
+}
+
+function indirectBlocker(survey: Survey, { spec }: Service, direct: string[]): DependencyWait | undefined {
+  // Iterating a set visits what is added meanwhile: a breadth-first search.
+  const reached = new Set(direct);
+  for (const name of reached) {
+    for (const dependency of serviceNamed(survey, name)?.spec.dependsOn ?? []) {
+      if (dependency.service === spec.name) continue;
+      const wait = waitFor(survey, dependency);
+      if (wait?.state === 'waiting') return wait;
+      if (wait === undefined) reached.add(dependency.service);
+    }
+  }
+  return undefined;
+}
+
+function waitFor(survey: Survey, dependency: ServiceDependency): DependencyWait | undefined {
+  const service = serviceNamed(survey, dependency.service);
+  if (service === undefined) return waitOf(dependency, { state: 'failed', cause: 'it does not exist' });
+  const { hold, wait } = service.dependencyStatus ?? {};
+  if (hold !== undefined) {
+    const isStart = holdsNewTasks(service) || dependency.condition === 'completed';
+    const own = waitOf(dependency, isStart ? { state: 'waiting' } : UPDATING);
+    // Pass on the trouble at the root of the chain.
+    return own && wait ? { ...own, state: wait.state, problem: wait.problem } : own;
+  }
+  const readiness = memoizedReadiness(survey, service, dependency.condition);
+  if (readiness.state === 'waiting' && Number.isFinite(readiness.wakeAt))
+    wakeBy(survey.builder, readiness.wakeAt as number);
+  const willRestart =
+    readiness.state === 'ready' &&
+    (wait?.state ?? 'waiting') === 'waiting' &&
+    owesRestart(survey.view, service);
+  return waitOf(dependency, willRestart ? { state: 'waiting', goal: 'restart' } : readiness);
+}
+
+function memoizedReadiness(survey: Survey, service: Service, condition: DependencyCondition): Readiness {
+  const known = survey.readiness.get(service) ?? {};
+  survey.readiness.set(service, known);
+  known[condition] ??= readinessOf(survey.view, service, condition, survey.builder.context.nowMs);
+  return known[condition];
+}
+
+function waitOf({ service, condition }: ServiceDependency, readiness: Readiness): DependencyWait | undefined {
+  if (readiness.state === 'ready') return undefined;
+  const { state } = readiness;
+  const goal = (state === 'waiting' ? readiness.goal : undefined) ?? GOALS[condition];
+  const problem = state === 'waiting' ? '' : dependencyProblemText(service, state, readiness.cause);
+  return { state, service, message: awaitsDependencyText(service, goal), problem };
+}

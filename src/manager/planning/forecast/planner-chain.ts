@@ -1,0 +1,74 @@
+/** The ordered list of planners, shared by the control loop and forecasts. */
+import { planVolumeOrigins } from '../../admission/volume-origins.ts';
+import { planAllocation, planAttachments } from '../allocator/allocator.ts';
+import { planNetworkRemoval } from '../dependencies/networks.ts';
+import { planDependencies } from '../dependencies/planner.ts';
+import { planLaunches } from '../../controllers/frameworks/core/planner.ts';
+import { planEnforcement } from '../orchestrator/constraint-enforcer.ts';
+import { planGlobal } from '../orchestrator/global.ts';
+import { planJobs } from '../orchestrator/jobs.ts';
+import { planReaping } from '../orchestrator/reaper.ts';
+import { planRebalancing } from '../orchestrator/rebalance.ts';
+import { planReplicated } from '../orchestrator/replicated.ts';
+import { planSchedules } from '../orchestrator/schedules.ts';
+import { planRecovery } from '../replacement/recovery.ts';
+import { planStarts } from '../replacement/starts.ts';
+import { planScheduling } from '../scheduler/scheduler.ts';
+import { planVolumeRecords } from '../scheduler/volume-records.ts';
+import { emptyPlan, type Planner } from '../../state/planner.ts';
+import { waitingTasks } from '../../state/waiting-tasks.ts';
+import { planUpdates } from '../update/updates.ts';
+import { planFollowing } from '../sharing/follow.ts';
+import { placeGroups } from '../sharing/place-groups.ts';
+import { planCanaries, planCanaryEnds } from '../update/canaries.ts';
+import { preemptor } from '../preemption/preempt.ts';
+
+export interface NamedPlanner {
+  readonly name: string;
+  readonly plan: Planner;
+  /** Set on the last planner, which patches each task at most once (see `Store.tentatively`). */
+  readonly concludes?: true;
+}
+
+/** The allocator plans all networks, ports and addresses at once, so it runs only when one of its inputs changed. */
+const allocate: Planner = (view, context) => {
+  const isNeeded = context.scope?.allocation !== false || view.derived(waitingTasks).new.size > 0;
+  return isNeeded ? planAllocation(view, context) : emptyPlan;
+};
+
+/** Schedules tasks, then attaches their nodes to their networks: a task cannot be dispatched before that. */
+const place: Planner = (view, context) => {
+  const { arrivals, ...plan } = planScheduling(view, context, placeGroups, preemptor);
+  if (arrivals.size === 0 && context.scope?.attachments === false) return plan;
+  const { actions, notes } = planAttachments(view, arrivals);
+  return { ...plan, actions: plan.actions.concat(actions), notes: [...plan.notes, ...notes] };
+};
+
+/** The planners in the order of one iteration: clean up, orchestrate, allocate, schedule. */
+export const planners: readonly NamedPlanner[] = [
+  // Before the reaper deletes the tasks that show where volumes are.
+  { name: 'volumes', plan: planVolumeRecords },
+  { name: 'origins', plan: planVolumeOrigins },
+  { name: 'recovery', plan: planRecovery },
+  { name: 'launches', plan: planLaunches },
+  { name: 'reaper', plan: planReaping },
+  { name: 'networks', plan: planNetworkRemoval },
+  { name: 'enforcer', plan: planEnforcement },
+  { name: 'dependencies', plan: planDependencies },
+  // Before the orchestrators, which would replace a moved task that failed while the original still runs.
+  { name: 'rebalance', plan: planRebalancing },
+  { name: 'replicated', plan: planReplicated },
+  { name: 'global', plan: planGlobal },
+  { name: 'jobs', plan: planJobs },
+  { name: 'schedules', plan: planSchedules },
+  { name: 'canaries', plan: planCanaries },
+  { name: 'canary-ends', plan: planCanaryEnds },
+  { name: 'updates', plan: planUpdates },
+  { name: 'sharing', plan: planFollowing },
+  { name: 'delayed-starts', plan: planStarts },
+  { name: 'allocator', plan: allocate },
+  { name: 'scheduler', plan: place, concludes: true },
+];
+
+/** The planners of a forecast. Scheduled runs are excluded: they are not an effect of the change. */
+export const forecastPlanners: readonly NamedPlanner[] = planners.filter(({ name }) => name !== 'schedules');

@@ -1,0 +1,95 @@
+/** What a command says when its change can stop tasks that nothing replaces. Cheap enough for every call, unlike a forecast. */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isFenced } from '../../../model/workload/exclusivity.ts';
+import { leaderlessWarning } from '../../../model/workload/fence-warnings.ts';
+import { nodeMismatch } from '../orchestrator/constraint-enforcer.ts';
+import { nodeVerdict } from '../orchestrator/global.ts';
+import { isDrained } from '../orchestrator/node-fit.ts';
+import { isAvailable } from '../orchestrator/slots.ts';
+import { withCompanions } from '../replacement/companions.ts';
+import { reserveRoom } from '../scheduler/successor-fit.ts';
+import { clusterUsage } from '../scheduler/usage.ts';
+import type { StateView } from '../../state/view.ts';
+import type { DraftStore } from './forecast.ts';
+
+/** Judges by the new spec, also while dependencies hold it back. */
+function suitsNoNode(view: StateView, { dependencyStatus: _held, ...service }: Service): boolean {
+  const verdictOf = nodeVerdict(view, service);
+  return [...view.all('node')].every((node) => verdictOf(node) === 'stop');
+}
+
+/** For services that are about to be stored. */
+export function serviceStopWarnings(view: StateView, services: readonly Service[]): string[] {
+  return [...services.flatMap((next) => noNodeWarnings(view, next)), ...newFenceWarnings(view, services)];
+}
+
+function newFenceWarnings(view: StateView, services: readonly Service[]): string[] {
+  const hasFence = (service?: Service): boolean => service !== undefined && isFenced(service.spec.task);
+  const names = services
+    .filter((next) => hasFence(next) && !hasFence(view.get('service', next.id)))
+    .map(({ spec }) => spec.name);
+  if (names.length === 0 || view.count('node') < 2) return [];
+  const managers = [...view.all('node')].filter(({ spec }) => spec.role === 'manager');
+  return managers.length < 3 ? [leaderlessWarning('restarting or upgrading a manager', names)] : [];
+}
+
+/** No refusal, since this is also how a global service is turned off. */
+function noNodeWarnings(view: StateView, next: Service): string[] {
+  const { mode, name, task } = next.spec;
+  if (mode.kind !== 'global' || deepEqual(view.get('service', next.id)?.spec.task.placement, task.placement))
+    return [];
+  const serves = [...view.tasksOfService(next.id)].some((one) => isAvailable(view, one));
+  return serves && suitsNoNode(view, next)
+    ? [`no available node matches the placement of global service ${name}, so all its tasks stop`]
+    : [];
+}
+
+/** For a node that is about to be stored. */
+export function nodeStopWarnings(
+  store: DraftStore,
+  before: ClusterNode,
+  after: ClusterNode,
+  nowMs: number,
+): string[] {
+  const leaves = (node: ClusterNode, task: Task): boolean =>
+    isDrained(node) || nodeMismatch(node, task) !== null;
+  const evicted = [...store.tasksOfNode(after.id)].filter(
+    (task) => isAvailable(store, task) && leaves(after, task) && !leaves(before, task),
+  );
+  if (evicted.length === 0) return [];
+  const names = new Set<string>();
+  store.tentatively(nowMs, (apply) => {
+    apply([{ kind: 'update', table: 'node', object: after, expect: before.meta.version }]);
+    for (const task of withoutRoom(store, evicted, nowMs)) names.add(task.serviceAnnotations.name);
+  });
+  if (names.size === 0) return [];
+  return [
+    `tasks of ${[...names].sort().join(', ')} have to leave ${after.description.hostname}, and no other node can take them now`,
+  ];
+}
+
+function withoutRoom(view: StateView, evicted: readonly Task[], nowMs: number): Task[] {
+  const usage = view.derived(clusterUsage);
+  const undecided = new Set(evicted);
+  const left: Task[] = [];
+  usage.attempt(() => {
+    for (const task of evicted) {
+      const home = usage.get(task.nodeId);
+      if (home !== undefined) usage.displace(home, task);
+    }
+    for (const task of undecided) {
+      const service = view.get('service', task.serviceId);
+      if (service === undefined) continue;
+      if (isGlobal(service)) {
+        if (suitsNoNode(view, service)) left.push(task);
+        continue;
+      }
+      const group = withCompanions(view, task).filter(({ slot }) => slot > 0);
+      for (const one of group) undecided.delete(one);
+      if (!reserveRoom(view, { nowMs }, group)) left.push(...group);
+    }
+  });
+  return left;
+}

@@ -1,0 +1,109 @@
+/**
+ * Evicts the tasks whose node no longer meets their requirements.
+ * Invariants:
+ * - Drained nodes are skipped, and on paused ones only taints count.
+ * - If a node's resources shrank, its oldest tasks stay, deterministically.
+ */
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import { constraintsHold } from '../../../model/placement/constraint.ts';
+import type { ClusterNode, Task } from '../../../model/objects.ts';
+import {
+  claimFits,
+  isEmptyClaim,
+  offeredResources,
+  resourceClaim,
+  takeClaim,
+  type AvailableResources,
+} from '../../../model/placement/resource-claims.ts';
+import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { NODE_CHANGED } from '../../../model/status/texts.ts';
+import { holdsPlace, isActive } from '../../../model/task-state.ts';
+import { displaceTasks, type Replacement, stopTask } from '../replacement/replace.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
+import { nodesOf, type Plan, type PlanContext } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { requiredConstraints } from '../../../model/placement/requirements.ts';
+import { evictingTaint, taintText } from '../../../model/workload/taints.ts';
+import { stayingTasks } from './lost-runtime.ts';
+import { finishPlan, newPlanBuilder } from './plan-builder.ts';
+
+/** Plans the eviction of every task whose node no longer meets its constraints, runtime or reservations. */
+export function planEnforcement(view: StateView, context: PlanContext): Plan {
+  const builder = newPlanBuilder(context);
+  const evictions = new Map<Task, Replacement>();
+  for (const node of nodesOf(view, context)) {
+    const { availability, taints } = node.spec;
+    if (availability === 'drain' || (availability === 'pause' && taints === undefined)) continue;
+    builder.subject = node.id;
+    const staying = stayingTasks(builder, view, node);
+    for (const { task, error } of unsuited(node, view.tasksOfNode(node.id))) {
+      const order = staying.get(task) ?? 'stop-first';
+      if (order === 'wait') continue;
+      const marks = clusterLevel(view) < LEVEL_0_3 ? {} : { eviction: error };
+      const service = view.get('service', task.serviceId);
+      // Its orchestrator decides whether this node gets another task.
+      if (service !== undefined && isGlobal(service)) stopTask(builder, view, task, 'eviction', marks);
+      else
+        evictions.set(task, {
+          cause: 'eviction',
+          reason: { kind: 'ended', state: 'rejected', error },
+          order,
+          marks,
+        });
+    }
+  }
+  displaceTasks(builder, view, evictions);
+  return finishPlan(builder);
+}
+
+/** The node's tasks that must leave, each with its error. */
+function unsuited(
+  node: ClusterNode,
+  tasks: Iterable<Task>,
+): readonly { readonly task: Task; readonly error: string }[] {
+  const kept: Task[] = [];
+  const rejected: { readonly task: Task; readonly error: string }[] = [];
+  const available = offeredResources(node);
+  for (const task of tasks) {
+    if (!holdsPlace(task)) continue;
+    // A running job is not interrupted when its node changes, but its reservations still count.
+    if (task.desiredState === 'complete') takeClaim(available, resourceClaim(task));
+    if (!isActive(task)) continue;
+    const error = nodeMismatch(node, task);
+    if (error === null) kept.push(task);
+    else rejected.push({ task, error });
+  }
+  if (node.spec.availability === 'pause') return rejected;
+  kept.sort(byAge);
+  for (const task of kept) {
+    if (takeIfFits(available, task)) continue;
+    rejected.push({ task, error: `${NODE_CHANGED} has the resources the task reserves` });
+  }
+  return rejected;
+}
+
+function byAge(a: Task, b: Task): number {
+  return a.meta.createdAt - b.meta.createdAt || (a.id < b.id ? -1 : 1);
+}
+
+function takeIfFits(available: AvailableResources, task: Task): boolean {
+  const claim = resourceClaim(task);
+  if (isEmptyClaim(claim)) return true;
+  if (!claimFits(available, claim)) return false;
+  takeClaim(available, claim);
+  return true;
+}
+
+/** Why the task cannot stay on the node, resources aside; null if it can. */
+export function nodeMismatch(node: ClusterNode, task: Task): string | null {
+  const taint = evictingTaint(node.spec.taints, task.spec.placement.tolerations);
+  if (taint !== undefined) return `${NODE_CHANGED} takes it: it has the taint ${taintText(taint)}`;
+  if (node.spec.availability === 'pause') return null;
+  if (!node.description.runtimes.includes(task.spec.runtime)) {
+    return `${NODE_CHANGED} offers runtime ${task.spec.runtime}`;
+  }
+  const constraints = requiredConstraints(task.spec.placement);
+  // Invalid constraints are rejected when a spec is written; they are no reason to kill a running task.
+  if (!constraints.ok || constraintsHold(constraints.value, node)) return null;
+  return `${NODE_CHANGED} meets constraints`;
+}

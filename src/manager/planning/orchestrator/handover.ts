@@ -1,0 +1,115 @@
+/**
+ * Tells when a ready task may stop for a successor that starts after it.
+ * Invariant: a task is never kept for a successor that cannot get any further until that task has stopped.
+ */
+import { LEVEL_0_3 } from '../../../base/feature-level.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import { attachesAtCreate, writtenVolumes } from '../../../model/placement/local-volumes.ts';
+import {
+  AWAITS_PLACE_MESSAGE,
+  AWAITS_SUBNET_ERROR,
+  AWAITS_VOLUME_MESSAGE,
+} from '../../../model/status/texts.ts';
+import {
+  compareTaskStates,
+  foundNoNode,
+  hasEnded,
+  holdsPlace,
+  isDesired,
+  isReleased,
+} from '../../../model/task-state.ts';
+import { isDue } from './deadline.ts';
+import { type PlanBuilder, wakeBy } from './plan-builder.ts';
+import { isAvailable } from './slots.ts';
+import { fitsNow } from '../scheduler/replaced.ts';
+import { couldPlace, couldPlaceGroup, draftSuccessor } from '../scheduler/successor-fit.ts';
+import { claimIndex } from '../../state/claim-index.ts';
+import { reportedLevel } from '../../state/feature-levels.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { goneAt, lostRivals, rivalsOf } from '../replacement/claims.ts';
+import { awaitsRecovery } from '../replacement/recovery.ts';
+import { withCompanions } from '../replacement/companions.ts';
+
+/** Whether the task's node has prepared it, and its restart delay is over. */
+export function isPrepared(builder: PlanBuilder, task: Task): boolean {
+  if (hasEnded(task) || compareTaskStates(task.status.state, 'ready') < 0) return false;
+  const { createdAt } = task.meta;
+  const notBefore = task.delayedStart?.notBefore ?? createdAt;
+  if (notBefore <= createdAt || isDue(createdAt, notBefore - createdAt, builder.context.nowMs)) return true;
+  wakeBy(builder, notBefore);
+  return false;
+}
+
+/**
+ * Why `old` keeps running; null if it may stop. `blocked`: no node could take the successor, or a claim is in its way.
+ * @param successor absent if it has not been created yet.
+ */
+export function reasonToKeep(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  old: Task,
+  successor?: Task,
+): 'blocked' | 'unprepared' | null {
+  if (!isAvailable(view, old)) return null;
+  const draft = draftSuccessor(service, old, builder.context.nowMs);
+  const hasNode =
+    holdsPlace(successor ?? null) ||
+    (couldPlace(builder, view, service, draft) && couldGroupFollow(builder, view, old));
+  if (!hasNode || meetsClaim(builder, view, service, old, successor ?? draft)) {
+    builder.blocked.add(service.id);
+    return 'blocked';
+  }
+  if (successor === undefined) return 'unprepared';
+  // The update was start-first until now. Nothing holds this task back, so waiting would make the two overlap.
+  if (isReleased(successor)) return null;
+  if (foundNoNode(successor)) builder.blocked.add(service.id);
+  return isPrepared(builder, successor) || needsPlace(builder, view, successor) ? null : 'unprepared';
+}
+
+function couldGroupFollow({ context }: PlanBuilder, view: StateView, old: Task): boolean {
+  const group = withCompanions(view, old);
+  return group.length === 1 || couldPlaceGroup(view, context, group, withCompanions(view, old, 'followers'));
+}
+
+/** Whether the task gets no address, subnet, disk or node while the old tasks have theirs. */
+function needsPlace({ context }: PlanBuilder, view: StateView, task: Task): boolean {
+  const { state, message, error } = task.status;
+  if (state === 'new') return error !== '';
+  const node = view.get('node', task.nodeId);
+  // An older node attaches the disk while it prepares the task.
+  if (node !== undefined && reportedLevel(node) < LEVEL_0_3 && attachesAtCreate(task.spec)) return true;
+  if (state === 'preparing') return error === AWAITS_SUBNET_ERROR;
+  // The error may be older than the room that there is now. A group needs more room than its task.
+  if (foundNoNode(task)) return view.derived(sharerIndex).includesTask(task) || !fitsNow(view, task, context);
+  return (
+    state === 'pending' && (message === AWAITS_PLACE_MESSAGE || message.startsWith(AWAITS_VOLUME_MESSAGE))
+  );
+}
+
+/** Whether `task` would wait for a recovery, for a lost node, or for another service's task that is not going to stop. */
+function meetsClaim(builder: PlanBuilder, view: StateView, service: Service, old: Task, task: Task): boolean {
+  const { context } = builder;
+  if (awaitsRecovery(builder, view, task)) return true;
+  const endMs = lostRivals(view, service, task)
+    .map((rival) => goneAt(view, rival, context, task))
+    .find((atMs) => atMs > context.nowMs);
+  if (endMs !== undefined) {
+    if (endMs < Infinity) wakeBy(builder, endMs);
+    return true;
+  }
+  const placed = task.nodeId === '' ? { ...task, nodeId: old.nodeId } : task;
+  return rivalsOf(view, view.derived(claimIndex), service, placed).some(
+    (rival) => rival.serviceId !== service.id && isDesired(rival) && !leavesVolumes(view, rival, task),
+  );
+}
+
+/** Whether an update takes `rival` off the volumes of `task`, as when two services swap theirs. */
+function leavesVolumes(view: StateView, rival: Task, task: Task): boolean {
+  const service = view.get('service', rival.serviceId);
+  if (service === undefined || service.updateStatus?.state.endsWith('paused') === true) return false;
+  const wanted = new Set(writtenVolumes(task).map(({ name }) => name));
+  const next = draftSuccessor(service, rival, rival.meta.createdAt);
+  return !writtenVolumes(next).some(({ name }) => wanted.has(name));
+}

@@ -1,0 +1,38 @@
+/**
+ * Puts a hold on a service with dependencies, in the same write as the change that has to wait. The planner in
+ * manager/dependencies/ releases it.
+ * Invariant: `released` is always a spec that was free to run, however many changes have been held since.
+ */
+import type { Service } from '../../../model/objects.ts';
+import {
+  type DependencyHold,
+  holdsNewTasks,
+  releasedTemplate,
+  withDependencyStatus,
+} from '../../../model/status/dependency-status.ts';
+import { runSameTasks } from '../../../model/task-currency.ts';
+
+function withHold(service: Service, hold: DependencyHold | undefined): Service {
+  const isDependant = (service.spec.dependsOn?.length ?? 0) > 0;
+  return withDependencyStatus(service, { hold: isDependant ? hold : undefined, wait: undefined });
+}
+
+/** A new service, or a job with a new run: its tasks wait for its dependencies. */
+export function holdStart(service: Service): Service {
+  return withHold(service, isBetweenRuns(service) ? undefined : {});
+}
+
+/** `after`, which has another spec than `before`, held if that needs new tasks. A rollback begins no hold. */
+export function holdChange(before: Service, after: Service, kind: 'update' | 'rollback'): Service {
+  const hold = before.dependencyStatus?.hold;
+  if (after.jobIteration !== before.jobIteration || isBetweenRuns(after)) return holdStart(after);
+  if (runSameTasks(before.spec, after.spec)) return withHold(after, hold);
+  if (holdsNewTasks(before)) return withHold(after, {});
+  const released = releasedTemplate(before);
+  const isFree = runSameTasks(released, after.spec) || (kind === 'rollback' && hold === undefined);
+  return withHold(after, isFree ? undefined : { released });
+}
+
+function isBetweenRuns({ scheduleStatus: status }: Service): boolean {
+  return status !== undefined && (status.lastRun === undefined || status.lastRun.endedAt !== undefined);
+}

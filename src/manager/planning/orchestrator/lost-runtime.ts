@@ -1,0 +1,97 @@
+/**
+ * Decides which tasks stay on a node whose engine hangs or has died. Their containers may still serve, and the node
+ * reports those that exit.
+ * Invariant: a task that is up leaves only if another node can start its successor now. Unless it shares or is a
+ * canary, that node prepares the successor first.
+ */
+import { isCanary } from '../../../model/canary/status.ts';
+import type { ClusterNode, Task } from '../../../model/objects.ts';
+import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isUp } from '../../../model/task-state.ts';
+import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
+import { isExclusive } from '../replacement/claims.ts';
+import { withCompanions } from '../replacement/companions.ts';
+import { isPrepared } from './handover.ts';
+import { mayRestart } from '../replacement/restart-policy.ts';
+import { reserveRoom } from '../scheduler/successor-fit.ts';
+import { clusterUsage } from '../scheduler/usage.ts';
+import { homesOf } from '../scheduler/volume-affinity.ts';
+import { newMemo } from '../../state/memo.ts';
+import type { StateView } from '../../state/view.ts';
+import { type PlanBuilder, wakeBy } from './plan-builder.ts';
+import { type Slot, slotsOf } from './slots.ts';
+
+/** Neither room elsewhere nor a task's exit marks the node as dirty, so it is examined again at this interval. */
+const RECHECK_MS = 3_000;
+
+export function servesWithoutRuntime(view: StateView, task: Task): boolean {
+  const runtimes = view.get('node', task.nodeId)?.description.runtimes;
+  return runtimes?.includes(task.spec.runtime) === false && task.desiredState === 'running' && isUp(task);
+}
+
+/** With `place-first`, the task gets a successor meanwhile. */
+type Stay = 'wait' | 'place-first';
+
+/** The node's tasks that have lost their runtime, still serve, and must not stop yet. */
+export function stayingTasks(builder: PlanBuilder, view: StateView, node: ClusterNode): Map<Task, Stay> {
+  const kept = new Map<Task, Stay>();
+  const undecided = new Set<Task>();
+  for (const task of view.tasksOfNode(node.id)) if (servesWithoutRuntime(view, task)) undecided.add(task);
+  if (undecided.size === 0) return kept;
+  const usage = view.derived(clusterUsage);
+  usage.attempt(() => {
+    for (const task of undecided) {
+      const group = withCompanions(view, task);
+      const stay = group.some((one) => isBound(view, one))
+        ? 'wait'
+        : nextStep(builder, view, group, slotOf(view, task));
+      for (const one of group) {
+        undecided.delete(one);
+        if (stay !== null) kept.set(one, stay);
+      }
+    }
+  });
+  if (kept.size > 0) wakeBy(builder, builder.context.nowMs + RECHECK_MS);
+  return kept;
+}
+
+const slotsByNumber = newMemo<ReadonlyMap<number, Slot>>();
+
+function slotOf(view: StateView, task: Task): Slot | undefined {
+  const service = view.get('service', task.serviceId);
+  if (service === undefined || isCanary(service, task)) return undefined;
+  return slotsByNumber(
+    view,
+    service.id,
+    () => new Map(slotsOf(view, service).map((slot) => [slot.number, slot])),
+  ).get(task.slot);
+}
+
+/** Null if the group leaves now. */
+function nextStep(
+  builder: PlanBuilder,
+  view: StateView,
+  group: readonly Task[],
+  slot: Slot | undefined,
+): Stay | null {
+  if (slot === undefined || group.length > 1)
+    return reserveRoom(view, builder.context, group) ? null : 'wait';
+  const successor = slot.active.findLast((one) => !group.includes(one));
+  if (successor !== undefined)
+    return successor.nodeId !== group[0]?.nodeId && isPrepared(builder, successor) ? null : 'wait';
+  const isGivenUp = slot.tasks.at(-1)?.finished === true;
+  return !isGivenUp && reserveRoom(view, builder.context, group) ? 'place-first' : 'wait';
+}
+
+/** Whether the task would get no successor, or one that waits for this node: for its data, or for the task to stop. */
+function isBound(view: StateView, task: Task): boolean {
+  const service = view.get('service', task.serviceId);
+  if (service === undefined) return false;
+  return (
+    isGlobal(service) ||
+    !mayRestart(task, 'eviction') ||
+    isExclusive(view, task) ||
+    overlapObstacle(service.spec) !== null ||
+    homesOf(view, task).length > 0
+  );
+}

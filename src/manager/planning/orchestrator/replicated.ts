@@ -1,0 +1,71 @@
+/**
+ * The orchestrator for replicated services: keeps the desired number of slots occupied.
+ * Invariants: slots are numbered from 1 and the lowest free one is filled first; scaling down removes whole slots, from
+ * the end of `keepOrder`; deleting a service removes all its tasks. With identity the slots are 1 to the replica count.
+ */
+import type { Service, Task } from '../../../model/objects.ts';
+import { stopTask } from '../replacement/replace.ts';
+import { addTask, addTaskLike } from '../replacement/task-factory.ts';
+import type { Plan, PlanContext } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './plan-builder.ts';
+import { superviseOrDrain } from './drain.ts';
+import { awaitsDependants } from './removal-order.ts';
+import { keepOrder } from './scale-down.ts';
+import { isOccupied, type Slot, slotsOf } from './slots.ts';
+import { lowestRemovable } from './identity.ts';
+
+/** Tasks created or removed per service and iteration, so that the leader can serve heartbeats in between. */
+const TASKS_PER_ITERATION_MAX = 10_000;
+
+export function planReplicated(view: StateView, context: PlanContext): Plan {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
+    if (service.spec.mode.kind !== 'replicated') continue;
+    if (service.pendingDelete) removeAllTasks(builder, view, service);
+    else if (service.launch === undefined) planService(builder, view, service, service.spec.mode.replicas);
+  }
+  return finishPlan(builder);
+}
+
+/** Marks the service's tasks for removal, up to the limit. That dirties the service, so the rest follow. */
+export function removeAllTasks(builder: PlanBuilder, view: StateView, service: Service): void {
+  if (awaitsDependants(builder, view, service)) return;
+  const end = builder.actions.length + TASKS_PER_ITERATION_MAX;
+  for (const task of view.tasksOfService(service.id)) {
+    if (builder.actions.length === end) return;
+    stopTask(builder, view, task, 'removal');
+  }
+}
+
+function planService(builder: PlanBuilder, view: StateView, service: Service, replicas: number): void {
+  const slots = slotsOf(view, service);
+  const occupied = slots.filter(isOccupied);
+  const kept = keptSlots(view, service, occupied, replicas);
+  for (const { active } of kept) superviseOrDrain(builder, view, service, active);
+
+  const used = new Set(kept.map((slot) => slot.number));
+  const reached = Math.min(replicas, used.size + TASKS_PER_ITERATION_MAX);
+  const turn = service.spec.identity?.start === 'ordered' ? ({ awaitsTurn: true } as const) : {};
+  let created: Task | undefined;
+  for (let number = 1; used.size < reached; number++) {
+    if (used.has(number)) continue;
+    used.add(number);
+    if (created === undefined)
+      created = addTask(builder, view, service, { slot: number, nodeId: '', ...turn });
+    else addTaskLike(builder, created, number);
+  }
+  // The new tasks dirty the service, so the next iteration creates more.
+  if (reached < replicas) return;
+  // Remove unused slots, including their history.
+  const lowest = lowestRemovable(view, service);
+  for (const slot of slots) {
+    if (used.has(slot.number) || slot.number < lowest) continue;
+    for (const task of slot.tasks) stopTask(builder, view, task, 'removal');
+  }
+}
+
+function keptSlots(view: StateView, service: Service, occupied: Slot[], replicas: number): Slot[] {
+  if (service.spec.identity !== undefined) return occupied.filter(({ number }) => number <= replicas);
+  return occupied.length > replicas ? keepOrder(view, service, occupied).slice(0, replicas) : occupied;
+}

@@ -1,0 +1,66 @@
+/**
+ * Supervises a slot: asks for a successor of a task that ended, or whose node is drained or lost.
+ * Invariants:
+ * 1. A slot gets at most one successor per plan, and none while it has a newer active task.
+ * 2. `finished` is decided once, when the task terminates.
+ * 3. A successor that fails during its own start delay is replaced only after that delay, so a task that cannot even
+ *    be prepared does not cause a hot loop.
+ */
+import type { Service, Task } from '../../../model/objects.ts';
+import { hasEnded } from '../../../model/task-state.ts';
+import { replacementReason } from '../replacement/origins.ts';
+import { replaceTasks, stopTask } from '../replacement/replace.ts';
+import { mayRestart } from '../replacement/restart-policy.ts';
+import type { StopCause } from '../replacement/rules.ts';
+import { isNodeGone } from '../replacement/successor.ts';
+import type { StateView } from '../../state/view.ts';
+import { isDue } from './deadline.ts';
+import { isDrained, isLost } from './node-fit.ts';
+import { type PlanBuilder, wakeBy } from './plan-builder.ts';
+
+/** Why the task needs a successor; null when it does not. A task without a node waits for the scheduler. */
+export function restartCause(view: StateView, task: Task): StopCause | null {
+  if (hasEnded(task)) return 'ended';
+  if (task.nodeId === '') return null;
+  const node = view.get('node', task.nodeId);
+  if (isLost(node)) return 'node-lost';
+  return isDrained(node) ? 'drain' : null;
+}
+
+/** Whether the task died while its start was still delayed. */
+function isStillDelayed(task: Task, nowMs: number): boolean {
+  if (task.desiredState !== 'ready' || task.delayedStart === undefined) return false;
+  const { createdAt } = task.meta;
+  return !isDue(createdAt, task.delayedStart.notBefore - createdAt, nowMs);
+}
+
+/**
+ * Replaces a slot's task if needed. `active` is ordered oldest first; all but the newest are only shut down, since they
+ * already have a successor.
+ * @returns whether the slot still has an active task; false once its last one has finished for good.
+ */
+export function superviseSlot(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  active: readonly Task[],
+): boolean {
+  for (const older of active.slice(0, -1)) {
+    const cause = restartCause(view, older);
+    if (cause !== null) stopTask(builder, view, older, cause);
+  }
+  const task = active.at(-1);
+  if (task === undefined) return false;
+  const cause = restartCause(view, task);
+  if (cause === null) return true;
+  const { nowMs } = builder.context;
+  if (isStillDelayed(task, nowMs) && !isNodeGone(view, task) && mayRestart(task, cause)) {
+    wakeBy(builder, task.delayedStart?.notBefore ?? nowMs);
+    return true;
+  }
+  const result = replaceTasks(builder, view, service, [task], {
+    cause,
+    reason: replacementReason(view, task),
+  });
+  return result !== 'finished' || active.length > 1;
+}

@@ -1,0 +1,78 @@
+/**
+ * Chooses the slots that a replicated service removes when it scales down.
+ *
+ * Unscheduled and terminated tasks go first. What remains is distributed as the scheduler would have: spread over each
+ * preference's branches and then over nodes, or on the fullest nodes with the binpack strategy.
+ */
+import { spreadValue } from '../../../model/placement/constraint.ts';
+import type { ClusterNode, Service } from '../../../model/objects.ts';
+import { isActive } from '../../../model/task-state.ts';
+import { strategyOf } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { canarySlotsOf, type Slot } from './slots.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
+import { spreadKeysOf } from '../../../model/placement/requirements.ts';
+
+/** A slot, represented by its running task or else its newest. */
+interface Entry {
+  readonly slot: Slot;
+  readonly node: ClusterNode | undefined;
+  readonly isRunning: boolean;
+}
+type Placed = Entry & { readonly node: ClusterNode };
+
+/** Tie-breaker: keep running slots first, then the lowest numbers. */
+function byKeepPriority(a: Entry, b: Entry): number {
+  return Number(b.isRunning) - Number(a.isRunning) || a.slot.number - b.slot.number;
+}
+
+/** Sorts occupied slots so that those to keep come first. A slot with a canary is among them. */
+export function keepOrder(view: StateView, service: Service, slots: readonly Slot[]): Slot[] {
+  const tried = new Set(
+    canarySlotsOf(view, service).flatMap(({ number, active }) => (active.length > 0 ? number : [])),
+  );
+  const ordered = placementOrder(view, service, slots);
+  return ordered.sort((a, b) => Number(tried.has(b.number)) - Number(tried.has(a.number)));
+}
+
+function placementOrder(view: StateView, service: Service, slots: readonly Slot[]): Slot[] {
+  // Services that share are paired by slot number, so all of them keep their lowest slots.
+  if (view.derived(sharerIndex).includes(service)) return [...slots];
+  const entries = slots.map((slot): Entry => {
+    const task = slot.active.find(({ status }) => status.state === 'running') ?? slot.active.at(-1);
+    return { slot, node: view.get('node', task?.nodeId ?? ''), isRunning: task?.status.state === 'running' };
+  });
+  entries.sort(byKeepPriority);
+  const { placement } = service.spec.task;
+  const isPacked = strategyOf(view, placement) === 'binpack';
+  const order = (placed: readonly Placed[], [key, ...inner]: readonly string[]): readonly Placed[] => {
+    const groups = Map.groupBy(placed, ({ node }) => (key === undefined ? node.id : spreadValue(key, node)));
+    if (key !== undefined) return roundRobin([...groups.values()].map((group) => order(group, inner)));
+    return isPacked ? fullestFirst(view, groups) : roundRobin([...groups.values()]);
+  };
+  const placed = entries.filter((entry): entry is Placed => entry.node !== undefined);
+  const keys = spreadKeysOf(placement);
+  return [...order(placed, keys), ...entries.filter(({ node }) => node === undefined)].map(
+    ({ slot }) => slot,
+  );
+}
+
+/** Round-robin over the groups, so that the largest groups lose slots first. */
+function roundRobin(groups: readonly (readonly Placed[])[]): Placed[] {
+  const rounds = groups.flatMap((group) => group.map((entry, round) => ({ entry, round })));
+  return rounds
+    .sort((a, b) => a.round - b.round || byKeepPriority(a.entry, b.entry))
+    .map(({ entry }) => entry);
+}
+
+/** Orders by the node's task count over all services, with slots that are not running last. */
+function fullestFirst(view: StateView, byNode: ReadonlyMap<string, readonly Placed[]>): Placed[] {
+  const nodes = [...byNode].map(([id, entries]) => ({
+    entries,
+    load: [...view.tasksOfNode(id as ClusterNode['id'])].filter(isActive).length,
+  }));
+  return nodes
+    .sort((a, b) => b.load - a.load)
+    .flatMap(({ entries }) => entries)
+    .sort((a, b) => Number(b.isRunning) - Number(a.isRunning));
+}

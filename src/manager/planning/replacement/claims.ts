@@ -1,0 +1,226 @@
+/**
+ * Claims: a task that is fenced or has a stable identity is exclusive. It claims its slot and the volumes that it writes,
+ * from its release until it has certainly stopped (ADR 89).
+ * Invariant: the task's record is the claim. The reaper keeps it for as long as the claim lasts, also without its
+ * service and its node.
+ */
+import type { Service, Task } from '../../../model/objects.ts';
+import { writtenSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
+import { isGlobal, isJob } from '../../../model/placement/service-mode.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
+import { NODE_REMOVED_MESSAGE } from '../../../model/status/texts.ts';
+import { holdsPlace, isDesired, isStopped, mayHaveStarted } from '../../../model/task-state.ts';
+import { isFenced } from '../../../model/workload/exclusivity.ts';
+import { surelyDueAt } from '../orchestrator/deadline.ts';
+import { fenceEndsAt, fenceMs } from '../orchestrator/fencing.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
+import { slotKey } from '../orchestrator/slots.ts';
+import type { Action } from '../../state/actions.ts';
+import { claimIndex, type ClaimIndex, claimKeys, mayBeExclusive } from '../../state/claim-index.ts';
+import { newMemo } from '../../state/memo.ts';
+import type { PlanTime } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+
+export function isExclusive(view: StateView, task: Task): boolean {
+  if (!mayBeExclusive(task)) return false;
+  const service = view.get('service', task.serviceId);
+  return isFenced(task.spec) || service === undefined || !isJob(service.spec);
+}
+
+/** Whether a new task of the service may have to wait for a claim, or take one. */
+export function mayMeetClaim(view: StateView, { spec }: Service, task: TaskSpec): boolean {
+  if (spec.identity !== undefined || isFenced(task)) return true;
+  const index = view.derived(claimIndex);
+  if (index.isEmpty) return false;
+  return writtenSources(task).length > 0 || index.holdersOf(claimKeys.service(spec.name)).size > 0;
+}
+
+/** The task's own volume, if every node can reach it, so that no affinity keeps a second writer away. */
+export function reachableVolume(task: Task): string | undefined {
+  const isRequired = task.spec.placement.volumeAffinity === 'required';
+  return writtenVolumes(task).find(({ isLocal, isPerSlot }) => !isLocal && (isPerSlot || isRequired))?.name;
+}
+
+/** Whether the loss of a node is not enough to end a claim of this task, or one that it waits for. */
+function needsProof(view: StateView, task: Task): boolean {
+  return isFenced(task.spec) || (isExclusive(view, task) && reachableVolume(task) !== undefined);
+}
+
+/**
+ * From when the task counts as stopped. Infinity if only its node or a person can tell.
+ * @param successor the task that waits for it.
+ */
+export function goneAt(view: StateView, task: Task, time: PlanTime, successor: Task = task): number {
+  if (isStopped(task)) return -Infinity;
+  const node = view.get('node', task.nodeId);
+  if (task.nodeId === '' || !isLost(node)) return Infinity;
+  if (!isFenced(task.spec))
+    return needsProof(view, task) || needsProof(view, successor) ? Infinity : -Infinity;
+  if (node !== undefined) return fenceEndsAt(view, node, task, time) ?? Infinity;
+  // The reaper notes when it finds the node removed. The node has had no contact since.
+  const { message, at } = task.status;
+  return message === NODE_REMOVED_MESSAGE ? surelyDueAt(at, fenceMs(view, task, at), time) : Infinity;
+}
+
+/** Whether both go by nodes, or both by stable identities. The task's own service may be gone. */
+function hasSlotsLike(service: Service, { slot, firstOrdinal, jobIteration }: Task): boolean {
+  if (firstOrdinal === undefined) return slot === 0 && isGlobal(service);
+  return slot > 0 && jobIteration === undefined && service.spec.identity !== undefined;
+}
+
+/** Whether a rival is in the way of one slot, or of all slots of a service. */
+type Reach = 'slot' | 'service';
+const REACHES: readonly Reach[] = ['slot', 'service'];
+
+/**
+ * The tasks in `index` whose claims are in the way of `task`:
+ * - those of its slot, or of any slot if it is its service's only replica, whose number may change;
+ * - all those of a former service of its name, unless their slots mean the same;
+ * - the writers of its volumes whose slot or service was removed, since it may be their heir under another name or number;
+ * - if it is exclusive itself, any other service's writer of a volume that belongs to a slot.
+ */
+export function rivalsOf(
+  view: StateView,
+  index: ClaimIndex,
+  service: Service,
+  task: Task,
+  reaches = REACHES,
+): IteratorObject<Task> {
+  return reaches
+    .values()
+    .flatMap((reach) => holdersInWay(view, index, service, task, reach))
+    .filter((one) => one.id !== task.id && isExclusive(view, one));
+}
+
+/** Lazy, because the first one is usually reason enough to wait. */
+function* holdersInWay(
+  view: StateView,
+  index: ClaimIndex,
+  service: Service,
+  task: Task,
+  reach: Reach,
+): Generator<Task> {
+  const { mode, identity, name } = service.spec;
+  const isSingle = mode.kind === 'replicated' && mode.replicas === 1 && identity === undefined;
+  if (reach === 'slot') {
+    const inSlot = index.holdersOf(isSingle ? claimKeys.service(name) : claimKeys.slot(task));
+    for (const tasks of inSlot.values()) yield* tasks.values();
+  } else if (!isSingle) {
+    for (const [id, former] of index.holdersOf(claimKeys.service(name)))
+      if (id !== service.id) yield* former.values().filter((one) => !hasSlotsLike(service, one));
+  }
+  for (const { name: volume, isLocal, isPerSlot } of writtenVolumes(task)) {
+    if (isPerSlot !== (reach === 'slot')) continue;
+    for (const [id, writers] of index.holdersOf(claimKeys.volume(volume))) {
+      const isOwn = id === service.id;
+      if (isOwn && !isPerSlot) continue;
+      const isRemoved = view.get('service', id)?.pendingDelete !== false;
+      for (const writer of writers.values()) {
+        const isElsewhere = task.nodeId !== '' && writer.nodeId !== '' && task.nodeId !== writer.nodeId;
+        // Services that share run as one.
+        const isSecond =
+          !isOwn && isPerSlot && isExclusive(view, task) && !(task.spec.shares ?? writer.spec.shares);
+        if ((isRemoved || writer.desiredState === 'remove' || isSecond) && !(isLocal && isElsewhere))
+          yield writer;
+      }
+    }
+  }
+}
+
+const ANY_SLOT = 'any';
+const earlierBySlot = newMemo<ReadonlyMap<string, readonly Task[]>>();
+
+/**
+ * The tasks that `task` waits for even if they have no claim, because they started before its slot became exclusive:
+ * those of a former service of its name, and those of its own on lost nodes.
+ */
+export function earlierTasks(
+  view: StateView,
+  service: Service,
+  task: Task,
+  reaches = REACHES,
+): IteratorObject<Task> {
+  if (!needsProof(view, task)) return [].values();
+  const slots = earlierBySlot(view, service.id, () => {
+    const own = [...view.tasksOfService(service.id)].filter(
+      (one) => !isDesired(one) && isOnLostNode(view, one),
+    );
+    return Map.groupBy([...own, ...formerTasks(view, service)], (one) =>
+      one.serviceId === service.id || hasSlotsLike(service, one) ? slotKey(service, one) : ANY_SLOT,
+    );
+  });
+  return reaches
+    .values()
+    .flatMap((reach) => slots.get(reach === 'slot' ? slotKey(service, task) : ANY_SLOT) ?? []);
+}
+
+/** The tasks of removed services of the same name that may still run. */
+export function formerTasks(view: StateView, service: Service): Task[] {
+  const ids = view.derived(claimIndex).removedNamesakes(service);
+  return ids.flatMap((id) => [...view.tasksOfService(id)]).filter(mayHaveStarted);
+}
+
+function isOnLostNode(view: StateView, task: Task): boolean {
+  return holdsPlace(task) && isLost(view.get('node', task.nodeId));
+}
+
+function allRivals(view: StateView, service: Service, task: Task, reaches = REACHES): Task[] {
+  return [
+    ...rivalsOf(view, view.derived(claimIndex), service, task, reaches),
+    ...earlierTasks(view, service, task, reaches),
+  ];
+}
+
+/** The tasks on lost nodes that `task` may have to wait for. */
+export function lostRivals(view: StateView, service: Service, task: Task): Task[] {
+  return allRivals(view, service, task).filter((one) => isOnLostNode(view, one));
+}
+
+const lastOfService = newMemo<readonly Task[]>();
+
+/** The rival that holds a waiting task back the longest. Those that all replicas have in common are examined once. */
+export function lastRival(view: StateView, service: Service, task: Task): Task | undefined {
+  const endOf = (one: Task): number => goneAt(view, one, { nowMs: Infinity }, task);
+  const lastOf = (rivals: readonly Task[]): Task[] => {
+    const endMs = rivals.reduce((latest, one) => Math.max(latest, endOf(one)), -Infinity);
+    const last = rivals.filter((one) => endOf(one) === endMs);
+    // One on a lost node may need a person.
+    return [...last.filter((one) => isOnLostNode(view, one)), ...last].slice(0, 1);
+  };
+  const volumes = writtenVolumes(task).filter(({ isPerSlot }) => !isPerSlot);
+  const place = volumes.some(({ isLocal }) => isLocal) ? task.nodeId : '';
+  const key = JSON.stringify([service.id, needsProof(view, task), volumes, place]);
+  const common = lastOfService(view, key, () => lastOf(allRivals(view, service, task, ['service'])));
+  const rivals = [...allRivals(view, service, task, ['slot']), ...common];
+  // An update may have made the slot exclusive only now.
+  const before = view.get('task', task.delayedStart?.afterTask ?? '');
+  if (before !== undefined && isExclusive(view, task)) rivals.push(before);
+  return lastOf(rivals).find((one) => endOf(one) > task.meta.updatedAt);
+}
+
+/** The action that records a task on a lost node as given up. */
+export function orphaning({ id, status }: Task, at: number, message: string): Action {
+  return {
+    kind: 'patch-task',
+    id,
+    patch: { status: { ...status, state: 'orphaned', at, message } },
+    expect: null,
+  };
+}
+
+/** Ends the claims on a volume that only a person's word can end: those on lost nodes, or on the one that is named. */
+export function releaseClaims(
+  view: StateView,
+  volume: string,
+  named: string | null,
+  nowMs: number,
+): Action[] {
+  return [...view.derived(claimIndex).holdersOf(claimKeys.volume(volume)).values()]
+    .flatMap((tasks) => [...tasks.values()])
+    .filter((task) => {
+      const node = view.get('node', task.nodeId);
+      const isMeant = [null, task.nodeId, node?.description.hostname].includes(named);
+      return isMeant && holdsPlace(task) && isLost(node) && goneAt(view, task, { nowMs }) === Infinity;
+    })
+    .map((task) => orphaning(task, nowMs, `its claim on volume ${volume} was abandoned`));
+}

@@ -1,0 +1,76 @@
+/** Shows why a task does not stop or does not start. That follows from other tasks, so it is computed for each read. */
+import { isCanary } from '../../../model/canary/status.ts';
+import type { ClusterNode, Task } from '../../../model/objects.ts';
+import { conditionsOf, type TaskCondition, type TaskView } from '../../../model/status/conditions.ts';
+import { isDesired, isHeldBack, mayHaveStarted } from '../../../model/task-state.ts';
+import { isFenced } from '../../../model/workload/exclusivity.ts';
+import { enforcesFence } from '../orchestrator/fencing.ts';
+import { isLost } from '../orchestrator/node-fit.ts';
+import type { StateView } from '../../state/view.ts';
+import { drainHold } from './budgets.ts';
+import { goneAt, isExclusive, lastRival, reachableVolume } from './claims.ts';
+import { recoveryCondition } from './recovery.ts';
+
+export function withHolds(view: StateView, task: TaskView): TaskView {
+  const message = drainHold(view, task);
+  const hold: TaskCondition | null =
+    message === null
+      ? claimCondition(view, task)
+      : { type: 'DrainHeld', reason: 'DisruptionBudget', message };
+  if (hold === null) return task;
+  // Docker's clients know no conditions.
+  const status =
+    hold.type === 'Blocked' && task.status.error === ''
+      ? { ...task.status, error: hold.message }
+      : task.status;
+  // A task that waits for a claim may have had its turn already.
+  const others = conditionsOf(task).filter(({ reason }) => reason !== 'AwaitingTurn');
+  return { ...task, status, conditions: [...others, hold] };
+}
+
+/** What the task waits for because of a claim, and how to go on if that does not end by itself; null if nothing. */
+export function claimCondition(view: StateView, task: Task): TaskCondition | null {
+  const service = isHeldBack(task) ? view.get('service', task.serviceId) : undefined;
+  if (service === undefined) return null;
+  const holder = lastRival(view, service, task);
+  if (holder === undefined) return recoveryCondition(view, task);
+  const node = view.get('node', holder.nodeId);
+  const where = node?.description.hostname ?? 'a removed node';
+  const who = `task ${holder.id.slice(0, 12)}`;
+  const blocked = (message: string): TaskCondition => ({ type: 'Blocked', reason: 'Claimed', message });
+  if (holder.serviceAnnotations.name !== service.spec.name && isDesired(holder))
+    return blocked(`${who} of another service writes its volume; stop that one, or use another volume`);
+  if (isCanary(service, task) && isDesired(holder))
+    return blocked(`no canary can run beside exclusive ${who}; roll back, or update without canaries`);
+  if (!isLost(node) && node?.description.runtimes.includes(holder.spec.runtime) === false)
+    return blocked(
+      `${who} cannot be stopped while the engine on ${where} does not respond; restart that engine`,
+    );
+  if (
+    holder.nodeId === '' ||
+    !isLost(node) ||
+    goneAt(view, holder, { nowMs: task.meta.updatedAt }, task) < Infinity
+  )
+    return { type: 'Waiting', reason: 'AwaitingPredecessor', message: `waiting for ${who} to stop` };
+  const volume = isExclusive(view, holder) && !isFenced(holder.spec) ? reachableVolume(holder) : undefined;
+  const command = volume === undefined ? `node rm ${where}` : `volume abandon ${volume}`;
+  return blocked(`${who} may still run on ${where}; once that machine is off, run "swarmd ${command}"`);
+}
+
+/** What the removal of a node means for the claims on it that no fence ends. */
+export function removalWarnings(view: StateView, node: ClusterNode): string[] {
+  const warnings = new Set<string>();
+  for (const task of view.tasksOfNode(node.id)) {
+    if (!mayHaveStarted(task) || !isExclusive(view, task)) continue;
+    const fact = `${task.serviceAnnotations.name} may still run on ${node.description.hostname}`;
+    const volume = reachableVolume(task);
+    if (isFenced(task.spec)) {
+      if (!enforcesFence(node, task))
+        warnings.add(`${fact}, and now starts elsewhere: turn that machine off at once`);
+    } else if (volume !== undefined)
+      warnings.add(
+        `${fact}, and keeps waiting: once that machine is off, run "swarmd volume abandon ${volume}"`,
+      );
+  }
+  return [...warnings];
+}

@@ -1,0 +1,133 @@
+/**
+ * The only place that stops a task or gives it a successor. Planners ask with a cause, and rules.ts decides.
+ * Invariant: a task is only asked to stop. That it has stopped is for its node to report.
+ */
+import { isCanary } from '../../../model/canary/status.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import { localVolumeSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
+import { isJob } from '../../../model/placement/service-mode.ts';
+import type { OriginReason } from '../../../model/status/task-origin.ts';
+import { compareTaskStates, hasEnded, isDesired } from '../../../model/task-state.ts';
+import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
+import { startsFirst } from '../../../model/workload/rollout-limits.ts';
+import { asPartitioned } from '../orchestrator/identity.ts';
+import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
+import { byCreation, slotKey } from '../orchestrator/slots.ts';
+import type { TaskPatch } from '../../state/actions.ts';
+import { runsOnce } from '../../state/dependency-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { chargedTasks, exceededBudget, spend } from './budgets.ts';
+import { isExclusive } from './claims.ts';
+import { mayRestart } from './restart-policy.ts';
+import { rules, type StopCause } from './rules.ts';
+import { delayAfter, inheritance } from './successor.ts';
+import { addTask, type TaskRequest } from './task-factory.ts';
+
+/** What a stopped task records about its cause. */
+export type StopMarks = Pick<TaskPatch, 'finished' | 'preemptedBy' | 'eviction'>;
+
+/** Asks the task to stop, without a successor. Returns false if a disruption budget holds it. */
+export function stopTask(
+  builder: PlanBuilder,
+  view: StateView,
+  task: Task,
+  cause: StopCause,
+  marks?: StopMarks,
+): boolean {
+  if (rules[cause].isBudgeted) {
+    if (isHeld(builder, view, task, cause)) return false;
+    spend(builder.budgets, view, chargedTasks(view, task, cause));
+  }
+  const desiredState = cause === 'removal' ? 'remove' : 'shutdown';
+  if (marks !== undefined || compareTaskStates(task.desiredState, desiredState) < 0)
+    builder.actions.push({
+      kind: 'patch-task',
+      id: task.id,
+      patch: { desiredState, ...marks },
+      expect: null,
+    });
+  return true;
+}
+
+/** Whether a disruption budget keeps the task from stopping for this cause. */
+export function isHeld(builder: PlanBuilder, view: StateView, task: Task, cause: StopCause): boolean {
+  const tasks = chargedTasks(view, task, cause);
+  if (exceededBudget(builder.budgets, view, tasks) === null) return false;
+  if (tasks.length > 1) builder.blocked.add(task.serviceId);
+  return true;
+}
+
+/** Whether a successor may start while the task still runs. */
+export function mayOverlap(view: StateView, { spec }: Service, task: Task, cause: StopCause): boolean {
+  const { overlap } = rules[cause];
+  if (overlap === 'never' || overlapObstacle(spec) !== null || isExclusive(view, task)) return false;
+  if (!mayRestart(task, cause)) return false;
+  if (overlap === 'if-asked' || startsFirst(spec)) return true;
+  if (localVolumeSources(task.spec).length > 0) return false;
+  const hasPeers = spec.mode.kind === 'replicated' && spec.mode.replicas > 1;
+  return writtenVolumes(task).every(({ isPerSlot }) => hasPeers && !isPerSlot);
+}
+
+export interface Replacement {
+  readonly cause: StopCause;
+  /** What the successor records as its origin. */
+  readonly reason?: OriginReason;
+  /**
+   * Unless it is `stop-first`, the default, the old tasks run on until the planner stops them. `start-first` needs
+   * {@link mayOverlap}. With `place-first` the successor looks for a node meanwhile, but does not start.
+   */
+  readonly order?: 'stop-first' | 'start-first' | 'place-first';
+  readonly marks?: StopMarks;
+  readonly successor?: Partial<Pick<TaskRequest, 'nodeId' | 'movedFrom' | 'update'>>;
+}
+
+/**
+ * Replaces the tasks of one slot, oldest first in `tasks`, by one new task.
+ * @returns the successor; `held` by a budget; or `finished` if the restart policy allows none.
+ */
+export function replaceTasks(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  tasks: readonly Task[],
+  request: Replacement,
+): Task | 'held' | 'finished' {
+  const { cause, marks } = request;
+  const last = tasks.at(-1) as Task;
+  if (!mayRestart(last, cause, isJob(service.spec) || runsOnce(view, service)))
+    return stopTask(builder, view, last, cause, { ...marks, finished: true }) ? 'finished' : 'held';
+  const isBeside =
+    request.order === 'start-first' && tasks.every((task) => mayOverlap(view, service, task, cause));
+  const stopping = isBeside || request.order === 'place-first' ? tasks.filter(hasEnded) : tasks;
+  if (stopping.some((task) => isHeld(builder, view, task, cause))) return 'held';
+  const template = asPartitioned(view, service, last);
+  const successor = addTask(builder, view, template, {
+    ...inheritance(builder, view, template, last, cause, request.reason),
+    ...(!isBeside && delayAfter(builder.context, view, template, tasks, cause)),
+    ...request.successor,
+  });
+  for (const task of stopping) stopTask(builder, view, task, cause, marks);
+  return successor;
+}
+
+/** Takes tasks off their nodes, for a planner that goes by nodes and knows nothing of their slots. */
+export function displaceTasks(
+  builder: PlanBuilder,
+  view: StateView,
+  requests: ReadonlyMap<Task, Replacement>,
+): void {
+  for (const [id, own] of Map.groupBy(requests, ([task]) => task.serviceId)) {
+    const service = view.get('service', id);
+    const isOrchestrated = service !== undefined && !service.pendingDelete && service.launch === undefined;
+    const desired = [...view.tasksOfService(id)].filter(isDesired).sort(byCreation);
+    const slots = Map.groupBy(desired, (task) => service && slotKey(service, task));
+    for (const [task, request] of own) {
+      const slot = slots.get(service && slotKey(service, task)) ?? [];
+      const isMoving = slot.some((one) => one.id === task.movedFrom && !requests.has(one));
+      // The slot has its successor already or keeps its original, and the planner of canaries replaces its own.
+      if (!isOrchestrated || slot.at(-1)?.id !== task.id || isMoving || isCanary(service, task))
+        stopTask(builder, view, task, request.cause, request.marks);
+      else replaceTasks(builder, view, service, [task], request);
+    }
+  }
+}

@@ -1,0 +1,79 @@
+/** Creates tasks. A new task carries its service's spec, or the previous one while dependencies hold an update. */
+import { newId, type NodeId, type TaskId } from '../../../model/ids.ts';
+import type { RestartHistory, Service, Task, TaskStatus, TaskUpdateMark } from '../../../model/objects.ts';
+import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependency-status.ts';
+import type { TaskOrigin } from '../../../model/status/task-origin.ts';
+import { AWAITS_DEPENDENCIES_MESSAGE } from '../../../model/status/texts.ts';
+import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
+import { isJob } from '../../../model/placement/service-mode.ts';
+import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
+import { clusterLevel } from '../../state/feature-levels.ts';
+import type { PlanContext } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { mayMeetClaim } from './claims.ts';
+
+/** The fields that the caller chooses; the rest come from the service. */
+export interface TaskRequest extends Pick<Task, 'awaitsTurn'> {
+  readonly slot: number;
+  /** '' leaves the choice to the scheduler. */
+  readonly nodeId: NodeId | '';
+  readonly delayedStart?: NonNullable<Task['delayedStart']>;
+  readonly restarts?: RestartHistory;
+  readonly update?: TaskUpdateMark;
+  /** The task that this one replaces in a rebalancing move. */
+  readonly movedFrom?: TaskId;
+  readonly origin?: TaskOrigin;
+}
+
+/** The desired state of the service's started tasks. */
+export function runningState(service: Service): 'running' | 'complete' {
+  return isJob(service.spec) ? 'complete' : 'running';
+}
+
+/** Adds a task to the plan. */
+export function addTask(builder: PlanBuilder, view: StateView, service: Service, request: TaskRequest): Task {
+  const object = newTask(view, service, request, builder.context);
+  builder.actions.push({ kind: 'create', table: 'task', object });
+  return object;
+}
+
+/** A task in state NEW, stamped with the plan's time. If it may have to wait, `planStarts` releases it. */
+export function newTask(view: StateView, service: Service, request: TaskRequest, context: PlanContext): Task {
+  const { spec } = service;
+  const template = releasedTemplate(service);
+  const waits = request.delayedStart !== undefined || mayMeetClaim(view, service, template.task);
+  return {
+    id: newId<TaskId>(context.random),
+    meta: { version: 0, createdAt: context.nowMs, updatedAt: context.nowMs },
+    serviceId: service.id,
+    serviceAnnotations: { name: spec.name, labels: spec.labels },
+    spec: template.task,
+    specVersion: template.specVersion,
+    endpointSpec: template.endpoint,
+    status: initialStatus(service, context.nowMs),
+    networks: [],
+    endpointPorts: [],
+    ...(service.jobIteration === undefined ? {} : { jobIteration: service.jobIteration }),
+    desiredState: waits ? 'ready' : runningState(service),
+    ...request,
+    // The slots of a job start at 0, so its slot 1 has the ordinal 1.
+    ...(spec.mode.kind === 'replicated-job' && clusterLevel(view) >= WORKLOADS_LEVEL && { firstOrdinal: 1 }),
+    ...(spec.identity && { firstOrdinal: spec.identity.firstOrdinal ?? 0 }),
+  };
+}
+
+/** The status of a new task. While the service holds new tasks, it says what they wait for, which also holds them. */
+export function initialStatus(service: Service, at: number): TaskStatus {
+  if (!holdsNewTasks(service)) return { state: 'new', at, message: 'created', error: '' };
+  const { message = AWAITS_DEPENDENCIES_MESSAGE, problem = '' } = service.dependencyStatus?.wait ?? {};
+  return { state: 'new', at, message, error: problem };
+}
+
+/** Adds a copy of `first` for another slot. It shares the nested objects, which saves memory with thousands of tasks. */
+export function addTaskLike({ actions, context }: PlanBuilder, first: Task, slot: number): void {
+  actions.push({
+    kind: 'create',
+    table: 'task',
+    object: { ...first, id: newId<TaskId>(context.random), slot },
+  });
+}

@@ -1,0 +1,369 @@
+/**
+ * The filters that a node must pass to receive a task.
+ *
+ * Filters run in the order of {@link filters}; an explanation counts each node under the first one it fails. The
+ * filters that Docker Swarm also has keep its messages.
+ */
+import { type Constraint, constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
+import { engineRequirements, unmetRequirement } from '../../../model/placement/engine-requirements.ts';
+import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../../model/images/reference.ts';
+import type { Task } from '../../../model/objects.ts';
+import { platformMatches } from '../../../model/placement/platform.ts';
+import { hasEngineRuntime, newerTaskSetting } from '../../../model/placement/worker-requirements.ts';
+import { containersOf, earlySidecars, isPod } from '../../../model/pod.ts';
+import { HOST_IPS_LEVEL, isBound } from '../../../model/network/port-addresses.ts';
+import { claimFits, isEmptyClaim, resourceClaim } from '../../../model/placement/resource-claims.ts';
+import { localVolumes } from '../../../model/placement/local-volumes.ts';
+import { type FilterName, filterPhrases as phrases } from '../../../model/status/texts.ts';
+import { reportedLevel } from '../../state/feature-levels.ts';
+import type { PreparedTerm } from './affinity.ts';
+import type { PreparedLimit } from './limits.ts';
+import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
+import { enforcementProblem } from '../../../model/network/policy-members.ts';
+import { isRequired, type NetworkPolicy } from '../../../model/workload/network-policy.ts';
+import { SHARING_LEVEL } from '../../../model/placement/sharing.ts';
+import { ROUTES_LEVEL } from '../../../model/routes/route.ts';
+import { unpublishedPorts } from '../../../model/routes/task-ports.ts';
+import { requiredConstraints } from '../../../model/placement/requirements.ts';
+import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
+import { barringTaint, matchesExclusive, type Taint, taintText } from '../../../model/workload/taints.ts';
+
+/** Whether a node passes a filter, for the task that the check was prepared for. */
+export type NodeCheck = (info: NodeInfo) => boolean;
+
+/** What filters need to know of the cluster. */
+export interface FilterInputs {
+  /** The affinity terms that apply to the task. */
+  readonly terms?: readonly PreparedTerm[];
+  /** The nodes that its volumes restrict it to. */
+  readonly holders?: ReadonlySet<NodeInfo> | undefined;
+  /** That of the task's service, as it is now. */
+  readonly policy?: NetworkPolicy | undefined;
+  /** @see SchedulingContext.newerObjectOf */
+  readonly newerObject?: string | undefined;
+  /** The distinct taints of all nodes. */
+  readonly taints?: readonly Taint[];
+  readonly replicaLimits?: readonly PreparedLimit[];
+  readonly spreadLimits?: readonly PreparedLimit[];
+}
+
+/** One placement requirement. */
+export interface Filter {
+  readonly name: FilterName;
+  /** Returns the check for this task, or null if the filter does not apply to it. */
+  prepare(task: Task, inputs?: FilterInputs): NodeCheck | null;
+  /** Describes the rejection of `count` nodes (at least 1). */
+  explain(count: number, task: Task, inputs?: FilterInputs): string;
+  /** Describes the rejection of one node, where that depends on other nodes. */
+  describe?(info: NodeInfo, task: Task, inputs: FilterInputs): string;
+}
+
+export function nodesText(count: number): string {
+  return count === 1 ? '1 node' : `${count} nodes`;
+}
+
+const readyFilter: Filter = {
+  name: 'ready',
+  prepare: () => (info) => info.takesTasks,
+  explain: (count) => `${nodesText(count)} ${phrases.ready}`,
+};
+
+const runtimeFilter: Filter = {
+  name: 'runtime',
+  prepare: (task) => (info) => info.node.description.runtimes.includes(task.spec.runtime),
+  explain: (count, task) => `runtime ${task.spec.runtime} ${phrases.runtime} ${nodesText(count)}`,
+};
+
+/** A worker that predates pods would silently run only the main container, or wait for a sidecar to exit. */
+const podFilter: Filter = {
+  name: 'pods',
+  prepare: ({ spec }) => {
+    if (!isPod(spec)) return null;
+    const ability = earlySidecars(spec).length > 0 ? 'runsEarlySidecars' : 'runsPods';
+    return (info) => info.node.description[ability] === true;
+  },
+  explain: (count) => `swarmd is ${phrases.pods} and sidecars on ${nodesText(count)}`,
+};
+
+/** An older worker would ignore `hostIps` and publish the port on every address. */
+const hostIpFilter: Filter = {
+  name: 'host-ips',
+  prepare: ({ endpointPorts }) =>
+    endpointPorts.some(isBound) ? ({ node }) => reportedLevel(node) >= HOST_IPS_LEVEL : null,
+  explain: (count) => `swarmd is ${phrases['host-ips']} on ${nodesText(count)}`,
+};
+
+const tooOldFor = (name: string | undefined): string => `has a swarmd that is too old for ${name}`;
+
+/** An older worker would stop the task with requests in flight. */
+const routesFilter: Filter = {
+  name: 'settings',
+  prepare: ({ endpointSpec }) =>
+    endpointSpec === undefined || unpublishedPorts(endpointSpec).length === 0
+      ? null
+      : ({ node }) => reportedLevel(node) >= ROUTES_LEVEL,
+  explain: (count) => `a route ${phrases.settings} on ${nodesText(count)}`,
+  describe: () => tooOldFor('a route'),
+};
+
+/** An older worker would ignore the setting. */
+const settingsFilter: Filter = {
+  name: 'settings',
+  prepare: ({ spec, endpointPorts }) => {
+    const setting = newerTaskSetting(spec, endpointPorts);
+    return setting === undefined ? null : ({ node }) => reportedLevel(node) >= setting.level;
+  },
+  explain: (count, { spec, endpointPorts }) =>
+    `${newerTaskSetting(spec, endpointPorts)?.name} ${phrases.settings} on ${nodesText(count)}`,
+  describe: (_info, { spec, endpointPorts }) => tooOldFor(newerTaskSetting(spec, endpointPorts)?.name),
+};
+
+/** An older worker would not resolve the selector service's names, or fail to expand the template. */
+const newerObjectFilter: Filter = {
+  name: 'settings',
+  prepare: (_task, { newerObject } = {}) =>
+    newerObject === undefined ? null : ({ node }) => reportedLevel(node) >= WORKLOADS_LEVEL,
+  explain: (count, _task, { newerObject = 'a setting' } = {}) =>
+    `${newerObject} ${phrases.settings} on ${nodesText(count)}`,
+  describe: (_info, _task, { newerObject }) => tooOldFor(newerObject),
+};
+
+const policyFilter: Filter = {
+  name: 'network-policy',
+  prepare: (_task, { policy } = {}) =>
+    isRequired(policy) ? ({ node }) => enforcementProblem(node.description) === null : null,
+  explain: (count) => `${phrases['network-policy']} on ${nodesText(count)}`,
+  describe: ({ node }) => `${phrases['network-policy']}: ${enforcementProblem(node.description)}`,
+};
+
+const engineRuntimeFilter: Filter = {
+  name: 'engine-runtime',
+  prepare: ({ spec: { engineRuntime } }) =>
+    engineRuntime === undefined
+      ? null
+      : ({ node }) => hasEngineRuntime(node.description.engineRuntimes, engineRuntime),
+  explain: (count, { spec }) => `${phrases['engine-runtime']} ${spec.engineRuntime} on ${nodesText(count)}`,
+};
+
+/** An older worker would ignore `shares` and start the task with namespaces and volumes of its own. */
+const sharingFilter: Filter = {
+  name: 'sharing',
+  prepare: ({ spec }) =>
+    spec.shares === undefined ? null : ({ node }) => reportedLevel(node) >= SHARING_LEVEL,
+  explain: (count) => `swarmd is ${phrases.sharing} on ${nodesText(count)}`,
+};
+
+/** An older worker would ask a registry for the image. */
+const clusterImageFilter: Filter = {
+  name: 'cluster-images',
+  prepare: ({ spec }) =>
+    clusterDigestsOf(spec).length > 0 ? ({ node }) => reportedLevel(node) >= CLUSTER_IMAGES_LEVEL : null,
+  explain: (count) => `swarmd is ${phrases['cluster-images']} on ${nodesText(count)}`,
+};
+
+const engineFilter: Filter = {
+  name: 'engine',
+  prepare(task) {
+    const needs = engineRequirements(task.spec);
+    if (needs.length === 0) return null;
+    const fewer = engineRequirements(task.spec, true);
+    return ({ node: { description } }) =>
+      unmetRequirement(description.mountsSubpaths ? fewer : needs, description.engineVersion) === undefined;
+  },
+  explain(count, task) {
+    const newest = engineRequirements(task.spec).toSorted((a, b) => b.major - a.major)[0];
+    return `${phrases.engine} ${newest?.major} (needed for ${newest?.what}) on ${nodesText(count)}`;
+  },
+};
+
+const resourceFilter: Filter = {
+  name: 'resources',
+  prepare(task) {
+    const claim = resourceClaim(task);
+    return isEmptyClaim(claim) ? null : (info) => claimFits(info.available, claim);
+  },
+  explain: (count) => `${phrases.resources} on ${nodesText(count)}`,
+};
+
+/** Plugin names with and without the `:latest` tag are one plugin. */
+function plainPluginName(name: string): string {
+  return name.endsWith(':latest') ? name.slice(0, -':latest'.length) : name;
+}
+
+function offersPlugin(info: NodeInfo, type: string, name: string): boolean {
+  return info.node.description.plugins.some(
+    (plugin) => plugin.type === type && plainPluginName(plugin.name) === plainPluginName(name),
+  );
+}
+
+const pluginFilter: Filter = {
+  name: 'plugins',
+  prepare(task) {
+    const mounts = containersOf(task.spec).flatMap((container) => container.mounts);
+    const volumeDrivers = mounts.flatMap((mount) => {
+      const driver = mount.type === 'volume' ? (mount.volume?.driver ?? '') : '';
+      return driver === '' || driver === 'local' ? [] : [driver];
+    });
+    const logDriver = task.spec.logDriver?.name ?? '';
+    const needsLog = logDriver !== '' && logDriver !== 'none';
+    if (volumeDrivers.length === 0 && !needsLog) return null;
+    return (info) => {
+      // An engine that lists no plugins (or no log plugins) may still have them.
+      const { plugins } = info.node.description;
+      if (plugins.length === 0) return true;
+      if (!volumeDrivers.every((driver) => offersPlugin(info, 'Volume', driver))) return false;
+      if (!needsLog || !plugins.some((plugin) => plugin.type === 'Log')) return true;
+      return offersPlugin(info, 'Log', logDriver);
+    };
+  },
+  explain: (count) => `${phrases.plugins} on ${nodesText(count)}`,
+};
+
+const constraintFilter: Filter = {
+  name: 'constraints',
+  prepare(task) {
+    const parsed = requiredConstraints(task.spec.placement);
+    // Specs are validated on write. If a constraint is invalid anyway, match no node rather than all.
+    if (!parsed.ok) return () => false;
+    return parsed.value.length === 0 ? null : (info) => constraintsHold(parsed.value, info.node);
+  },
+  explain: (count) => `${phrases.constraints} on ${nodesText(count)}`,
+};
+
+const taintFilter: Filter = {
+  name: 'taints',
+  prepare({ spec: { placement } }, { taints = [] } = {}) {
+    const { tolerations } = placement;
+    const isExclusive = matchesExclusive(taints, tolerations);
+    if (!isExclusive && barringTaint(taints, tolerations) === undefined) return null;
+    return ({ node: { spec } }) =>
+      barringTaint(spec.taints, tolerations) === undefined &&
+      (!isExclusive || matchesExclusive(spec.taints, tolerations));
+  },
+  explain: (count) => `${nodesText(count)} ${phrases.taints}`,
+  describe({ node }, { spec }) {
+    const taint = barringTaint(node.spec.taints, spec.placement.tolerations);
+    return taint === undefined
+      ? 'lacks the taint of an exclusive toleration'
+      : `has the taint ${taintText(taint)}`;
+  },
+};
+
+function limitFilter(name: FilterName, list: 'replicaLimits' | 'spreadLimits'): Filter {
+  return {
+    name,
+    prepare: (_task, { [list]: limits = [] } = {}) =>
+      limits.length === 0 ? null : (info) => limits.every((limit) => limit.holds(info)),
+    explain: (count) => `${phrases[name]} on ${nodesText(count)}`,
+    describe: (info, _task, { [list]: limits = [] }) =>
+      limits.flatMap((limit) => (limit.holds(info) ? [] : limit.describe(info))).join('; '),
+  };
+}
+
+const platformFilter: Filter = {
+  name: 'platform',
+  prepare(task) {
+    const { platforms } = task.spec.placement;
+    if (platforms.length === 0) return null;
+    return (info) => platforms.some((wanted) => platformMatches(wanted, info.node.description.platform));
+  },
+  explain: (count) => `${phrases.platform} on ${nodesText(count)}`,
+};
+
+const hostPortFilter: Filter = {
+  name: 'host-port',
+  prepare(task) {
+    const keys = hostPortKeys(task);
+    return keys.length === 0 ? null : (info) => keys.every((key) => !info.hostPorts.has(key));
+  },
+  explain: (count) => `${phrases['host-port']} on ${nodesText(count)}`,
+};
+
+const maxReplicasFilter: Filter = {
+  name: 'max-replicas',
+  prepare(task) {
+    const limit = task.spec.placement.maxReplicasPerNode;
+    return limit === 0 ? null : (info) => tasksOf(info, task.serviceId) < limit;
+  },
+  explain: () => `${phrases['max-replicas']} exceed`,
+};
+
+const affinityFilter: Filter = {
+  name: 'affinity',
+  prepare(_task, { terms = [] } = {}) {
+    const required = terms.filter(({ term }) => term.required);
+    return required.length === 0 ? null : (info) => required.every((term) => term.holds(info));
+  },
+  explain: (count) => `${phrases.affinity} on ${nodesText(count)}`,
+};
+
+/** Keeps a task on the nodes that hold the data of its local volumes (volume-affinity.ts). */
+const volumeFilter: Filter = {
+  name: 'volumes',
+  prepare: (_task, { holders } = {}) => (holders === undefined ? null : (info) => holders.has(info)),
+  explain(count, task) {
+    const names = localVolumes(task).map(({ name }) => name);
+    return `${phrases.volumes} ${names.join(', ')} on ${nodesText(count)}`;
+  },
+};
+
+/** Every filter, in the order nodes are checked. */
+export const filters: readonly Filter[] = [
+  readyFilter,
+  runtimeFilter,
+  podFilter,
+  hostIpFilter,
+  clusterImageFilter,
+  settingsFilter,
+  routesFilter,
+  newerObjectFilter,
+  policyFilter,
+  sharingFilter,
+  engineFilter,
+  engineRuntimeFilter,
+  resourceFilter,
+  pluginFilter,
+  constraintFilter,
+  taintFilter,
+  platformFilter,
+  hostPortFilter,
+  maxReplicasFilter,
+  limitFilter('replica-limit', 'replicaLimits'),
+  limitFilter('spread-limit', 'spreadLimits'),
+  affinityFilter,
+  volumeFilter,
+];
+
+/** Filters whose result is the same for all nodes of a class, except those that an affinity term singles out. */
+export const classFilters: ReadonlySet<Filter> = new Set([
+  taintFilter,
+  runtimeFilter,
+  podFilter,
+  engineFilter,
+  engineRuntimeFilter,
+  pluginFilter,
+  platformFilter,
+  affinityFilter,
+]);
+
+/** Filters that decide which nodes a spread limit waits for: those that could run the task if they had room. */
+export const eligibilityFilters: readonly Filter[] = [
+  readyFilter,
+  runtimeFilter,
+  constraintFilter,
+  taintFilter,
+  platformFilter,
+];
+
+/** The constraints that must hold, with the alternatives as one of them; empty if any is invalid. */
+export function requiredOf({ spec }: Task): readonly Constraint[] {
+  const parsed = requiredConstraints(spec.placement);
+  return parsed.ok ? parsed.value : [];
+}
+
+/** Parses constraints; empty if any is invalid. */
+export function constraintsOf(texts: readonly string[]): readonly Constraint[] {
+  if (texts.length === 0) return [];
+  const parsed = parseConstraints(texts);
+  return parsed.ok ? parsed.value : [];
+}

@@ -1,0 +1,47 @@
+/** When the pending tasks of a gang may be placed, and why they are not (ADR 85). */
+import type { Task } from '../../../model/objects.ts';
+import { AWAITS_GANG_MESSAGE } from '../../../model/status/texts.ts';
+import { isGang } from '../../../model/workload/jobs.ts';
+import type { PlanContext } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+
+const KEY_PREFIX = 'gang/';
+
+/** The key under which all pending tasks of the task's gang are one group; null if its service is no gang. */
+export function gangKey(view: StateView, { serviceId }: Task): string | null {
+  const service = view.get('service', serviceId);
+  if (service === undefined || !isGang(service.spec)) return null;
+  return `${KEY_PREFIX}${serviceId}/${service.specVersion}`;
+}
+
+export function isGangKey(key: string): boolean {
+  return key.startsWith(KEY_PREFIX);
+}
+
+/** Why the gang cannot be placed yet: the status for its pending tasks, or '' if the wait is too short for one. Else null. */
+export function gangWait(view: StateView, context: PlanContext, pending: readonly Task[]): string | null {
+  const service = view.get('service', (pending[0] as Task).serviceId);
+  if (service?.spec.mode.kind !== 'replicated-job') return '';
+  const iteration = service.jobIteration ?? 0;
+  const slots = new Set<number>();
+  for (const task of view.tasksOfService(service.id)) {
+    const isCompleted = task.status.state === 'complete' && task.desiredState !== 'remove';
+    if (isCompleted && (task.jobIteration ?? 0) === iteration) slots.add(task.slot);
+  }
+  for (const task of pending) {
+    // A replacement is `ready` during its restart delay, and until its predecessor has stopped.
+    if (task.desiredState === 'ready') return AWAITS_GANG_MESSAGE;
+    if ((task.jobIteration ?? 0) !== iteration) return '';
+    slots.add(task.slot);
+  }
+  for (let slot = 0; slot < service.spec.mode.totalCompletions; slot++)
+    if (!slots.has(slot)) return AWAITS_GANG_MESSAGE;
+  // Specs and addresses are committed first, so that the size of the assignments does not depend on them.
+  const { committedIndex = Infinity } = context;
+  return pending.some(({ meta }) => meta.version > committedIndex) ? '' : null;
+}
+
+/** Whether only freed capacity can make the gang fit. With an affinity, the placement of another task can too. */
+export function needsFreedCapacity({ spec }: Task): boolean {
+  return spec.placement.affinities?.some(({ kind, required }) => required && kind === 'affinity') !== true;
+}

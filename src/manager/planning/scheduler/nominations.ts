@@ -1,0 +1,66 @@
+/**
+ * Nominations: a task that waits for others to stop records their node in its status, and each plan keeps that room
+ * from the tasks of its own and of lower priorities. The victims are chosen in ../preemption.
+ */
+import type { Task, TaskStatus } from '../../../model/objects.ts';
+import { AWAITS_ROOM_MESSAGE, HELD_BY_BUDGET } from '../../../model/status/texts.ts';
+import type { Action } from '../../state/actions.ts';
+import type { PlanContext } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import type { NodeInfo } from './node-info.ts';
+import type { ClusterUsage } from './usage.ts';
+
+/** Tasks of one spec that no node accepts. */
+export interface RoomRequest {
+  readonly tasks: readonly Task[];
+  /** The nodes that their volumes restrict them to. */
+  readonly holders: ReadonlySet<NodeInfo> | undefined;
+}
+
+export interface Room {
+  /** The tasks that will fit, with their nodes. */
+  readonly nodes: ReadonlyMap<Task, NodeInfo>;
+  /** They stop and replace the victims. */
+  readonly actions: readonly Action[];
+  /** Whether there would be more room without disruption budgets. */
+  readonly isHeldByBudget: boolean;
+}
+
+/**
+ * Makes room for tasks of one service. Returns null if they may not preempt.
+ * @param isGang whether room is of use only if there is some for all of them.
+ */
+export type Preempt = (requests: readonly RoomRequest[], isGang: boolean) => Room | null;
+
+/** Starts the preemptions of one plan. */
+export type PreemptionPlanner = (view: StateView, context: PlanContext) => Preempt;
+
+/** Takes the room that these tasks are nominated for, or gives it back, until the plan ends. Returns their number. */
+export function holdRoom(usage: ClusterUsage, tasks: readonly Task[], how: 'place' | 'displace'): number {
+  let count = 0;
+  for (const task of tasks) {
+    const { nominatedNodeId } = task.status;
+    const info = nominatedNodeId === undefined ? undefined : usage.get(nominatedNodeId);
+    if (info === undefined) continue;
+    usage[how](info, task);
+    count++;
+  }
+  return count;
+}
+
+/** The action that nominates the task for the node, unless it is already. */
+export function nomination({ id, meta, status }: Task, { node }: NodeInfo, nowMs: number): Action[] {
+  if (status.nominatedNodeId === node.id) return [];
+  const message = `${AWAITS_ROOM_MESSAGE} on ${node.description.hostname}`;
+  const patch = { status: { ...status, at: nowMs, message, error: '', nominatedNodeId: node.id } };
+  return [{ kind: 'patch-task', id, expect: meta.version, patch }];
+}
+
+export function withoutNomination({ nominatedNodeId: _nodeId, ...status }: TaskStatus): TaskStatus {
+  return status;
+}
+
+/** The scheduler's refusal, with what keeps the task from preempting. */
+export function withObstacle(refusal: string, room: Room | null | undefined): string {
+  return room?.isHeldByBudget === true ? refusal.replace(/\)$/, `; ${HELD_BY_BUDGET})`) : refusal;
+}

@@ -1,0 +1,168 @@
+/** Prepares the filters and preferences of a group of tasks once, to evaluate them for many nodes. */
+import type { Task } from '../../../model/objects.ts';
+import { unschedulableText } from '../../../model/status/texts.ts';
+import { untolerated } from '../../../model/workload/taints.ts';
+import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
+import {
+  classFilters,
+  constraintsOf,
+  eligibilityFilters,
+  type Filter,
+  type FilterInputs,
+  filters,
+  type NodeCheck,
+  requiredOf,
+} from './filters.ts';
+import { type PreparedLimit, prepareReplicaLimit, prepareSpreadLimit } from './limits.ts';
+import type { NodeInfo } from './node-info.ts';
+
+/** The filters and preferences of one task, prepared once and evaluated for many nodes. */
+export interface Pipeline {
+  accepts(info: NodeInfo): boolean;
+  /** Like `accepts`, without the spread limits, which a node may meet again after a placement elsewhere. */
+  mayAccept(info: NodeInfo): boolean;
+  /** Like `accepts`, without resources and host ports, which other tasks can give up. */
+  suits(info: NodeInfo): boolean;
+  /** Whether constraints, platforms or taints are likely to reject whole classes. */
+  readonly isSelective: boolean;
+  /** Whether the result for a node depends on the tasks of other nodes. */
+  readonly isCoupled: boolean;
+  /** Given a node that is not singled out: whether all such nodes of its class are rejected. */
+  rejectsClass(info: NodeInfo): boolean;
+  /** Counts the preferred constraints and affinities that a node does not meet. Null if the task has none. */
+  readonly unmet: ((info: NodeInfo) => number) | null;
+  /** The affinity terms. If there are any, placing one task can change where others may go. */
+  readonly terms: readonly PreparedTerm[];
+  /** Records that such a task was placed. Returns true if that changes the result for other nodes. */
+  placed(info: NodeInfo): boolean;
+  /** Explains why no node accepts the task: `no suitable node (...)`, most frequent reason first. */
+  explain(nodes: Iterable<NodeInfo>): string;
+  /** The filters the node does not pass, in order. */
+  failedFilters(info: NodeInfo): readonly Filter[];
+  /** Why the node fails this filter, if the filter can say more than its explanation. */
+  describe(filter: Filter, info: NodeInfo): string | undefined;
+}
+
+/** Prepares the filters for a task, or a group of tasks with the same spec. For `replaced` see {@link prepareTerms}. */
+export function preparePipeline(
+  task: Task,
+  context: SchedulingContext,
+  replaced?: ReadonlyMap<string, number>,
+  holders?: ReadonlySet<NodeInfo>,
+): Pipeline {
+  const terms = prepareTerms(task, context, replaced);
+  const own = terms.filter((term) => term.isOwn);
+  const { taints } = context;
+  const replicaLimits = (task.spec.placement.replicaLimits ?? []).map((one) =>
+    prepareReplicaLimit(one, task, context),
+  );
+  // A task returns to its data whatever the skew: it can run nowhere else.
+  const spreadLimits = holders === undefined ? prepareSpread(task, context, replaced) : [];
+  const limits = [...replicaLimits, ...spreadLimits];
+  const policy = context.service(task.serviceId)?.spec.networkPolicy;
+  const newerObject = context.newerObjectOf(task);
+  const inputs: FilterInputs = { policy, newerObject, terms, holders, taints, replicaLimits, spreadLimits };
+  const active: ActiveFilter[] = [];
+  for (const filter of filters) {
+    const check = filter.prepare(task, inputs);
+    if (check !== null) active.push({ filter, check });
+  }
+  const accepts = allOf(active);
+  let suits: NodeCheck | undefined;
+  return {
+    accepts,
+    suits: (info) => {
+      suits ??= allOf(
+        active.filter(({ filter }) => filter.name !== 'resources' && filter.name !== 'host-port'),
+      );
+      return suits(info);
+    },
+    mayAccept:
+      spreadLimits.length === 0
+        ? accepts
+        : allOf(active.filter(({ filter }) => filter.name !== 'spread-limit')),
+    isSelective: active.some(({ filter }) => ['constraints', 'platform', 'taints'].includes(filter.name)),
+    isCoupled: terms.length + limits.length > 0,
+    rejectsClass: (info) =>
+      active.some(({ filter, check }) => classFilters.has(filter) && !check(info)) ||
+      requiredOf(task).some((one) => !one.identifiesNode && !one.holds(info.node)),
+    unmet: preparePreferences(task, inputs),
+    terms,
+    placed: (info) => {
+      for (const limit of limits) limit.placed(info);
+      let changed = false;
+      for (const term of own) if (term.placed(info)) changed = true;
+      return changed;
+    },
+    explain: (nodes) => explainNodes(active, nodes, task, inputs),
+    failedFilters: (info) => active.flatMap(({ filter, check }) => (check(info) ? [] : [filter])),
+    describe: (filter, info) => filter.describe?.(info, task, inputs),
+  };
+}
+
+function allOf(active: readonly ActiveFilter[]): NodeCheck {
+  const checks = active.map((entry) => entry.check);
+  return (info) => {
+    for (const check of checks) if (!check(info)) return false;
+    return true;
+  };
+}
+
+function prepareSpread(
+  task: Task,
+  context: SchedulingContext,
+  replaced?: ReadonlyMap<string, number>,
+): PreparedLimit[] {
+  const { spreadLimits = [] } = task.spec.placement;
+  if (spreadLimits.length === 0) return [];
+  const checks = eligibilityFilters.flatMap(
+    (filter) => filter.prepare(task, { taints: context.taints }) ?? [],
+  );
+  const eligible = context.nodes.filter((info) => checks.every((check) => check(info)));
+  return spreadLimits.map((limit) => prepareSpreadLimit(limit, task, context, eligible, replaced));
+}
+
+function preparePreferences(task: Task, { terms = [], taints = [] }: FilterInputs): Pipeline['unmet'] {
+  const { preferredConstraints = [], tolerations } = task.spec.placement;
+  if (terms.length + preferredConstraints.length + taints.length === 0) return null;
+  const hasSoftTaints = untolerated(taints, tolerations).some(
+    ({ effect }) => effect === 'prefer-no-schedule',
+  );
+  const preferred = terms.filter(({ term }) => !term.required);
+  const preferences = [
+    ...preferred.map((term) => term.holds),
+    ...(hasSoftTaints
+      ? [({ node }: NodeInfo) => untolerated(node.spec.taints, tolerations).length === 0]
+      : []),
+    ...constraintsOf(preferredConstraints).map(
+      (constraint) => (info: NodeInfo) => constraint.holds(info.node),
+    ),
+  ];
+  if (preferences.length === 0) return null;
+  return (info) => {
+    let unmet = 0;
+    for (const isMet of preferences) if (!isMet(info)) unmet++;
+    return unmet;
+  };
+}
+
+type ActiveFilter = { readonly filter: Filter; readonly check: NodeCheck };
+
+function explainNodes(
+  active: readonly ActiveFilter[],
+  nodes: Iterable<NodeInfo>,
+  task: Task,
+  inputs: FilterInputs,
+): string {
+  const counts = active.map(() => 0);
+  for (const info of nodes) {
+    const failed = active.findIndex(({ check }) => !check(info));
+    if (failed >= 0) counts[failed] = (counts[failed] ?? 0) + 1;
+  }
+  const reasons = active
+    .map(({ filter }, index) => ({ filter, count: counts[index] ?? 0 }))
+    .filter(({ count }) => count > 0)
+    .toSorted((a, b) => b.count - a.count)
+    .map(({ filter, count }) => filter.explain(count, task, inputs));
+  return unschedulableText(reasons);
+}

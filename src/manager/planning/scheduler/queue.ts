@@ -1,0 +1,81 @@
+/** The order in which pending tasks are placed: by priority, then in groups, the oldest first. */
+import type { ServiceId } from '../../../model/ids.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import { providerNames } from '../../../model/placement/sharing.ts';
+import { priorityOf } from '../../../model/workload/priority.ts';
+import { priorityIndex } from './priority-index.ts';
+import { groupSpec, sharerIndex } from '../../state/sharer-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { gangKey } from './gangs.ts';
+import { versionKey } from './node-info.ts';
+import { hasKnownVolumes } from './volume-affinity.ts';
+
+/** The priority of a service's tasks. Services that share with each other run together, so all have the highest of theirs. */
+export function effectivePriority(view: StateView, id: ServiceId): number {
+  const service = view.get('service', id);
+  const sharers = view.derived(sharerIndex);
+  if (service === undefined || sharers.isEmpty || !sharers.includes(service)) return priorityOf(service);
+  const linked = new Set<Service>([service]);
+  for (const one of linked) {
+    for (const sharer of sharers.sharersOf(one.spec.name)) linked.add(sharer);
+    for (const name of providerNames(groupSpec(one))) linked.add(view.byName('service', name) ?? one);
+  }
+  return linked.values().reduce((highest, one) => Math.max(highest, priorityOf(one)), -Infinity);
+}
+
+/** Splits the tasks by priority, the highest first. */
+export function byPriority(view: StateView, tasks: Iterable<Task>): Iterable<Task>[] {
+  if (view.derived(priorityIndex).isUniform) return [tasks];
+  const known = new Map<ServiceId, number>();
+  const tiers = Map.groupBy(tasks, ({ serviceId }) =>
+    known.getOrInsertComputed(serviceId, () => effectivePriority(view, serviceId)),
+  );
+  return [...tiers].sort(([a], [b]) => b - a).map(([, tier]) => tier);
+}
+
+type Groups = ReadonlyMap<string, Task[]>;
+
+/**
+ * Groups tasks by service and spec version, since these pass the same filters. The oldest group comes first.
+ * @param joinsGangs a gang is one group, whatever the versions and volumes of its tasks.
+ */
+export function groupTasks(
+  view: StateView,
+  tasks: Iterable<Task>,
+  joinsGangs = true,
+): { readonly preassigned: Groups; readonly free: Groups } {
+  const preassigned = new Map<string, Task[]>();
+  const free = new Map<string, Task[]>();
+  let last: Task | undefined;
+  let version = '';
+  let gang: string | null = null;
+  for (const task of tasks) {
+    // A service's tasks are adjacent. Reusing the key string avoids hashing a new one for each task.
+    if (task.serviceId !== last?.serviceId || task.specVersion !== last.specVersion)
+      version = versionKey(task);
+    if (joinsGangs && task.serviceId !== last?.serviceId) gang = gangKey(view, task);
+    last = task;
+    const groups = task.nodeId === '' ? free : preassigned;
+    // A slot with its own volume data is scheduled separately.
+    const key = gang ?? (hasKnownVolumes(view, task) ? `${version}/${task.slot}` : version);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [task]);
+    else group.push(task);
+  }
+  return { preassigned: inOrder(preassigned), free: inOrder(free) };
+}
+
+/** Sorts groups and tasks, so that placement does not depend on the table's insertion order. */
+function inOrder(groups: Map<string, Task[]>): Groups {
+  for (const tasks of groups.values()) {
+    if (tasks.length > 1) tasks.sort((a, b) => a.slot - b.slot || (a.id < b.id ? -1 : 1));
+  }
+  if (groups.size < 2) return groups;
+  const ages = [...groups].map(([key, tasks]) => {
+    let createdAt = Infinity;
+    for (const task of tasks) createdAt = Math.min(createdAt, task.meta.createdAt);
+    return { key, tasks, createdAt };
+  });
+  ages.sort((a, b) => a.createdAt - b.createdAt || (a.key < b.key ? -1 : 1));
+  return new Map(ages.map(({ key, tasks }) => [key, tasks]));
+}

@@ -1,0 +1,239 @@
+/**
+ * Ranks nodes for a group of tasks: a tree with one level per spread preference and a heap in each branch.
+ *
+ * The tree is built once per group and updated after each placement, in O(log nodes). A branch's `tasks` counts the
+ * service's tasks on all its nodes, including rejected ones. Nodes compare by:
+ * 1. recent failures of this version, from {@link FAILURES_MIN} on;
+ * 2. unmet preferences;
+ * 3. the strategy's scores;
+ * 4. id.
+ */
+import { spreadValue } from '../../../model/placement/constraint.ts';
+import type { ServiceId } from '../../../model/ids.ts';
+import type { PlacementStrategy } from '../../../model/spec.ts';
+import {
+  compareIds,
+  loadScore,
+  recentFailures,
+  reservationScore,
+  tasksOf,
+  type NodeInfo,
+} from './node-info.ts';
+
+/** With this many recent failures of a service version, a node is ranked last for it. */
+export const FAILURES_MIN = 5;
+
+/** The inputs of a ranking. */
+export interface RankedGroup {
+  readonly serviceId: ServiceId;
+  readonly version: string;
+  /** Spread keys, outermost first. */
+  readonly keys: readonly string[];
+  readonly strategy: PlacementStrategy;
+  readonly nowMs: number;
+  readonly accepts: (info: NodeInfo) => boolean;
+  /** A further check, made when a node is the best one, whose result changes with placements on other nodes. */
+  readonly admits?: ((info: NodeInfo) => boolean) | undefined;
+  /** Counts the preferred constraints and affinities that a node does not meet. Null if there are none. */
+  readonly unmet: ((info: NodeInfo) => number) | null;
+  /** Tasks of the service to ignore, counted by node id (see replaced.ts). */
+  readonly replaced?: ReadonlyMap<string, number>;
+}
+
+/** Chooses the node for each next task of a group. */
+export interface Ranking {
+  /** The best node left, or null when none has room. */
+  best(): NodeInfo | null;
+  /** Records that a task was placed on the `best` node. `fits`: whether that node accepts another. */
+  placed(fits: boolean): void;
+  /** Rebuilds the ranking after a placement that affected other nodes, through an affinity. */
+  othersChanged(): void;
+}
+
+/** The nodes that a ranking has to compare. */
+export interface Shortlist {
+  /** Includes every node with tasks of the service. */
+  readonly nodes: readonly NodeInfo[];
+  /**
+   * The next candidate after a node that was just used: accepted, in the same branch, and no better than that node was.
+   */
+  successor(used: NodeInfo): NodeInfo | undefined;
+}
+
+interface Candidate {
+  readonly info: NodeInfo;
+  readonly faults: number;
+  unmet: number;
+  first: number;
+  second: number;
+}
+
+interface Branch {
+  /** Active tasks of the service in this subtree. */
+  tasks: number;
+  best: Candidate | null;
+  /** Branches that still have room; null at a leaf. */
+  readonly children: Branch[] | null;
+  readonly candidates: Candidate[];
+}
+
+function compare(a: Candidate, b: Candidate): number {
+  return (
+    a.faults - b.faults ||
+    a.unmet - b.unmet ||
+    a.first - b.first ||
+    a.second - b.second ||
+    compareIds(a.info, b.info)
+  );
+}
+
+/** Prefers the branch with fewer tasks, then the one with the better node, so that load evens out. */
+function compareBranches(a: Branch, b: Branch): number {
+  return a.tasks - b.tasks || compare(a.best as Candidate, b.best as Candidate);
+}
+
+function replacedOn(info: NodeInfo, { replaced }: RankedGroup): number {
+  return replaced === undefined || replaced.size === 0 ? 0 : (replaced.get(info.node.id) ?? 0);
+}
+
+/** Recomputes the candidate's sort key. */
+function measure(candidate: Candidate, group: RankedGroup): Candidate {
+  const { serviceId, strategy, unmet } = group;
+  const { info } = candidate;
+  const replaced = replacedOn(info, group);
+  if (unmet !== null) candidate.unmet = unmet(info);
+  candidate.first =
+    strategy === 'spread' ? tasksOf(info, serviceId) - replaced : reservationScore(info, strategy);
+  candidate.second = loadScore(info, strategy, replaced);
+  return candidate;
+}
+
+function candidateOf(info: NodeInfo, group: RankedGroup): Candidate {
+  const failures = recentFailures(info, group.version, group.nowMs);
+  const faults = failures >= FAILURES_MIN ? failures : 0;
+  return measure({ info, faults, unmet: 0, first: 0, second: 0 }, group);
+}
+
+type Order<T> = (a: T, b: T) => number;
+
+function siftDown<T>(heap: T[], start: number, order: Order<T>): void {
+  let at = start;
+  const item = heap[at] as T;
+  for (;;) {
+    let child = 2 * at + 1;
+    if (child >= heap.length) break;
+    if (child + 1 < heap.length && order(heap[child + 1] as T, heap[child] as T) < 0) child++;
+    if (order(item, heap[child] as T) <= 0) break;
+    heap[at] = heap[child] as T;
+    at = child;
+  }
+  heap[at] = item;
+}
+
+function heapify<T>(heap: T[], order: Order<T>): T[] {
+  for (let at = (heap.length >> 1) - 1; at >= 0; at--) siftDown(heap, at, order);
+  return heap;
+}
+
+function removeTop<T>(heap: T[], order: Order<T>): void {
+  const last = heap.pop();
+  if (heap.length === 0 || last === undefined) return;
+  heap[0] = last;
+  siftDown(heap, 0, order);
+}
+
+function insert<T>(heap: T[], item: T, order: Order<T>): void {
+  let at = heap.push(item) - 1;
+  while (at > 0) {
+    const above = (at - 1) >> 1;
+    if (order(heap[above] as T, item) <= 0) break;
+    heap[at] = heap[above] as T;
+    at = above;
+  }
+  heap[at] = item;
+}
+
+/** Builds the tree. Only accepted nodes become candidates, and branches without candidates are pruned. */
+function buildTree(nodes: readonly NodeInfo[], keys: readonly string[], group: RankedGroup): Branch {
+  let tasks = 0;
+  const [key, ...rest] = keys;
+  if (key === undefined) {
+    const candidates: Candidate[] = [];
+    for (const info of nodes) {
+      tasks += tasksOf(info, group.serviceId) - replacedOn(info, group);
+      if (group.accepts(info)) candidates.push(candidateOf(info, group));
+    }
+    heapify(candidates, compare);
+    return { tasks, best: candidates[0] ?? null, children: null, candidates };
+  }
+  const children: Branch[] = [];
+  for (const part of Map.groupBy(nodes, (info) => spreadValue(key, info.node)).values()) {
+    const branch = buildTree(part, rest, group);
+    tasks += branch.tasks;
+    if (branch.best !== null) children.push(branch);
+  }
+  heapify(children, compareBranches);
+  return { tasks, best: children[0]?.best ?? null, children, candidates: [] };
+}
+
+/** Updates the path to the best node after `added` tasks were placed on it. `next` is added to that node's leaf. */
+function updatePath(
+  branch: Branch,
+  added: 0 | 1,
+  fits: boolean,
+  next: NodeInfo | undefined,
+  group: RankedGroup,
+): void {
+  branch.tasks += added;
+  const { children, candidates } = branch;
+  if (children === null) {
+    if (fits) {
+      measure(candidates[0] as Candidate, group);
+      siftDown(candidates, 0, compare);
+    } else removeTop(candidates, compare);
+    if (next !== undefined) insert(candidates, candidateOf(next, group), compare);
+    branch.best = candidates[0] ?? null;
+    return;
+  }
+  const child = children[0] as Branch;
+  updatePath(child, added, fits, next, group);
+  if (child.best === null) removeTop(children, compareBranches);
+  else siftDown(children, 0, compareBranches);
+  branch.best = children[0]?.best ?? null;
+}
+
+/** Ranks a shortlist that is extended on demand. `list` is called again after `othersChanged`. */
+export function rankSome(list: () => Shortlist, group: RankedGroup): Ranking {
+  let shortlist = list();
+  let root = buildTree(shortlist.nodes, group.keys, group);
+  /** Nodes that were not admitted leave the tree. `stale`: a task was placed since, so they may be admitted now. */
+  let skipped: 'none' | 'some' | 'stale' = 'none';
+  const rebuild = (): void => {
+    shortlist = list();
+    root = buildTree(shortlist.nodes, group.keys, group);
+    skipped = 'none';
+  };
+  const best = (): NodeInfo | null => {
+    for (let top = root.best; top !== null; top = root.best) {
+      if (group.admits?.(top.info) !== false) return top.info;
+      updatePath(root, 0, false, shortlist.successor(top.info), group);
+      if (skipped === 'none') skipped = 'some';
+    }
+    if (skipped !== 'stale') return null;
+    rebuild();
+    return best();
+  };
+  return {
+    best,
+    placed(fits) {
+      updatePath(root, 1, fits, shortlist.successor((root.best as Candidate).info), group);
+      if (skipped === 'some') skipped = 'stale';
+    },
+    othersChanged: rebuild,
+  };
+}
+
+/** Ranks all nodes at once. */
+export function rankAll(nodes: readonly NodeInfo[], group: RankedGroup): Ranking {
+  return rankSome(() => ({ nodes, successor: () => undefined }), group);
+}

@@ -1,0 +1,69 @@
+/**
+ * Tasks that an update or a drain will stop for their replacements.
+ *
+ * Filters count them, because they still hold resources. Ranking ignores them: it aims at the final distribution, and
+ * would otherwise steer each new task away from the very node that is about to become empty.
+ */
+import { tally } from '../../../base/tally.ts';
+import type { ServiceId, TaskId } from '../../../model/ids.ts';
+import type { Task } from '../../../model/objects.ts';
+import { foundNoNode, holdsPlace, isDesired } from '../../../model/task-state.ts';
+import type { PlanContext } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { preparePipeline } from './pipeline.ts';
+import { clusterUsage } from './usage.ts';
+import { volumeBinding } from './volume-affinity.ts';
+import { startsFirst } from '../../../model/workload/rollout-limits.ts';
+
+/** Counts the service's tasks that are being replaced, by node id. Skips the task `without`. */
+export function replacedTasks(
+  view: StateView,
+  serviceId: ServiceId,
+  without?: TaskId,
+): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>();
+  const service = view.get('service', serviceId);
+  if (service?.spec.mode.kind !== 'replicated') return counts;
+  const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
+  if (!isUpdating && !startsFirst(service.spec)) return counts;
+  const active = [...view.tasksOfService(serviceId)].filter(isDesired);
+  const renewed = new Set(
+    active.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),
+  );
+  for (const task of active) {
+    const isOld = task.specVersion !== service.specVersion && renewed.has(task.slot);
+    const isDrained = view.get('node', task.nodeId)?.spec.availability === 'drain';
+    if ((isOld || isDrained) && holdsPlace(task) && task.id !== without) tally(counts, task.nodeId, 1);
+  }
+  return counts;
+}
+
+/**
+ * Whether a node passes the filters for `task`.
+ * @param gone a task that was tentatively displaced. Only the nodes that this can affect are tried.
+ */
+export function fitsNow(view: StateView, task: Task, context: PlanContext, gone?: Task): boolean {
+  const usage = view.derived(clusterUsage);
+  const isSpread = task.spec.placement.spreadLimits !== undefined;
+  const replaced = isSpread ? replacedTasks(view, task.serviceId, gone?.id) : undefined;
+  const pipeline = preparePipeline(task, usage, replaced, volumeBinding(view, task, context)?.nodes);
+  const isAnywhere = task.nodeId === '' && (gone === undefined || pipeline.isCoupled);
+  const nodes = isAnywhere ? usage.nodes : [usage.get((gone ?? task).nodeId)];
+  return nodes.some((info) => info !== undefined && pipeline.accepts(info));
+}
+
+/** Whether `task` is unschedulable now but would pass the filters if `old` were gone. */
+export function blocksReplacement(view: StateView, old: Task, task: Task, context: PlanContext): boolean {
+  if (!foundNoNode(task) || !holdsPlace(old)) return false;
+  const usage = view.derived(clusterUsage);
+  const home = usage.get(old.nodeId);
+  if (home === undefined) return false;
+  return (
+    usage.attempt(() => {
+      usage.displace(home, old);
+      return fitsNow(view, task, context, old);
+    }) &&
+    // The task's error may be older than the room that another task has just left.
+    !fitsNow(view, task, context)
+  );
+}

@@ -1,0 +1,163 @@
+/**
+ * Tells, before a task is stopped, whether a node could take the successor.
+ * Invariant: tasks that are going to leave are no obstacle, so two services can swap their nodes or ports.
+ */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import type { ServiceId } from '../../../model/ids.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import { constraintsHold } from '../../../model/placement/constraint.ts';
+import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { releasedTemplate } from '../../../model/status/dependency-status.ts';
+import { holdsPlace, isDesired, isLive } from '../../../model/task-state.ts';
+import { priorityOf } from '../../../model/workload/priority.ts';
+import type { PlanTime } from '../../state/planner.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { type Filter, requiredOf } from './filters.ts';
+import { domainOf } from './limits.ts';
+import { hostPortKeys, type NodeInfo } from './node-info.ts';
+import { preparePipeline } from './pipeline.ts';
+import { effectivePriority } from './queue.ts';
+import { clusterUsage } from './usage.ts';
+import { volumeBinding } from './volume-affinity.ts';
+
+/** What a task of the service's spec in the slot of `old` would look like. */
+export function draftSuccessor(service: Service, old: Task, nowMs: number): Task {
+  const { task: spec, specVersion, endpoint: endpointSpec } = releasedTemplate(service);
+  const { genericResources: _claimed, genericNames: _names, ...slot } = old;
+  return {
+    ...slot,
+    meta: { ...old.meta, createdAt: nowMs },
+    spec,
+    specVersion,
+    endpointSpec,
+    endpointPorts: endpointSpec.ports,
+    nodeId: isGlobal(service) ? old.nodeId : '',
+    ...(service.spec.identity && { firstOrdinal: service.spec.identity.firstOrdinal ?? 0 }),
+  };
+}
+
+/** Whether a node could take the {@link draftSuccessor}, once the service's old tasks are gone. */
+export function couldPlace(
+  { context, placeable }: { readonly context: PlanTime; readonly placeable: Map<string, boolean> },
+  view: StateView,
+  service: Service,
+  task: Task,
+): boolean {
+  const usage = view.derived(clusterUsage);
+  if (task.nodeId !== '') {
+    const home = usage.get(task.nodeId);
+    return home !== undefined && fitCheck(view, service, task)(home);
+  }
+  const holders = volumeBinding(view, task, context)?.nodes;
+  if (holders !== undefined) return holders.values().some(fitCheck(view, service, task, holders));
+  return placeable.getOrInsertComputed(`${service.id} ${task.specVersion}`, () =>
+    usage.nodes.some(fitCheck(view, service, task)),
+  );
+}
+
+/** Whether one node could take a group of tasks that share. Those in `replaced` need a successor even on their own node. */
+export function couldPlaceGroup(
+  view: StateView,
+  time: PlanTime,
+  group: readonly Task[],
+  replaced: readonly Task[],
+): boolean {
+  const usage = view.derived(clusterUsage);
+  const members = group.flatMap((old) => {
+    const service = view.get('service', old.serviceId);
+    if (service?.spec.mode.kind !== 'replicated' || service.pendingDelete) return [];
+    // Its update may take it out of the group.
+    if (!view.derived(sharerIndex).includes(service)) return [];
+    const task = draftSuccessor(service, old, time.nowMs);
+    return {
+      old,
+      task,
+      fits: fitCheck(view, service, task, volumeBinding(view, task, time)?.nodes, replaced),
+    };
+  });
+  const takesAll = (info: NodeInfo): boolean =>
+    members.every(({ old, task, fits }) => {
+      if (old.nodeId === info.node.id && !replaced.includes(old)) return true;
+      if (!fits(info)) return false;
+      usage.place(info, task);
+      return true;
+    });
+  return usage.nodes.some((info) => usage.attempt(() => takesAll(info)));
+}
+
+/** Places the tasks on one node, within the caller's `attempt`; false if none takes them all. */
+export function reserveRoom(view: StateView, time: PlanTime, group: readonly Task[]): boolean {
+  const usage = view.derived(clusterUsage);
+  const checks = group.map((task) => ({
+    task,
+    pipeline: preparePipeline(
+      task,
+      usage,
+      undefined,
+      volumeBinding(view, { ...task, nodeId: '' }, time)?.nodes,
+    ),
+  }));
+  const target = usage.nodes.find((info) =>
+    usage.attempt(() =>
+      checks.every(({ task, pipeline }) => {
+        const fits = pipeline.accepts(info);
+        if (fits) usage.place(info, task);
+        return fits;
+      }),
+    ),
+  );
+  if (target !== undefined) for (const task of group) usage.place(target, task);
+  return target !== undefined;
+}
+
+function fitCheck(
+  view: StateView,
+  service: Service,
+  task: Task,
+  holders?: ReadonlySet<NodeInfo>,
+  leaving: readonly Task[] = [],
+): (info: NodeInfo) => boolean {
+  const usage = view.derived(clusterUsage);
+  const pipeline = preparePipeline(task, usage, undefined, holders);
+  const { replicaLimits = [], spreadLimits = [] } = task.spec.placement;
+  const isMoving = (id: ServiceId): boolean =>
+    [...view.tasksOfService(id)].some((one) => isLive(one) && givesUpPlace(view, one));
+  const terms = pipeline.terms.filter(
+    ({ term, isOwn, services }) =>
+      term.required && !isOwn && !(term.kind === 'anti-affinity' && services.values().some(isMoving)),
+  );
+  // What counts the service's own tasks changes in the course of the update.
+  const obstaclesOn = (info: NodeInfo): Filter[] =>
+    pipeline.failedFilters(info).filter(({ name }) => {
+      if (name === 'affinity') return terms.some(({ holds }) => !holds(info));
+      if (name === 'replica-limit') return replicaLimits.some(({ key }) => domainOf(key, info) === '');
+      if (name === 'spread-limit') return spreadLimits.some(({ key }) => domainOf(key, info) === '');
+      return name !== 'max-replicas';
+    });
+  const mayYield = (one: Task): boolean => {
+    if (!isDesired(one) || leaving.includes(one)) return true;
+    if (one.serviceId === service.id) return one.specVersion !== task.specVersion;
+    const isLower = effectivePriority(view, one.serviceId) < priorityOf(service);
+    return (isLower && service.spec.preemption !== 'never') || givesUpPlace(view, one);
+  };
+  return (info) => {
+    const obstacles = obstaclesOn(info);
+    if (obstacles.length === 0) return true;
+    if (obstacles.some(({ name }) => name !== 'resources' && name !== 'host-port')) return false;
+    return usage.attempt(() => {
+      for (const one of view.tasksOfNode(info.node.id))
+        if (holdsPlace(one) && mayYield(one)) usage.displace(info, one);
+      return obstaclesOn(info).length === 0;
+    });
+  };
+}
+
+/** Whether an update of the task's service takes it off its node or its host ports. */
+function givesUpPlace(view: StateView, task: Task): boolean {
+  const [service, node] = [view.get('service', task.serviceId), view.get('node', task.nodeId)];
+  if (service === undefined || node === undefined || service.specVersion === task.specVersion) return false;
+  if (service.updateStatus?.state.endsWith('paused') === true) return false;
+  const next = draftSuccessor(service, task, task.meta.createdAt);
+  return !constraintsHold(requiredOf(next), node) || !deepEqual(hostPortKeys(task), hostPortKeys(next));
+}

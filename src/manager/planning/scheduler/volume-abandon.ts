@@ -1,0 +1,84 @@
+/**
+ * Gives up the data of a local volume on one node, so that its tasks may start on an empty one. Nothing is deleted.
+ * Invariant: it covers only the data that is recorded now. What the next task writes is protected again.
+ */
+import { ok, refuse, type Result } from '../../../base/result.ts';
+import { type ClusterNode, isNodeUp, type Task, type VolumeLocation } from '../../../model/objects.ts';
+import { localVolumes, removedId, volumeName } from '../../../model/placement/local-volumes.ts';
+import { compareTaskStates, isLive } from '../../../model/task-state.ts';
+import type { Action } from '../../state/actions.ts';
+import type { StateView } from '../../state/view.ts';
+import { holderOf, locatesData, recordedVolumes } from './volume-data.ts';
+import { reportsVolume } from '../../state/volume-index.ts';
+import { recordEmptyStart, retireRecord } from './volume-records.ts';
+
+/** The volume on one machine. */
+interface Copy {
+  readonly nodeId: string;
+  readonly hostname: string;
+  /** Undefined while the node is down, and once it is removed. */
+  readonly reachable: ClusterNode | undefined;
+  readonly records: readonly VolumeLocation[];
+  /** The tasks that mount it on a reachable node. */
+  readonly users: readonly Task[];
+}
+
+function copiesOf(view: StateView, name: string): Copy[] {
+  const all = [...view.all('volume')].filter((one) => volumeName(one) === name && locatesData(view, one));
+  return [...Map.groupBy(all, (one) => holderOf(view, one)?.id ?? one.nodeId)].map(([nodeId, records]) => {
+    const node = view.get('node', nodeId);
+    const reachable = node !== undefined && isNodeUp(node) ? node : undefined;
+    const tasks = reachable === undefined ? [] : [...view.tasksOfNode(nodeId)];
+    const users = tasks.filter((task) => localVolumes(task).some((one) => one.name === name));
+    return {
+      nodeId,
+      hostname: node?.description.hostname ?? records[0]?.removedFrom ?? nodeId,
+      reachable,
+      records,
+      users,
+    };
+  });
+}
+
+function writerOf({ users }: Copy): Task | undefined {
+  return users.find(({ status }) => status.state === 'starting' || status.state === 'running');
+}
+
+/**
+ * No actions if no such data is recorded.
+ * @param node a host name or id. Without it, the volume must be on one node, or out of reach on exactly one.
+ */
+export function planAbandonment(view: StateView, name: string, node: string | null): Result<Action[]> {
+  const copies = copiesOf(view, name).filter(({ nodeId, hostname }) =>
+    [null, nodeId, hostname].includes(node),
+  );
+  const lost = copies.filter(
+    (one) =>
+      one.reachable === undefined || (!reportsVolume(one.reachable, name) && writerOf(one) === undefined),
+  );
+  const meant = lost.length > 0 ? lost : copies;
+  const [copy] = meant;
+  if (copy === undefined) return ok([]);
+  if (meant.length > 1) {
+    const names = meant.map(({ hostname, nodeId }) => `${hostname} (${nodeId})`).toSorted();
+    return refuse(
+      `volume ${name} ${lost.length > 0 ? 'is out of reach' : 'has data'} on ${meant.length} nodes; choose one with --node: ${names.slice(0, 10).join(', ')}`,
+    );
+  }
+  const { hostname, records, users } = copy;
+  const writer = writerOf(copy)?.serviceAnnotations.name;
+  if (writer !== undefined)
+    return refuse(`volume ${name} is in use by ${writer} on node ${hostname}; stop that service first`);
+  // A task that waits on the node for the volume is not placed again, so it gets its new record here.
+  const waiting = users.filter((task) => isLive(task) && compareTaskStates(task.status.state, 'ready') < 0);
+  const superseded = new Set(records.map(({ id }) => removedId(id)));
+  const actions = records.flatMap((record): Action[] => {
+    // The slot's current record takes the place of the one from before a rejoin.
+    if (superseded.has(record.id)) return [];
+    const task = waiting.find((one) => recordedVolumes(view, one).some(({ id }) => id === record.id));
+    return task === undefined
+      ? retireRecord(view, record, { removedFrom: hostname, abandoned: true })
+      : [recordEmptyStart(record, task)];
+  });
+  return ok(actions);
+}

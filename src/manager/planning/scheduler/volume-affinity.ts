@@ -1,0 +1,247 @@
+/**
+ * Restricts a task to the nodes that hold its local volumes, and decides how long it waits for them (ADR 33).
+ *
+ * - A node that has the task's data and passes the filters gets the task.
+ * - The wait counts from the task's creation, so a new leader continues it.
+ * - The affinity is read from the service, so a change also applies to tasks that are already waiting.
+ */
+import { constraintsHold } from '../../../model/placement/constraint.ts';
+import {
+  abandonAdvice,
+  deletedVolumeText,
+  type LocalVolume,
+  localVolumes,
+  locationId,
+  removedId,
+  sharesLocalVolume,
+  VOLUME_WAIT_MS,
+  volumeName,
+} from '../../../model/placement/local-volumes.ts';
+import { isNodeUp, type Task, type VolumeLocation } from '../../../model/objects.ts';
+import { holdsPlace, isDesired } from '../../../model/task-state.ts';
+import type { PlanTime } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { constraintsOf, requiredOf } from './filters.ts';
+import { preparePipeline } from './pipeline.ts';
+import { type NodeInfo, tasksOf } from './node-info.ts';
+import { clusterUsage } from './usage.ts';
+import { holderOf, isDeleted, placedAt, requiredData } from './volume-data.ts';
+import { isRejoined, volumeIndex } from '../../state/volume-index.ts';
+
+/** The nodes that a task is currently restricted to. */
+export interface VolumeBinding {
+  /** The volumes that cause the restriction. */
+  readonly names: readonly string[];
+  /** The nodes that hold their data. */
+  readonly holders: readonly NodeInfo[];
+  /** The holders that have all the data. Empty if required volumes are on different nodes, or on none. */
+  readonly nodes: ReadonlySet<NodeInfo>;
+  /** When the task stops waiting; null: never. */
+  readonly untilMs: number | null;
+  /** For required data: what the task waits for, and how to go on. */
+  readonly reason?: string;
+}
+
+/** A volume, its location record and the node that holds it now. */
+interface Home {
+  readonly volume: LocalVolume;
+  readonly record: VolumeLocation;
+  readonly info: NodeInfo;
+}
+
+function holderInfo(view: StateView, record: VolumeLocation): NodeInfo | undefined {
+  return view.derived(clusterUsage).get(holderOf(view, record)?.id ?? '');
+}
+
+/** The task's own recorded volumes, the most recently placed first. */
+export function homesOf(view: StateView, task: Task): readonly Home[] {
+  const homes = localVolumes(task).flatMap((volume): Home[] => {
+    const record = view.get('volume', volume.id);
+    const info = record && holderInfo(view, record);
+    return record === undefined || info === undefined ? [] : [{ volume, record, info }];
+  });
+  return homes.sort((a, b) => placedAt(b.record) - placedAt(a.record));
+}
+
+/** Whether the placement of the task may differ from that of the other tasks of its service. */
+export function hasKnownVolumes(view: StateView, task: Task): boolean {
+  return localVolumes(task).some(({ name, isPerSlot }) => isPerSlot || view.derived(volumeIndex).has(name));
+}
+
+/** The task's restriction at this time; null if it may go anywhere. Tasks of global services are never restricted. */
+export function volumeBinding(view: StateView, task: Task, time: PlanTime): VolumeBinding | null {
+  if (!hasKnownVolumes(view, task)) return null;
+  const { mode, task: spec = task.spec } = view.get('service', task.serviceId)?.spec ?? {};
+  if (mode?.kind === 'global' || mode?.kind === 'global-job') return null;
+  const volumes = localVolumes(task);
+  const search = { view, task, time, isRequired: spec.placement.volumeAffinity === 'required' };
+  const required = volumes.flatMap((volume) => requiredData(view, task, volume) ?? []);
+  if (required.length > 0) return bindRequired(search, required);
+  // A job, such as a backup, follows the data of the service it works on.
+  const shared = mode?.kind === 'replicated-job' ? bindToOtherServices(search, true) : null;
+  if (shared !== null) return shared;
+  const homes = homesOf(view, task);
+  const [home] = homes;
+  if (home !== undefined) return bindPreferred(search, home, homes) ?? bindToOtherServices(search, false);
+  // Further replicas that share a volume name are expected to get their own copies.
+  const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
+  const mayWait = !isGivenUp && (task.slot <= 1 || volumes.some(({ isPerSlot }) => isPerSlot));
+  return bindToOtherServices(search, mayWait) ?? bindToReporters(search, mayWait);
+}
+
+interface Search {
+  readonly view: StateView;
+  readonly task: Task;
+  readonly time: PlanTime;
+  readonly isRequired: boolean;
+}
+
+function bindRequired(search: Search, records: readonly VolumeLocation[]): VolumeBinding {
+  const holders = [...new Set(records.flatMap((record) => holderInfo(search.view, record) ?? []))];
+  const [loss] = records.flatMap((record) => lossOf(search, record) ?? []);
+  const nodes = new Set(holders.length === 1 && loss === undefined ? holders : []);
+  const binding = { names: records.map(volumeName), holders, nodes, untilMs: null };
+  // Giving up data is no advice for a node that is merely full.
+  if (loss === undefined && [...nodes].some(({ takesTasks }) => takesTasks)) return binding;
+  return { ...binding, reason: loss ?? `${describeWait(binding)}; ${abandonAdvice(binding.names)}` };
+}
+
+/** Why no node of the cluster has the record's data; null if one has. */
+function lossOf({ view, task, time }: Search, record: VolumeLocation): string | null {
+  const [name, node] = [volumeName(record), holderOf(view, record)];
+  if (node === undefined) {
+    const rejoined = [...view.all('node')].find((one) => isRejoined(record, one));
+    if (rejoined !== undefined)
+      return `waiting for volume ${name}, without which node ${rejoined.description.hostname} has rejoined: restore it there or, ${abandonAdvice([name])}`;
+    return `waiting for node ${record.removedFrom ?? record.nodeId}, which has volume ${name} and was removed: join it again or, ${abandonAdvice([name])}`;
+  }
+  // The report of a node that is down may be older than the volume, and an engine that is away is missing from it.
+  const isReported = isNodeUp(node) && node.description.runtimes.includes(task.spec.runtime);
+  return isReported && isDeleted(record, node, time.nowMs)
+    ? deletedVolumeText(name, `node ${node.description.hostname}`)
+    : null;
+}
+
+function bindPreferred(search: Search, { info, record }: Home, homes: readonly Home[]): VolumeBinding | null {
+  const { view, task, time } = search;
+  const names = homes.filter((home) => home.info === info).map(({ volume }) => volume.name);
+  const binding = { names, holders: [info], nodes: new Set([info]), untilMs: deadline(task, time) };
+  // A new constraint that excludes the node is a request to move. A node that lost a label is not.
+  const added = task.spec.placement.constraints.filter((one) => !record.user?.constraints.includes(one));
+  if (!constraintsHold(constraintsOf(added), info.node)) return null;
+  if (time.nowMs < binding.untilMs || canTake(search, binding.holders)) return binding;
+  // The node is only busy until the predecessor has stopped, so wait without a deadline.
+  return info.takesTasks && stoppingUser(view, task, info) !== undefined
+    ? { ...binding, untilMs: null }
+    : null;
+}
+
+/** Binds to the data of other services that use the same volume name, preferring the same slot. */
+function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | null {
+  const { view, task } = search;
+  const found = localVolumes(task).flatMap(({ name }) =>
+    view
+      .derived(volumeIndex)
+      .records(name)
+      .flatMap((record) => {
+        const { user } = record;
+        if (user === undefined || user.service === task.serviceAnnotations.name) return [];
+        const info = destinationOf(view, record) ?? holderInfo(view, record);
+        if (info === undefined || !isCandidate(task, info)) return [];
+        const mode = view.byName('service', user.service)?.spec.mode.kind;
+        const sameSlot = view.get('volume', locationId(name, user.service, Math.max(1, task.slot)));
+        const rank = (mode === 'replicated' ? 0 : 2) + (sameSlot?.nodeId === record.nodeId ? 0 : 1);
+        return [{ name, info, rank }];
+      }),
+  );
+  const best = found.reduce((lowest, { rank }) => Math.min(lowest, rank), Infinity);
+  return bindToCopies(
+    search,
+    found.filter(({ rank }) => rank === best),
+    mayWait,
+  );
+}
+
+/** The node on which a record's task is about to start without its data. */
+function destinationOf(view: StateView, { displaced }: VolumeLocation): NodeInfo | undefined {
+  const task = view.get('task', displaced?.taskId ?? '') ?? null;
+  return holdsPlace(task) && isDesired(task) ? view.derived(clusterUsage).get(task.nodeId) : undefined;
+}
+
+/**
+ * Binds to volumes that nodes report but no record covers: created manually, by another orchestrator, or before a
+ * rejoin.
+ */
+function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null {
+  const { view, task } = search;
+  const usage = view.derived(clusterUsage);
+  const found = localVolumes(task).flatMap(({ name, id }) => {
+    // Attempts that never started leave empty volumes behind.
+    if (view.get('volume', id)?.unused === true) return [];
+    const reporters = view.derived(volumeIndex).reporters.get(name);
+    return reporters.flatMap((node) => {
+      const info = usage.get(node.id);
+      return info !== undefined && isCandidate(task, info) ? [{ name, info }] : [];
+    });
+  });
+  return bindToCopies(search, found, mayWait);
+}
+
+/** Replicas that share a name still spread: each takes a copy that no other one uses. */
+function isCandidate(task: Task, info: NodeInfo): boolean {
+  if (tasksOf(info, task.serviceId) > 0 && task.slot > 1) return false;
+  return constraintsHold(requiredOf(task), info.node);
+}
+
+/**
+ * Binds to data that is not the task's own. Unless it is required, the task waits only while all its nodes are
+ * unavailable.
+ */
+function bindToCopies(
+  search: Search,
+  copies: readonly { readonly name: string; readonly info: NodeInfo }[],
+  mayWait: boolean,
+): VolumeBinding | null {
+  if (copies.length === 0) return null;
+  const { task, time, isRequired } = search;
+  const nodes = new Set(copies.map(({ info }) => info));
+  const holders = [...nodes];
+  const untilMs = isRequired ? null : deadline(task, time);
+  const isAway = holders.every(({ takesTasks }) => !takesTasks);
+  const waits = mayWait && (untilMs === null || (isAway && time.nowMs < untilMs));
+  if (!waits && !canTake(search, holders)) return null;
+  return { names: [...new Set(copies.map(({ name }) => name))], holders, nodes, untilMs };
+}
+
+function canTake({ view, task }: Search, nodes: readonly NodeInfo[]): boolean {
+  const pipeline = preparePipeline(task, view.derived(clusterUsage));
+  return nodes.some((info) => pipeline.accepts(info));
+}
+
+/** A jump of the leader's clock restarts the wait: ending it early would lose data. */
+function deadline({ meta }: Task, { nowMs, steadySinceMs = -Infinity }: PlanTime): number {
+  const isAhead = meta.createdAt > nowMs + VOLUME_WAIT_MS && steadySinceMs > -Infinity;
+  return VOLUME_WAIT_MS + (isAhead ? steadySinceMs : Math.max(meta.createdAt, steadySinceMs));
+}
+
+/** An earlier task of the slot that is stopping and may still write to the task's volumes on this node. */
+export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except = ''): Task | undefined {
+  if (localVolumes(task).length === 0) return undefined;
+  for (const old of view.tasksOfNode(info.node.id)) {
+    if (old.slot !== task.slot || old.id === except || isDesired(old) || !holdsPlace(old)) continue;
+    // By name: a service may be created again while its former tasks are stopping.
+    if (old.serviceAnnotations.name === task.serviceAnnotations.name && sharesLocalVolume(task, old))
+      return old;
+  }
+  return undefined;
+}
+
+/** Describes what a restricted task is waiting for. */
+export function describeWait({ names, holders, nodes, untilMs, reason }: VolumeBinding): string {
+  if (reason !== undefined) return reason;
+  const hosts = holders.map(({ node }) => node.description.hostname).toSorted();
+  const volumes = `volume ${names.join(', ')}`;
+  if (nodes.size === 0) return `${volumes} must be on one node, but are on ${hosts.join(' and ')}`;
+  const limit = untilMs === null ? '' : ` up to ${VOLUME_WAIT_MS / 60_000} minutes`;
+  return `waiting${limit} for node ${hosts.slice(0, 3).join(' or ')}, which has ${volumes}`;
+}

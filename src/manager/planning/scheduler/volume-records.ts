@@ -1,0 +1,320 @@
+/**
+ * Maintains the records of where local volumes are.
+ *
+ * - A record moves to another node only after a task has started there, so a failed attempt loses no location.
+ * - Only a task newer than the recorded one moves it.
+ * - A task that is placed away from its data is recorded together with that placement.
+ */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import { NEW_META } from '../../../model/meta.ts';
+import {
+  isPerNodeRecord,
+  isRequiredData,
+  type LocalVolume,
+  localVolumes,
+  localVolumeSources,
+  locationId,
+  removedId,
+  volumeName,
+} from '../../../model/placement/local-volumes.ts';
+import {
+  type ClusterNode,
+  isNodeUp,
+  type Service,
+  stateSince,
+  type Task,
+  type VolumeLocation,
+} from '../../../model/objects.ts';
+import { isLive } from '../../../model/task-state.ts';
+import type { Action } from '../../state/actions.ts';
+import { type Plan, type PlanContext, servicesOf } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import {
+  holderOf,
+  isDeleted,
+  isInForce,
+  isRequiredBy,
+  locatesData,
+  ownerOf,
+  placedAt,
+  recordedVolumes,
+  requiredData,
+} from './volume-data.ts';
+import { currentHolder, existingVolumes, reportsVolume, volumeIndex } from '../../state/volume-index.ts';
+import { constraintsHold } from '../../../model/placement/constraint.ts';
+import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { waitingTasks } from '../../state/waiting-tasks.ts';
+import { requiredOf } from './filters.ts';
+
+function write(before: VolumeLocation | undefined, object: VolumeLocation): Action {
+  return before === undefined
+    ? { kind: 'create', table: 'volume', object }
+    : { kind: 'update', table: 'volume', object, expect: before.meta.version };
+}
+
+function userOf(task: Task): NonNullable<VolumeLocation['user']> {
+  return {
+    taskId: task.id,
+    service: task.serviceAnnotations.name,
+    slot: task.slot,
+    createdAt: task.meta.createdAt,
+    constraints: task.spec.placement.constraints,
+  };
+}
+
+function recordOf(view: StateView, volume: LocalVolume, task: Task, nodeId: NodeId): VolumeLocation {
+  const record = { id: volume.id, meta: NEW_META, nodeId, name: volume.name, user: userOf(task) };
+  const service = view.get('service', task.serviceId);
+  if (service === undefined) return record;
+  if (isRequiredBy(view, service, record)) return { ...record, required: true };
+  // The data stays required if this record takes over from the slot's earlier one, or from a service that is gone.
+  const former = requiredData(view, task, volume);
+  return {
+    ...record,
+    required: former !== undefined && (ownerOf(view, former) ?? service).id === service.id,
+  };
+}
+
+function displacement(task: Task, nodeId: NodeId, warning: string): NonNullable<VolumeLocation['displaced']> {
+  return {
+    taskId: task.id,
+    serviceId: task.serviceId,
+    service: task.serviceAnnotations.name,
+    nodeId,
+    warning,
+  };
+}
+
+/** Lets a task that is already on the record's node recreate the volume. */
+export function recordEmptyStart(record: VolumeLocation, task: Task): Action {
+  const nodeId = task.nodeId as NodeId;
+  const warning = `starts on an empty volume ${volumeName(record)}; its data was abandoned`;
+  return write(record, {
+    ...record,
+    nodeId,
+    user: userOf(task),
+    unused: true,
+    displaced: displacement(task, nodeId, warning),
+  });
+}
+
+/** The record changes for placing a task on a node. */
+export function recordPlacement(view: StateView, task: Task, node: ClusterNode, nowMs: number): Action[] {
+  return localVolumes(task).flatMap((volume) => {
+    const before = view.get('volume', volume.id);
+    const isKept = before !== undefined && isInForce(view, before);
+    const hasData = before === undefined && reportsVolume(node, volume.name);
+    const record = isKept
+      ? before
+      : { ...recordOf(view, volume, task, node.id), ...(hasData ? {} : { unused: true as const }) };
+    const warning = missingData(view, task, volume, node, nowMs);
+    if (warning === null) return isKept ? [] : [write(before, record)];
+    return [write(before, { ...record, displaced: displacement(task, node.id, warning) })];
+  });
+}
+
+/** A warning if a task on `node` will not see the volume's existing data; otherwise null. */
+function missingData(
+  view: StateView,
+  task: Task,
+  { id, name }: LocalVolume,
+  node: ClusterNode,
+  nowMs: number,
+): string | null {
+  if (node.description.volumes?.other.includes(name) === true) return null;
+  const isHere = reportsVolume(node, name);
+  const lead = `starts on ${isHere ? 'another copy of' : 'an empty'} volume ${name}`;
+  const own = view.get('volume', id);
+  if (own !== undefined && own.unused !== true) {
+    const holder = holderOf(view, own);
+    if (holder === undefined) return null;
+    if (holder.id !== node.id) return `${lead}; its data is on node ${holder.description.hostname}`;
+    const mayCreate = !existingVolumes(view, { ...task, nodeId: node.id }).includes(name);
+    return mayCreate && isDeleted(own, node, nowMs) ? `${lead}; the volume was removed from this node` : null;
+  }
+  const former = view.get('volume', removedId(id));
+  if (former !== undefined) {
+    if (isHere && (former.removedFrom === node.description.hostname || holderOf(view, former) === node))
+      return null;
+    return former.abandoned === true
+      ? `${lead}; its data on ${former.removedFrom} was abandoned`
+      : `${lead}; its data is on ${former.removedFrom}, which was removed from the cluster`;
+  }
+  if (isHere) return null;
+  const index = view.derived(volumeIndex);
+  const used = index.records(name).filter(({ unused }) => unused !== true);
+  const holders = used.flatMap((record) => holderOf(view, record) ?? []);
+  if (holders.some((holder) => holder.id === node.id)) return null;
+  const others = own === undefined ? [...holders, ...index.reporters.get(name)] : holders;
+  const [other] = others.map(({ description }) => description.hostname).toSorted();
+  return other === undefined ? null : `${lead}; node ${other} has another volume of that name`;
+}
+
+/** A warning for each volume whose data the task was placed away from. */
+export function volumeWarnings(view: StateView, task: Task): string[] {
+  return recordedVolumes(view, task).flatMap(({ id }) => {
+    const displaced = view.get('volume', id)?.displaced;
+    return displaced?.taskId === task.id ? [displaced.warning] : [];
+  });
+}
+
+/** Records which data is required, and the volumes of tasks that have started, also if an older manager placed them. */
+export function planVolumeRecords(view: StateView, context: PlanContext): Plan {
+  const actions = new Map<string, Action>();
+  for (const service of servicesOf(view, context)) {
+    for (const record of mountedRecords(view, service)) {
+      const required = isRequiredBy(view, service, record);
+      const isKept = required && service.spec.task.placement.volumeAffinity === 'preferred';
+      const { keptAtSpecVersion: _earlier, ...rest } = record;
+      const next = { ...rest, required, ...(isKept && { keptAtSpecVersion: service.specVersion }) };
+      if (!deepEqual(record, next) && !actions.has(record.id)) actions.set(record.id, write(record, next));
+    }
+    for (const task of lastStarted(view, service)) {
+      for (const volume of recordedVolumes(view, task)) {
+        const action = recordStart(view, volume, task);
+        if (action === null) continue;
+        actions.set(volume.id, action);
+        const id = removedId(volume.id);
+        if (view.get('volume', id) !== undefined)
+          actions.set(id, { kind: 'delete', table: 'volume', id, expect: null });
+      }
+    }
+  }
+  for (const task of view.derived(waitingTasks).pending.values()) {
+    for (const volume of localVolumes(task)) {
+      const record = actions.has(volume.id) ? null : awaitedData(view, volume, task);
+      if (record !== null) actions.set(volume.id, write(undefined, record));
+    }
+  }
+  return { actions: [...actions.values()], wakeAt: null, notes: [] };
+}
+
+/** A record for required data that is older than its service, while the first task waits for the one node that has it. */
+function awaitedData(view: StateView, volume: LocalVolume, task: Task): VolumeLocation | null {
+  const index = view.derived(volumeIndex);
+  if (task.nodeId !== '' || (task.slot > 1 && !volume.isPerSlot) || index.records(volume.name).length > 0)
+    return null;
+  const [node, other] = index.reporters
+    .get(volume.name)
+    .filter((one) => constraintsHold(requiredOf(task), one));
+  if (node === undefined || other !== undefined) return null;
+  const record = recordOf(view, volume, task, node.id);
+  return isRequiredData(record) ? record : null;
+}
+
+/** The service's records, of any slot, whose volumes its spec may still mount. */
+function mountedRecords(view: StateView, { spec, pendingDelete }: Service): VolumeLocation[] {
+  const sources = localVolumeSources(spec.task);
+  if (sources.length === 0 || pendingDelete) return [];
+  const hasTemplate = sources.some((source) => source.includes('{{'));
+  const records = view.derived(volumeIndex).ofService.get(spec.name);
+  return records.filter(
+    (one) => one.abandoned !== true && (hasTemplate || sources.includes(volumeName(one))),
+  );
+}
+
+function hasStarted({ status }: Task): boolean {
+  return (
+    status.state === 'running' || status.state === 'complete' || status.container?.exitCode !== undefined
+  );
+}
+
+/** The newest task of each slot that has started. A global service's tasks never move, so only `required` ones count. */
+function lastStarted(view: StateView, { id, spec }: Service): Iterable<Task> {
+  const isPerNode = isGlobal({ spec });
+  if (isPerNode && spec.task.placement.volumeAffinity !== 'required') return [];
+  if (localVolumeSources(spec.task).length === 0) return [];
+  const slots = new Map<number | string, Task>();
+  for (const task of view.tasksOfService(id)) {
+    if (!hasStarted(task) || view.get('node', task.nodeId) === undefined) continue;
+    const slot = isPerNode ? task.nodeId : task.slot;
+    const known = slots.get(slot);
+    const order =
+      known === undefined ? 1 : task.meta.createdAt - known.meta.createdAt || (task.id < known.id ? -1 : 1);
+    if (order > 0) slots.set(slot, task);
+  }
+  return slots.values();
+}
+
+function recordStart(view: StateView, volume: LocalVolume, task: Task): Action | null {
+  const before = view.get('volume', volume.id);
+  const former = view.get('volume', removedId(volume.id));
+  const known = before ?? former;
+  if (known !== undefined && !isNews(view, task, known, former !== undefined)) return null;
+  const { displaced } = before ?? {};
+  const record = recordOf(view, volume, task, task.nodeId as NodeId);
+  return write(before, displaced === undefined ? record : { ...record, displaced });
+}
+
+/** Whether the start of the task adds to what `known` says. Old tasks stay in the history, and must not undo it. */
+function isNews(view: StateView, task: Task, known: VolumeLocation, hasFormer: boolean): boolean {
+  const ageMs = placedAt(known) - task.meta.createdAt;
+  if (known.nodeId !== task.nodeId) return ageMs < 0;
+  if (known.abandoned === true) {
+    // A task with a preset node gets no record when it is placed, and may have ended already.
+    if (ageMs < 0 && task.meta.createdAt > known.meta.updatedAt) return true;
+    const node = view.get('node', task.nodeId);
+    return isLive(task) && node !== undefined && isNodeUp(node);
+  }
+  if (known.user === undefined) return true;
+  if (known.unused === true || hasFormer) return ageMs < 0 || known.user.taskId === task.id;
+  // A renamed service takes over the volumes of its slots.
+  return (
+    ageMs < 0 && known.user.service !== task.serviceAnnotations.name && ownerOf(view, known) === undefined
+  );
+}
+
+/** Moves a record to its {@link removedId}, unless it is there already. */
+export function retireRecord(
+  view: StateView,
+  record: VolumeLocation,
+  end: Pick<VolumeLocation, 'removedFrom' | 'machine' | 'abandoned'>,
+): Action[] {
+  if (record.removedFrom !== undefined) return [write(record, { ...record, ...end })];
+  const { displaced: _last, unused: _unknown, ...rest } = record;
+  const id = removedId(record.id);
+  return [
+    { kind: 'delete', table: 'volume', id: record.id, expect: record.meta.version },
+    write(view.get('volume', id), { ...rest, id, name: volumeName(record), ...end }),
+  ];
+}
+
+/** Notes that a volume without local data was abandoned. The audit log and idempotency keys go by this write. */
+export function recordReleasedClaim(view: StateView, name: string, holder: Task): Action {
+  const id = removedId(locationId(name, '', 0));
+  const nodeId = holder.nodeId as NodeId;
+  const removedFrom = view.get('node', nodeId)?.description.hostname ?? nodeId;
+  return write(view.get('volume', id), { id, meta: NEW_META, nodeId, name, removedFrom, abandoned: true });
+}
+
+/** The effect of removing a node on its volume records. */
+export interface VolumeRemoval {
+  readonly actions: readonly Action[];
+  /** Records of the data that leaves the cluster with the node. */
+  readonly left: readonly VolumeLocation[];
+}
+
+/** Transfers the node's records to its machine if that has rejoined, and retires the rest. */
+export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRemoval {
+  const actions: Action[] = [];
+  const left: VolumeLocation[] = [];
+  const { hostname, volumes } = node.description;
+  const lost = isNodeUp(node) ? {} : { lostAt: stateSince(node) };
+  const machine = { engineId: volumes?.engineId ?? '', ...lost };
+  for (const record of view.all('volume')) {
+    if (record.nodeId !== node.id || record.removedFrom !== undefined) continue;
+    const holder = currentHolder(view, node, volumeName(record));
+    if (holder !== node) actions.push(write(record, { ...record, nodeId: holder.id }));
+    // A task that was sent to the node may have started without reporting it. No global task outlives its node.
+    else if (
+      !isPerNodeRecord(record) &&
+      locatesData(view, record) &&
+      (record.unused !== true || isRequiredData(record))
+    ) {
+      left.push(record);
+      actions.push(...retireRecord(view, record, { removedFrom: hostname, machine }));
+    } else actions.push({ kind: 'delete', table: 'volume', id: record.id, expect: null });
+  }
+  return { actions, left };
+}

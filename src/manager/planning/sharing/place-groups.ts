@@ -1,0 +1,212 @@
+/**
+ * Places the pending tasks of sharers and providers, a whole group at a time.
+ *
+ * - A sharer is assigned only to the node of its providers' tasks, and records them in `providers`.
+ * - A group stays on a node that has some of it, if that node can take the rest.
+ * - A running member is replaced only when another node can take the whole group. It is never replaced for a job, nor
+ *   because its node is paused or restarting, nor while a budget holds it on a drained node.
+ */
+import type { Task } from '../../../model/objects.ts';
+import { isJob } from '../../../model/placement/service-mode.ts';
+import { providerNames } from '../../../model/placement/sharing.ts';
+import { AWAITS_PLACE_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../../model/status/texts.ts';
+import { holdsPlace, isLive } from '../../../model/task-state.ts';
+import { newPlanBuilder } from '../orchestrator/plan-builder.ts';
+import { drainHold } from '../replacement/budgets.ts';
+import { replaceTasks } from '../replacement/replace.ts';
+import { preparePipeline } from '../scheduler/pipeline.ts';
+import type { NodeInfo } from '../scheduler/node-info.ts';
+import type { Placer } from '../scheduler/scheduler.ts';
+import { clusterUsage } from '../scheduler/usage.ts';
+import type { PlanContext } from '../../state/planner.ts';
+import type { StateView } from '../../state/view.ts';
+import { explainFit, type GroupFit, innerConflict, withGroupFit } from './group-fit.ts';
+import { GroupRanking } from './group-ranking.ts';
+import { Groups, type Member, memberName, usableTask } from './groups.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
+import { isGang } from '../../../model/workload/jobs.ts';
+
+interface Run {
+  readonly view: StateView;
+  readonly groups: Groups;
+  readonly time: PlanContext;
+  readonly placer: Placer;
+  /** The tasks that this plan assigns, with their nodes. */
+  readonly assigned: Map<Task, NodeInfo>;
+  readonly ranking: GroupRanking;
+}
+
+/** Places `pending`, which holds only tasks of sharers and providers. */
+export function placeGroups(
+  view: StateView,
+  time: PlanContext,
+  pending: readonly Task[],
+  placer: Placer,
+): void {
+  const groups = new Groups(view);
+  const run: Run = {
+    view,
+    groups,
+    time,
+    placer,
+    assigned: new Map(),
+    ranking: new GroupRanking(view, time.nowMs),
+  };
+  const done = new Set<Member>();
+  const oldestFirst = pending.toSorted(
+    (a, b) =>
+      a.meta.createdAt - b.meta.createdAt ||
+      Number(a.serviceId > b.serviceId) - Number(a.serviceId < b.serviceId) ||
+      a.slot - b.slot ||
+      (a.id < b.id ? -1 : 1),
+  );
+  for (const task of oldestFirst) {
+    const preset = view.derived(clusterUsage).get(task.nodeId);
+    if (preset !== undefined) assignTo(run, task, task, preset);
+    const member = groups.memberOf(task);
+    if (member === undefined || member.current !== task || done.has(member)) continue;
+    // A removed provider still finds its sharers, but they no longer find it: they would get two statuses in turn.
+    if (member.service.pendingDelete) continue;
+    const members = groups.groupOf(member);
+    for (const one of members) done.add(one);
+    placeGroup(run, members);
+  }
+}
+
+/** If no node suits all members, those that have run before are repaired without the rest, and each job is tried alone. */
+function placeGroup(run: Run, members: readonly Member[]): void {
+  // A gang is placed as a whole, never task by task with those that share with it.
+  const gang = members.find(({ service, current }) => isGang(service.spec) && current?.nodeId === '');
+  if (gang !== undefined) {
+    for (const member of members.filter((one) => isPending(one) && !isGang(one.service.spec)))
+      run.placer.wait(
+        member.current as Task,
+        `${AWAITS_PROVIDER_MESSAGE}: ${gang.service.spec.name} waits as a gang`,
+      );
+    return;
+  }
+  const reason = placeTogether(run, members);
+  if (reason === null) return;
+  const core = members.filter(isEstablished);
+  const jobs = members.filter((member) => isJob(member.service.spec) && isPending(member));
+  const parts = core.some(isPending) ? [core] : jobs.map((job) => [...core, job]);
+  const placed = new Set(
+    parts.filter((part) => part.length < members.length && placeTogether(run, part) === null).flat(),
+  );
+  for (const member of members)
+    if (isPending(member) && !placed.has(member)) run.placer.refuse(member.current as Task, reason);
+}
+
+function isEstablished({ service, tasks, current }: Member): boolean {
+  if (isJob(service.spec)) return current !== undefined && current.nodeId !== '';
+  return tasks.some(({ nodeId, delayedStart }) => nodeId !== '' || delayedStart !== undefined);
+}
+
+/** Takes the members, of which one or more are pending, towards one node. Returns why there is none, or null. */
+function placeTogether(run: Run, members: readonly Member[]): string | null {
+  const { placer } = run;
+  const waiting = members.find(isPending)?.current as Task;
+  const { candidates, home } = withGroupFit(run, members, waiting, (fit) => {
+    placer.wakeBy(fit.untilMs);
+    return { candidates: fit.candidates, home: chooseNode(run, fit) };
+  });
+  if (typeof home === 'string') return home;
+  const pending = candidates.filter(({ member }) => isPending(member));
+  const builder = newPlanBuilder(run.time);
+  for (const { member } of candidates) {
+    const { service, tasks, current } = member;
+    if (current === undefined || current.nodeId === '' || current.nodeId === home.node.id) continue;
+    const hold = drainHold(run.view, current, 'followers');
+    if (hold !== null) return hold;
+    replaceTasks(builder, run.view, service, isLive(current) ? tasks.filter(isLive) : [current], {
+      cause: 'sharing',
+      reason: { kind: 'group' },
+    });
+  }
+  // The replacements are placed with the rest in the next iteration.
+  if (builder.actions.length > 0) placer.add(builder.actions);
+  else for (const { member, task } of pending) assignTo(run, member.current as Task, task, home);
+  return null;
+}
+
+function isPending({ current }: Member): boolean {
+  return current?.status.state === 'pending';
+}
+
+/** The group's node, or why it has none. */
+function chooseNode(run: Run, fit: GroupFit): NodeInfo | string {
+  const usage = run.view.derived(clusterUsage);
+  const accepts = (info: NodeInfo): boolean => fit.obstacleOn(info) === null;
+  const byHome = Map.groupBy(fit.candidates, ({ home }) => home);
+  const homes = [...byHome].sort(([, a], [, b]) => b.length - a.length).flatMap(([home]) => home ?? []);
+  const mayMove =
+    homes.every(({ takesTasks }) => takesTasks) &&
+    !fit.candidates.some(({ member }) => isGang(member.service.spec)) &&
+    fit.candidates.some(({ member }) => isPending(member) && !isJob(member.service.spec));
+  const mustStay = homes.length > 0 && !mayMove;
+  if (mustStay && homes.length > 1) return explainFit(fit, []);
+  const chosen = homes.find(accepts) ?? (mustStay ? undefined : run.ranking.best(fit));
+  if (!chosen) return explainFit(fit, mustStay ? homes : usage.nodes);
+  // Members that rule each other out would be moved again and again.
+  const moves = homes.some((home) => home !== chosen);
+  return (moves ? innerConflict(run.view, fit, chosen) : null) ?? chosen;
+}
+
+/** Assigns `task` if its providers are on the node and it has room now. `checked` is the task as the filters see it. */
+function assignTo(run: Run, task: Task, checked: Task, info: NodeInfo): void {
+  const { view, groups, placer, assigned } = run;
+  const providers: NonNullable<Task['providers']>[number][] = [];
+  for (const service of providerNames(task.spec)) {
+    const member = groups.providerOf(task, service, info.node.id);
+    const provider = member && usableTask(task, member);
+    const isPlaced =
+      provider?.nodeId === info.node.id &&
+      provider.status.state !== 'pending' &&
+      provider.status.state !== 'new';
+    if (provider === undefined || !(isPlaced || assigned.get(provider) === info)) {
+      placer.wait(task, `${AWAITS_PROVIDER_MESSAGE}: ${describeProvider(view, service, member, provider)}`);
+      return;
+    }
+    providers.push({ service, taskId: provider.id });
+  }
+  const pipeline = preparePipeline(checked, view.derived(clusterUsage));
+  if (pipeline.accepts(info)) {
+    if (!placer.assign(task, info, pipeline, providers.length === 0 ? {} : { providers })) return;
+    assigned.set(task, info);
+    run.ranking.assigned(task, info);
+  } else if (isBehindPredecessor(view, task)) placer.wait(task, AWAITS_PLACE_MESSAGE);
+  else placer.refuse(task, pipeline.explain([info]));
+}
+
+function isBehindPredecessor(view: StateView, { desiredState, delayedStart }: Task): boolean {
+  return desiredState === 'ready' && holdsPlace(view.get('task', delayedStart?.afterTask ?? '') ?? null);
+}
+
+function describeProvider(
+  view: StateView,
+  name: string,
+  member: Member | undefined,
+  task: Task | undefined,
+): string {
+  if (view.byName('service', name) === undefined) return `${name} does not exist`;
+  if (member === undefined) return `${name} has no replicas`;
+  if (member.current?.spec.runtime === 'process') return `${name} is a process, and only containers share`;
+  return task === undefined ? `${memberName(member)} does not run` : `${memberName(member)} has no node yet`;
+}
+
+/** For explanations: why each node cannot take the group of `task`. Empty if the task belongs to none. */
+export function groupRefusals(view: StateView, task: Task, nowMs: number): ReadonlyMap<NodeInfo, string> {
+  const groups = new Groups(view);
+  // A hypothetical task has no slot; the first one stands for it.
+  const slotted = { ...task, nodeId: '' as const, slot: task.id === '' ? 1 : task.slot };
+  const member = view.derived(sharerIndex).includesTask(slotted) ? groups.memberOf(slotted) : undefined;
+  if (member === undefined) return new Map();
+  return withGroupFit({ view, groups, time: { nowMs } }, groups.groupOf(member), task, (fit) => {
+    const refusals = new Map<NodeInfo, string>();
+    for (const info of view.derived(clusterUsage).nodes) {
+      const obstacle = fit.obstacleOn(info);
+      if (obstacle !== null) refusals.set(info, `${memberName(obstacle.member)}: ${obstacle.describe(1)}`);
+    }
+    return refusals;
+  });
+}

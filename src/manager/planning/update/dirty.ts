@@ -1,0 +1,66 @@
+/**
+ * Decides which tasks an update must replace.
+ *
+ * A task with the service's current spec version is up to date. So is one whose spec differs only in placement, if its
+ * node still matches, and one whose service merely changed a published port, or routes to ports that the task has.
+ */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import type { TaskSpec } from '../../../model/spec.ts';
+import { predatesRestart, taskEndpoint } from '../../../model/task-currency.ts';
+import type { StateView } from '../../state/view.ts';
+import { placementCheck } from '../orchestrator/node-fit.ts';
+import type { Slot } from '../orchestrator/slots.ts';
+import { reachesRoutedPorts, taskEndpointSpec } from '../../../model/routes/task-ports.ts';
+import { isBelowPartition, taskSpecOf } from '../../../model/workload/identity.ts';
+
+type SpecDifference = 'none' | 'placement' | 'more';
+
+/** A task's node does not show whether it meets new limits, and a task is evicted by its own tolerations. */
+function withoutNodeChoice(spec: TaskSpec): unknown {
+  const { tolerations = [], spreadLimits = [], replicaLimits = [] } = spec.placement;
+  return { ...spec, placement: [tolerations, spreadLimits, replicaLimits] };
+}
+
+function compareSpecs(a: TaskSpec, b: TaskSpec): SpecDifference {
+  if (deepEqual(a, b)) return 'none';
+  return deepEqual(withoutNodeChoice(a), withoutNodeChoice(b)) ? 'placement' : 'more';
+}
+
+/**
+ * Memoizes the last comparison of each task spec, which is safe because specs are immutable. Without it, every plan
+ * would deep-compare every task that is older than its service.
+ */
+const compared = new WeakMap<TaskSpec, { readonly against: TaskSpec; readonly difference: SpecDifference }>();
+
+function specDifference(task: TaskSpec, service: TaskSpec): SpecDifference {
+  const known = compared.get(task);
+  if (known?.against === service) return known.difference;
+  const difference = compareSpecs(task, service);
+  compared.set(task, { against: service, difference });
+  return difference;
+}
+
+/** Returns a predicate for the service's outdated tasks. */
+export function dirtyCheck(view: StateView, service: Service): (task: Task) => boolean {
+  const fits = placementCheck(service.spec.task.placement);
+  const routed = taskEndpointSpec(service.spec);
+  const endpoint = taskEndpoint(service.spec.endpoint, service.spec.task);
+  return (task) => {
+    if (task.specVersion === service.specVersion || isBelowPartition(service.spec, task)) return false;
+    if (predatesRestart(service, task)) return true;
+    if (task.endpointSpec !== undefined && taskEndpoint(task.endpointSpec, task.spec) !== endpoint)
+      return true;
+    if (!reachesRoutedPorts(task.endpointSpec ?? service.spec.endpoint, routed)) return true;
+    const difference = specDifference(task.spec, taskSpecOf(service.spec));
+    if (difference !== 'placement') return difference === 'more';
+    const node = task.nodeId === '' ? undefined : view.get('node', task.nodeId);
+    return node === undefined || !fits(node);
+  };
+}
+
+/** Whether the slot needs updating: an active task is outdated, or the task that finished the slot is. */
+export function isDirtySlot(slot: Slot, isDirty: (task: Task) => boolean): boolean {
+  if (slot.finished !== null) return isDirty(slot.finished);
+  return slot.active.some(isDirty);
+}

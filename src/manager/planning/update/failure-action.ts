@@ -1,0 +1,66 @@
+/** Applies an update's failure action. */
+import { assertDefined } from '../../../base/assert.ts';
+import { isRollback, type Service, type UpdateStatus } from '../../../model/objects.ts';
+import type { UpdateConfig } from '../../../model/spec.ts';
+import { updateFailureText } from '../../../model/status/texts.ts';
+import { automaticRefusal } from '../../admission/spec-checks.ts';
+import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
+import type { UpdateProgress } from './progress.ts';
+import { automaticRollback } from './start.ts';
+import type { StateView } from '../../state/view.ts';
+import { withRestorableRoutes } from './restored-routes.ts';
+
+/** `rolledBack` if its spec passes the checks. Otherwise the update pauses with `status`, and says why. */
+export function rollBackOrPause(
+  view: StateView,
+  service: Service,
+  rolledBack: Service,
+  status: UpdateStatus,
+): Service {
+  const restored = withRestorableRoutes(view, service, rolledBack);
+  const refusal = automaticRefusal(view, service, restored);
+  if (refusal === null) return restored;
+  const message = `cannot roll back (${refusal}): ${status.message}`;
+  return { ...service, updateStatus: { ...status, state: 'paused', message } };
+}
+
+/** The service as paused or rolled back if the failure ratio is exceeded; otherwise null. */
+export function failureAction(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  status: UpdateStatus,
+  config: UpdateConfig,
+  progress: UpdateProgress,
+): Service | null {
+  const slots = Math.max(1, status.slots ?? 1);
+  if (progress.failures === 0 || progress.failures / slots <= config.maxFailureRatio) return null;
+  if (config.failureAction === 'continue') return null;
+  const task = assertDefined(progress.lastFailed, 'an update that counts failures knows one').id;
+  const fields = { service: service.spec.name, task, failures: progress.failures, slots };
+  const rollback = isRollback(status);
+  if (config.failureAction === 'rollback' && !rollback) {
+    const rolledBack = automaticRollback(service, task, builder.context.nowMs);
+    if (rolledBack !== null) {
+      const next = rollBackOrPause(view, service, rolledBack, {
+        ...status,
+        message: updateFailureText('update paused', task),
+      });
+      builder.notes.push({
+        message: next.spec === service.spec ? 'update paused' : 'update rolled back',
+        fields,
+      });
+      return next;
+    }
+  }
+  const subject = rollback ? 'rollback' : 'update';
+  builder.notes.push({ message: `${subject} paused`, fields });
+  return {
+    ...service,
+    updateStatus: {
+      ...status,
+      state: rollback ? 'rollback_paused' : 'paused',
+      message: updateFailureText(`${subject} paused`, task),
+    },
+  };
+}

@@ -1,0 +1,141 @@
+/**
+ * Chooses the next slots of an update that is limited by surge and unavailability, as is every update with identity.
+ * Invariants:
+ * 1. A task is started beside an old one only while fewer than `surge` extra tasks may be running. Stopping ones count.
+ * 2. A ready task is stopped first only while fewer than `unavailable` slots lack a ready task, for whatever reason.
+ *    A share that rounds down to none still lets one stop if nothing else can move the update on. A plain 0 never does.
+ * 3. An outdated slot without a ready task is replaced at once, since that takes nothing away. A bad update therefore
+ *    never blocks its own repair.
+ */
+import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
+import type { UpdateConfig } from '../../../model/spec.ts';
+import { foundNoNode, isActive } from '../../../model/task-state.ts';
+import { isZero, updateLimits } from '../../../model/workload/rollout-limits.ts';
+import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
+import { awaitsTurn, isAvailable, mayBeRunning, type Slot, slotKey } from '../orchestrator/slots.ts';
+import { reasonToKeep } from '../orchestrator/handover.ts';
+import { mayOverlap, stopTask } from '../replacement/replace.ts';
+import type { StateView } from '../../state/view.ts';
+import { awaitedTask, blockingTask, replaceSlot } from './slot-step.ts';
+
+export interface LimitedWork {
+  readonly status: UpdateStatus;
+  readonly config: UpdateConfig;
+  readonly slots: readonly Slot[];
+  /** The slots that still have an outdated task to replace, lowest first. */
+  readonly remaining: readonly Slot[];
+  readonly isDirty: (task: Task) => boolean;
+  /** The new tasks that settled less than the delay ago. Each keeps its place. */
+  readonly resting: number;
+  /** Ids of the new tasks that count as failed. */
+  readonly failed: ReadonlySet<string>;
+  /** Ids of the tasks that this plan has shut down already. */
+  readonly ending: ReadonlySet<string>;
+}
+
+export interface LimitedProgress {
+  /** Whether the update has slots left to replace, or has just begun to replace one. */
+  readonly isOpen: boolean;
+  /** Why it cannot go on for now; null if it only waits for new tasks to start beside old ones. */
+  readonly waitsFor: string | null;
+}
+
+/** Plans the steps that the limits allow. */
+export function stepWithinLimits(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  { status, config, slots, remaining, isDirty, resting, failed, ending }: LimitedWork,
+): LimitedProgress {
+  const { mode, identity } = service.spec;
+  const total = mode.kind === 'replicated' ? mode.replicas : slots.length;
+  const maySurge = remaining.every(({ active }) =>
+    active.every((old) => mayOverlap(view, service, old, 'update')),
+  );
+  const { surge, unavailable } = updateLimits(
+    service.spec,
+    maySurge ? config : { ...config, maxSurge: 0 },
+    total,
+  );
+  const isReady = ({ active }: Slot): boolean => active.some((task) => isAvailable(view, task));
+  let missing =
+    total - slots.filter((slot) => isReady(slot) || slot.finished?.status.state === 'complete').length;
+  const broken = remaining.filter((slot) => !isReady(slot) && slot.active.every(isDirty));
+  for (const slot of broken) replaceSlot(builder, view, service, slot, status, 'stop-first');
+  const ended = broken.flatMap(({ active }) => active.map(({ id }) => id));
+  let extra = extraTasks(view, service, new Set([...ending, ...ended]));
+  const hasPlace = (promised = 0): boolean =>
+    Math.max(0, unavailable - missing - promised) + Math.max(0, surge - extra) > resting;
+  let [isUnplaced, isQueued] = [false, false];
+  let waiting = 0;
+  const cleared = new Set<Slot>();
+  const mayRoundUp = !isZero(config.maxUnavailable) && resting === 0 && isStalled(view, service, ending);
+  // New tasks that found no node come first, since they hold the surge.
+  for (const slot of remaining) {
+    const task = slot.active.find((one) => !isDirty(one));
+    const awaited = task && awaitedTask(view, service, slot, task);
+    if (task === undefined || (awaited === undefined && !foundNoNode(task))) continue;
+    const mayStop = !isReady(slot) || (missing < unavailable && hasPlace()) || (missing === 0 && mayRoundUp);
+    const kept = awaited === undefined ? null : reasonToKeep(builder, view, service, awaited, task);
+    const old = mayStop && kept === null ? (awaited ?? blockingTask(builder, view, slot, task)) : undefined;
+    if (old === undefined) {
+      isUnplaced ||= kept === 'blocked' || foundNoNode(task);
+      isQueued ||= !mayStop;
+      waiting += Number(awaited !== undefined);
+    } else {
+      stopTask(builder, view, old, 'update');
+      cleared.add(slot);
+      missing += Number(isReady(slot));
+    }
+  }
+  // Their old tasks stop as soon as they are prepared, so no other slot may take their share.
+  const outdated = remaining.filter((slot) => isReady(slot) && slot.active.every(isDirty));
+  for (const slot of identity === undefined ? outdated : outdated.toReversed()) {
+    if (!hasPlace(waiting)) isQueued = true;
+    else if (extra < surge) {
+      replaceSlot(builder, view, service, slot, status, 'start-first');
+      extra++;
+    } else {
+      replaceSlot(builder, view, service, slot, status, 'stop-first');
+      isUnplaced ||= slot.active.some((old) => reasonToKeep(builder, view, service, old) === 'blocked');
+      waiting++;
+    }
+  }
+  const isOpen = remaining.some((slot) => !cleared.has(slot) && !slot.active.some(awaitsTurn));
+  const counts = `${missing} of ${total} tasks not ready, ${unavailable} allowed`;
+  if (isUnplaced) return { isOpen, waitsFor: `a new task cannot be placed beside the old ones (${counts})` };
+  if (isQueued && missing > 0 && missing >= unavailable) return { isOpen, waitsFor: counts };
+  const isLate = remaining.some(({ active }) => active.some(({ id }) => failed.has(id)));
+  return { isOpen, waitsFor: isLate ? 'a new task has not become ready beside its old one' : null };
+}
+
+/** Whether no task is starting or stopping, so that none is about to make room. */
+function isStalled(view: StateView, service: Service, ending: ReadonlySet<string>): boolean {
+  return (
+    ending.size === 0 &&
+    [...view.tasksOfService(service.id)].every(
+      (task) => !mayBeRunning(view, task) || isAvailable(view, task) || foundNoNode(task),
+    )
+  );
+}
+
+/** The tasks that run, or are about to, beyond one for each slot; and those of removed slots. */
+function extraTasks(view: StateView, service: Service, ending: ReadonlySet<string>): number {
+  const all = Array.from(
+    view.tasksOfService(service.id),
+    (task): Task => (ending.has(task.id) ? { ...task, desiredState: 'shutdown' } : task),
+  );
+  let extra = 0;
+  for (const tasks of Map.groupBy(all, (task) => slotKey(service, task)).values()) {
+    const running = tasks.filter((task) => mayBeRunning(view, task)).length;
+    const isKept = tasks.some(({ desiredState }) => desiredState !== 'remove');
+    // A task whose restart is delayed will run beside the slot's other active one, unless it waits for that.
+    const active = tasks.filter(isActive);
+    const beside = active.filter(
+      (task) =>
+        task.desiredState !== 'ready' || !active.some(({ id }) => id === task.delayedStart?.afterTask),
+    );
+    extra += Math.max(0, Math.max(running, beside.length) - Number(isKept));
+  }
+  return extra;
+}

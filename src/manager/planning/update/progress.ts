@@ -1,0 +1,134 @@
+/**
+ * Derives the progress of an update from the marks on the tasks that it created.
+ * Invariants:
+ * 1. A mark gets `runningAt` when its task is first seen up, and `failedAt` when it counts as a failure. Neither is
+ *    ever cleared, so the counts survive leader changes and history reaping.
+ * 2. All times come from leaders' clocks: marks and `meta`. A task that terminated before it was seen up did not run
+ *    long.
+ * 3. A task that was stopped on purpose (drain, scale-down) does not count as a failure.
+ */
+import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
+import type { Service, Task, TaskUpdateMark, UpdateStatus } from '../../../model/objects.ts';
+import type { UpdateConfig } from '../../../model/spec.ts';
+import { hasEnded, hasFailed, isActive, isUp, taskStateRank } from '../../../model/task-state.ts';
+import { isDue, surelyDueAt } from '../orchestrator/deadline.ts';
+import type { PlanContext } from '../../state/planner.ts';
+import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
+import { byCreation, isCreatedByUpdate, slotKey } from '../orchestrator/slots.ts';
+
+/** The inputs to the updater's decisions. A task has settled once it is up or has failed. */
+export interface UpdateProgress {
+  /** Keys of the slots for which this update has created a task. */
+  readonly attempted: ReadonlySet<string>;
+  /** Tasks that count against `parallelism`: those still starting, and those that settled less than the delay ago. */
+  readonly busy: number;
+  /** Those of them that have settled. */
+  readonly resting: number;
+  readonly failures: number;
+  /** The ids of those tasks. */
+  readonly failed: ReadonlySet<string>;
+  /** The most recent failure, which a pause or rollback names as its cause. */
+  readonly lastFailed: Task | null;
+  /** When the last task settled; null while none has. */
+  readonly settledAt: number | null;
+}
+
+/** Whether the task terminated without being asked to. */
+function endedByItself(task: Task): boolean {
+  return hasFailed(task) || task.status.state === 'complete';
+}
+
+/**
+ * When the task counts as failed unless it progresses towards RUNNING. Pull progress reports extend the deadline.
+ * @param turnAt see {@link lastTurn}.
+ */
+function startDeadline({ status, meta }: Task, turnAt: number, context: PlanContext): number {
+  const withWorker = taskStateRank[status.state] >= taskStateRank.assigned;
+  const since = Math.max(meta.createdAt, withWorker ? meta.updatedAt : Math.min(turnAt, context.nowMs));
+  return surelyDueAt(since, UPDATE_START_DEADLINE_MS, context);
+}
+
+/** A surge may have more tasks than there is room for. They take turns, so their wait restarts whenever one comes up. */
+function lastTurn(created: readonly Task[], { maxSurge, delayMs }: UpdateConfig, nowMs: number): number {
+  if (maxSurge === undefined) return 0;
+  const upAt = (task: Task): number => {
+    const { runningAt, failedAt } = task.update as TaskUpdateMark;
+    return runningAt ?? (failedAt === undefined && isUp(task) ? nowMs : -Infinity);
+  };
+  return created.reduce((last, task) => Math.max(last, upAt(task) + delayMs), 0);
+}
+
+function succeeded(mark: TaskUpdateMark, nowMs: number): TaskUpdateMark {
+  return (mark.runningAt ?? mark.failedAt) === undefined ? { ...mark, runningAt: nowMs } : mark;
+}
+
+/** The task's updated mark. */
+function nextMark(
+  task: Task,
+  mark: TaskUpdateMark,
+  config: UpdateConfig,
+  turnAt: number,
+  context: PlanContext,
+): TaskUpdateMark {
+  const { nowMs } = context;
+  if (mark.failedAt !== undefined) return mark;
+  if (mark.runningAt === undefined) {
+    if (isUp(task)) return { ...mark, runningAt: nowMs };
+    const stuck = isActive(task) && nowMs >= startDeadline(task, turnAt, context);
+    return endedByItself(task) || stuck ? { ...mark, failedAt: nowMs } : mark;
+  }
+  if (!endedByItself(task)) return mark;
+  const ranMs = task.meta.updatedAt - mark.runningAt;
+  return ranMs <= config.monitorMs ? { ...mark, failedAt: nowMs } : mark;
+}
+
+/**
+ * Computes the update's progress, and plans the changes to task marks.
+ * @param ending ids of the tasks that this plan shuts down if the update continues.
+ * @param mayComplete whether a task that exits with code 0 has succeeded.
+ */
+export function readProgress(
+  builder: PlanBuilder,
+  service: Service,
+  status: UpdateStatus,
+  config: UpdateConfig,
+  tasks: Iterable<Task>,
+  ending: ReadonlySet<string>,
+  mayComplete: boolean,
+): UpdateProgress {
+  const { nowMs } = builder.context;
+  const created = [...tasks].filter((task) => isCreatedByUpdate(service, status, task)).sort(byCreation);
+  const turnAt = lastTurn(created, config, nowMs);
+  const attempted = new Set<string>();
+  let busy = 0;
+  let resting = 0;
+  const failed = new Set<string>();
+  let lastFailed: Task | null = null;
+  let lastFailedAt = 0;
+  let settledAt: number | null = null;
+  for (const task of created) {
+    attempted.add(slotKey(service, task));
+    const mark = task.update as TaskUpdateMark;
+    const next =
+      mayComplete && task.status.state === 'complete'
+        ? succeeded(mark, nowMs)
+        : nextMark(task, mark, config, turnAt, builder.context);
+    if (next !== mark) patchTask(builder, task, { update: next });
+    if (next.failedAt !== undefined) {
+      failed.add(task.id);
+      if (next.failedAt >= lastFailedAt) [lastFailed, lastFailedAt] = [task, next.failedAt];
+    }
+    const settled = next.runningAt ?? next.failedAt;
+    if (settled !== undefined) {
+      settledAt = Math.max(settledAt ?? settled, settled);
+      if (isDue(settled, config.delayMs, nowMs)) continue;
+      busy++;
+      resting++;
+      wakeBy(builder, settled + config.delayMs);
+    } else if (isActive(task) && !ending.has(task.id) && !hasEnded(task)) {
+      busy++;
+      wakeBy(builder, startDeadline(task, turnAt, builder.context));
+    }
+  }
+  return { attempted, busy, resting, failures: failed.size, failed, lastFailed, settledAt };
+}

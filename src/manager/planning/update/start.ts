@@ -1,0 +1,151 @@
+/**
+ * The changes to a service object that start an update or a rollback. `planUpdates` does the rest.
+ * Invariants: a spec version is never reused, so equal versions mean equal specs, except for an autoscaled replica
+ * count, which survives updates and rollbacks. Only one previous spec is kept.
+ */
+import { ok, refuse, type Result } from '../../../base/result.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
+import { keepScaledReplicas } from '../../../model/autoscale.ts';
+import { withRejectedDigest } from '../../../model/follow/auto-update.ts';
+import { joinTimes } from '../../../model/network/name-claims.ts';
+import type { Service } from '../../../model/objects.ts';
+import { isJob, isScaling } from '../../../model/placement/service-mode.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { holdChange } from '../orchestrator/hold.ts';
+import { scheduled, withRun } from '../orchestrator/schedules.ts';
+import { laterThan } from '../orchestrator/deadline.ts';
+import { abandoned, startingStatus, withCanaries } from './canary-changes.ts';
+import { awaitsPromotion } from '../../../model/canary/status.ts';
+import { rejectionText, updateFailureText } from '../../../model/status/texts.ts';
+
+/** A job runs again after a spec change, unless the old or the new spec has a schedule, or only its dependencies differ. */
+function rerun(service: Service, spec: ServiceSpec, nowMs: number): Service {
+  if (!isJob(spec) || deepEqual({ ...service.spec, dependsOn: [] }, { ...spec, dependsOn: [] }))
+    return service;
+  if (service.spec.schedule === undefined && spec.schedule === undefined) return runAgain(service, nowMs);
+  return { ...service, scheduleStatus: scheduled(spec.schedule, service, nowMs) };
+}
+
+/** Reruns a job without a schedule, dropping any former schedule status. */
+function runAgain({ scheduleStatus: _former, ...service }: Service, nowMs: number): Service {
+  return withRun(service, nowMs);
+}
+
+/** The service with a new spec, keeping the current one for rollback. Supersedes any update in progress. */
+function withSpec(service: Service, spec: ServiceSpec, nowMs: number): Service {
+  const { updateStatus: _superseded, ...rest } = rerun(service, spec, nowMs);
+  return {
+    ...rest,
+    meta: { ...service.meta, updatedAt: nowMs },
+    spec,
+    ...joinTimes(service, spec, nowMs),
+    specVersion: service.specVersion + 1,
+    previousSpec: service.spec,
+    previousSpecVersion: service.specVersion,
+  };
+}
+
+/**
+ * `changed`, with the service's existing rollback target. A rollback preserves an autoscaled replica count, so rolling
+ * back a change of only that count would do nothing.
+ */
+function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: Service): Service {
+  const { previousSpec: _same, previousSpecVersion: _version, ...rest } = changed;
+  return {
+    ...rest,
+    ...(previousSpec === undefined ? {} : { previousSpec }),
+    ...(previousSpecVersion === undefined ? {} : { previousSpecVersion }),
+  };
+}
+
+/** Scaling during an unfinished update keeps its rollback target. Otherwise a failure would restore the failing spec. */
+function withOpenTarget(service: Service, changed: Service): Service {
+  const { spec, previousSpec, updateStatus } = service;
+  const isOpen = updateStatus?.state === 'updating' || updateStatus?.state === 'paused';
+  if (!isOpen || previousSpec === undefined || isRestart(service) || !isScaling(spec, changed.spec))
+    return changed;
+  return withFormerOf({ ...service, previousSpec: { ...previousSpec, mode: changed.spec.mode } }, changed);
+}
+
+/** A restart after an updated dependency changed no spec, so the previous one is not what ran before it. */
+function isRestart({ dependencyStatus, specVersion }: Service): boolean {
+  return dependencyStatus?.restartVersion === specVersion;
+}
+
+/**
+ * The service as updated to `spec`. If the spec is unchanged, a paused update or rollback resumes, a job runs again,
+ * and anything else is left as it is, including an update in progress. A scheduled job runs now only if forced. The
+ * caller must check that mode and name are unchanged.
+ * @param isReturn the spec is that of an earlier revision of its stack.
+ */
+export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number, isReturn = false): Service {
+  // The same settings, spelled differently by a Docker client, do not trigger an update.
+  const isRewritten = deepEqual({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
+  const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
+  if (!deepEqual(service.spec, spec)) {
+    const changed = holdChange(service, withSpec(service, spec, nowMs), 'update');
+    const isScaled = deepEqual(service.spec, keepScaledReplicas(spec, service.spec));
+    const next = withCanaries(
+      service,
+      isScaled ? withFormerOf(service, changed) : withOpenTarget(service, changed),
+      nowMs,
+      isReturn,
+    );
+    const isForced = spec.task.forceUpdate > service.spec.task.forceUpdate;
+    return isForced && next.scheduleStatus !== undefined ? withRun(next, nowMs) : next;
+  }
+  const { updateStatus, ...rest } = service;
+  if (isJob(spec)) return spec.schedule === undefined ? runAgain(rest, nowMs) : service;
+  switch (updateStatus?.state) {
+    case 'paused':
+      if (awaitsPromotion(service)) return { ...service, updateStatus: startingStatus(service, nowMs) };
+      return { ...rest, meta: { ...service.meta, updatedAt: nowMs } };
+    case 'rollback_paused':
+      return { ...service, updateStatus: manualRollback(service, nowMs) };
+    default:
+      return service;
+  }
+}
+
+/** The service as rolled back to its previous spec. The two specs swap, so a second rollback undoes the first. */
+export function startRollback(service: Service, nowMs: number): Result<Service> {
+  if (service.previousSpec === undefined) {
+    return refuse(`service ${service.spec.name} does not have a previous spec to roll back to`);
+  }
+  const spec = keepScaledReplicas(service.previousSpec, service.spec);
+  const swapped = abandoned(service, holdChange(service, withSpec(service, spec, nowMs), 'rollback'));
+  return ok(withRejectedDigest(service, { ...swapped, updateStatus: manualRollback(service, nowMs) }));
+}
+
+function manualRollback(service: Service, nowMs: number): NonNullable<Service['updateStatus']> {
+  return {
+    state: 'rollback_started',
+    startedAt: laterThan(service.updateStatus?.startedAt, nowMs),
+    message: 'manually requested rollback',
+  };
+}
+
+/** The service as rolled back by a failed update, which cannot be undone. Null if there is no previous spec. */
+export function automaticRollback(service: Service, taskId: string, nowMs: number): Service | null {
+  return rolledBack(service, updateFailureText('update rolled back', taskId), nowMs);
+}
+
+/** Like {@link automaticRollback}, for canaries that failed their analysis for `reason`. */
+export function rejectCanaries(service: Service, reason: string, nowMs: number): Service | null {
+  return rolledBack(service, rejectionText(reason), nowMs, reason);
+}
+
+function rolledBack(service: Service, message: string, nowMs: number, analysis?: string): Service | null {
+  if (service.previousSpec === undefined || isRestart(service)) return null;
+  const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
+  return withRejectedDigest(service, {
+    ...abandoned(service, rest, analysis),
+    spec: keepScaledReplicas(service.previousSpec, service.spec),
+    specVersion: service.specVersion + 1,
+    updateStatus: {
+      state: 'rollback_started',
+      startedAt: laterThan(service.updateStatus?.startedAt, nowMs),
+      message,
+    },
+  });
+}

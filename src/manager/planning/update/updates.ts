@@ -1,0 +1,274 @@
+/**
+ * Rolling updates and rollbacks of replicated and global services. The only state is `service.updateStatus` and the
+ * marks on tasks (`task.update`).
+ * Invariants:
+ * 1. At most `parallelism` slots have a new task that is still starting, or that settled less than `delay` ago.
+ *    Limits of surge and unavailability, and identity, have their own rules instead (limited.ts).
+ * 2. A paused update creates no tasks until the API resumes it. A completed update or rollback restarts, as the same
+ *    kind, only for slots that it could not reach (paused nodes of a global service).
+ * 3. A rollback is never rolled back. An automatic one leaves nothing to roll back to.
+ * 4. The current spec is the only target: a newer update supersedes this one by replacing the service.
+ * 5. No update begins or continues while dependencies hold the service.
+ * 6. No slot is updated while the update has canaries (canaries.ts).
+ */
+import { isRollback, type Service, type Task, type UpdateStatus } from '../../../model/objects.ts';
+import { needsRunning } from '../../../model/placement/sharing.ts';
+import type { UpdateConfig } from '../../../model/spec.ts';
+import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isActive } from '../../../model/task-state.ts';
+import { isDue, laterThan } from '../orchestrator/deadline.ts';
+import {
+  eachService,
+  finishPlan,
+  newPlanBuilder,
+  updateService,
+  wakeBy,
+  type PlanBuilder,
+} from '../orchestrator/plan-builder.ts';
+import { nodeVerdict } from '../orchestrator/global.ts';
+import { byCreation, isOccupied, slotKey, slotsOf, type Slot } from '../orchestrator/slots.ts';
+import { runsOnce } from '../../state/dependency-index.ts';
+import type { Plan, PlanContext } from '../../state/planner.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
+import type { StateView } from '../../state/view.ts';
+import { dirtyCheck, isDirtySlot } from './dirty.ts';
+import { readProgress, type UpdateProgress } from './progress.ts';
+import { replaceSlot } from './slot-step.ts';
+import { failureAction } from './failure-action.ts';
+import { isRejectionText, withUpdateWait } from '../../../model/status/texts.ts';
+import { hasLimits } from '../../../model/workload/rollout-limits.ts';
+import { stepWithinLimits } from './limited.ts';
+import { clearSlots, withLeftovers } from './waiting-successors.ts';
+
+/** Plans the next step of every update. Runs after the orchestrators, which fill slots and restart tasks. */
+export function planUpdates(view: StateView, context: PlanContext): Plan {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
+    const { kind } = service.spec.mode;
+    if (service.pendingDelete || (kind !== 'replicated' && kind !== 'global')) continue;
+    if (service.canaryStatus === undefined) planService(builder, view, service);
+  }
+  return finishPlan(builder);
+}
+
+function isInProgress(status: UpdateStatus): boolean {
+  return status.state === 'updating' || status.state === 'rollback_started';
+}
+
+/** The slots that the updater may change. A global service's slots count only on nodes where it should run. */
+function updatableSlots(view: StateView, service: Service): Slot[] {
+  const slots = slotsOf(view, service).filter(isOccupied);
+  const { mode, identity } = service.spec;
+  // Ordered removal keeps the slots above the replica count for a while.
+  if (identity !== undefined && mode.kind === 'replicated')
+    return slots.filter(({ number }) => number <= mode.replicas);
+  if (mode.kind !== 'global') return slots;
+  const verdictOf = nodeVerdict(view, service);
+  return slots.filter((slot) => {
+    const node = view.get('node', slot.nodeId);
+    return node !== undefined && verdictOf(node) === 'run';
+  });
+}
+
+/** Fast path for the usual case: all tasks have the current spec, and no slot has two active tasks. */
+function isUniform(view: StateView, service: Service): boolean {
+  const ofNodes = isGlobal(service);
+  const taken = new Set<string | number>();
+  for (const task of view.tasksOfService(service.id)) {
+    if (task.specVersion !== service.specVersion) return false;
+    if (!isActive(task)) continue;
+    const key = ofNodes ? task.nodeId : task.slot;
+    if (taken.has(key)) return false;
+    taken.add(key);
+  }
+  return true;
+}
+
+function planService(builder: PlanBuilder, view: StateView, service: Service): void {
+  const status = service.updateStatus;
+  if (status?.state === 'paused' || status?.state === 'rollback_paused') return;
+  if ((status === undefined || !isInProgress(status)) && isUniform(view, service)) return;
+  const isDirty = dirtyCheck(view, service);
+  const slots = updatableSlots(view, service);
+  const dirty = slots.filter((slot) => isDirtySlot(slot, isDirty));
+  // A completed update restarts only for slots that it never reached, such as on a node that was paused.
+  const isOver = status !== undefined && !isInProgress(status);
+  const begins = isOver ? dirty.some((slot) => !wasTried(slot, isDirty)) : dirty.length > 0;
+  const isHeld = service.dependencyStatus?.hold !== undefined;
+  if (!isHeld && (begins || (status !== undefined && !isOver))) {
+    const begun = begin(builder, status, dirty.length);
+    const work = { slots, dirty, isDirty: withLeftovers(view, service, begun, dirty, isDirty) };
+    runUpdate(builder, view, service, begun, work);
+  } else clearSlots(builder, view, service, slots, isDirty, null);
+}
+
+/** Whether the slot has an up-to-date task that is active or finished for good. `clearSlot` handles any others. */
+function wasTried(slot: Slot, isDirty: (task: Task) => boolean): boolean {
+  const last = slot.tasks.at(-1);
+  if (last?.finished === true && !isDirty(last)) return true;
+  return slot.active.some((task) => !isDirty(task));
+}
+
+/** The status to continue with: a new one, or the stored one with its slot count filled in. */
+function begin(builder: PlanBuilder, status: UpdateStatus | undefined, dirtySlots: number): UpdateStatus {
+  if (status !== undefined && isInProgress(status))
+    return status.slots === undefined ? { ...status, slots: dirtySlots } : status;
+  const again = isRollback(status);
+  return {
+    state: again ? 'rollback_started' : 'updating',
+    startedAt: laterThan(status?.startedAt, builder.context.nowMs),
+    message: again ? 'rollback in progress' : 'update in progress',
+    slots: dirtySlots,
+  };
+}
+
+interface Work {
+  readonly slots: readonly Slot[];
+  readonly dirty: readonly Slot[];
+  readonly isDirty: ReturnType<typeof dirtyCheck>;
+}
+
+function runUpdate(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  status: UpdateStatus,
+  work: Work,
+): void {
+  const config = isRollback(status) ? service.spec.rollback : service.spec.update;
+  const isLimited = hasLimits(service.spec, config);
+  // Plan the cleanup of slots separately, so that it can be discarded if the update stops here.
+  const clearing: PlanBuilder = { ...builder, actions: [], notes: [] };
+  clearSlots(clearing, view, service, work.slots, work.isDirty, isLimited ? 'limits' : config.order);
+  const ending = new Set(
+    clearing.actions.flatMap((one) => (one.kind === 'patch-task' ? [one.id as string] : [])),
+  );
+  const tasks = view.tasksOfService(service.id);
+  // A member that crashes soon after its start must stop the update before it costs a second one.
+  const isWatched = service.spec.identity !== undefined && config.monitorMs > config.delayMs;
+  const paced = isWatched ? { ...config, delayMs: config.monitorMs } : config;
+  const progress = readProgress(builder, service, status, paced, tasks, ending, mayComplete(view, service));
+  const stopped = failureAction(builder, view, service, status, config, progress);
+  if (stopped?.updateStatus?.state === 'rollback_started') {
+    // The rollback starts at once, and its plan writes the service.
+    planService(builder, view, stopped);
+    return;
+  }
+  if (stopped !== null) {
+    updateService(builder, stopped);
+    return;
+  }
+  builder.actions.push(...clearing.actions);
+  builder.notes.push(...clearing.notes);
+  let next = status;
+  let isOpen: boolean;
+  if (isLimited) {
+    const isCleared = ({ active }: Slot): boolean =>
+      active.length > 1 && active.every((task) => !work.isDirty(task) || ending.has(task.id));
+    const remaining = work.dirty.filter((slot) => !isCleared(slot) && !isGivenUp(slot, progress, work));
+    const { resting, failed } = progress;
+    const step = stepWithinLimits(builder, view, service, {
+      ...work,
+      status,
+      config,
+      remaining,
+      resting,
+      failed,
+      ending,
+    });
+    const message = withUpdateWait(status.message, step.waitsFor);
+    if (message !== status.message) next = { ...status, message };
+    isOpen = step.isOpen;
+  } else isOpen = startSlots(builder, view, service, status, config, progress, work) > 0;
+  if (progress.busy === 0 && !isOpen) {
+    const kept = work.dirty.filter(({ active }) =>
+      active.some((task) => work.isDirty(task) && !ending.has(task.id)),
+    );
+    next = completion(builder, service, next, config, progress, kept.length);
+  }
+  if (next !== service.updateStatus) updateService(builder, { ...service, updateStatus: next });
+}
+
+/**
+ * Whether exit code 0 is no failure: of a migration, a data container, or a service that had completed before the update.
+ * A server that suddenly exits with 0 must still stop its update.
+ */
+function mayComplete(view: StateView, service: Service): boolean {
+  if (runsOnce(view, service)) return true;
+  const { name, task } = service.spec;
+  if (task.restart.condition === 'any') return false;
+  const sharers = view.derived(sharerIndex).sharersOf(name);
+  if (sharers.length > 0) return !sharers.some(({ spec }) => needsRunning(spec.task, name));
+  return completedBefore(view, service);
+}
+
+/** Whether the newest task of the previous spec in every slot exited with code 0, and was not restarted. */
+function completedBefore(view: StateView, service: Service): boolean {
+  const previous = [...view.tasksOfService(service.id)].filter(
+    ({ specVersion }) => specVersion === service.previousSpecVersion,
+  );
+  const newest = new Map(previous.sort(byCreation).map((task) => [slotKey(service, task), task]));
+  const hasCompleted = ({ finished, status }: Task): boolean =>
+    finished === true && status.state === 'complete';
+  return newest.size > 0 && newest.values().every(hasCompleted);
+}
+
+/** Whether the slot's new task finished for good beside an old one (start-first). This update does not retry it. */
+function isGivenUp(slot: Slot, { attempted }: UpdateProgress, { isDirty }: Work): boolean {
+  return attempted.has(slot.key) && slot.active.every(isDirty) && wasTried(slot, isDirty);
+}
+
+/** Starts updating as many slots as `parallelism` allows, lowest first. Returns their number. */
+function startSlots(
+  builder: PlanBuilder,
+  view: StateView,
+  service: Service,
+  status: UpdateStatus,
+  config: UpdateConfig,
+  progress: UpdateProgress,
+  work: Work,
+): number {
+  const places = config.parallelism === 0 ? Number.POSITIVE_INFINITY : config.parallelism - progress.busy;
+  let started = 0;
+  for (const slot of work.dirty) {
+    if (started >= places) break;
+    // The slot already has an up-to-date task: from this update, from a restart, or from before a reverted update.
+    if (slot.active.some((task) => !work.isDirty(task))) continue;
+    if (isGivenUp(slot, progress, work)) continue;
+    replaceSlot(builder, view, service, slot, status, config.order);
+    started++;
+  }
+  return started;
+}
+
+/** The status once no slot is left to change: completed after the last task has been monitored for long enough. */
+function completion(
+  builder: PlanBuilder,
+  service: Service,
+  status: UpdateStatus,
+  config: UpdateConfig,
+  progress: UpdateProgress,
+  outdatedSlots: number,
+): UpdateStatus {
+  const { nowMs } = builder.context;
+  const monitorMs = config.delayMs + config.monitorMs;
+  // An automatic rollback may have nothing to replace. It still lasts, so that clients and alerts see its cause.
+  const isAutomatic =
+    isRollback(status) && service.previousSpec === undefined && !isRejectionText(status.message);
+  const settledAt = progress.settledAt ?? (isAutomatic ? status.startedAt : null);
+  if (settledAt !== null && !isDue(settledAt, monitorMs, nowMs)) {
+    wakeBy(builder, settledAt + monitorMs);
+    return status;
+  }
+  const rest =
+    progress.failures > 0 && outdatedSlots > 0 ? `; slots that still run an old task: ${outdatedSlots}` : '';
+  return {
+    ...status,
+    state: isRollback(status) ? 'rollback_completed' : 'completed',
+    // No task shows why canaries were rejected, so that reason is kept.
+    message: isRejectionText(status.message)
+      ? status.message
+      : `${isRollback(status) ? 'rollback' : 'update'} completed${rest}`,
+    completedAt: nowMs,
+  };
+}

@@ -1,0 +1,72 @@
+/** The events of nodes. */
+import { chain, roughDuration } from '../../../../model/history/event.ts';
+import type { ClusterNode } from '../../../../model/objects.ts';
+import type { Labels } from '../../../../model/spec.ts';
+import { type DownReason, RESTARTING_MESSAGE } from '../../../../model/status/node-status.ts';
+import { changedKeys } from './spec-changes.ts';
+import { brief, emit, type Entry, type Subject } from './entry.ts';
+
+export function hostnameOf({ id, description }: ClusterNode): string {
+  return description.hostname || id;
+}
+
+/** How a node went down: `node-3 silent for 3 s → down`. */
+export function downText(name: string, { reason, silentMs }: DownReason): string {
+  if (reason === 'Left') return `${name} left the cluster`;
+  if (reason === 'Restored') return `${name} down since the cluster was restored`;
+  if (silentMs === undefined) return `${name} down`;
+  const silence = reason === 'RestartOverdue' ? 'not back from a restart after' : 'silent for';
+  return chain(`${name} ${silence} ${roughDuration(silentMs)}`, 'down');
+}
+
+const availabilityActions = { active: 'activated', pause: 'paused', drain: 'drained' } as const;
+
+const taintsOf = ({ spec: { taints = [] } }: ClusterNode): Labels =>
+  Object.fromEntries(taints.map(({ key, value, effect }) => [`${key}:${effect}`, value]));
+
+export function nodeEvents(entry: Entry, before: ClusterNode | null, after: ClusterNode | null): void {
+  const node = after ?? before;
+  if (node === null) return;
+  const name = hostnameOf(node);
+  const subject: Subject = { kind: 'node', objectId: node.id, name, nodeId: node.id, nodeName: name };
+  const { role, availability, labels } = node.spec;
+  if (before === null)
+    emit(entry, subject, 'joined', `${name} joined as a ${role}`, { attributes: { role } });
+  else if (after === null) emit(entry, subject, 'removed', `${name} removed`);
+  else {
+    if (before.status.state !== after.status.state) stateEvent(entry, subject, before, after);
+    if (before.spec.availability !== availability)
+      emit(entry, subject, availabilityActions[availability], `${name} ${availabilityActions[availability]}`);
+    if (before.spec.role !== role) {
+      const action = role === 'manager' ? 'promoted' : 'demoted';
+      emit(entry, subject, action, `${name} ${action} to ${role}`);
+    }
+    const changes = Object.entries({
+      labels: changedKeys(before.spec.labels, labels),
+      taints: changedKeys(taintsOf(before), taintsOf(node)),
+    }).flatMap(([what, keys]) => (keys.length === 0 ? [] : `${what} ${keys.join(' ')}`));
+    if (changes.length > 0) emit(entry, subject, 'updated', `${name} updated: ${brief(changes.join(', '))}`);
+  }
+}
+
+function stateEvent(entry: Entry, subject: Subject, before: ClusterNode, { status }: ClusterNode): void {
+  const { name } = subject;
+  const { state, reason, silentMs, message } = status;
+  if (state === 'ready') {
+    const { since, state: former } = before.status;
+    const isBack = former !== 'unknown' && since !== undefined && since <= entry.at;
+    emit(
+      entry,
+      subject,
+      'ready',
+      `${name} ready${isBack ? ` again after ${roughDuration(entry.at - since)}` : ''}`,
+    );
+  } else if (state === 'disconnected') {
+    if (message === RESTARTING_MESSAGE) emit(entry, subject, 'restarting', `${name} restarting`);
+    else emit(entry, subject, 'disconnected', `${name} disconnected: ${message}`);
+  } else if (state === 'down' && reason === 'Left') emit(entry, subject, 'left', downText(name, status));
+  else if (state === 'down') {
+    const attributes = silentMs === undefined ? undefined : { silentMs: String(silentMs) };
+    emit(entry, subject, 'down', downText(name, status), { attributes, alert: 'node-lost' });
+  }
+}

@@ -1,0 +1,152 @@
+/** The events of tasks, and the alert of a crash loop. */
+import type { EventCause } from '../../../../model/history/event.ts';
+import type { Task } from '../../../../model/objects.ts';
+import { taskConditions } from '../../../../model/status/conditions.ts';
+import { EXIT_UNCONFIRMED, exitIn, withoutNodeCounts } from '../../../../model/status/texts.ts';
+import { hasEnded, holdsPlace, isDesired, isTerminalState } from '../../../../model/task-state.ts';
+import { brief, emit, type Entry, stackOf, type Subject } from './entry.ts';
+import {
+  endCause,
+  failureText,
+  newSlotCause,
+  nodeNameOf,
+  recordedCause,
+  slotNameOf,
+  stopCause,
+} from './task-causes.ts';
+
+/** The deletion of a task is no event: it only trims the history. */
+export function taskEvents(entry: Entry, before: Task | null, after: Task | null): void {
+  if (after === null) return;
+  const subject = subjectOf(entry, after, after.nodeId || formerNode(entry, after));
+  if (before === null || before.nodeId !== after.nodeId) placementEvents(entry, subject, before, after);
+  if (before?.status !== after.status) statusEvents(entry, subject, before, after);
+  if (before === null) return;
+  const { name } = subject;
+  const { state } = after.status;
+  if (isDesired(before) && !isDesired(after) && !isTerminalState(state)) {
+    // No node will report the end of a task that none was given.
+    const stop = holdsPlace(after) ? 'stopping' : 'cancelled';
+    const action = after.eviction === undefined ? stop : 'evicted';
+    emit(entry, subject, action, `${name} ${action}`, { cause: stopCause(entry.view, after) });
+  }
+  if (after.finished === true && before.finished !== true && state !== 'complete')
+    emit(entry, subject, 'abandoned', `${name} not restarted, by its restart policy`);
+}
+
+/** The node of the task that this one replaces; '' if there is none. */
+function formerNode({ view }: Entry, { origin, movedFrom }: Task): string {
+  return origin?.nodeId ?? (movedFrom === undefined ? '' : (view.get('task', movedFrom)?.nodeId ?? ''));
+}
+
+function subjectOf({ view }: Entry, task: Task, nodeId: string): Subject {
+  return {
+    kind: 'task',
+    objectId: task.id,
+    name: slotNameOf(view, task),
+    stack: stackOf(task.serviceAnnotations),
+    serviceId: task.serviceId,
+    serviceName: task.serviceAnnotations.name,
+    nodeId: nodeId === '' ? undefined : nodeId,
+    nodeName: nodeId === '' ? undefined : nodeNameOf(view, nodeId),
+  };
+}
+
+function placementEvents(entry: Entry, subject: Subject, before: Task | null, task: Task): void {
+  const { name, nodeName: to = '' } = subject;
+  let cause = recordedCause(entry.view, task, name);
+  const replaces = task.origin?.taskId ?? task.movedFrom;
+  const attributes = replaces === undefined ? undefined : { replaces };
+  if (before === null) {
+    cause ??= newSlotCause(entry.view, task);
+    if (cause?.kind === 'task-failed') crashLoopEvent(entry, subject, task, cause);
+    // One plan may restart a task and then roll its update back: that replacement never starts.
+    if (!isDesired(task)) return;
+    emit(entry, subject, 'created', `${name} created`, { cause, attributes });
+  }
+  if (task.nodeId === '') return;
+  emit(entry, subject, 'assigned', `${name} assigned to ${to}`, { cause, attributes });
+  const from = formerNode(entry, task);
+  // This one is about the node that lost the task, whose timeline would not show where it went.
+  if (from !== '' && from !== task.nodeId)
+    emit(entry, subjectOf(entry, task, from), 'replaced', `${name} replaced on ${to}`, {
+      cause,
+      attributes: { ...attributes, to },
+    });
+}
+
+/** The planner marks one replacement per streak of failures; see replacement/origins.ts. */
+function crashLoopEvent(
+  entry: Entry,
+  { stack, serviceName: name = '' }: Subject,
+  task: Task,
+  cause: EventCause,
+): void {
+  const { serviceId, origin } = task;
+  if (origin?.beginsCrashLoop !== true) return;
+  const subject: Subject = {
+    kind: 'service',
+    objectId: serviceId,
+    name,
+    stack,
+    serviceId,
+    serviceName: name,
+  };
+  emit(entry, subject, 'crash-loop', `${name} keeps failing`, { cause, alert: 'crash-loop' });
+}
+
+function statusEvents(entry: Entry, subject: Subject, before: Task | null, task: Task): void {
+  const { name, nodeName: where = 'no node' } = subject;
+  const { state, error, healthy } = task.status;
+  if (isTerminalState(state)) {
+    if (before === null || !hasEnded(before)) endEvent(entry, subject, task);
+  } else if (state !== 'running') {
+    const wait = waitOf(task);
+    if (wait === undefined) return;
+    const former = before === null ? undefined : waitOf(before);
+    if (former !== undefined && withoutNodeCounts(former.message) === withoutNodeCounts(wait.message)) return;
+    const why = brief(wait.message);
+    const text = `${name} ${why.startsWith('waiting') ? why : `waiting: ${why}`}`;
+    emit(entry, subject, 'waiting', text, { attributes: { reason: wait.reason } });
+  } else if (before?.status.state !== 'running')
+    emit(entry, subject, 'running', `${name} running on ${where}`);
+  else if (isUnhealthy(task) && !isUnhealthy(before) && isDesired(task))
+    emit(
+      entry,
+      subject,
+      'unhealthy',
+      `${name} unhealthy on ${where}${error === '' ? '' : ` (${brief(error)})`}`,
+    );
+  else if (isUnhealthy(before) && healthy !== false)
+    emit(entry, subject, 'healthy', `${name} healthy on ${where}`);
+}
+
+/** A task that has exited is briefly reported as unhealthy, which only takes it out of routing. */
+function isUnhealthy({ status }: Task): boolean {
+  return status.healthy === false && status.error !== EXIT_UNCONFIRMED;
+}
+
+/** What keeps the task from starting, apart from the usual steps. */
+function waitOf(task: Task): { readonly reason: string; readonly message: string } | undefined {
+  return taskConditions(task).find(({ type, reason }) => type === 'Blocked' || reason.startsWith('Awaiting'));
+}
+
+function endEvent(entry: Entry, subject: Subject, { status, eviction }: Task): void {
+  const { name, nodeName: where = 'no node' } = subject;
+  const { state, error } = status;
+  if (state === 'shutdown' || eviction !== undefined)
+    return emit(entry, subject, 'stopped', `${name} stopped on ${where}`);
+  const { kind, message } = endCause(name, where, status);
+  if (kind === 'task-failed') {
+    const exit = exitIn(error);
+    const attributes = {
+      error: failureText(error),
+      ...(exit !== null && { exitCode: String(exit.code) }),
+      ...(exit?.reason.includes('out of memory') === true && { oom: 'true' }),
+    };
+    emit(entry, subject, 'failed', message, { attributes });
+  } else if (state === 'complete') emit(entry, subject, 'completed', message);
+  else if (state === 'orphaned')
+    emit(entry, subject, 'orphaned', `${name} given up`, { cause: { kind, message } });
+  else emit(entry, subject, 'evicted', `${name} evicted`, { cause: { kind, message } });
+}

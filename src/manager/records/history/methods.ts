@@ -1,0 +1,45 @@
+/** The API's use of the history: a past state in place of the present one, and the difference of two states. */
+import { SwarmdError } from '../../../base/errors.ts';
+import { includesRole, isInScope } from '../../../model/access/caller.ts';
+import type { ApiParams } from '../../../model/api.ts';
+import type { ClusterDifference } from '../../../model/history/past.ts';
+import type { NodeApiContext } from '../../calls/context.ts';
+import type { Store } from '../../state/store.ts';
+import { differenceOf } from './difference.ts';
+
+/** The latest time that a Date can hold. */
+const TIME_MS_MAX = 8.64e15;
+
+async function viewAt({ history }: NodeApiContext, atMs: number, signal: AbortSignal): Promise<Store> {
+  if (Math.abs(atMs) > TIME_MS_MAX)
+    throw new SwarmdError('INVALID_ARGUMENT', `${atMs} is not a time in milliseconds since the epoch`);
+  if (history === undefined) throw new SwarmdError('FAILED_PRECONDITION', 'this manager keeps no history');
+  return await history.viewAt(atMs, signal);
+}
+
+/** The context in which a read answers for a past time. The caller, and so the permissions, are those of now. */
+export async function contextAt(
+  context: NodeApiContext,
+  atMs: number,
+  signal: AbortSignal,
+): Promise<NodeApiContext> {
+  return { ...context, view: await viewAt(context, atMs, signal), nowMs: () => atMs, isPast: true };
+}
+
+export async function diffHistory(
+  context: NodeApiContext,
+  { sinceMs, untilMs, stack }: ApiParams<'history.diff'>,
+  signal: AbortSignal,
+): Promise<ClusterDifference> {
+  if (untilMs !== undefined && untilMs < sinceMs)
+    throw new SwarmdError('INVALID_ARGUMENT', 'the end of the period is before its beginning');
+  const { caller } = context;
+  const before = await viewAt(context, sinceMs, signal);
+  const after = untilMs === undefined ? context.view : await viewAt(context, untilMs, signal);
+  const difference = differenceOf(before, after, {
+    hasNodes: stack === null,
+    hasValues: includesRole(caller.role, 'deployer'),
+    hasStack: (name) => isInScope(caller, name) && (stack === null || name === stack),
+  });
+  return { sinceMs, untilMs: untilMs ?? context.nowMs(), ...difference };
+}

@@ -1,0 +1,63 @@
+/** State that the parts of the compose loader share while reading one stack. */
+import type { Result } from '../../base/result.ts';
+import type { Lookup } from './substitute.ts';
+import type { Warnings } from './yaml/reader.ts';
+
+/** A volume under top-level `volumes`. */
+export interface StackVolume {
+  /** Name on the nodes: `stack_name` unless external or named. */
+  readonly name: string;
+  readonly external: boolean;
+  readonly driver?: string;
+  readonly driverOptions: Readonly<Record<string, string>>;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+/** A network, secret or config under its top-level key: its name in the cluster. */
+export interface NamedObject {
+  readonly name: string;
+  readonly external: boolean;
+}
+
+/** Reads a file named by a compose file; the path is absolute. */
+export type ReadFile = (path: string) => Result<Uint8Array>;
+
+/** A bind mount of a service. */
+export interface StackBind {
+  /** The service's name in the cluster. */
+  readonly service: string;
+  /** An absolute path. */
+  readonly source: string;
+  /** Where it is written: `compose.yml:7: services.web.volumes[0]`. */
+  readonly origin: string;
+  /** Whether the file gives the path relative to itself or to the home directory. */
+  readonly isRelative: boolean;
+  /** Whether Compose creates the directory if it is missing: in the short syntax, or with `create_host_path`. */
+  readonly isCreated: boolean;
+  /** Whether the task's node creates it, which it does only with `create_host_path`. */
+  readonly isCreatedByNode: boolean;
+}
+
+export interface LoadContext {
+  readonly stack: string;
+  /** Keys under top-level `services`. */
+  readonly services: ReadonlySet<string>;
+  readonly warnings: Warnings;
+  /** Collects the bind mounts of the service that is being read. */
+  readonly binds?: Omit<StackBind, 'service'>[];
+  readonly environment: Lookup;
+  /** The variables as 0.1.0 read them. */
+  readonly formerEnvironment: Lookup;
+  readonly readFile: ReadFile;
+  /** Absolute directory of the first compose file; the base of relative paths. */
+  readonly directory: string;
+  readonly home: string | undefined;
+}
+
+/** The stack's declared objects by their key in the file. */
+export interface Declared {
+  readonly networks: ReadonlyMap<string, NamedObject>;
+  readonly volumes: ReadonlyMap<string, StackVolume>;
+  readonly secrets: ReadonlyMap<string, NamedObject>;
+  readonly configs: ReadonlyMap<string, NamedObject>;
+}

@@ -1,0 +1,37 @@
+/** Derives what the front ends need to know of a cluster from its objects. */
+import type { ApiResult } from '../../model/api.ts';
+import { STACK_LABEL } from '../../model/objects.ts';
+import { routerDefaults } from '../../model/routes/settings.ts';
+import type { Annotations } from '../../model/spec.ts';
+import type { ClusterFacts } from './stack-builder.ts';
+
+interface Objects {
+  /** The services of all stacks. */
+  readonly all: ApiResult<'service.list'>;
+  readonly cluster: ApiResult<'cluster.inspect'> | undefined;
+  readonly configs: readonly { readonly spec: Annotations }[];
+  readonly secrets: readonly { readonly spec: Annotations }[];
+}
+
+export function clusterFacts(stack: string, { all, cluster, configs, secrets }: Objects): ClusterFacts {
+  const namesOf = (objects: readonly { readonly spec: Annotations }[]): string[] =>
+    objects.filter(({ spec }) => spec.labels[STACK_LABEL] === undefined).map(({ spec }) => spec.name);
+  const services = all.filter(({ pendingDelete }) => !pendingDelete);
+  const others = services.filter(({ spec }) => spec.labels[STACK_LABEL] !== stack);
+  const { httpPort, httpsPort } = { ...routerDefaults, ...cluster?.spec.router };
+  const routerPorts = [httpPort, httpsPort];
+  const ports = new Map<string, string>();
+  for (const { spec, endpoint } of others) {
+    for (const { publishedPort, protocol } of [...spec.endpoint.ports, ...endpoint.ports])
+      ports.set(`${publishedPort}/${protocol}`, `service ${spec.name}`);
+    if (spec.routes !== undefined)
+      for (const port of routerPorts) ports.set(`${port}/tcp`, 'the HTTP router');
+  }
+  return {
+    isUpgrade: others.length < services.length,
+    ports,
+    routerPorts,
+    secrets: namesOf(secrets),
+    configs: namesOf(configs),
+  };
+}

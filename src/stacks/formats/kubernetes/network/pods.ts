@@ -1,0 +1,101 @@
+/** Finds the workloads and namespaces that the selectors of Services, policies and Gateways select. */
+import { nearestName } from '../../../../base/nearest-name.ts';
+import type { Labels } from '../../../../model/spec.ts';
+import type { Selector } from '../../../../model/workload/selector.ts';
+import type { Field } from '../../field.ts';
+import {
+  matchesLabels,
+  readLabelSelector,
+  selectorOfLabels,
+  selectorText,
+  WorkloadIndex,
+} from '../label-selector.ts';
+import { type Manifest, NAMESPACE_LABEL, type Workload } from '../objects.ts';
+
+/** Labels that differ among the pods of a StatefulSet. */
+const POD_NAME = 'statefulset.kubernetes.io/pod-name';
+const POD_INDEX = 'apps.kubernetes.io/pod-index';
+/** Each search for the nearest labels reads all workloads, and only the first errors are shown. */
+const HINTS_MAX = 20;
+
+export function isOnHostNetwork({ spec }: Workload): boolean {
+  return spec.task.networks.some(({ target }) => target === 'host');
+}
+
+export class Pods {
+  readonly all: readonly Workload[];
+  readonly #index: WorkloadIndex;
+  readonly #namespaces = new Map<string, Labels>();
+  /** By `NAMESPACE/NAME`. */
+  readonly #statefulSets = new Map<string, Workload>();
+  #hints = 0;
+
+  constructor(workloads: readonly Workload[], manifests: readonly Manifest[]) {
+    this.all = workloads;
+    this.#index = new WorkloadIndex(workloads);
+    for (const { kind, name, namespace, labels } of manifests) {
+      const [own, stated] =
+        kind === 'Namespace' ? [name, labels] : [namespace, this.#namespaces.get(namespace)];
+      this.#namespaces.set(own, { ...stated, 'kubernetes.io/metadata.name': own });
+    }
+    for (const workload of workloads) {
+      const { kind, namespace, name } = workload.manifest;
+      if (kind === 'StatefulSet') this.#statefulSets.set(`${namespace}/${name}`, workload);
+    }
+  }
+
+  namespaces(field: Field): string[] {
+    const selector = readLabelSelector(field);
+    return [...this.#namespaces].flatMap(([name, labels]) => (matchesLabels(selector, labels) ? name : []));
+  }
+
+  /** Without a selector: all workloads of the namespaces. */
+  matching(namespaces: readonly string[], field: Field | undefined): Workload[] {
+    const selector = field === undefined ? [] : readLabelSelector(field);
+    return namespaces.flatMap((namespace) => this.#index.select(namespace, selector));
+  }
+
+  /** What a Service's `selector` selects. Refuses one that selects nothing. */
+  ofService(
+    namespace: string,
+    field: Field,
+  ): Pick<Selector, 'labels' | 'ordinal'> & { workloads: Workload[] } {
+    const written = field.textMap();
+    const { [POD_NAME]: podName, [POD_INDEX]: podIndex, ...common } = written;
+    const [, setName, number = podIndex] = /^(.+)-(\d+)$/.exec(podName ?? '') ?? [];
+    const set = this.#statefulSets.get(`${namespace}/${setName}`);
+    const hasOrdinal = /^\d+$/.test(number ?? '') && (podName === undefined || set !== undefined);
+    const labels = hasOrdinal ? { ...set?.podLabels, ...common } : written;
+    const workloads = this.#index.select(namespace, selectorOfLabels(labels));
+    if (workloads.length === 0) {
+      const text = selectorText(selectorOfLabels(written));
+      throw field.error(`${text} selects no pod; ${this.#nearest(namespace, labels)}`);
+    }
+    return {
+      workloads,
+      labels: { ...labels, [NAMESPACE_LABEL]: namespace },
+      ...(hasOrdinal && { ordinal: Number(number) }),
+    };
+  }
+
+  #nearest(namespace: string, wanted: Labels): string {
+    const advice = 'correct it, or deploy the Service together with its workload';
+    if (++this.#hints > HINTS_MAX) return advice;
+    const entries = Object.entries(wanted);
+    const scoreOf = ({ podLabels }: Workload): number =>
+      entries.reduce((sum, [key, value]) => {
+        if (podLabels[key] === value) return sum + 4;
+        const isSimilar = nearestName(value, Object.values(podLabels)) !== null;
+        return sum + (isSimilar ? 2 : 0) + (Object.hasOwn(podLabels, key) ? 1 : 0);
+      }, 0);
+    const [nearest] = this.all
+      .map((workload) => ({ workload, score: scoreOf(workload) }))
+      .sort((a, b) => b.score - a.score);
+    if (nearest === undefined) return advice;
+    const { manifest, podLabels } = nearest.workload;
+    const labels = selectorText(selectorOfLabels(podLabels)) || 'no labels';
+    const where =
+      manifest.namespace === namespace ? '' : ` in namespace ${manifest.namespace}, not ${namespace},`;
+    return `the nearest are those of ${manifest.field.path}${where} with ${labels}; ${advice}`;
+  }
+}

@@ -1,0 +1,153 @@
+/** A pod as a task: one container is the main one, and the others are its init containers and sidecars. */
+import { compact } from '../../../compose/yaml/reader.ts';
+import { defaultTaskSpec } from '../../../../model/defaults.ts';
+import { POD_CONTAINERS_MAX } from '../../../../model/pod.ts';
+import type { PodContainer, PortConfig, TaskSpec } from '../../../../model/spec.ts';
+import type { Field } from '../../field.ts';
+import { type ContainerPort, NAMESPACE_LABEL } from '../objects.ts';
+import type { Claim } from '../storage/claims.ts';
+import { readContainer, type Shared } from './container.ts';
+import type { PodContext } from './context.ts';
+import { attachmentsOf, isOnHostNetwork, readHostPorts, readNames, readPorts } from './network.ts';
+import {
+  type Amounts,
+  combine,
+  limitsOf,
+  podRequests,
+  readAmounts,
+  readResources,
+  reservationsOf,
+} from './resources.ts';
+import { readPodSecurity } from './security.ts';
+import { PodVolumes } from './volumes.ts';
+
+export interface Pod {
+  /** Without its placement and restart policy. */
+  readonly task: TaskSpec;
+  readonly ports: readonly ContainerPort[];
+  readonly hostPorts: readonly PortConfig[];
+  readonly claims: ReadonlySet<Claim>;
+}
+
+interface Member {
+  readonly entry: PodContainer;
+  readonly isInit: boolean;
+  readonly runsToEnd: boolean;
+  readonly requests: Amounts;
+}
+
+/** The engine's names of the runtimes whose usual RuntimeClass is called otherwise. */
+const RUNTIMES = new Map([['gvisor', 'runsc']]);
+
+/** @param mayExit whether a container that exits with code 0 stays down. */
+export function readPod(pod: PodContext, mayExit: boolean): Pod {
+  const { spec, containers } = pod;
+  const security = readPodSecurity(spec.get('securityContext'));
+  const ports = containers.flatMap(readPorts);
+  const volumes = new PodVolumes(pod, security.fsGroup);
+  const members = readMembers(pod, { security, volumes, ports });
+  volumes.reportUnused();
+  reportInapplicable(pod);
+
+  const inits = members.filter(({ isInit }) => isInit).map(({ entry }) => entry);
+  const others = members.filter(({ isInit }) => !isInit).map(({ entry }) => entry);
+  const main =
+    others.find(({ name }) => name === pod.annotations['kubectl.kubernetes.io/default-container']) ??
+    others[0];
+  if (main === undefined) throw spec.error('has no containers');
+  const sidecars = others.filter((one) => one !== main).map((one) => (mayExit ? { ...one, mayExit } : one));
+  // A container with ports is taken for a server, which outlives its helpers.
+  const mainField = containers[members.findIndex(({ entry }) => entry === main)] as Field;
+  const holdsNetwork = isOnHostNetwork(spec) || inits.some(({ sidecar }) => sidecar === true);
+  if (mayExit && sidecars.length > 0 && !holdsNetwork && mainField.list('ports').length === 0)
+    mainField.warn(
+      'the other containers lose their network when this one ends; list the one that ends last first',
+    );
+  const whole = readResources(spec.get('resources'));
+  const requests = combine(
+    combine(podRequests(members), whole.requests, Math.max),
+    readAmounts(spec.get('overhead')),
+  );
+  if (members.length > 1 && whole.limits.size > 0)
+    spec.get('resources', 'limits')?.warn('it limits the main container only; set limits on each container');
+  const runtime = spec.get('runtimeClassName')?.text() || undefined;
+  const task: TaskSpec = {
+    ...defaultTaskSpec,
+    container: {
+      ...main.container,
+      labels: { ...pod.labels, [NAMESPACE_LABEL]: pod.manifest.namespace },
+      ...readNames(pod),
+      ...compact({ sysctls: security.sysctls }),
+    },
+    resources: compact({
+      limits: whole.limits.size === 0 ? main.limits : { ...limitsOf(whole.limits), ...main.limits },
+      reservations: reservationsOf(requests),
+    }),
+    networks: attachmentsOf(pod),
+    ...compact({
+      initContainers: inits.length === 0 ? undefined : inits,
+      sidecars: sidecars.length === 0 ? undefined : sidecars,
+      engineRuntime: runtime && (RUNTIMES.get(runtime) ?? runtime),
+      discoveryVariables: (spec.get('enableServiceLinks')?.boolean() ?? true) || undefined,
+    }),
+  };
+  return { task, ports, hostPorts: readHostPorts(pod), claims: volumes.claims };
+}
+
+function readMembers(pod: PodContext, shared: Shared): Member[] {
+  const { spec, containers } = pod;
+  if (containers.length > POD_CONTAINERS_MAX + 1)
+    throw spec.error(`has ${containers.length} containers; a task has at most ${POD_CONTAINERS_MAX + 1}`);
+  const initCount = spec.list('initContainers').length;
+  const names = new Set<string>();
+  return containers.map((field, index): Member => {
+    const name = field.required('name').text();
+    if (names.has(name)) throw field.error(`another container of the pod is called "${name}"`);
+    names.add(name);
+    const isInit = index < initCount;
+    const policy = field.get('restartPolicy');
+    const isSidecar = isInit && policy?.text() === 'Always';
+    if (!isSidecar) policy?.ignore("the pod's restart policy applies");
+    const runsToEnd = isInit && !isSidecar;
+    const { healthCheck, ...unchecked } = readContainer(field, pod, shared);
+    const container = runsToEnd ? unchecked : { ...unchecked, ...compact({ healthCheck }) };
+    const { requests, limits } = readResources(field.get('resources'));
+    const entry = {
+      name,
+      container,
+      ...compact({ limits: limitsOf(limits), sidecar: isSidecar || undefined }),
+    };
+    return { entry, isInit, runsToEnd, requests };
+  });
+}
+
+function reportInapplicable({ spec, payloads, manifest }: PodContext): void {
+  const unless = (key: string, usual: string): Field | undefined => {
+    const field = spec.get(key);
+    return field?.text() === usual || field?.text() === '' ? undefined : field;
+  };
+  for (const key of ['serviceAccountName', 'serviceAccount'])
+    unless(key, 'default')?.notApplicable('there is no Kubernetes API server');
+  unless('automountServiceAccountToken', 'false')?.notApplicable('there is no Kubernetes API server');
+  unless('schedulerName', 'default-scheduler')?.notApplicable("swarmd's scheduler places all tasks");
+  unless('shareProcessNamespace', 'false')?.ignore("the containers do not see each other's processes");
+  unless('hostUsers', 'true')?.ignore("user namespaces are a setting of the node's engine");
+  unless('activeDeadlineSeconds', '')?.ignore('tasks have no time limit; run the command under `timeout`');
+  unless('hostnameOverride', '')?.ignore('use `hostname`');
+  for (const key of ['workloadRef', 'schedulingGroup']) spec.get(key)?.ignore('tasks are placed one by one');
+  spec.get('os')?.notApplicable("tasks run where their image's platform fits");
+  const nonEmpty = (key: string): Field | undefined =>
+    spec.list(key).length > 0 ? spec.get(key) : undefined;
+  nonEmpty('readinessGates')?.notApplicable('the probes alone decide whether a task is ready');
+  nonEmpty('schedulingGates')?.ignore('the tasks are placed at once');
+  nonEmpty('resourceClaims')?.ignore('swarmd allocates no devices by claims');
+  nonEmpty('ephemeralContainers')?.notApplicable('debug a task with `swarmd exec`');
+  for (const origin of spec.list('imagePullSecrets')) {
+    // The lookup counts as a use, so that the Secret is not reported as well.
+    const name = origin.get('name')?.text() ?? '';
+    payloads.content({ kind: 'Secret', namespace: manifest.namespace, name, origin }, '.dockerconfigjson');
+  }
+  nonEmpty('imagePullSecrets')?.ignore(
+    'for a private image, run `docker login` and deploy with --with-registry-auth',
+  );
+}

@@ -1,0 +1,38 @@
+/** PodDisruptionBudgets. One that covers several workloads makes them a group. */
+import { compact } from '../../../compose/yaml/reader.ts';
+import { NAME_LENGTH_MAX } from '../../../../model/validation/names.ts';
+import { readLabelSelector, selectorText, type WorkloadIndex } from '../label-selector.ts';
+import { fitName } from '../names.ts';
+import type { Manifest, Workload } from '../objects.ts';
+import { readTaskCount } from '../quantities.ts';
+
+export function readBudget(
+  { field, namespace, apiVersion, key }: Manifest,
+  index: WorkloadIndex<Workload>,
+): void {
+  const spec = field.required('spec');
+  const [minAvailable, maxUnavailable] = ['minAvailable', 'maxUnavailable'].map((name) => {
+    const count = spec.get(name);
+    return count === undefined || count.text() === '' ? undefined : readTaskCount(count);
+  });
+  if (minAvailable !== undefined && maxUnavailable !== undefined)
+    throw spec.error('has both minAvailable and maxUnavailable; remove one');
+  if ((minAvailable ?? maxUnavailable) === undefined) return field.notApplicable('it sets no limit');
+  spec.get('unhealthyPodEvictionPolicy')?.notApplicable('a budget counts the tasks that are ready');
+  const stated = spec.get('selector');
+  const selector = stated === undefined ? [] : readLabelSelector(stated);
+  // An empty selector selects all pods only since policy/v1.
+  if (stated === undefined || (selector.length === 0 && apiVersion !== 'policy/v1'))
+    return field.ignore('it has no selector');
+  const selected = index.select(namespace, selector);
+  if (selected.length === 0)
+    return field.ignore(`its selector ${selectorText(selector)} selects no pod in the files`);
+  const members = selected.filter((one) => one.spec.mode.kind === 'replicated');
+  if (members.length === 0) return field.notApplicable('a budget protects neither jobs nor DaemonSets');
+  const covered = members.find((one) => one.spec.disruptionBudget !== undefined);
+  if (covered !== undefined)
+    return field.ignore(`another budget covers ${covered.manifest.field.path}, and a service has only one`);
+  const group = members.length > 1 ? fitName(key.replaceAll('.', '-'), NAME_LENGTH_MAX, key) : undefined;
+  for (const member of members)
+    member.spec = { ...member.spec, disruptionBudget: compact({ minAvailable, maxUnavailable, group }) };
+}

@@ -1,0 +1,76 @@
+/** Helm's hooks, which `helm template` prints with the other objects. Dependencies between services keep their order. */
+import type { DependencyCondition } from '../../../../model/stack/dependencies.ts';
+import type { Field } from '../../field.ts';
+import type { StackBuilder } from '../../stack-builder.ts';
+import type { Manifest, Workload } from '../objects.ts';
+
+type Hookable = Pick<Manifest, 'kind' | 'field'>;
+
+const annotationOf = ({ field }: Hookable, key: string): Field | undefined =>
+  field.get('metadata', 'annotations', key);
+
+/** Empty for an object that is not a hook. */
+export function hookEvents(object: Hookable): string[] {
+  const events = annotationOf(object, 'helm.sh/hook')?.text().split(',') ?? [];
+  return events.map((event) => event.trim().toLowerCase()).filter((event) => event !== '');
+}
+
+/** Helm waits for these kinds to end. */
+const runsToEnd = ({ kind }: Hookable): boolean => kind === 'Job' || kind === 'Pod';
+
+const operationOf = ({ cluster }: StackBuilder): string =>
+  cluster?.isUpgrade === true ? 'upgrade' : 'install';
+
+/** Reports a hook that this deployment leaves out. What an install hook has created for good is kept in an upgrade. */
+export function isDeployed(object: Hookable, stack: StackBuilder): boolean {
+  const events = hookEvents(object);
+  const operation = operationOf(stack);
+  const operations = runsToEnd(object) ? [operation] : [operation, 'install'];
+  if (events.length === 0 || events.some((event) => operations.some((one) => event.endsWith(`-${one}`))))
+    return true;
+  const { field } = object;
+  if (events.every((event) => event.startsWith('test'))) field.notApplicable('it is a Helm test');
+  else if (events.some((event) => /-(?:install|upgrade)$/.test(event)))
+    field.notApplicable(`it is a Helm hook for ${events.join(', ')}, and this is an ${operation}`);
+  else if (runsToEnd(object)) field.ignore(`swarmd runs no Helm hooks for ${events.join(', ')}`);
+  else field.notApplicable(`it is a Helm hook for ${events.join(', ')}`);
+  return false;
+}
+
+/** Chains the hooks by weight and name: those before the other workloads, and those after them. */
+export function orderHooks(workloads: readonly Workload[], stack: StackBuilder): void {
+  const hooksOf = (phase: string): Workload[] =>
+    workloads
+      .filter(({ manifest }) => hookEvents(manifest).includes(`${phase}-${operationOf(stack)}`))
+      .sort(({ manifest: a }, { manifest: b }) => weightOf(a) - weightOf(b) || (a.name < b.name ? -1 : 1));
+  const before = hooksOf('pre');
+  const early = new Set(before);
+  const after = hooksOf('post').filter((hook) => {
+    if (early.has(hook))
+      hook.manifest.field.warn('the hook runs once, before the other workloads, and not again after them');
+    return !early.has(hook);
+  });
+  const hooks = new Set([...before, ...after]);
+  const stages = [
+    ...before.map((hook) => [hook]),
+    workloads.filter((one) => !hooks.has(one)),
+    ...after.map((hook) => [hook]),
+  ];
+  let awaited: readonly Workload[] = [];
+  for (const stage of stages) {
+    const dependsOn = awaited.map((one) => {
+      // Without --wait, Helm runs its hooks as soon as the other objects exist, and they may need a hook to become ready.
+      const condition: DependencyCondition =
+        hooks.has(one) && runsToEnd(one.manifest) ? 'completed' : 'started';
+      return { service: one.spec.name, condition, required: true, restart: false };
+    });
+    if (dependsOn.length > 0) for (const one of stage) one.spec = { ...one.spec, dependsOn };
+    const started = stage.filter(({ spec }) => spec.schedule === undefined);
+    if (started.length > 0) awaited = started.sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1));
+  }
+}
+
+/** Helm takes a weight that is not a number for 0. */
+function weightOf(hook: Manifest): number {
+  return Number(annotationOf(hook, 'helm.sh/hook-weight')?.text()) || 0;
+}

@@ -1,0 +1,94 @@
+/** Jobs and CronJobs. */
+import { compact } from '../../../compose/yaml/reader.ts';
+import { parseCron } from '../../../../model/cron.ts';
+import { defaultScheduleConfig } from '../../../../model/defaults.ts';
+import type { RestartPolicy, ScheduleConfig, ServiceMode } from '../../../../model/spec.ts';
+import { START_DEADLINE_MIN_MS } from '../../../../model/validation/schedule.ts';
+import type { Field } from '../../field.ts';
+import type { Manifest } from '../objects.ts';
+import { readSeconds } from '../quantities.ts';
+
+const BACKOFF_LIMIT = 6;
+const BACKOFF = { factor: 2, maxDelayMs: 360_000 };
+/** The first and last value of each field of a schedule. */
+const CRON_RANGES = [
+  [0, 59],
+  [0, 23],
+  [1, 31],
+  [1, 12],
+  [0, 6],
+] as const;
+
+/** @param restart the policy of the pod, which the job's limit of retries changes. */
+export function readJob(
+  { labels }: Manifest,
+  spec: Field,
+  restart: RestartPolicy,
+): { mode: ServiceMode; restart: RestartPolicy } {
+  const parallelism = spec.get('parallelism')?.integer() ?? 1;
+  // Without a number of completions, the pods work on a queue until each has ended.
+  const completions = spec.get('completions')?.integer() ?? parallelism;
+  const suspend = spec.get('suspend');
+  const isQueued = Object.hasOwn(labels, 'kueue.x-k8s.io/queue-name');
+  if (suspend?.boolean() === true && isQueued)
+    suspend.ignore('there is no Kueue to admit the job, so it starts at once');
+  const isHeld = parallelism === 0 || (suspend?.boolean() === true && !isQueued);
+  spec.get('activeDeadlineSeconds')?.ignore('a job has no time limit; run the command under `timeout`');
+  spec.get('ttlSecondsAfterFinished')?.notApplicable('a job that has ended stays in its stack');
+  for (const key of ['podFailurePolicy', 'successPolicy', 'maxFailedIndexes'])
+    spec.get(key)?.ignore('each task is retried until it succeeds or reaches backoffLimit');
+  spec.get('podReplacementPolicy')?.notApplicable('a task is replaced once it has stopped');
+  spec.get('managedBy')?.notApplicable('swarmd runs the job');
+  spec.get('manualSelector')?.accept();
+  const limit = spec.get('backoffLimit')?.integer();
+  const maxAttempts = spec.get('backoffLimitPerIndex')?.integer() ?? limit ?? BACKOFF_LIMIT;
+  return {
+    mode: {
+      kind: 'replicated-job',
+      maxConcurrent: Math.max(1, Math.min(parallelism, completions)),
+      totalCompletions: isHeld ? 0 : completions,
+      ...(spec.get('completionMode')?.text() === 'Indexed' && { indexed: true }),
+    },
+    restart:
+      maxAttempts === 0
+        ? { ...restart, condition: 'none' }
+        : { ...restart, condition: 'on-failure', maxAttempts, backoff: BACKOFF },
+  };
+}
+
+export function readSchedule(spec: Field): ScheduleConfig {
+  const field = spec.required('schedule');
+  const [, zone, expression = ''] = /^(?:(?:CRON_)?TZ=(\S+)\s+)?(.*)$/s.exec(field.text().trim()) ?? [];
+  const cron = plainCron(expression);
+  field.parsed(parseCron(cron));
+  const policy = spec.get('concurrencyPolicy');
+  const whenRunning = policy?.choiceIfSet(['Allow', 'Forbid', 'Replace']);
+  if (whenRunning === 'Allow')
+    policy?.warn('runs never overlap: one that is due while another is active is skipped');
+  for (const key of ['successfulJobsHistoryLimit', 'failedJobsHistoryLimit'])
+    spec.get(key)?.notApplicable("the cluster's task history limit applies");
+  const deadlineMs = readSeconds(spec.get('startingDeadlineSeconds'));
+  return {
+    cron,
+    timeZone: spec.get('timeZone')?.text() ?? zone ?? defaultScheduleConfig.timeZone,
+    whenRunning: whenRunning === 'Replace' ? 'replace' : 'forbid',
+    suspended: spec.get('suspend')?.boolean() ?? false,
+    ...compact({
+      startDeadlineMs: deadlineMs === undefined ? undefined : Math.max(deadlineMs, START_DEADLINE_MIN_MS),
+    }),
+  };
+}
+
+/** Rewrites what only Kubernetes' cron accepts: `?`, a step beyond the field's range, and `@every` with an even period. */
+function plainCron(expression: string): string {
+  const [, count, unit] = /^@every\s+(\d+)([mh])$/.exec(expression) ?? [];
+  const isEven = (unit === 'm' ? 60 : 24) % Number(count) === 0;
+  const fields = isEven ? (unit === 'm' ? `*/${count} * * * *` : `0 */${count} * * *`) : expression;
+  const plain = (field: string, index: number): string => {
+    const [first, last] = CRON_RANGES[index] ?? [0, Infinity];
+    const [, start, step] = /^([*?]|\d+)\/(\d+)$/.exec(field) ?? [];
+    if (start === undefined || Number(step) <= last - first) return field.replace('?', '*');
+    return /\d/.test(start) ? start : String(first);
+  };
+  return fields.split(/\s+/).map(plain).join(' ');
+}

@@ -1,0 +1,110 @@
+/** Plans a whole deployment: which objects to create, update, keep and remove. */
+import { ok, type Result, refuse } from '../../base/result.ts';
+import type { Service } from '../../model/objects.ts';
+import type { ConfigSpec, NetworkSpec, SecretSpec } from '../../model/spec.ts';
+import type { StackDefinition } from '../../model/stack/definition.ts';
+import { keepAutoUpdates } from './auto-updates.ts';
+import {
+  type ExistingObjects,
+  planPrerequisites,
+  planServices,
+  type ServiceChange,
+  servicesToPrune,
+} from './diff.ts';
+import { chooseVersions, type StackFile, unusedFiles } from './file-versions.ts';
+import { formerPayloadsIn, keepFormerPayloads, keepFormerValues } from './former-values.ts';
+import type { IdsByName } from './resolve.ts';
+
+export interface PlanOptions {
+  readonly prune: boolean;
+  /** The definition is an earlier revision: it is restored exactly, even if a service must be replaced for that. */
+  readonly isRevision: boolean;
+  /** An id for an object to create. */
+  newId(): string;
+}
+
+/** A network, secret or config to create. */
+export interface NewObject<Spec> {
+  readonly id: string;
+  readonly spec: Spec;
+}
+
+export interface DeploymentPlan {
+  /** The definition, with each secret and config named after its version. */
+  readonly definition: StackDefinition;
+  readonly networks: readonly NewObject<NetworkSpec>[];
+  readonly secrets: readonly NewObject<SecretSpec>[];
+  readonly configs: readonly NewObject<ConfigSpec>[];
+  /** The ids of the existing and the new objects. */
+  readonly ids: IdsByName;
+  readonly services: readonly ServiceChange[];
+  readonly removed: readonly Service[];
+  /** The other versions of each secret and config, newest first, by `KIND/NAME`. */
+  readonly otherVersions: ReadonlyMap<string, readonly StackFile[]>;
+  /** The versions to prune unless a task still has them. */
+  readonly superseded: readonly StackFile[];
+  readonly warnings: readonly string[];
+}
+
+/** `existing` must have the payloads of secrets and configs. Fails with the reasons why it cannot be deployed. */
+export function planDeployment(
+  requested: StackDefinition,
+  existing: ExistingObjects,
+  { prune, isRevision, newId }: PlanOptions,
+): Result<DeploymentPlan, readonly string[]> {
+  const former = keepFormerValues(requested, existing.services);
+  const payloads = formerPayloadsIn(requested, existing).filter(
+    ({ object, data }) => object.spec.data === data,
+  );
+  const whole = keepFormerPayloads(former.definition, payloads);
+  const { definition, others, problems } = chooseVersions(whole.definition, existing, {
+    hasPayload: (_kind, { spec }, { data }) => spec.data === data,
+    isRevision,
+  });
+  const needed = planPrerequisites(definition, existing);
+  if (needed.problems.length + problems.length > 0) return refuse([...needed.problems, ...problems]);
+  const withIds = <Spec>(specs: readonly Spec[]): NewObject<Spec>[] =>
+    specs.map((spec) => ({ id: newId(), spec }));
+  const created = {
+    networks: withIds(needed.networks),
+    secrets: withIds(needed.secrets),
+    configs: withIds(needed.configs),
+  };
+  const idsOf = <Id extends string>(kinds: keyof typeof created): Map<string, Id> =>
+    new Map([...existing[kinds], ...created[kinds]].map(({ id, spec }) => [spec.name, id as Id]));
+  const ids: IdsByName = {
+    networks: idsOf('networks'),
+    secrets: idsOf('secrets'),
+    configs: idsOf('configs'),
+  };
+  const removed = isRevision
+    ? servicesToReplace(definition, existing.services)
+    : prune
+      ? servicesToPrune(definition, existing.services)
+      : [];
+  const leaving = new Set(removed);
+  const services = planServices(
+    definition,
+    existing.services.filter((one) => !leaving.has(one)),
+    ids,
+  );
+  if (services.problems.length > 0) return refuse(services.problems);
+  const kept = isRevision ? { changes: services.changes, warnings: [] } : keepAutoUpdates(services.changes);
+  return ok({
+    definition,
+    ...created,
+    ids,
+    services: kept.changes,
+    removed,
+    otherVersions: others,
+    superseded: prune ? unusedFiles([...others.values()].flat(), existing.services, []) : [],
+    warnings: [...former.warnings, ...whole.warnings, ...needed.notes, ...kept.warnings],
+  });
+}
+
+/** The stack's services that a revision does not have, or has in another mode: a mode cannot be updated. */
+function servicesToReplace(definition: StackDefinition, existing: readonly Service[]): Service[] {
+  const modes = new Map(definition.services.map(({ name, mode }) => [name, mode.kind]));
+  const all = servicesToPrune({ ...definition, services: [] }, existing);
+  return all.filter(({ spec }) => modes.get(spec.name) !== spec.mode.kind);
+}
