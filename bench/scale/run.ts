@@ -6,7 +6,7 @@
  * `node bench/scale/run.ts [--nodes 1000,3000,10000] [--pool 100] [--heartbeat MS]`. Needs root, for a network
  * namespace. A constraint confines the services of each network to a pool of `--pool` nodes. With 0 they spread over the
  * cluster, so that each task is sent to up to 1,000 nodes, and all of those decode it on this one machine.
- * The heartbeat period is by default 1 s for every 500 nodes, as docs/SCALE.md advises, and at least 5 s.
+ * The heartbeat period is by default 1 s for every 500 nodes, as docs/operating/scale.md advises, and at least 5 s.
  */
 import { parseArgs } from 'node:util';
 import { mebibytes, print, printHeading, printTable } from '../lib/results.ts';

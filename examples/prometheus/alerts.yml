@@ -1,4 +1,4 @@
-# Alerts for a swarmd cluster. The metrics are explained in docs/METRICS.md.
+# Alerts for a swarmd cluster. The metrics are explained in docs/reference/metrics.md.
 # Figures of the cluster come from its leader alone; `max` and `sum` make them one whichever manager that is.
 groups:
   - name: swarmd

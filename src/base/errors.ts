@@ -1,6 +1,6 @@
 /**
  * The error type for all operational failures. A message says what failed, on what, and what to do.
- * Every code has a row in docs/ERRORS.md; a test compares the two.
+ * Every code has a row in docs/reference/errors.md; a test compares the two.
  */
 
 /** Every error code and its meaning. HTTP statuses and exit codes are derived from the code. */

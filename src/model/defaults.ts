@@ -1,4 +1,4 @@
-/** Defaults and limits of specs. docs/LIMITS.md lists them. */
+/** Defaults and limits of specs. docs/reference/limits.md lists them. */
 import type {
   ClusterSpec,
   ContainerSpec,

@@ -20,7 +20,7 @@ export const DOCTOR_NODES_MAX = 50;
 export type CheckStatus = 'ok' | 'skipped' | 'warning' | 'fault';
 
 export interface Check {
-  /** Stable; listed in docs/DOCTOR.md. */
+  /** Stable; listed in docs/operating/doctor.md. */
   readonly id: string;
   readonly status: CheckStatus;
   readonly message: string;

@@ -195,8 +195,11 @@ function sorted(value: unknown): unknown {
 }
 
 describe('Docker API: recorded requests', () => {
-  it('docs/DOCKER-COMPATIBILITY.md gives the reason of every difference', () => {
-    const page = readFileSync(new URL('../../docs/DOCKER-COMPATIBILITY.md', import.meta.url), 'utf8');
+  it('docs/reference/docker-compatibility.md gives the reason of every difference', () => {
+    const page = readFileSync(
+      new URL('../../docs/reference/docker-compatibility.md', import.meta.url),
+      'utf8',
+    );
     const text = page.replaceAll(/\s+/g, ' ');
     assert.deepEqual(
       differences.map(({ reason }) => reason).filter((reason) => !text.includes(reason)),

@@ -2,7 +2,7 @@
  * Docker's own command against swarmd: the same answers as Docker's Swarm mode gave.
  *
  * The recorded answers are of the commands in test/support/docker/steps.ts; test/support/docker/record.ts writes them
- * anew. A difference is either listed here, as docs/DOCKER-COMPATIBILITY.md explains it, or a defect.
+ * anew. A difference is either listed here, as docs/reference/docker-compatibility.md explains it, or a defect.
  *
  * @needs docker
  */
@@ -65,6 +65,6 @@ describe('docker’s command', { concurrency: true }, () => {
 });
 
 test('every difference is explained to users', () => {
-  const page = readFileSync(new URL('../../docs/DOCKER-COMPATIBILITY.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/reference/docker-compatibility.md', import.meta.url), 'utf8');
   for (const [reason] of meantDifferences) assert.ok(page.replace(/\s+/g, ' ').includes(reason), reason);
 });

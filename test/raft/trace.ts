@@ -1,5 +1,5 @@
 /**
- * Writes a trace of a random run for etcd-raft's TLA+ trace specification (see docs/internals/TESTING.md).
+ * Writes a trace of a random run for etcd-raft's TLA+ trace specification (see docs/internals/testing.md).
  *
  * `npm run trace -- [--seed 1] [--events 400] [--out trace.ndjson]`
  */

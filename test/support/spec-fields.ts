@@ -44,7 +44,7 @@ export function taskFields(): string[] {
 
 /** The rows of the manual's table of container settings. */
 export function documentedFields(): { field: string; engineSettings: string[] }[] {
-  const page = readFileSync(new URL('../../docs/CONTAINER-SETTINGS.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/reference/container-settings.md', import.meta.url), 'utf8');
   return [...page.matchAll(/^\| `([\w.]+)` \|[^|\n]*\|([^|\n]*)\|[^|\n]*\|$/gm)].map(
     ([, field = '', engine = '']) => ({
       field,

@@ -7,11 +7,11 @@ import { permissionTable } from './permissions.ts';
 
 /** The generator of each page, by the page's path in the repository. */
 const generators: Readonly<Record<string, () => string>> = {
-  'docs/access/ROLES.md': permissionTable,
-  'docs/CLI.md': refusedFlags,
-  'docs/CONTAINER-SETTINGS.md': ignoredComposeKeys,
-  'docs/METRICS.md': metricReference,
-  'docs/reference/COMMANDS.md': commandReference,
+  'docs/operating/access/roles.md': permissionTable,
+  'docs/reference/cli.md': refusedFlags,
+  'docs/reference/container-settings.md': ignoredComposeKeys,
+  'docs/reference/metrics.md': metricReference,
+  'docs/reference/commands.md': commandReference,
 };
 
 /** A generated part; the groups are its two marker lines. */

@@ -1,4 +1,4 @@
-/** The table of permissions, for docs/access/ROLES.md. */
+/** The table of permissions, for docs/operating/access/roles.md. */
 import { routeOperations } from '../../src/http/access/operations.ts';
 import { API_PREFIX } from '../../src/http/wire.ts';
 import { roles } from '../../src/model/access/caller.ts';

@@ -1,4 +1,4 @@
-/** The router's limits that no route can change. docs/LIMITS.md states them. */
+/** The router's limits that no route can change. docs/reference/limits.md states them. */
 
 export const routerLimits = {
   /** Client connections on both ports together; further ones are reset. */

@@ -4,7 +4,7 @@
  * 1. A canary shares its slot with an old task, and differs from it by its spec version alone.
  * 2. Until the canaries are abandoned, the service's previous spec is the stable one, which the old tasks run.
  *
- * @see docs/adr/0068-canaries.md
+ * @see docs/internals/adr/0068-canaries.md
  */
 import type { ServiceSpec } from '../spec.ts';
 import { overlapObstacle } from '../workload/exclusivity.ts';

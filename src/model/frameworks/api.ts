@@ -1,5 +1,5 @@
 /**
- * The API of frameworks: outside schedulers that are offered free resources (docs/reference/FRAMEWORK-API.md).
+ * The API of frameworks: outside schedulers that are offered free resources (docs/reference/framework-api.md).
  *
  * A framework holds one stream, `framework.subscribe`. Its calls name that stream and return null, with the status 202; their
  * results are events on the stream. A call that names a closed stream fails with FAILED_PRECONDITION and

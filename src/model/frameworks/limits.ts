@@ -1,4 +1,4 @@
-/** The limits and times of frameworks. docs/LIMITS.md lists them. */
+/** The limits and times of frameworks. docs/reference/limits.md lists them. */
 
 export const FRAMEWORKS_MAX = 100;
 export const FRAMEWORK_ROLES_MAX = 16;

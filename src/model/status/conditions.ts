@@ -4,7 +4,7 @@
  * Managers compute them for each API response; they are never stored. A condition is listed only while it holds. Types and
  * reasons are public names: later versions may add some, so clients must tolerate unknown ones.
  *
- * @see docs/adr/0044-conditions.md
+ * @see docs/internals/adr/0044-conditions.md
  */
 import type { Task } from '../objects.ts';
 import {

@@ -1,6 +1,6 @@
 /**
  * Generated compose files mean to the loader what they mean to the real Compose. The generators leave out the forms
- * that docs/reference/COMPOSE.md lists as differences.
+ * that docs/reference/compose.md lists as differences.
  *
  * @needs compose
  */

@@ -26,7 +26,7 @@ async function keepsData(cluster: TrialCluster, store: Store): Promise<void> {
   const service = `${name}_server`;
   const install = (): Promise<string> =>
     cluster.swarmd('package', 'install', '--strict', name, '--set', `IMAGE=${image}`);
-  /** Deploys a client with the network and the secret, as docs/reference/CATALOGUE.md shows. */
+  /** Deploys a client with the network and the secret, as docs/guides/catalogue.md shows. */
   const connect = async (secret: string): Promise<(script: string) => Promise<string>> => {
     const file = join(cluster.manager.dataDir, '..', 'client.json');
     const client = {

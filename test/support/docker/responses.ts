@@ -15,7 +15,7 @@ export async function clientVersion(command: string): Promise<string> {
   return version;
 }
 
-/** Differences that are meant, by where they are found; docs/DOCKER-COMPATIBILITY.md holds every reason. */
+/** Differences that are meant, by where they are found; docs/reference/docker-compatibility.md holds every reason. */
 export const meantDifferences: readonly (readonly [reason: string, found: RegExp])[] = [
   [
     'Nodes send a heartbeat every second (Docker: every five), and traffic between tasks uses port 4790 (Docker: 4789).',

@@ -116,7 +116,7 @@ describe('the keys of the configuration file', () => {
   });
 
   it('are all in the manual and in the template, whose examples are valid', async () => {
-    const manual = readFileSync(new URL('../../../docs/CONFIGURATION.md', import.meta.url), 'utf8');
+    const manual = readFileSync(new URL('../../../docs/reference/configuration.md', import.meta.url), 'utf8');
     assert.deepEqual(
       keys.filter((key) => !manual.includes(`\`${key}\``)),
       [],

@@ -7,13 +7,13 @@ import { taskFields } from '../../support/spec-fields.ts';
 
 const read = (path: string): string =>
   readFileSync(fileURLToPath(new URL(`../../../${path}`, import.meta.url)), 'utf8');
-const page = read('docs/CONTAINER-SETTINGS.md');
+const page = read('docs/reference/container-settings.md');
 const rows = page.split('\n').flatMap((line) => {
   const cells = line.split(' | ').map((cell) => cell.replaceAll(/^\| | \|$/g, ''));
   return line.startsWith('| `') ? [cells] : [];
 });
 
-test('docs/CONTAINER-SETTINGS.md names every field of a task’s container, and no other', () => {
+test('docs/reference/container-settings.md names every field of a task’s container, and no other', () => {
   const named = rows.filter((cells) => cells.length === 4).map(([field = '']) => field.replaceAll('`', ''));
   assert.deepEqual(named.toSorted(), taskFields().toSorted());
 });

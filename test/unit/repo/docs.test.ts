@@ -127,7 +127,7 @@ describe('the documentation', () => {
   it('names only paths that exist', () => assert.deepEqual(problems(missingPaths), []));
 
   it('gives each guarantee a limit and a test', () => {
-    const page = pages.find(({ path }) => path === 'docs/GUARANTEES.md') ?? assert.fail();
+    const page = pages.find(({ path }) => path === 'docs/concepts/guarantees.md') ?? assert.fail();
     assert.deepEqual(incompletePromises(page), []);
   });
 
@@ -156,7 +156,7 @@ describe('the documentation checks', () => {
   const service = (key: string): string => `\`\`\`yaml\nservices:\n  web: { image: web, ${key} }\n\`\`\`\n`;
   const mistakes: readonly (readonly [name: string, check: Check, text: string])[] = [
     ['a missing page', brokenLinks, '[a](docs/MISSING.md)'],
-    ['a missing anchor', brokenLinks, '[a](docs/LIMITS.md#missing)'],
+    ['a missing anchor', brokenLinks, '[a](docs/reference/limits.md#missing)'],
     ['an anchor that is only a shell comment', brokenLinks, `[a](#comment)\n${sh('# comment')}`],
     ['a missing path', missingPaths, 'Run `node bench/missing.ts --runs 1`.'],
     ['a missing file name', missingPaths, 'See `state/missing.ts`.'],

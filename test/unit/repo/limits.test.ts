@@ -1,4 +1,4 @@
-/** Compares the hand-written values of docs/LIMITS.md with the constants in the code. */
+/** Compares the hand-written values of docs/reference/limits.md with the constants in the code. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { it } from 'node:test';
@@ -230,12 +230,12 @@ function time(ms: number): string {
 
 /** The second cell of every table row, by the first. */
 function statedValues(): Record<string, string> {
-  const page = readFileSync(new URL('../../../docs/LIMITS.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../../docs/reference/limits.md', import.meta.url), 'utf8');
   const rows = page.matchAll(/^\| (.+?) \| (.+?) \|.*\n(?!\|-)/gm);
   return Object.fromEntries([...rows].map(([, what = '', value = '']) => [what, value]));
 }
 
-it('every row of docs/LIMITS.md states the value that the code uses', () => {
+it('every row of docs/reference/limits.md states the value that the code uses', () => {
   const { heartbeatMs } = defaultClusterSpec;
   const update = defaultUpdateConfig;
   const grace = (periodsApart: number): string =>

@@ -26,20 +26,23 @@ function find(files: readonly SourceFile[], pattern: RegExp): string[] {
   );
 }
 
-/** The codes of the rows of the table in docs/ERRORS.md, in order. */
+/** The codes of the rows of the table in docs/reference/errors.md, in order. */
 function documentedCodes(page: string): string[] {
   return [...page.matchAll(/^\| `([A-Z_]+)` \|(?:[^|]+\|){3}$/gm)].map((match) => match[1] as string);
 }
 
-test('docs/ERRORS.md has one full row for each error code, and no other', () => {
-  const [page] = readSources('docs/ERRORS.md');
+test('docs/reference/errors.md has one full row for each error code, and no other', () => {
+  const [page] = readSources('docs/reference/errors.md');
   assert.deepEqual(documentedCodes(page?.text ?? '').toSorted(), Object.keys(errorCodes).toSorted());
 });
 
-test('docs/ERRORS.md gives each code the meaning the source gives it', () => {
-  const [page] = readSources('docs/ERRORS.md');
+test('docs/reference/errors.md gives each code the meaning the source gives it', () => {
+  const [page] = readSources('docs/reference/errors.md');
   for (const [code, meaning] of Object.entries(errorCodes)) {
-    assert.ok(page?.text.includes(`| \`${code}\` | ${meaning} |`), `docs/ERRORS.md: meaning of ${code}`);
+    assert.ok(
+      page?.text.includes(`| \`${code}\` | ${meaning} |`),
+      `docs/reference/errors.md: meaning of ${code}`,
+    );
   }
 });
 

@@ -6,7 +6,7 @@
  *    never stops a released service from being repaired, drained or scaled.
  * 2. A task is held exactly while its service holds new tasks, and never starts with a superseded spec.
  *
- * @see docs/adr/0047-dependencies.md
+ * @see docs/internals/adr/0047-dependencies.md
  */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ServiceId } from '../../../model/ids.ts';

@@ -1,4 +1,4 @@
-/** The front end for Marathon's JSON: each app and pod becomes a service. docs/formats/MARATHON.md has the mapping. */
+/** The front end for Marathon's JSON: each app and pod becomes a service. docs/guides/formats/marathon.md has the mapping. */
 import { compact } from '../../compose/yaml/reader.ts';
 import { defaultServiceSpec } from '../../../model/defaults.ts';
 import type { NetworkId } from '../../../model/ids.ts';

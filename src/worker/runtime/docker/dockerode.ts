@@ -3,7 +3,7 @@
  *
  * The library eagerly loads an SSH client and gRPC with its protocol compiler, for remote engines and builds. swarmd
  * uses neither, and they cost memory and startup time, so they are replaced by empty modules while it loads.
- * @see docs/adr/0013-dockerode-in-parts.md
+ * @see docs/internals/adr/0013-dockerode-in-parts.md
  */
 import { Agent } from 'node:http';
 import { createRequire, registerHooks } from 'node:module';
