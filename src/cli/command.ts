@@ -37,15 +37,6 @@ const BOOLEAN_VALUES: Readonly<Record<string, boolean>> = {
   f: false,
 };
 
-/** Help sections of the program, in order. */
-export const helpGroups = {
-  start: 'Getting started:',
-  cluster: 'Cluster and nodes:',
-  work: 'Services and stacks:',
-  running: 'Running tasks:',
-  objects: 'Networks, secrets, configs:',
-} as const;
-
 export class SwarmdCommand extends Command {
   readonly #booleans = new Set<string>();
   readonly #refused = new Map<string, string>();

@@ -1,5 +1,5 @@
-/** Builds the command tree and the top-level help. */
-import { helpGroups, SwarmdCommand, type Run } from './command.ts';
+/** Builds the command tree. */
+import { SwarmdCommand, type Run } from './command.ts';
 import {
   registerDaemon,
   registerInfo,
@@ -56,21 +56,9 @@ import { registerStack } from './commands/stack/stack.ts';
 import { registerStats } from './commands/stats.ts';
 import { registerSwarm } from './commands/swarm.ts';
 import { registerWebhook } from './commands/history/webhook.ts';
+import { formatHelp } from './help/format.ts';
 import { withConnectionFlags } from './connection/host.ts';
 import { styled } from './output/format.ts';
-
-const FIRST_STEPS = `
-First steps:
-  1. swarmd quickstart                          try a single-node cluster with a sample stack
-  2. swarmd init                                create a cluster with this machine as its first manager
-     swarmd join --token TOKEN HOST:2377        on every other machine (init prints the command)
-  3. swarmd up                                  build and deploy the compose.yaml of this directory
-     swarmd stack deploy -c compose.yml shop    or deploy a file as "docker stack deploy" does
-     swarmd service ls                          list services; swarmd service logs NAME shows their output
-     swarmd dashboard                           view the cluster and its problems in a browser
-
-Every command has its own help: swarmd service create --help
-`;
 
 /** The command tree for one run. */
 export function createProgram(run: Run): SwarmdCommand {
@@ -93,9 +81,8 @@ export function createProgram(run: Run): SwarmdCommand {
       getOutHasColors: () => terminal.color,
       getErrHasColors: () => terminal.color,
     })
-    .configureHelp({ styleTitle: (title) => styled(run.cli, 'bold', title) })
+    .configureHelp({ formatHelp, styleTitle: (title) => styled(run.cli, 'bold', title) })
     .helpCommand('help [command...]', 'show help for a command')
-    .addHelpText('after', FIRST_STEPS)
     .throwUsageErrors();
   withConnectionFlags(program);
   registerQuickstart(program, run);
@@ -143,15 +130,11 @@ export function createProgram(run: Run): SwarmdCommand {
   registerSnapshot(program, run);
   registerLog(program, run);
   registerCompletion(program, run);
-  group(program);
   return program;
 }
 
 function registerService(program: SwarmdCommand, run: Run): void {
-  const service = program.sub(
-    'service',
-    'manage services: create, ls, ps, inspect, scale, update, rollback, run, logs, explain, rm',
-  );
+  const service = program.sub('service', 'manage services');
   registerServiceCreate(service, run);
   registerServiceList(service, run);
   registerServicePs(service, run);
@@ -164,34 +147,4 @@ function registerService(program: SwarmdCommand, run: Run): void {
   registerServiceLogs(service, run);
   registerServiceExplain(service, run);
   registerServiceRemove(service, run);
-}
-
-const GROUPS: Readonly<Record<string, string>> = {
-  quickstart: helpGroups.start,
-  node: helpGroups.cluster,
-  snapshot: helpGroups.cluster,
-  log: helpGroups.cluster,
-  service: helpGroups.work,
-  task: helpGroups.work,
-  whatif: helpGroups.cluster,
-  events: helpGroups.cluster,
-  timeline: helpGroups.cluster,
-  dashboard: helpGroups.cluster,
-  stack: helpGroups.work,
-  package: helpGroups.work,
-  exec: helpGroups.running,
-  attach: helpGroups.running,
-  cp: helpGroups.running,
-  stats: helpGroups.running,
-  'port-forward': helpGroups.running,
-  network: helpGroups.objects,
-  secret: helpGroups.objects,
-  config: helpGroups.objects,
-};
-
-function group(program: SwarmdCommand): void {
-  for (const command of program.commands) {
-    const heading = GROUPS[command.name()];
-    if (heading !== undefined) command.helpGroup(heading);
-  }
 }

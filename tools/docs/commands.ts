@@ -1,6 +1,7 @@
 /** Generates the command reference and the table of refused flags from the command tree. */
 import type { Command, Option } from 'commander';
 import { fullName, type SwarmdCommand } from '../../src/cli/command.ts';
+import { examplesOf } from '../../src/cli/help/examples.ts';
 import { createProgram } from '../../src/cli/program.ts';
 import { systemEnv } from '../../src/cli/system-env.ts';
 import { code, inline, table } from './markdown.ts';
@@ -74,11 +75,13 @@ function section(command: Command, globals: readonly Option[]): string[] {
   const operands = help
     .visibleArguments(command)
     .map((one) => [code(help.argumentTerm(one)), help.argumentDescription(one)]);
+  const examples = examplesOf(command);
   const aliases = command.aliases().map(code).join(', ');
   return [
     heading,
     `${code(`${fullName(command)} ${command.usage()}`)}: ${inline(command.description())}`,
     aliases && `Aliases: ${aliases}.`,
+    examples.length > 0 ? ['```sh', ...examples, '```'].join('\n') : '',
     operands.length > 0 ? table(['argument', 'description'], operands) : '',
     ...[...groups].flatMap(([title, options]) => [
       groups.size > 1 && title !== '' ? `**${title.replace(/:$/, '')}**` : '',

@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { API_PORT } from '../flags/daemon.ts';
-import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { printError, printLine } from '../output/format.ts';
 import { withTermsFlags } from './access/token.ts';
@@ -18,8 +18,7 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
   const command = program
     .sub('api-cert', 'issue a client certificate for the API over TCP (see --api-addr)')
     .argument('<dir>', 'output directory for ca.pem, cert.pem and key.pem')
-    .value('--name <name>', 'name of the client (default: client)')
-    .helpGroup(helpGroups.cluster);
+    .value('--name <name>', 'name of the client (default: client)');
   withTermsFlags(command, 'what it may do (default: admin)', '90d');
   withConnectionFlags(command).run(run, ([directory], self) => {
     if (directory === undefined) throw new UsageError('an output directory is required', fullName(self), 1);

@@ -2,7 +2,7 @@
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { InfoView } from '../../model/api.ts';
-import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
+import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
 import { withConfigFile } from '../daemon/config-file.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { CLUSTER_PORT, parseAddress, withClusterFlags, withDaemonFlags } from '../flags/daemon.ts';
@@ -17,9 +17,7 @@ import { warnOfForcedCluster } from '../output/fence-warnings.ts';
 
 export function registerInit(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
-  const command = program
-    .sub('init', 'initialize a cluster with this machine as its first manager')
-    .helpGroup(helpGroups.cluster);
+  const command = program.sub('init', 'initialize a cluster with this machine as its first manager');
   withClusterFlags(withDaemonFlags(command as SwarmdCommand)).run(run, (_args, self) => {
     const isForced = self.opts<{ forceNewCluster?: boolean }>().forceNewCluster === true;
     const mode = { kind: isForced ? 'force-new-cluster' : 'init' } as const;
@@ -58,8 +56,7 @@ export function registerJoin(program: SwarmdCommand, run: Run): void {
   const command = program
     .sub('join', 'join a cluster; the token determines the role')
     .argument('<host:port>', 'address of a manager')
-    .value('--token <token>', 'token from `swarmd join-token`')
-    .helpGroup(helpGroups.cluster);
+    .value('--token <token>', 'token from `swarmd join-token`');
   withDaemonFlags(command as SwarmdCommand).run(run, (args, self) => {
     const { token } = self.opts<{ token?: string }>();
     if (token === undefined)
@@ -88,9 +85,10 @@ export function registerJoin(program: SwarmdCommand, run: Run): void {
 export function registerDaemon(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   withConfigFile(program, cli);
-  const command = program
-    .sub('daemon', 'run the daemon: resume the node in the data directory, or wait to init or join')
-    .helpGroup(helpGroups.cluster);
+  const command = program.sub(
+    'daemon',
+    'run the daemon: resume the node in the data directory, or wait to init or join',
+  );
   withDaemonFlags(command as SwarmdCommand).run(run, (_args, self) =>
     runDaemon(cli, self, { kind: 'resume' }, async (api, node) => {
       if (node.nodeId !== '') {
@@ -134,8 +132,7 @@ export function registerLeave(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program
     .sub('leave', 'leave the cluster and stop the daemon')
-    .flag('-f, --force', 'leave even as a manager, as the last manager, or while the daemon is stopped')
-    .helpGroup(helpGroups.cluster);
+    .flag('-f, --force', 'leave even as a manager, as the last manager, or while the daemon is stopped');
   withConnectionFlags(command as SwarmdCommand).run(run, (_args, self) =>
     withApi(self, cli, async (api) => {
       const force = self.opts<{ force?: boolean }>().force === true;
@@ -159,8 +156,7 @@ export function registerInfo(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program
     .sub('info', 'show the status of the daemon and its cluster')
-    .value('-f, --format <format>', 'json or a template such as "{{.NodeId}}"')
-    .helpGroup(helpGroups.cluster);
+    .value('-f, --format <format>', 'json or a template such as "{{.NodeId}}"');
   withConnectionFlags(command as SwarmdCommand).run(run, (_args, self) =>
     withApi(self, cli, async (api) => {
       const info = await api.call('info', {}, { signal: cli.interrupt });
@@ -213,11 +209,10 @@ function infoText(info: InfoView): string {
 export function registerJoinToken(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program
-    .sub('join-token', 'show the command that adds a worker or manager; create, ls, rm')
+    .sub('join-token', 'show the command that adds a worker or manager')
     .argument('<worker|manager>', 'role of the new node')
     .flag('--rotate', 'replace the token; the old one stops working')
-    .flag('-q, --quiet', 'print only the token')
-    .helpGroup(helpGroups.cluster);
+    .flag('-q, --quiet', 'print only the token');
   registerNamedJoinTokens(command as SwarmdCommand, run);
   withConnectionFlags(command as SwarmdCommand).run(run, (args, self) => {
     const [role] = args;

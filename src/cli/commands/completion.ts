@@ -1,7 +1,7 @@
 /** `completion`, and the hidden `__complete` command that the completion scripts call. */
 import { readProgramFile } from '../../system/program.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
-import { fullName, helpGroups, UsageError, type Run, type SwarmdCommand } from '../command.ts';
+import { fullName, UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import { type Candidate, type NameKind, completionTargetAt } from '../complete.ts';
 import { DEFAULT_CONTEXT, readContexts } from '../connection/context-store.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
@@ -27,7 +27,6 @@ export function registerCompletion(program: SwarmdCommand, run: Run): void {
   program
     .sub('completion', 'print a shell completion script')
     .argument(`<${shells.join('|')}>`, 'your shell')
-    .helpGroup(helpGroups.start)
     .addHelpText('after', INSTALL);
   const command = program.commands.at(-1) as SwarmdCommand;
   command.run(run, async ([name], self) => {

@@ -1,16 +1,12 @@
 /** `context`: named daemon addresses. Also registers `dial-stdio`, the remote end of `ssh://` connections. */
-import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
+import { type Run, type SwarmdCommand } from '../command.ts';
 import { rejectRemoteDaemon } from '../connection/local-only.ts';
 import type * as actions from './context-actions.ts';
 
 type Action = keyof typeof actions;
 
 export function registerContext(program: SwarmdCommand, run: Run): void {
-  const group = program.sub(
-    'context',
-    'manage named daemon addresses: create, ls, use, show, inspect, update, rm',
-  );
-  group.helpGroup(helpGroups.cluster);
+  const group = program.sub('context', 'manage named daemon addresses');
   const bind = (action: Action, command: SwarmdCommand): void => {
     command.run(run, async (args, self) =>
       (await import('./context-actions.ts'))[action](run.cli, self, args),

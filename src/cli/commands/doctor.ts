@@ -1,5 +1,5 @@
 /** `doctor`: checks this host and the cluster, and shows how to repair what is wrong. */
-import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
+import { type Run, type SwarmdCommand } from '../command.ts';
 import { withConnectionFlags } from '../connection/host.ts';
 
 const DETAILS = `
@@ -10,7 +10,6 @@ one another. The exit code is 1 if there is a fault, and 0 if there are only war
 export function registerDoctor(program: SwarmdCommand, run: Run): void {
   const command = program
     .sub('doctor', 'check this host and the cluster, and show how to repair what is wrong')
-    .helpGroup(helpGroups.cluster)
     .argument('[node...]', 'examine only these nodes and the leader')
     .oneOf('--format <format>', 'output format', ['text', 'json'])
     .addHelpText('after', DETAILS);

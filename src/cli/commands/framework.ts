@@ -1,7 +1,7 @@
 /** The `framework` commands. */
 import { amountText } from '../../model/access/quota.ts';
 import type { FrameworkView } from '../../model/frameworks/api.ts';
-import { helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
+import { type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef } from '../connection/lookup.ts';
 import { printFailure } from '../output/errors.ts';
@@ -36,8 +36,7 @@ const roleColumns: readonly Column[] = [
 ];
 
 export function registerFramework(program: SwarmdCommand, run: Run): void {
-  const framework = program.sub('framework', 'manage outside schedulers: ls, inspect, rm, roles, weight');
-  framework.helpGroup(helpGroups.work);
+  const framework = program.sub('framework', 'manage outside schedulers');
   registerList(framework, run);
   registerInspect(framework, run);
   registerRemove(framework, run);

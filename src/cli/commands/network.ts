@@ -34,7 +34,7 @@ const columns: readonly Column[] = [
 ];
 
 export function registerNetwork(program: SwarmdCommand, run: Run): void {
-  const network = program.sub('network', 'manage networks: create, ls, inspect, prune, rm');
+  const network = program.sub('network', 'manage networks');
   registerCreate(network, run);
   registerList(network, run);
   registerInspect(network, run);

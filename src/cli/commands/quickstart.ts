@@ -12,7 +12,7 @@ import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import type { NodeOptions, RunningNode } from '../../daemon/types.ts';
 import type { StackPlan } from '../../stacks/compose/load-stack.ts';
 import { readProgramFile } from '../../system/program.ts';
-import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
+import { type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { engineHostFrom } from '../flags/daemon.ts';
 import { waitForExit } from '../daemon/run.ts';
@@ -39,8 +39,7 @@ export function registerQuickstart(program: SwarmdCommand, run: Run): void {
     .sub('quickstart', 'run a single-node cluster with a sample stack')
     .value('--data-dir <dir>', 'data directory', '.swarmd')
     .flag('--exit', 'stop and exit as soon as everything is running')
-    .value('--log-level <level>', 'log level', 'warn')
-    .helpGroup(helpGroups.start) as SwarmdCommand;
+    .value('--log-level <level>', 'log level', 'warn');
   command.run(run, (_args, self) => quickstart(run.cli, self));
   const sample = program.command(SAMPLE_COMMAND, { hidden: true }) as SwarmdCommand;
   sample.run(run, async () => (await import('../sample-server.ts')).serveSample(run.cli));

@@ -4,7 +4,7 @@ import type { RouteView } from '../../model/routes/api.ts';
 import { normalizeHost } from '../../model/routes/normalize.ts';
 import { routerDefaults } from '../../model/routes/settings.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
-import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
+import { type Run, type SwarmdCommand } from '../command.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { withApiAt, withAtFlag } from '../connection/past.ts';
 import { matchesFilter, parseFilters } from '../flags/filters.ts';
@@ -13,11 +13,7 @@ import { routeColumns, routeRow } from '../output/routes.ts';
 import { registerRouteCertificates } from './route-certificates.ts';
 
 export function registerRoute(program: SwarmdCommand, run: Run): void {
-  const route = program.sub(
-    'route',
-    'show the HTTP routes of services and their certificates: ls, settings, ca, retry',
-  );
-  route.helpGroup(helpGroups.work);
+  const route = program.sub('route', 'show the HTTP routes of services and their certificates');
   registerList(route, run);
   registerSettings(route, run);
   registerRouteCertificates(route, run);

@@ -38,7 +38,7 @@ const columns: readonly Column[] = [
 export function registerFileObjects(program: SwarmdCommand, run: Run, kind: Kind): void {
   const what =
     kind === 'secret' ? 'manage confidential files of services' : 'manage configuration files of services';
-  const parent = program.sub(kind, `${what}: create, ls, inspect, rm`);
+  const parent = program.sub(kind, what);
   registerCreate(parent, run, kind);
   registerList(parent, run, kind);
   registerInspect(parent, run, kind);

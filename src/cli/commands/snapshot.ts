@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { systemRandom } from '../../base/random.ts';
 import type { LogReport, SnapshotReport } from '../../daemon/recovery/inspect.ts';
 import { recoveryWarnings } from '../../model/workload/fence-warnings.ts';
-import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { nodeOptionsOf, withLocationFlags } from '../flags/daemon.ts';
 import { dataDirOf } from '../daemon/data-dir.ts';
@@ -13,8 +13,7 @@ import { formatTable, printInspect, printLine, printWarnings } from '../output/f
 const FORMAT = 'json or a template such as "{{.index}}"';
 
 export function registerSnapshot(program: SwarmdCommand, run: Run): void {
-  const group = program.sub('snapshot', 'manage backups of the cluster state: save, inspect, restore');
-  group.helpGroup(helpGroups.cluster);
+  const group = program.sub('snapshot', 'manage backups of the cluster state');
   registerSave(group, run);
   registerInspect(group, run);
   registerRestore(group, run);
@@ -120,8 +119,7 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
 
 export function registerLog(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
-  const group = program.sub('log', "examine a manager's Raft log: inspect");
-  group.helpGroup(helpGroups.cluster);
+  const group = program.sub('log', "examine a manager's Raft log");
   const command = group.sub(
     'inspect',
     'summarize the Raft log in a data directory; its daemon must be stopped',

@@ -6,7 +6,7 @@ import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { compact } from '../../stacks/compose/yaml/reader.ts';
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
-import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
+import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { settingsOf, withSettingsFlags } from '../flags/daemon.ts';
 import { acmeOf, addRouterFlags, changedList, hasRouterFlags, routerOf } from '../flags/router.ts';
@@ -20,11 +20,7 @@ import { registerInit, registerJoin, registerJoinToken, registerLeave } from './
 import type { ClusterSpec } from '../../model/spec.ts';
 
 export function registerSwarm(program: SwarmdCommand, run: Run): void {
-  const swarm = program.sub(
-    'swarm',
-    'manage the cluster: init, join, leave, join-token, update, ca, unlock-key',
-  );
-  swarm.helpGroup(helpGroups.cluster);
+  const swarm = program.sub('swarm', 'manage the cluster');
   registerInit(swarm, run);
   registerJoin(swarm, run);
   registerLeave(swarm, run);

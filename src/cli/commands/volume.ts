@@ -1,5 +1,5 @@
 /** The `volume` commands. */
-import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
+import { type Run, type SwarmdCommand } from '../command.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef } from '../connection/lookup.ts';
 import { printFailure } from '../output/errors.ts';
@@ -7,8 +7,7 @@ import { printLine } from '../output/format.ts';
 
 export function registerVolume(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
-  const volume = program.sub('volume', 'manage the data of volumes: abandon');
-  volume.helpGroup(helpGroups.work);
+  const volume = program.sub('volume', 'manage the data of volumes');
   const command = volume
     .sub('abandon', 'stop waiting for the data of volumes, so that their tasks may start empty')
     .argument('<volume...>', 'names, as "service ps" shows them')

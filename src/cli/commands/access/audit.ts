@@ -8,7 +8,7 @@ import {
   auditKinds,
   clip,
 } from '../../../model/audit/record.ts';
-import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { nextPage } from '../../connection/long-poll.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
@@ -25,7 +25,6 @@ const MAIN_CONTAINER = /^task\.container\.(?!labels)/;
 export function registerAudit(program: SwarmdCommand, run: Run): void {
   const command = program
     .sub('audit', 'show who changed what, who read something secret, and who was denied')
-    .helpGroup(helpGroups.cluster)
     .value('--since <time>', 'records from a time (2026-03-01 14:05) or duration ago (2h)')
     .value('--until <time>', 'records up to a time or duration ago')
     .value('--user <name>', 'of this token, certificate or user; "local" is the unix socket')

@@ -1,6 +1,6 @@
 /** The `grant` commands. */
 import { type GrantKind, grantKinds, type GrantResult, grantUsage } from '../../../model/access/grant.ts';
-import { helpGroups, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import {
@@ -30,9 +30,7 @@ Example:
 
 export function registerGrant(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
-  const grant = program
-    .sub('grant', 'let the non-admins of stacks reach nodes or other stacks: add, ls, rm')
-    .helpGroup(helpGroups.cluster);
+  const grant = program.sub('grant', 'let the non-admins of stacks reach nodes or other stacks');
   const add = grant
     .sub('add', 'allow settings in the matching stacks')
     .argument('<pattern>', 'the stacks; * matches any text')

@@ -1,5 +1,5 @@
 /** `swarmd oidc`, `login` and `logout`. */
-import { helpGroups, type Run, type SwarmdCommand } from '../../command.ts';
+import { type Run, type SwarmdCommand } from '../../command.ts';
 import { withConnectionFlags } from '../../connection/host.ts';
 
 export function registerSignIn(program: SwarmdCommand, run: Run): void {
@@ -13,21 +13,18 @@ export function registerSignIn(program: SwarmdCommand, run: Run): void {
     .value('--ca-digest <digest>', "or that certificate's digest, as `swarmd oidc show` prints it")
     .value('--name <context>', 'name of the context for the address (default: its host)')
     .flag('--device', 'sign in on another device (default where there is no browser)')
-    .value('--port <port>', 'loopback port for the redirect from the provider (default: any)')
-    .helpGroup(helpGroups.cluster);
+    .value('--port <port>', 'loopback port for the redirect from the provider (default: any)');
   withConnectionFlags(login).run(run, async ([address], self) =>
     (await session()).logIn(run.cli, self, address),
   );
-  const logout = program.sub('logout', "revoke the context's sign-in").helpGroup(helpGroups.cluster);
+  const logout = program.sub('logout', "revoke the context's sign-in");
   withConnectionFlags(logout).run(run, async (_args, self) => (await session()).logOut(run.cli, self));
   registerOidc(program, run);
 }
 
 function registerOidc(program: SwarmdCommand, run: Run): void {
   const actions = () => import('./oidc-actions.ts');
-  const oidc = program
-    .sub('oidc', 'manage sign-in by OpenID Connect: set, show, rm')
-    .helpGroup(helpGroups.cluster);
+  const oidc = program.sub('oidc', 'manage sign-in by OpenID Connect');
   const set = oidc
     .sub('set', 'set the identity provider and the roles of its groups')
     .value('--issuer <url>', "the provider's issuer URL")

@@ -6,7 +6,7 @@ import {
   quotaResources,
   type QuotaView,
 } from '../../../model/access/quota.ts';
-import { helpGroups, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
 import { FlagReader } from '../../flags/values.ts';
@@ -30,8 +30,7 @@ const columns: readonly Column[] = [
 ];
 
 export function registerQuota(program: SwarmdCommand, run: Run): void {
-  const quota = program.sub('quota', 'limit the tasks, CPUs and memory of stacks: set, ls, rm');
-  quota.helpGroup(helpGroups.cluster);
+  const quota = program.sub('quota', 'limit the tasks, CPUs and memory of stacks');
   registerSet(quota, run);
   registerList(quota, run);
   registerRemove(quota, run);

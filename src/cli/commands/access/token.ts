@@ -1,6 +1,6 @@
 /** `swarmd token` and `swarmd whoami`. */
 import { roles } from '../../../model/access/caller.ts';
-import { helpGroups, type Run, type SwarmdCommand } from '../../command.ts';
+import { type Run, type SwarmdCommand } from '../../command.ts';
 import { withConnectionFlags } from '../../connection/host.ts';
 
 const actions = () => import('./token-actions.ts');
@@ -19,8 +19,7 @@ export function withTermsFlags(
 }
 
 export function registerToken(program: SwarmdCommand, run: Run): void {
-  const group = program.sub('token', 'manage the identities of API clients: create, ls, rm, revoke-cert');
-  group.helpGroup(helpGroups.cluster);
+  const group = program.sub('token', 'manage the identities of API clients');
   const bind = (action: keyof Awaited<ReturnType<typeof actions>>, command: SwarmdCommand): void => {
     withConnectionFlags(command).run(run, async (args, self) =>
       (await actions())[action](run.cli, self, args),
@@ -62,5 +61,5 @@ export function registerToken(program: SwarmdCommand, run: Run): void {
   const whoami = program
     .sub('whoami', 'show your name, role and stacks')
     .value('--format <format>', 'table, json, or a template such as "{{.Role}}"');
-  bind('whoami', whoami.helpGroup(helpGroups.cluster));
+  bind('whoami', whoami);
 }

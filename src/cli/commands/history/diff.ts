@@ -1,6 +1,6 @@
 /** `diff`: what changed in the cluster between two times. */
 import type { ClusterDifference } from '../../../model/history/past.ts';
-import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { historyError } from '../../connection/past.ts';
 import type { CliEnv } from '../../context.ts';
@@ -22,7 +22,6 @@ export function registerDiff(program: SwarmdCommand, run: Run): void {
     .value('--until <time>', 'the end of the period (default: now)')
     .value('--stack <name>', 'only the objects of this stack')
     .oneOf('--format <format>', 'text (default) or json', ['text', 'json']);
-  command.helpGroup(helpGroups.cluster);
   withConnectionFlags(command).run(run, (_args, self) => diff(run.cli, self));
 }
 

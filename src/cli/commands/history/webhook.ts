@@ -1,7 +1,7 @@
 /** The `webhook` commands. */
 import { SwarmdError } from '../../../base/errors.ts';
 import { alertKinds, type WebhookView } from '../../../model/history/webhook.ts';
-import { helpGroups, type Run, type SwarmdCommand } from '../../command.ts';
+import { type Run, type SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
 import { FlagReader } from '../../flags/values.ts';
@@ -28,8 +28,7 @@ const columns: readonly Column[] = [
 ];
 
 export function registerWebhook(program: SwarmdCommand, run: Run): void {
-  const webhook = program.sub('webhook', 'post alerts to a URL: create, ls, test, rm');
-  webhook.helpGroup(helpGroups.cluster);
+  const webhook = program.sub('webhook', 'post alerts to a URL');
   registerCreate(webhook, run);
   registerList(webhook, run);
   registerTest(webhook, run);

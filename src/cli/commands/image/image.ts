@@ -1,12 +1,10 @@
 /** `swarmd image`. */
-import { helpGroups, type Run, type SwarmdCommand } from '../../command.ts';
+import { type Run, type SwarmdCommand } from '../../command.ts';
 import { withConnectionFlags } from '../../connection/host.ts';
 
 export function registerImage(program: SwarmdCommand, run: Run): void {
   const actions = () => import('./actions.ts');
-  const image = program
-    .sub('image', 'share images between nodes without a registry')
-    .helpGroup(helpGroups.work);
+  const image = program.sub('image', 'share images between nodes without a registry');
   const push = image
     .sub('push <image...>', "make images of the manager's engine available to all nodes")
     .flag('-d, --detach', 'do not wait until a second node has a copy')

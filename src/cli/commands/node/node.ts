@@ -27,10 +27,7 @@ import { changeTaints } from '../../flags/placement-rules.ts';
 import { abandonAdvice } from '../../../model/placement/local-volumes.ts';
 
 export function registerNode(program: SwarmdCommand, run: Run): void {
-  const node = program.sub(
-    'node',
-    'manage nodes: ls, add, inspect, update, upgrade, promote, demote, ps, rm',
-  );
+  const node = program.sub('node', 'manage nodes');
   registerList(node, run);
   registerAdd(node, run);
   registerInspect(node, run);

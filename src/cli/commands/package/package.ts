@@ -21,10 +21,7 @@ function withRepository(command: SwarmdCommand): SwarmdCommand {
 }
 
 export function registerPackage(program: SwarmdCommand, run: Run): void {
-  const parent = program.sub(
-    'package',
-    'manage stack templates with options: search, describe, install, upgrade, rollback, ls, history, uninstall',
-  );
+  const parent = program.sub('package', 'manage stack templates with options');
   const bind = (action: keyof typeof actions, command: SwarmdCommand): void => {
     command.run(run, async (args, self) => (await import('./actions.ts'))[action](run.cli, self, args));
   };

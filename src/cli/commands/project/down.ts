@@ -1,6 +1,6 @@
 /** `swarmd down`: removes the stack of the Compose project in the working directory. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { helpGroups, type Run, type SwarmdCommand } from '../../command.ts';
+import { type Run, type SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
@@ -8,9 +8,10 @@ import { removeExisting } from '../stack/remove.ts';
 import { findProject, type ProjectFlags, withProjectFlags } from './find-project.ts';
 
 export function registerDown(program: SwarmdCommand, run: Run): void {
-  const command = program
-    .sub('down', 'remove the stack of the compose file in this directory; its volumes stay')
-    .helpGroup(helpGroups.work);
+  const command = program.sub(
+    'down',
+    'remove the stack of the compose file in this directory; its volumes stay',
+  );
   withProjectFlags(command)
     .flag('--remove-orphans', 'has no effect: all services of the stack are removed')
     .refuses({

@@ -1,6 +1,6 @@
 /** `swarmd up`: builds and deploys the Compose project of the working directory. */
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
-import { helpGroups, type Run, type SwarmdCommand } from '../../command.ts';
+import { type Run, type SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
@@ -21,9 +21,10 @@ interface UpFlags extends ProjectFlags {
 }
 
 export function registerUp(program: SwarmdCommand, run: Run): void {
-  const command = program
-    .sub('up', 'build and deploy the compose file of this directory, and wait until it runs')
-    .helpGroup(helpGroups.work);
+  const command = program.sub(
+    'up',
+    'build and deploy the compose file of this directory, and wait until it runs',
+  );
   withProjectFlags(command)
     .list('--profile <name>', PROFILE)
     .flag('--build', 'build the images (default; --no-build keeps those that are deployed)', true)

@@ -51,7 +51,7 @@ export function registerServiceExplain(parent: SwarmdCommand, run: Run): void {
 
 /** The `task` commands. */
 export function registerTask(program: SwarmdCommand, run: Run): void {
-  const task = program.sub('task', 'single tasks: explain');
+  const task = program.sub('task', 'examine a single task');
   const command = task
     .sub('explain', 'why a task runs where it does, or does not run')
     .argument('<task>', 'id, or name such as web.1');

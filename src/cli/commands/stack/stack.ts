@@ -22,10 +22,7 @@ import { storesStacks } from './managers.ts';
 import { registerStackRemove } from './remove.ts';
 
 export function registerStack(program: SwarmdCommand, run: Run): void {
-  const stack = program.sub(
-    'stack',
-    'manage stacks: deploy, diff, config, export, ls, ps, services, inspect, history, rollback, sync, unfollow, rm',
-  );
+  const stack = program.sub('stack', 'manage stacks');
   registerStackDeploy(stack, run);
   registerStackDiff(stack, run);
   registerStackConfig(stack, run);

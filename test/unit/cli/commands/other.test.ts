@@ -367,7 +367,7 @@ describe('the program', () => {
     const { exitCode, stdout } = await new TestCli().run('--help');
     assert.equal(exitCode, 0);
     for (const part of [
-      'Getting started:',
+      'Daily commands:',
       'First steps:',
       'swarmd quickstart',
       'swarmd init',
