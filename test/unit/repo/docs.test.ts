@@ -124,6 +124,18 @@ const incompletePromises: Check = ({ text }) =>
 describe('the documentation', () => {
   it('has no broken link or anchor', () => assert.deepEqual(problems(brokenLinks), []));
 
+  it('has every page in its index, under a name in lower case', () => {
+    const index = pages.find(({ path }) => path === 'docs/README.md') ?? assert.fail();
+    const listed = captures(index.text, /\]\(([a-z/-]+(?:README)?\.md)\)/g).map((link) => `docs/${link}`);
+    const manual = pages
+      .map(({ path }) => path)
+      .filter((path) => /^docs\/(?!README|internals\/adr)/.test(path));
+    assert.deepEqual(
+      manual.filter((path) => !listed.includes(path)),
+      [],
+    );
+  });
+
   it('names only paths that exist', () => assert.deepEqual(problems(missingPaths), []));
 
   it('gives each guarantee a limit and a test', () => {

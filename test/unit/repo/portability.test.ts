@@ -46,7 +46,7 @@ function configuredSources(): string[] {
 test('no file names a path of this machine or a download address', () => {
   const sources = [...new Set(configuredSources())];
   const globs = [
-    '{.ci,bench,bin,catalogue,completions,docs,examples,packaging,src,test,tools}/**',
+    '{.ci,.github,bench,bin,catalogue,completions,docs,examples,packaging,src,test,tools}/**',
     '*.{md,json}',
     'NOTICE',
   ];
