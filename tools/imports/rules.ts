@@ -1,8 +1,8 @@
 /**
  * The import table: which files may import which, which are pure, and which adapt each third-party package.
  *
- * lint-config.ts generates the linter's configuration from it, and test/unit/repo/import-rules.test.ts checks every
- * import of src against it, in more detail than the linter can express.
+ * test/unit/repo/import-rules.test.ts checks every import of src against it, and lints the pure files with
+ * purity.jsonc.
  *
  * Invariant: every file of src matches a rule, and the last matching rule applies.
  */
@@ -372,22 +372,3 @@ export const pureBuiltins: Readonly<Record<string, readonly string[] | null>> = 
   'node:net': ['isIP', 'isIPv4', 'isIPv6', 'BlockList'],
   'node:path/posix': null,
 };
-
-/** Globals that pure files may not use: time, I/O and asynchrony. */
-export const impureGlobals: readonly string[] = [
-  'Date',
-  'Promise',
-  'WebSocket',
-  'clearInterval',
-  'clearTimeout',
-  'console',
-  'crypto',
-  'fetch',
-  'globalThis',
-  'performance',
-  'process',
-  'queueMicrotask',
-  'setImmediate',
-  'setInterval',
-  'setTimeout',
-];

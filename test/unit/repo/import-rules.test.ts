@@ -11,8 +11,8 @@ import {
   importsOf,
   projectRoot,
   readSources,
+  ruleFor,
 } from '../../../tools/imports/check.ts';
-import { lintConfig } from '../../../tools/imports/lint-config.ts';
 
 function judge(path: string, text: string): string[] {
   return importViolations({ path, text });
@@ -153,19 +153,27 @@ for (const [path, source] of accepted) {
   });
 }
 
-test('the configuration of the linter is the one made from the table', () => {
-  const [file] = readSources('.oxlintrc.json');
-  assert.deepEqual(
-    JSON.parse(file?.text.replace(/^\/\/.*/, '') ?? '{}'),
-    JSON.parse(JSON.stringify(lintConfig())),
-    'run: node tools/imports/lint-config.ts',
-  );
+function lint(cwd: string, args: readonly string[]): { status: number | null; output: string } {
+  const run = spawnSync(join(projectRoot, 'node_modules/.bin/oxlint'), ['--format=unix', ...args], {
+    cwd,
+    encoding: 'utf8',
+  });
+  return { status: run.status, output: run.stdout + run.stderr };
+}
+
+/** The linter's arguments that apply the purity rules to the pure files among `paths`. */
+function purityArguments(paths: readonly string[]): string[] {
+  const pure = paths.filter((path) => ruleFor(path.slice('src/'.length))?.pure);
+  return ['--config', join(projectRoot, 'tools/imports/purity.jsonc'), ...pure];
+}
+
+test('no pure file uses time, I/O, randomness or asynchrony', () => {
+  const paths = readSources('src/**/*.{ts,tsx}').map((file) => file.path);
+  const { status, output } = lint(projectRoot, purityArguments(paths));
+  assert.equal(status, 0, output);
 });
 
 const lintSamples: readonly (readonly [path: string, source: string, rule: string])[] = [
-  ['src/raft/core/a.ts', "import '../../manager/state/store.ts';", 'no-restricted-imports'],
-  ['src/raft/driver.ts', "import 'level';", 'no-restricted-imports'],
-  ['src/worker/agent.ts', "import '../../test/support/wait.ts';", 'no-restricted-imports'],
   ['src/manager/state/b.ts', 'export const now = Date.now();', 'no-restricted-globals'],
   ['src/manager/planning/update/c.ts', 'setTimeout(() => {}, 1);', 'no-restricted-globals'],
   ['src/worker/core/d.ts', 'export const pid = process.pid;', 'no-restricted-globals'],
@@ -181,7 +189,6 @@ const lintSamples: readonly (readonly [path: string, source: string, rule: strin
   ['src/daemon/i.ts', 'export const loose: any = 1;', 'no-explicit-any'],
   ['src/http/j.ts', "import { k } from './k.ts';\nexport const j: number = k;", 'no-cycle'],
   ['src/http/k.ts', "import { j } from './j.ts';\nexport const k: number = j;", 'no-cycle'],
-  ['src/raft/storage/level-database.ts', "import 'level';", ''],
   ['src/base/clock.ts', 'export const now = Date.now();', ''],
 ];
 
@@ -196,18 +203,16 @@ test('the linter finds each kind of violation', () => {
       mkdirSync(join(directory, dirname(path)), { recursive: true });
       writeFileSync(join(directory, path), `${source}\n`);
     }
-    const run = spawnSync(
-      join(projectRoot, 'node_modules/.bin/oxlint'),
-      ['--type-aware', '--format=unix', 'src'],
-      { cwd: directory, encoding: 'utf8' },
-    );
+    const output =
+      lint(directory, ['--type-aware', 'src']).output +
+      lint(directory, purityArguments(lintSamples.map(([path]) => path))).output;
     for (const [path, source, rule] of lintSamples) {
-      const lines = run.stdout.split('\n').filter((line) => line.startsWith(`${path}:`));
+      const lines = output.split('\n').filter((line) => line.startsWith(`${path}:`));
       if (rule === '') assert.deepEqual(lines, [], source);
       else
         assert.ok(
           lines.some((line) => line.includes(`(${rule})`)),
-          `${rule} on ${path}:\n${run.stdout}${run.stderr}`,
+          `${rule} on ${path}:\n${output}`,
         );
     }
   } finally {
