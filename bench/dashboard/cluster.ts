@@ -1,6 +1,6 @@
 /** The cluster that the dashboard's benchmark watches, and the steady change that it undergoes. */
 import { setTimeout } from 'node:timers/promises';
-import { retryOnConflict } from '../../src/cli/connection/conflict-retry.ts';
+import { retryOnConflict } from '../../src/presentation/conflict-retry.ts';
 import { connectApi } from '../../src/http/client.ts';
 import type { WatchingClient } from '../../src/model/api.ts';
 import { STACK_LABEL } from '../../src/model/objects.ts';

@@ -7,12 +7,13 @@ import type { ClusterNode, Task, UpdateStatus } from '../model/objects.ts';
 import { isJob } from '../model/placement/service-mode.ts';
 import { waitingFor } from '../model/status/conditions.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
-import { humanDuration, printError, printLine, printRaw, styled } from './output/format.ts';
+import { printError, printLine, printRaw, styled } from './output/format.ts';
 import { ProgressDeadline } from './progress-deadline.ts';
 import { type Problem, progressView, type ProgressView } from './output/progress.ts';
 import { StackProgress } from './output/stack-progress.ts';
-import { dueText } from './output/schedule.ts';
-import { promotionHint } from './output/canary.ts';
+import { humanDuration } from '../presentation/format.ts';
+import { dueText } from '../presentation/schedule.ts';
+import { promotionHint } from '../presentation/canary.ts';
 
 export const POLL_MS = 200;
 

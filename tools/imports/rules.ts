@@ -257,7 +257,9 @@ export const importRules: readonly ImportRule[] = [
   { files: ['host/remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'host/install/**'] },
   { files: ['host/doctor/**'], mayImport: [...LEAVES, 'system/**', 'rpc/**', 'pki/**', 'network/**'] },
   { files: ['host/doctor/core/**'], mayImport: [...LEAVES, 'network/plan/**'], pure: true },
-  { files: ['daemon/**'], mayImport: ['!(cli|dashboard)/**'] },
+  { files: ['daemon/**'], mayImport: ['!(cli|dashboard|presentation)/**'] },
+  // What the CLI and the dashboard share. It knows neither a terminal nor a page.
+  { files: ['presentation/**'], mayImport: [...LEAVES, 'stacks/compose/**'] },
   {
     files: ['cli/**'],
     mayImport: [
@@ -273,6 +275,7 @@ export const importRules: readonly ImportRule[] = [
       'host/doctor/**',
       'system/program.ts',
       'http/client*.ts',
+      'presentation/**',
       'dashboard/server/server.ts',
       'dashboard/server/summary-fallback.ts',
     ],
@@ -281,8 +284,7 @@ export const importRules: readonly ImportRule[] = [
     files: ['dashboard/**'],
     mayImport: [
       ...LEAVES,
-      'cli/output/**',
-      'cli/connection/conflict-retry.ts',
+      'presentation/**',
       'http/wire.ts',
       'http/streams/**',
       'http/web/**',
@@ -300,8 +302,7 @@ export const importRules: readonly ImportRule[] = [
       'stacks/formats/**',
       'stacks/plan/**',
       'registry/pin-images.ts',
-      'cli/output/**',
-      'cli/connection/conflict-retry.ts',
+      'presentation/**',
       'http/wire.ts',
     ],
   },

@@ -1,4 +1,5 @@
 /** `completion`, and the hidden `__complete` command that the completion scripts call. */
+import { naturalCompare } from '../../presentation/format.ts';
 import { readProgramFile } from '../../system/program.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import { fullName, UsageError, type Run, type SwarmdCommand } from '../command.ts';
@@ -7,7 +8,7 @@ import { DEFAULT_CONTEXT, readContexts } from '../connection/context-store.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { endpointOf } from '../connection/host.ts';
 import { listConfigs } from '../connection/lookup.ts';
-import { naturalCompare, printLine } from '../output/format.ts';
+import { printLine } from '../output/format.ts';
 import { storesStacks } from './stack/managers.ts';
 
 const shells = ['bash', 'zsh', 'fish'] as const;

@@ -19,15 +19,9 @@ import type { CliEnv } from '../context.ts';
 import { localSocketOf } from '../daemon/data-dir.ts';
 import { selectionOf } from '../connection/host.ts';
 import { forEachRef } from '../connection/lookup.ts';
-import {
-  type Column,
-  naturalCompare,
-  printError,
-  printInspect,
-  printLine,
-  printList,
-} from '../output/format.ts';
+import { type Column, printError, printInspect, printLine, printList } from '../output/format.ts';
 import { printFailure } from '../output/errors.ts';
+import { naturalCompare } from '../../presentation/format.ts';
 
 const columns: readonly Column[] = [
   ['NAME', 'Name', ({ Name, Current }) => (Current === true ? `${Name} *` : String(Name))],

@@ -7,15 +7,13 @@ import { forEachRef } from '../connection/lookup.ts';
 import { printFailure } from '../output/errors.ts';
 import {
   type Column,
-  humanDuration,
   type ListOptions,
-  naturalCompare,
   printInspect,
   printLine,
   printList,
   type Row,
-  shortId,
 } from '../output/format.ts';
+import { humanDuration, naturalCompare, shortId } from '../../presentation/format.ts';
 
 const columns: readonly Column[] = [
   ['ID', 'ID'],

@@ -9,20 +9,13 @@ import { hasEnded } from '../../model/task-state.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
 import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
+import { labelsText, naturalCompare, shortId } from '../../presentation/format.ts';
 import { compact } from '../../stacks/compose/yaml/reader.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
 import { endpointOf, withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef, withNearestName } from '../connection/lookup.ts';
 import { taskName } from '../output/rows.ts';
-import {
-  labelsText,
-  naturalCompare,
-  printInspect,
-  printLine,
-  printList,
-  shortId,
-  type Column,
-} from '../output/format.ts';
+import { printInspect, printLine, printList, type Column } from '../output/format.ts';
 import { printFailure } from '../output/errors.ts';
 import { withListFlags } from './service/list.ts';
 

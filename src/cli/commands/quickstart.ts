@@ -18,7 +18,7 @@ import { engineHostFrom } from '../flags/daemon.ts';
 import { waitForExit } from '../daemon/run.ts';
 import { plainDeployOptions } from './stack/deploy-options.ts';
 import { applyStack } from './stack/deployment.ts';
-import { retryOnConflict } from '../connection/conflict-retry.ts';
+import { retryOnConflict } from '../../presentation/conflict-retry.ts';
 import { printError, printLine } from '../output/format.ts';
 import { loadSources, readSources } from './stack/compose-files.ts';
 import { reportOutcome, waitForService } from '../wait.ts';

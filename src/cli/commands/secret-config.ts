@@ -12,18 +12,11 @@ import type { ApiConnection, CliEnv } from '../context.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef, listConfigs } from '../connection/lookup.ts';
-import {
-  humanDuration,
-  labelsText,
-  naturalCompare,
-  printInspect,
-  printLine,
-  printList,
-  type Column,
-} from '../output/format.ts';
+import { printInspect, printLine, printList, type Column } from '../output/format.ts';
 import { printFailure } from '../output/errors.ts';
 import { fileProblem } from './stack/compose-files.ts';
 import { withListFlags } from './service/list.ts';
+import { humanDuration, labelsText, naturalCompare } from '../../presentation/format.ts';
 
 type Kind = 'secret' | 'config';
 

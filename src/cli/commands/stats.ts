@@ -4,8 +4,9 @@ import type { TaskStatsView } from '../../model/api.ts';
 import type { Run, SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
-import { type Column, printError, printList, printRaw, type Row, shortId } from '../output/format.ts';
+import { type Column, printError, printList, printRaw, type Row } from '../output/format.ts';
 import { formatBytes } from '../../model/quantities.ts';
+import { shortId } from '../../presentation/format.ts';
 
 interface StatsFlags {
   readonly stream?: boolean;

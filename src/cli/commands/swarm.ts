@@ -12,7 +12,7 @@ import { settingsOf, withSettingsFlags } from '../flags/daemon.ts';
 import { acmeOf, addRouterFlags, changedList, hasRouterFlags, routerOf } from '../flags/router.ts';
 import { FlagReader } from '../flags/values.ts';
 import { hostOf, withApi, withConnectionFlags } from '../connection/host.ts';
-import { retryOnConflict } from '../connection/conflict-retry.ts';
+import { retryOnConflict } from '../../presentation/conflict-retry.ts';
 import { printError, printLine } from '../output/format.ts';
 import { readGiven } from './stack/compose-files.ts';
 import { printUnlockKey, readUnlockKey } from '../daemon/unlock-key.ts';

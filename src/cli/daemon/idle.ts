@@ -12,7 +12,7 @@ import { withLocalApi } from '../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { daemonSettingsOf } from '../flags/daemon.ts';
 import { localSocketOf } from './data-dir.ts';
-import { retryOnConflict } from '../connection/conflict-retry.ts';
+import { retryOnConflict } from '../../presentation/conflict-retry.ts';
 
 /** Flags that take effect only when the daemon process starts. */
 const STARTUP_FLAGS = [

@@ -2,6 +2,7 @@
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { CliEnv } from '../context.ts';
 import { printLine, printList, type Column, type Row } from './format.ts';
+import { forecastNotes } from '../../presentation/forecast.ts';
 
 const moveColumns: readonly Column[] = [
   ['ACTION', 'Action'],
@@ -28,20 +29,4 @@ export function printForecast(cli: CliEnv, forecast: Forecast, format: string | 
   if (moves.length === 0) printLine(cli, 'no task would change its place');
   for (const note of forecastNotes(forecast)) printLine(cli, note);
   printLine(cli, 'nothing was changed');
-}
-
-/** A forecast's notes on replica shortages, the quorum and truncation. */
-export function forecastNotes({ shortages, quorum, settled }: Forecast): string[] {
-  const notes = shortages.map(
-    ({ service, wanted, running }) => `service ${service} would run ${running} of ${wanted} tasks`,
-  );
-  if (quorum !== null) {
-    const { left, managers, needed, lost } = quorum;
-    const outcome = lost
-      ? 'the quorum would be lost: tasks would keep running, but nothing could be changed or replaced'
-      : 'the quorum would hold';
-    notes.push(`${left} of ${managers} managers would be left, ${needed} are needed: ${outcome}`);
-  }
-  if (!settled) notes.push('the forecast was cut short; more would follow');
-  return notes;
 }

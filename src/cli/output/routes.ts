@@ -1,9 +1,10 @@
 /** Formats routes and the router's settings. */
 import { SwarmdError } from '../../base/errors.ts';
+import { humanDuration } from '../../presentation/format.ts';
 import { routeOptionsText } from '../../stacks/compose/export/routes.ts';
 import type { RouteView } from '../../model/routes/api.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
-import { type Column, humanDuration, printError, type Row, printWarnings } from './format.ts';
+import { type Column, printError, type Row, printWarnings } from './format.ts';
 
 export const routeColumns: readonly Column[] = [
   ['ROUTE', 'URL'],

@@ -1,16 +1,17 @@
 /** Converts objects to the rows of listings. */
+import { humanDuration, naturalCompare, shortId } from '../../presentation/format.ts';
+import { replicasText } from '../../presentation/replicas.ts';
 import { hostAndPath } from '../../stacks/compose/export/routes.ts';
-import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
+import type { NodeView, ScaledView } from '../../model/api.ts';
 import type { ClusterNode, PortMapping, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import { hasEnded } from '../../model/task-state.ts';
 import { conditionsOf, findCondition, type TaskView, waitingFor } from '../../model/status/conditions.ts';
-import { autoscaleText } from './autoscale.ts';
-import { humanDuration, naturalCompare, shortId, type Column, type Row } from './format.ts';
-import { lastRunText, nextRunText } from './schedule.ts';
+import { autoscaleText } from '../../presentation/autoscale.ts';
+import type { Column, Row } from './format.ts';
+import { lastRunText, nextRunText } from '../../presentation/schedule.ts';
 import { isRoutedOnly } from '../../model/routes/task-ports.ts';
 import { portsText, serviceWorkOf, workOf } from '../../model/summary/texts.ts';
-import { isExternal } from '../../model/workload/selector.ts';
 
 export const serviceColumns: readonly Column[] = [
   ['ID', 'ID'],
@@ -55,21 +56,6 @@ export const nodeColumns: readonly Column[] = [
 
 function titled(word: string): string {
   return word.charAt(0).toUpperCase() + word.slice(1);
-}
-
-/** `3/5`, `3/5 (max 2 per node)`, `1/1 (3/5 completed)`. */
-export function replicasText(service: ServiceView): string {
-  const { running, desired, completed } = service.taskCounts;
-  const { mode, task, selector } = service.spec;
-  const { ready = 0, selected = 0 } = service.selection ?? {};
-  if (selector !== undefined) return isExternal(selector) ? '-' : `${ready}/${selected}`;
-  const counts = `${running}/${desired}`;
-  if (mode.kind === 'replicated-job') return `${counts} (${completed}/${mode.totalCompletions} completed)`;
-  if (mode.kind === 'global-job') return `${counts} (${completed}/${desired} completed)`;
-  if (service.runsOnce === true)
-    return `${running}/${desired - completed} (${completed}/${desired} completed)`;
-  const most = task.placement.maxReplicasPerNode;
-  return mode.kind === 'replicated' && most > 0 ? `${counts} (max ${most} per node)` : counts;
 }
 
 /** A service as a row of `service ls`. */

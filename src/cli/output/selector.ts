@@ -1,22 +1,7 @@
-/** Formats selector services and exposed ports. */
-import type { ServiceView } from '../../model/api.ts';
-import { selectorText } from '../../model/summary/texts.ts';
-import { exposedPortText, selectorPortText } from '../../model/workload/port-syntax.ts';
-import { isExternal } from '../../model/workload/selector.ts';
+/** Warnings about selector services. */
 import type { CliEnv } from '../context.ts';
 import { printError } from './format.ts';
-
-export function selectorFacts({ spec, selection }: ServiceView): [string, string | undefined][] {
-  const { selector, endpoint } = spec;
-  if (selector === undefined) return [['Exposed ports:', endpoint.exposed?.map(exposedPortText).join(' ')]];
-  return [
-    [isExternal(selector) ? 'Stands for:' : 'Selector:', selectorText(selector)],
-    ['Ordinal:', selector.ordinal?.toString()],
-    ['Includes unready:', selector.includeUnready === true ? 'yes' : undefined],
-    ['Port map:', selector.ports.map(selectorPortText).join(' ')],
-    ['Selected services:', selection?.services.join(', ')],
-  ];
-}
+import type { ServiceView } from '../../model/api.ts';
 
 /** Says why a selector service that was just created or changed leads nowhere, and what to do. */
 export function warnOfSelection(cli: CliEnv, { spec, conditions }: ServiceView): void {

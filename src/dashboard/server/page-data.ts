@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient } from '../../model/api.ts';
-import { withAutoscaling } from '../../cli/output/autoscale.ts';
+import { withAutoscaling } from '../../presentation/autoscale.ts';
 import { ClusterCache } from './cluster-cache.ts';
 import { nodePageOf, overviewOf, servicePageOf } from './pages.ts';
 import { Reasons } from '../shared/reasons.ts';

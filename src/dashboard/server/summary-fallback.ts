@@ -2,7 +2,7 @@
 import { type Clock, sleep } from '../../base/clock.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import { withAutoscaling } from '../../cli/output/autoscale.ts';
+import { withAutoscaling } from '../../presentation/autoscale.ts';
 import { LOCAL_ADMIN } from '../../model/access/caller.ts';
 import type { ApiClient, ApiMethod, ApiParams, ApiResult, WatchingClient } from '../../model/api.ts';
 import {

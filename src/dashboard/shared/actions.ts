@@ -11,9 +11,9 @@ import { counted } from '../../model/history/event.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';
-import { forecastNotes } from '../../cli/output/forecast.ts';
-import { retryOnConflict, requireSameSpec } from '../../cli/connection/conflict-retry.ts';
-import { limitsText } from '../../cli/output/rollout.ts';
+import { retryOnConflict, requireSameSpec } from '../../presentation/conflict-retry.ts';
+import { forecastNotes } from '../../presentation/forecast.ts';
+import { limitsText } from '../../presentation/rollout.ts';
 import { serviceWorkOf } from '../../model/summary/texts.ts';
 import type { ActionRequest, Plan } from '../views.ts';
 

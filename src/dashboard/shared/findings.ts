@@ -1,8 +1,8 @@
 /** Orders a cluster's problems, worst first. The same problem on many subjects is merged into one finding. */
-import { naturalCompare } from '../../cli/output/format.ts';
 import type { NodeSummary, Problem, ServiceSummary } from '../../model/summary/api.ts';
 import { compareSeverities } from '../../model/summary/severity.ts';
 import type { Finding, Subject } from '../views.ts';
+import { naturalCompare } from '../../presentation/format.ts';
 
 /** The findings about these nodes and services, worst first. Those about the managers need all nodes. */
 export function summaryFindings(

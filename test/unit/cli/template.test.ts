@@ -2,10 +2,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { humanDuration, formatTable, naturalCompare } from '../../../src/cli/output/format.ts';
+import { formatTable } from '../../../src/cli/output/format.ts';
 import { formatBytes, formatDuration } from '../../../src/model/quantities.ts';
 import { renderTemplate, templateFields } from '../../../src/cli/output/template.ts';
 import { familiarImage } from '../../../src/model/summary/texts.ts';
+import { humanDuration, naturalCompare } from '../../../src/presentation/format.ts';
 
 const service = {
   id: 'abc',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { composePath } from '../../../src/cli/output/stack-changes.ts';
+import { composePath } from '../../../src/presentation/stack-changes.ts';
 import { toDefinition } from '../../../src/stacks/compose/definition.ts';
 import { exportStack } from '../../../src/stacks/compose/export/export-stack.ts';
 import { routeText } from '../../../src/stacks/compose/export/routes.ts';

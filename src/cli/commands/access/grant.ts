@@ -3,14 +3,8 @@ import { type GrantKind, grantKinds, type GrantResult, grantUsage } from '../../
 import { type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
-import {
-  type Column,
-  type ListOptions,
-  naturalCompare,
-  printLine,
-  printList,
-  printWarnings,
-} from '../../output/format.ts';
+import { type Column, type ListOptions, printLine, printList, printWarnings } from '../../output/format.ts';
+import { naturalCompare } from '../../../presentation/format.ts';
 
 const columns: readonly Column[] = [
   ['STACKS', 'Pattern'],

@@ -5,16 +5,9 @@ import { withApi } from '../../connection/host.ts';
 import type { CliEnv } from '../../context.ts';
 import { FlagReader, keyValues } from '../../flags/values.ts';
 import { printFailure } from '../../output/errors.ts';
-import {
-  type Column,
-  humanDuration,
-  labelsText,
-  type ListOptions,
-  naturalCompare,
-  printLine,
-  printList,
-} from '../../output/format.ts';
+import { type Column, type ListOptions, printLine, printList } from '../../output/format.ts';
 import { lifetimeOf } from './token-terms.ts';
+import { humanDuration, labelsText, naturalCompare } from '../../../presentation/format.ts';
 
 export function createJoinToken(cli: CliEnv, command: SwarmdCommand, role: string): Promise<number> {
   if (role !== 'worker' && role !== 'manager')

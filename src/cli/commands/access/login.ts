@@ -15,9 +15,10 @@ import {
 import { selectionOf } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
-import { humanDuration, printError, printLine } from '../../output/format.ts';
+import { printError, printLine } from '../../output/format.ts';
 import { loginContext } from './login-context.ts';
 import { RedirectListener } from './redirect-listener.ts';
+import { humanDuration } from '../../../presentation/format.ts';
 
 /** @see RFC 8628 §3.5 */
 const SLOW_DOWN_MS = 5_000;

@@ -1,4 +1,5 @@
 /** The `quota` commands. */
+import { naturalCompare } from '../../../presentation/format.ts';
 import { compact } from '../../../stacks/compose/yaml/reader.ts';
 import {
   amountText,
@@ -14,7 +15,6 @@ import { printFailure } from '../../output/errors.ts';
 import {
   type Column,
   type ListOptions,
-  naturalCompare,
   printError,
   printLine,
   printList,

@@ -12,16 +12,9 @@ import { withApi } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printFailure } from '../../output/errors.ts';
-import {
-  type Column,
-  humanDuration,
-  type ListOptions,
-  naturalCompare,
-  printError,
-  printLine,
-  printList,
-} from '../../output/format.ts';
+import { type Column, type ListOptions, printError, printLine, printList } from '../../output/format.ts';
 import { grantText, termsOf } from './token-terms.ts';
+import { humanDuration, naturalCompare } from '../../../presentation/format.ts';
 
 export function create(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const { name, quiet } = command.opts<{ name?: string; quiet?: boolean }>();

@@ -1,4 +1,5 @@
 /** `diff`: what changed in the cluster between two times. */
+import { changeLines } from '../../output/diff.ts';
 import type { ClusterDifference } from '../../../model/history/past.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
@@ -6,7 +7,7 @@ import { historyError } from '../../connection/past.ts';
 import type { CliEnv } from '../../context.ts';
 import { localTimeText, parseTime } from '../../flags/time.ts';
 import { printError, printLine, printRaw } from '../../output/format.ts';
-import { changeLines, tasksText, withKeys } from '../../output/stack-changes.ts';
+import { tasksText, withKeys } from '../../../presentation/stack-changes.ts';
 
 interface DiffFlags {
   readonly since?: string;

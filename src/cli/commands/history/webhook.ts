@@ -8,14 +8,13 @@ import { FlagReader } from '../../flags/values.ts';
 import { printFailure } from '../../output/errors.ts';
 import {
   type Column,
-  humanDuration,
   type ListOptions,
-  naturalCompare,
   printError,
   printLine,
   printList,
   type Row,
 } from '../../output/format.ts';
+import { humanDuration, naturalCompare } from '../../../presentation/format.ts';
 
 const columns: readonly Column[] = [
   ['NAME', 'Name'],

@@ -10,19 +10,11 @@ import { platformProblem } from '../../../model/placement/platform.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import {
-  type Column,
-  humanDuration,
-  type ListOptions,
-  naturalCompare,
-  printError,
-  printLine,
-  printList,
-  shortId,
-} from '../../output/format.ts';
+import { type Column, type ListOptions, printError, printLine, printList } from '../../output/format.ts';
 import { requireClusterImages } from './build.ts';
 import { postToEngine, withEngineSocket } from './engine-socket.ts';
 import { formatBytes } from '../../../model/quantities.ts';
+import { humanDuration, naturalCompare, shortId } from '../../../presentation/format.ts';
 
 const POLL_MS = 100;
 /** `image push` waits for the copies for this long, plus a second for each megabyte. */

@@ -22,7 +22,7 @@ import type { SwarmdCommand } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
-import { retryOnConflict } from '../../connection/conflict-retry.ts';
+import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
 import { printLine } from '../../output/format.ts';
 import { formatBytes } from '../../../model/quantities.ts';
 

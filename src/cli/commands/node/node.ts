@@ -8,18 +8,12 @@ import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { withApiAt, withAtFlag } from '../../connection/past.ts';
-import { retryOnConflict } from '../../connection/conflict-retry.ts';
+import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
 import { forEachRef, inspectNode } from '../../connection/lookup.ts';
-import {
-  naturalCompare,
-  printError,
-  printInspect,
-  printLine,
-  printList,
-  printWarnings,
-} from '../../output/format.ts';
+import { printError, printInspect, printLine, printList, printWarnings } from '../../output/format.ts';
 import { printFailure } from '../../output/errors.ts';
-import { prettyNode } from '../../output/pretty.ts';
+import { naturalCompare } from '../../../presentation/format.ts';
+import { prettyNode } from '../../../presentation/pretty.ts';
 import { nodeColumns, nodeRow } from '../../output/rows.ts';
 import { printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { drainHolds, followDrain } from './drain.ts';

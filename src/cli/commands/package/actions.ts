@@ -2,6 +2,7 @@
 import { SwarmdError } from '../../../base/errors.ts';
 import { didYouMean } from '../../../base/nearest-name.ts';
 import { systemRandom } from '../../../base/random.ts';
+import { humanDuration, labelsText, naturalCompare } from '../../../presentation/format.ts';
 import {
   type FormerOptions,
   type GivenOptions,
@@ -20,16 +21,7 @@ import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { withApi } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
-import {
-  humanDuration,
-  formatTable,
-  labelsText,
-  naturalCompare,
-  printError,
-  printLine,
-  printList,
-  printWarnings,
-} from '../../output/format.ts';
+import { formatTable, printError, printLine, printList, printWarnings } from '../../output/format.ts';
 import { checkRepositoryFlags, withCatalogue } from './catalogue.ts';
 import { asConfigRevision, copyToConfig } from './config-revisions.ts';
 import {

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { errorMessage } from '../../../base/errors.ts';
 import { randomBase36, systemRandom } from '../../../base/random.ts';
+import { warnOfSelection } from '../../output/selector.ts';
 import { parseEnvFile } from '../../../stacks/compose/env-file.ts';
 import { pinsDigest } from '../../../model/placement/pull-policy.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
@@ -21,7 +22,6 @@ import { createSpec } from '../../flags/service-spec.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
 import { hasSelector } from '../../flags/selector.ts';
-import { warnOfSelection } from '../../output/selector.ts';
 
 export function registerServiceCreate(parent: SwarmdCommand, run: Run): void {
   const command = parent

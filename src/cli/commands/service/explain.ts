@@ -1,15 +1,16 @@
 /** `service explain`, `task explain` and `whatif`. */
 import { escapeValue } from '../../../base/control-characters.ts';
 import type { NodeExplanation, TaskExplanation } from '../../../model/forecast.ts';
-import { autoUpdateFacts } from '../../output/auto-update.ts';
-import { autoscaleFacts } from '../../output/autoscale.ts';
+import { autoUpdateFacts } from '../../../presentation/auto-update.ts';
+import { autoscaleFacts } from '../../../presentation/autoscale.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { formatTable, printLine, shortId } from '../../output/format.ts';
-import { scheduleFacts, scheduleHelp } from '../../output/schedule.ts';
-import { verdictText } from '../../output/verdict.ts';
+import { formatTable, printLine } from '../../output/format.ts';
+import { shortId } from '../../../presentation/format.ts';
+import { scheduleFacts, scheduleHelp } from '../../../presentation/schedule.ts';
+import { verdictText } from '../../../presentation/verdict.ts';
 import { viewService } from './list.ts';
 
 function withFormat(command: SwarmdCommand): SwarmdCommand {

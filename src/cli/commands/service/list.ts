@@ -4,13 +4,13 @@ import type { ScaledView, ServiceView } from '../../../model/api.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { autoUpdateFacts } from '../../output/auto-update.ts';
-import { autoscaleFacts, withAutoscaling } from '../../output/autoscale.ts';
+import { autoUpdateFacts } from '../../../presentation/auto-update.ts';
+import { autoscaleFacts, withAutoscaling } from '../../../presentation/autoscale.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { withApiAt, withAtFlag } from '../../connection/past.ts';
 import { forEachRef, withNearestName } from '../../connection/lookup.ts';
-import { naturalCompare, printError, printInspect, printLine, printList } from '../../output/format.ts';
+import { printError, printInspect, printLine, printList } from '../../output/format.ts';
 import { printFailure } from '../../output/errors.ts';
 import {
   autoscaleColumns,
@@ -22,8 +22,9 @@ import {
   taskName,
   taskRows,
 } from '../../output/rows.ts';
-import { prettyService } from '../../output/pretty.ts';
-import { lastRunText, nextRunText } from '../../output/schedule.ts';
+import { naturalCompare } from '../../../presentation/format.ts';
+import { prettyService } from '../../../presentation/pretty.ts';
+import { lastRunText, nextRunText } from '../../../presentation/schedule.ts';
 import { selectsTask } from '../../../model/workload/selection.ts';
 
 interface ListFlags {

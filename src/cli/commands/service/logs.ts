@@ -6,8 +6,9 @@ import { UsageError, fullName, type Run, type SwarmdCommand } from '../../comman
 import type { CliEnv } from '../../context.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { parseTime, timeOf } from '../../flags/time.ts';
-import { printRaw, shortId } from '../../output/format.ts';
+import { printRaw } from '../../output/format.ts';
 import { withNearestService } from './list.ts';
+import { shortId } from '../../../presentation/format.ts';
 
 interface LogFlags {
   readonly follow?: boolean;

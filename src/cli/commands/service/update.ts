@@ -1,5 +1,6 @@
 /** `service update`, `service promote`, `service rollback` and `service scale`. */
 import { SwarmdError } from '../../../base/errors.ts';
+import { warnOfSelection } from '../../output/selector.ts';
 import type { Service } from '../../../model/objects.ts';
 import { pinsDigest } from '../../../model/placement/pull-policy.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -8,7 +9,7 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { retryOnConflict, requireSameSpec } from '../../connection/conflict-retry.ts';
+import { retryOnConflict, requireSameSpec } from '../../../presentation/conflict-retry.ts';
 import { fetchIds, forEachRef } from '../../connection/lookup.ts';
 import { printLine, printWarnings } from '../../output/format.ts';
 import { reportRoutes } from '../../output/routes.ts';
@@ -21,7 +22,6 @@ import { addServiceFlags } from '../../flags/service.ts';
 import { inspectService } from './list.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { reportOutcome, waitForService } from '../../wait.ts';
-import { warnOfSelection } from '../../output/selector.ts';
 import { withCompletions } from '../../../model/workload/jobs.ts';
 
 export function registerServiceUpdate(parent: SwarmdCommand, run: Run): void {

@@ -5,17 +5,18 @@
  */
 import { escapeValue } from '../../../base/control-characters.ts';
 import { SwarmdError } from '../../../base/errors.ts';
+import { printDiff } from '../../output/diff.ts';
 import { toDefinition } from '../../../stacks/compose/definition.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
 import { hasPriority } from '../../../model/workload/priority.ts';
-import { CONFLICT_RETRIES_MAX } from '../../connection/conflict-retry.ts';
+import { CONFLICT_RETRIES_MAX } from '../../../presentation/conflict-retry.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
 import { printError, printLine, printWarnings } from '../../output/format.ts';
-import { appliedLines, dryRunLines, printDiff, victimLines } from '../../output/stack-changes.ts';
+import { appliedLines, dryRunLines, victimLines } from '../../../presentation/stack-changes.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { warningText } from './compose-files.ts';

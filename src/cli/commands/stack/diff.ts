@@ -1,10 +1,11 @@
 /** `stack diff`. */
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../../command.ts';
+import { printDiff } from '../../output/diff.ts';
 import type { StackTarget } from '../../../model/stack/api.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printLine } from '../../output/format.ts';
-import { hasChanges, printDiff, withComposeKeys } from '../../output/stack-changes.ts';
+import { hasChanges, withComposeKeys } from '../../../presentation/stack-changes.ts';
 import { keepBuiltImages } from '../image/build.ts';
 import type { StackFiles } from './compose-files.ts';
 import { requireFiles, withStackFiles } from './deploy.ts';

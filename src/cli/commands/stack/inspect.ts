@@ -5,7 +5,7 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
 import { printFailure } from '../../output/errors.ts';
 import { printInspect } from '../../output/format.ts';
-import { prettyStack } from '../../output/pretty.ts';
+import { prettyStack } from '../../../presentation/pretty.ts';
 import { requireStacks } from './managers.ts';
 
 export function registerStackInspect(parent: SwarmdCommand, run: Run): void {

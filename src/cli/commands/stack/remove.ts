@@ -7,7 +7,7 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printFailure } from '../../output/errors.ts';
 import { printError, printLine } from '../../output/format.ts';
-import { appliedLines } from '../../output/stack-changes.ts';
+import { appliedLines } from '../../../presentation/stack-changes.ts';
 import { POLL_MS } from '../../wait.ts';
 import { noStack } from './lookup.ts';
 import { storesStacks } from './managers.ts';

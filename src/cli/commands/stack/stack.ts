@@ -1,13 +1,14 @@
 /** The `stack` command, with `stack ls`, `stack ps` and `stack services`. */
 import { STACK_LABEL } from '../../../model/objects.ts';
 import type { StackView } from '../../../model/stack/api.ts';
-import { sourceNotes } from '../../output/source.ts';
-import { withAutoscaling } from '../../output/autoscale.ts';
+import { naturalCompare } from '../../../presentation/format.ts';
+import { sourceNotes } from '../../../presentation/source.ts';
+import { withAutoscaling } from '../../../presentation/autoscale.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection } from '../../context.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { withApiAt, withAtFlag } from '../../connection/past.ts';
-import { naturalCompare, printError, printList } from '../../output/format.ts';
+import { printError, printList } from '../../output/format.ts';
 import { printServices, printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { registerStackConfig } from './config.ts';
 import { registerStackDeploy } from './deploy.ts';

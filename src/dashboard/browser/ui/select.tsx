@@ -1,7 +1,7 @@
 /** A filter with many choices. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { naturalCompare } from '../../../cli/output/format.ts';
+import { naturalCompare } from '../../../presentation/format.ts';
 
 interface SelectProps {
   /** What is chosen, such as `stack`. */

@@ -1,9 +1,9 @@
 /** Small displays of one value. A severity always has a shape or a word besides its colour. */
 import type { ComponentChildren, JSX } from 'preact';
-import { humanDuration } from '../../../cli/output/format.ts';
 import type { Severity } from '../../../model/summary/api.ts';
 import { useNow } from '../app/location.ts';
 import { dateTimeText } from './format.ts';
+import { humanDuration } from '../../../presentation/format.ts';
 
 interface StatusProps {
   readonly severity: Severity;

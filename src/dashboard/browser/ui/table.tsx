@@ -2,9 +2,9 @@
 import { ArrowDown, ArrowUp } from 'lucide-preact';
 import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { naturalCompare } from '../../../cli/output/format.ts';
 import { setParameters, useParameter } from '../app/location.ts';
 import { Empty } from './states.tsx';
+import { naturalCompare } from '../../../presentation/format.ts';
 
 const PAGE_ROWS = 50;
 

@@ -1,7 +1,7 @@
 /** The actions and the settings on a service's page. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { serviceLines } from '../../../../src/cli/output/pretty.ts';
+import { serviceLines } from '../../../../src/presentation/pretty.ts';
 import { commandOf, offersOf, parseCount } from '../../../../src/dashboard/browser/pages/services/offers.ts';
 import { groupSettings, settingsOf } from '../../../../src/dashboard/browser/pages/services/settings.ts';
 import { applyAction, planAction } from '../../../../src/dashboard/shared/actions.ts';

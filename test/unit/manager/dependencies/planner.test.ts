@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { requireNoCycle } from '../../../../src/manager/admission/service-conflicts.ts';
 import { inspectService, listTasks } from '../../../../src/manager/api/services.ts';
-import { replicasText } from '../../../../src/cli/output/rows.ts';
 import { progressView } from '../../../../src/cli/output/progress.ts';
 import { DEPENDENCY_FAILED_MS, ProgressDeadline } from '../../../../src/cli/progress-deadline.ts';
 import { planDependencies } from '../../../../src/manager/planning/dependencies/planner.ts';
@@ -18,6 +17,7 @@ import type { Task } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { REMOVAL_WAIT_MS, type ServiceDependency } from '../../../../src/model/stack/dependencies.ts';
 import { taskConditions } from '../../../../src/model/status/conditions.ts';
+import { replicasText } from '../../../../src/presentation/replicas.ts';
 import { FakeCluster, type TaskFate } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec, planContext } from '../../../support/fixtures/planner.ts';
 

@@ -21,12 +21,12 @@ import {
 import { serviceFields } from '../../../../stacks/plan/fields.ts';
 import { omitNewerSettings } from '../../../../stacks/plan/older-clusters.ts';
 import type { IdsByName } from '../../../../stacks/plan/resolve.ts';
-import { CONFLICT_RETRIES_MAX } from '../../../connection/conflict-retry.ts';
+import { CONFLICT_RETRIES_MAX } from '../../../../presentation/conflict-retry.ts';
 import { fetchIds, listConfigs } from '../../../connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../../context.ts';
 import { warnOfRootProcesses } from '../../../flags/process.ts';
 import { printLine, printWarnings } from '../../../output/format.ts';
-import { appliedLines, dryRunLines } from '../../../output/stack-changes.ts';
+import { appliedLines, dryRunLines } from '../../../../presentation/stack-changes.ts';
 import { warnOfLocalVolumes } from '../../../output/volume-warning.ts';
 import { registryAuthFor } from '../../../registry-auth.ts';
 import type { DeployOptions } from '../deploy-options.ts';

@@ -16,7 +16,7 @@ import {
   type KeptValues,
 } from '../../../../stacks/plan/former-values.ts';
 import type { ApiConnection } from '../../../context.ts';
-import { retryOnConflict } from '../../../connection/conflict-retry.ts';
+import { retryOnConflict } from '../../../../presentation/conflict-retry.ts';
 
 /** A secret, config or network of the cluster. */
 export interface StackObject {

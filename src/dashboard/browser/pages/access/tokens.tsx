@@ -1,7 +1,6 @@
 /** Tokens, client certificates and sign-ins: the list, and revocation. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { IdentityView } from '../../../../model/access/identity.ts';
 import { useOnce } from '../../api/actions.ts';
 import { call } from '../../api/client.ts';
@@ -16,6 +15,7 @@ import { Age, Badge } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { toast } from '../../ui/toast.tsx';
 import { CreateTokenDialog } from './create-token.tsx';
+import { naturalCompare } from '../../../../presentation/format.ts';
 
 const KINDS = {
   token: 'token',

@@ -1,7 +1,7 @@
 /** Turns samples into charts. */
-import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { TrafficSamples, UsageAmounts, UsageSamples } from '../../../../model/samples/api.ts';
 import type { ChartSpec, Level, Series } from './series.ts';
+import { naturalCompare } from '../../../../presentation/format.ts';
 
 /** The largest members that get a line of their own. The sum has the sixth colour. */
 export const MEMBERS_SHOWN = 5;

@@ -1,7 +1,7 @@
 /** What a deployment changes, by object and field. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { fieldValues, keyText, restartsText, shownChanges } from '../../../../cli/output/stack-changes.ts';
+import { fieldValues, keyText, restartsText, shownChanges } from '../../../../presentation/stack-changes.ts';
 import type { FieldChange, ObjectChange } from '../../../../model/stack/api.ts';
 import { call } from '../../api/client.ts';
 import { useRead } from '../../api/query.ts';

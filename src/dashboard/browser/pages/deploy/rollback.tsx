@@ -1,7 +1,7 @@
 /** Returns a stack to an earlier revision. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { hasChanges } from '../../../../cli/output/stack-changes.ts';
+import { hasChanges } from '../../../../presentation/stack-changes.ts';
 import { call } from '../../api/client.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
 import { href } from '../../app/location.ts';

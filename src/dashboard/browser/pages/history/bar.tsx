@@ -11,7 +11,6 @@ import { place, useAt, useNow } from '../../app/location.ts';
 import { Choice } from '../../ui/form.tsx';
 import { inputText, momentText } from '../../ui/format.ts';
 import { toast } from '../../ui/toast.tsx';
-import { humanDuration } from '../../../../cli/output/format.ts';
 import { Causes, type Scope, scopeFilter } from './causes.tsx';
 import { EVENTS_SHOWN_MAX } from './feeds.ts';
 import {
@@ -26,6 +25,7 @@ import {
 } from './moments.ts';
 import { Slider } from './slider.tsx';
 import { useEvents } from './use-history.ts';
+import { humanDuration } from '../../../../presentation/format.ts';
 
 /** A manager rebuilds a state for each moment, and Safari allows 100 changes of the address in 30 s. */
 const MOVE_PAUSE_MS = 350;

@@ -1,7 +1,7 @@
 /** Beside the time machine: what happened around its moment, and what has changed since. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { fieldLines, tasksText } from '../../../../cli/output/stack-changes.ts';
+import { fieldLines, tasksText } from '../../../../presentation/stack-changes.ts';
 import type { EventListParams, TimeRange } from '../../../../model/history/event-api.ts';
 import type { ClusterDifference } from '../../../../model/history/past.ts';
 import { call } from '../../api/client.ts';

@@ -1,7 +1,7 @@
 /** The list of jobs, with their schedules and their last and next runs. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { lastRunText, nextRunText } from '../../../../cli/output/schedule.ts';
+import { lastRunText, nextRunText } from '../../../../presentation/schedule.ts';
 import type { ServiceView } from '../../../../model/api.ts';
 import type { ServiceSummary } from '../../../../model/summary/api.ts';
 import { call } from '../../api/client.ts';

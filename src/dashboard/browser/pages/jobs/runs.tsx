@@ -1,8 +1,8 @@
 /** The runs of a job. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { shortId } from '../../../../cli/output/format.ts';
-import { scheduleFacts } from '../../../../cli/output/schedule.ts';
+import { shortId } from '../../../../presentation/format.ts';
+import { scheduleFacts } from '../../../../presentation/schedule.ts';
 import type { ServiceView } from '../../../../model/api.ts';
 import { roughDuration } from '../../../../model/history/event.ts';
 import type { Severity } from '../../../../model/summary/api.ts';

@@ -3,11 +3,11 @@
  * Every stream resumes at the positions reached, so no line is lost or repeated.
  */
 import { type ErrorCode, type SwarmdError, toSwarmdError } from '../../../../base/errors.ts';
-import { shortId } from '../../../../cli/output/format.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../../model/api.ts';
 import type { LogSelection } from '../../../../model/task-io.ts';
 import { LOG_REFS_MAX, type LogFilter, logMatcher } from '../../../../model/workload/log-filter.ts';
 import { LogBuffer, type LogLines } from './log-buffer.ts';
+import { shortId } from '../../../../presentation/format.ts';
 
 /** The most streams to a daemon that cannot merge them. Browsers allow about 200 WebSockets. */
 export const LOG_PAGE_STREAMS_MAX = 150;

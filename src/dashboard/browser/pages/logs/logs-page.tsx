@@ -1,6 +1,5 @@
 /** The logs of a service, a stack or a task, in the full height of the window. */
 import type { JSX } from 'preact';
-import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { ServiceSummary } from '../../../../model/summary/api.ts';
 import { useQuery } from '../../api/query.ts';
 import { type Cluster, useCluster } from '../../app/cluster.ts';
@@ -9,6 +8,7 @@ import { Card, Page } from '../../ui/layout.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { taskName } from '../tasks/task-rows.ts';
 import { LogView } from './log-view.tsx';
+import { naturalCompare } from '../../../../presentation/format.ts';
 
 /** `services` are the stack's. */
 export function StackLogs(props: {

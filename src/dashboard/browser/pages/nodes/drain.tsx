@@ -1,7 +1,6 @@
 /** Draining, pausing and activating a node, and the progress of a drain. */
 import type { JSX } from 'preact';
 import { useRef } from 'preact/hooks';
-import { forecastNotes } from '../../../../cli/output/forecast.ts';
 import type { Forecast, ForecastMove } from '../../../../model/forecast.ts';
 import { counted } from '../../../../model/history/event.ts';
 import { drainHoldsOf } from '../../../../model/status/conditions.ts';
@@ -19,6 +18,7 @@ import { Status } from '../../ui/status.tsx';
 import { toast } from '../../ui/toast.tsx';
 import { useChanges } from '../history/use-history.ts';
 import { moveSeverity, worstMovesFirst } from '../tasks/moves.ts';
+import { forecastNotes } from '../../../../presentation/forecast.ts';
 
 const MOVES_MAX = 200;
 const CHANGES = {

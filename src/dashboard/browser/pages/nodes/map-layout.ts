@@ -1,7 +1,7 @@
 /** Arranges summaries as the cards and tiles of the map. A card that did not change keeps its identity. */
-import { naturalCompare, shortId } from '../../../../cli/output/format.ts';
 import type { NodeSummary, ServiceSummary, TaskSummary } from '../../../../model/summary/api.ts';
 import { isDesired } from '../../../../model/task-state.ts';
+import { naturalCompare, shortId } from '../../../../presentation/format.ts';
 
 /** A card counts its further tasks. It shows those that need attention. */
 export const TILES_MAX = 200;

@@ -1,6 +1,6 @@
 /** One node. */
 import type { JSX } from 'preact';
-import { nodeLines } from '../../../../cli/output/pretty.ts';
+import { nodeLines } from '../../../../presentation/pretty.ts';
 import type { NodeSummary } from '../../../../model/summary/api.ts';
 import { useQuery } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';

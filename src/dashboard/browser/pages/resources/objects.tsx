@@ -1,7 +1,6 @@
 /** The list and the page that networks, configs and secrets have in common. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { naturalCompare } from '../../../../cli/output/format.ts';
 import { isInScope } from '../../../../model/access/caller.ts';
 import { STACK_LABEL } from '../../../../model/meta.ts';
 import type { Config, Network, Secret } from '../../../../model/objects.ts';
@@ -22,6 +21,7 @@ import { Age, Badge } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { toast } from '../../ui/toast.tsx';
 import { Names, UsersCard, useReferences } from './users.tsx';
+import { naturalCompare } from '../../../../presentation/format.ts';
 
 type Resource = Network | Config | Secret;
 

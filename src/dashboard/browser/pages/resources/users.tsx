@@ -1,7 +1,6 @@
 /** The services that use a network, volume, config or secret. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { ReferenceKind, References } from '../../../../model/workload/resource-api.ts';
 import { type Query, useQuery } from '../../api/query.ts';
 import { useServiceChanges } from './service-changes.ts';
@@ -11,6 +10,7 @@ import { Card } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { ServiceTable } from '../services/service-table.tsx';
+import { naturalCompare } from '../../../../presentation/format.ts';
 
 const NAMES_SHOWN_MAX = 4;
 

@@ -1,6 +1,5 @@
 /** The list of named volumes, and the page of one. */
 import type { JSX } from 'preact';
-import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { ApiResult } from '../../../../model/api.ts';
 import type { NodeSummary } from '../../../../model/summary/api.ts';
 import type { VolumeView } from '../../../../model/workload/resource-api.ts';
@@ -17,6 +16,7 @@ import { Badge, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { useUnusedFilter } from './objects.tsx';
 import { Names, UsersCard } from './users.tsx';
+import { naturalCompare } from '../../../../presentation/format.ts';
 
 function useVolumes(name: string | null): Query<ApiResult<'volume.list'>> {
   const changes = useServiceChanges(({ id, specVersion, running }): string =>

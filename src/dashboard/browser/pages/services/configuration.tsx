@@ -2,8 +2,8 @@
 import { Eye, EyeOff } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { containerLines, mountDetails, withDetails } from '../../../../cli/output/pretty-container.ts';
-import { amounts, serviceLines } from '../../../../cli/output/pretty.ts';
+import { containerLines, mountDetails, withDetails } from '../../../../presentation/pretty-container.ts';
+import { amounts, serviceLines } from '../../../../presentation/pretty.ts';
 import { MASK } from '../../../../model/access/masks.ts';
 import type { ServiceView } from '../../../../model/api.ts';
 import type { Network } from '../../../../model/objects.ts';

@@ -1,6 +1,6 @@
 /** Why each node would take or refuse a task. */
 import type { JSX } from 'preact';
-import { verdictText } from '../../../../cli/output/verdict.ts';
+import { verdictText } from '../../../../presentation/verdict.ts';
 import type { NodeExplanation } from '../../../../model/forecast.ts';
 import { Link } from '../../ui/links.tsx';
 import { Status } from '../../ui/status.tsx';

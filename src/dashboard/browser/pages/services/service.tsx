@@ -1,7 +1,7 @@
 /** The page of a service. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { canaryFacts } from '../../../../cli/output/canary.ts';
+import { canaryFacts } from '../../../../presentation/canary.ts';
 import type { ServiceView } from '../../../../model/api.ts';
 import { counted } from '../../../../model/history/event.ts';
 import { exitIn } from '../../../../model/status/texts.ts';

@@ -1,8 +1,8 @@
 /** The graph of a stack: routes lead to services, and services to those that they select or need. */
-import { naturalCompare } from '../../../../cli/output/format.ts';
 import type { ServiceView } from '../../../../model/api.ts';
 import { providerNames } from '../../../../model/placement/sharing.ts';
 import type { RouteView } from '../../../../model/routes/api.ts';
+import { naturalCompare } from '../../../../presentation/format.ts';
 
 export interface GraphEdge {
   /** A service's name, or the result of {@link routeNode}. */

@@ -1,7 +1,6 @@
 /** A live table of the tasks that match a filter. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { shortId } from '../../../../cli/output/format.ts';
 import type { TaskFilter } from '../../../../model/summary/api.ts';
 import { useCluster, useTasks } from '../../app/cluster.ts';
 import { Link } from '../../ui/links.tsx';
@@ -10,6 +9,7 @@ import { Age, Badge, CanaryBadge, Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 import { errorText } from '../overview/summary.ts';
 import { hasEnded, type Phase, type TaskRow, taskRows } from './task-rows.ts';
+import { shortId } from '../../../../presentation/format.ts';
 
 interface TaskTableProps {
   readonly filter: TaskFilter;

@@ -1,8 +1,8 @@
 /** The page of a task. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { shortId } from '../../../../cli/output/format.ts';
-import { amounts } from '../../../../cli/output/pretty.ts';
+import { shortId } from '../../../../presentation/format.ts';
+import { amounts } from '../../../../presentation/pretty.ts';
 import type { PodContainer, TaskSpec } from '../../../../model/spec.ts';
 import { conditionsOf, type TaskCondition, type TaskView } from '../../../../model/status/conditions.ts';
 import type { Severity } from '../../../../model/summary/api.ts';

@@ -6,7 +6,7 @@ import { Download } from 'lucide-preact';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type SwarmdError, toSwarmdError } from '../../../../../base/errors.ts';
-import { hasChanges } from '../../../../../cli/output/stack-changes.ts';
+import { hasChanges } from '../../../../../presentation/stack-changes.ts';
 import type { StackSource } from '../../../../../stacks/compose/load-stack.ts';
 import { counted } from '../../../../../model/history/event.ts';
 import type { StackChanges, StackTarget } from '../../../../../model/stack/api.ts';

@@ -1,9 +1,9 @@
 /** How far the services of a stack have come towards their specs. */
-import { naturalCompare } from '../../../../../cli/output/format.ts';
 import type { StackView } from '../../../../../model/stack/api.ts';
 import type { ServiceSummary, Severity, TaskSummary } from '../../../../../model/summary/api.ts';
 import { isFailing } from '../../../../../model/summary/severity.ts';
 import { isJob } from '../../services/service-state.ts';
+import { naturalCompare } from '../../../../../presentation/format.ts';
 
 export interface Progress {
   readonly service: ServiceSummary;

@@ -1,6 +1,6 @@
 /** Formats the autoscaling state of a service: limits, usage, the last change and what blocks the next. */
-import { SwarmdError } from '../../base/errors.ts';
-import type { ApiClient, ScaledView, ServiceView } from '../../model/api.ts';
+import { SwarmdError } from '../base/errors.ts';
+import type { ApiClient, ScaledView, ServiceView } from '../model/api.ts';
 import {
   IDLE_AFTER_MS,
   isAsleep,
@@ -10,7 +10,7 @@ import {
   trafficMeasures,
   trafficText,
   usageText,
-} from '../../model/autoscale.ts';
+} from '../model/autoscale.ts';
 import { humanDuration } from './format.ts';
 
 type Scaled = Pick<ScaledView, 'spec' | 'autoscaleStatus' | 'autoscaling'>;

@@ -1,7 +1,7 @@
 /** Formats the state of a stack that follows a git repository. */
-import { problemLines, problemText, refText, shortCommit } from '../../model/follow/source.ts';
-import { formatDuration } from '../../model/quantities.ts';
-import type { StackView } from '../../model/stack/api.ts';
+import { problemLines, problemText, refText, shortCommit } from '../model/follow/source.ts';
+import { formatDuration } from '../model/quantities.ts';
+import type { StackView } from '../model/stack/api.ts';
 
 /** The state as labelled lines; none if the stack follows nothing. */
 export function sourceFacts(source: StackView['source']): readonly (readonly [string, string])[] {

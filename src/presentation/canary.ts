@@ -1,8 +1,8 @@
 /** Formats a service's canaries. */
-import { canaryHealth } from '../../model/canary/conditions.ts';
-import type { CanaryAnalysis } from '../../model/canary/config.ts';
-import type { Service } from '../../model/objects.ts';
-import { formatDuration } from '../../model/quantities.ts';
+import { canaryHealth } from '../model/canary/conditions.ts';
+import type { CanaryAnalysis } from '../model/canary/config.ts';
+import type { Service } from '../model/objects.ts';
+import { formatDuration } from '../model/quantities.ts';
 
 /** The settings and the state as labelled lines; none if the service has no canaries. */
 export function canaryFacts(service: Service): readonly (readonly [string, string | undefined])[] {

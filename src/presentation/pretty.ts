@@ -1,10 +1,10 @@
 /** Formats objects as labelled lines for `inspect --pretty`. */
-import { escapeValue } from '../../base/control-characters.ts';
-import { routeText } from '../../stacks/compose/export/routes.ts';
-import type { NetworkPolicy, PolicyRule } from '../../model/workload/network-policy.ts';
-import { NO_RULE, policyRuleText } from '../../model/workload/policy-syntax.ts';
-import type { NodeView, ScaledView } from '../../model/api.ts';
-import type { Network } from '../../model/objects.ts';
+import { escapeValue } from '../base/control-characters.ts';
+import { routeText } from '../stacks/compose/export/routes.ts';
+import type { NetworkPolicy, PolicyRule } from '../model/workload/network-policy.ts';
+import { NO_RULE, policyRuleText } from '../model/workload/policy-syntax.ts';
+import type { NodeView, ScaledView } from '../model/api.ts';
+import type { Network } from '../model/objects.ts';
 import type {
   PodContainer,
   ResourceAmount,
@@ -12,21 +12,21 @@ import type {
   TaskSpec,
   ServiceSpec,
   UpdateConfig,
-} from '../../model/spec.ts';
-import type { StackView } from '../../model/stack/api.ts';
-import { hostAndPort } from '../../model/network/port-addresses.ts';
-import { formatBytes, formatDuration } from '../../model/quantities.ts';
+} from '../model/spec.ts';
+import type { StackView } from '../model/stack/api.ts';
+import { hostAndPort } from '../model/network/port-addresses.ts';
+import { formatBytes, formatDuration } from '../model/quantities.ts';
 import { autoUpdateFacts } from './auto-update.ts';
 import { autoscaleFacts } from './autoscale.ts';
 import { containerLines, type Line, pairsText, withDetails } from './pretty-container.ts';
-import { workOf } from '../../model/summary/texts.ts';
+import { workOf } from '../model/summary/texts.ts';
 import { scheduleFacts } from './schedule.ts';
 import { sourceFacts } from './source.ts';
 import { canaryFacts } from './canary.ts';
 import { selectorFacts } from './selector.ts';
 import { limitsText, rolloutFacts } from './rollout.ts';
 import { placementRuleLines } from './pretty-placement.ts';
-import { taintText } from '../../model/workload/taints.ts';
+import { taintText } from '../model/workload/taints.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */

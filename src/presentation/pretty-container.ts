@@ -1,7 +1,7 @@
 /** Formats the settings of a task's main container for `service inspect --pretty`. */
-import { maskUrl } from '../../model/access/masks.ts';
-import type { ContainerSpec, Mount, HealthCheck, HookAction, Labels, Probe } from '../../model/spec.ts';
-import { formatBytes, formatDuration } from '../../model/quantities.ts';
+import { maskUrl } from '../model/access/masks.ts';
+import type { ContainerSpec, Mount, HealthCheck, HookAction, Labels, Probe } from '../model/spec.ts';
+import { formatBytes, formatDuration } from '../model/quantities.ts';
 
 /** A label and its value; one that is absent or empty is not shown. */
 export type Line = readonly [label: string, value: string | number | undefined];

@@ -1,8 +1,8 @@
 /** Formats a job's schedule and its last, next and skipped runs. */
-import type { ServiceView } from '../../model/api.ts';
-import type { JobRun, ScheduleStatus, Service } from '../../model/objects.ts';
-import type { ScheduleConfig } from '../../model/spec.ts';
-import { formatDuration } from '../../model/quantities.ts';
+import type { ServiceView } from '../model/api.ts';
+import type { JobRun, ScheduleStatus, Service } from '../model/objects.ts';
+import type { ScheduleConfig } from '../model/spec.ts';
+import { formatDuration } from '../model/quantities.ts';
 import { humanDuration } from './format.ts';
 
 /** A run that starts within this time of being due is not reported as late. */

@@ -1,7 +1,7 @@
 /** Formats the state of a service's automatic image updates. */
-import { shortDigest } from '../../model/follow/auto-update.ts';
-import type { Service } from '../../model/objects.ts';
-import { formatDuration } from '../../model/quantities.ts';
+import { shortDigest } from '../model/follow/auto-update.ts';
+import type { Service } from '../model/objects.ts';
+import { formatDuration } from '../model/quantities.ts';
 import { humanDuration } from './format.ts';
 
 /** The state as labelled lines; none if the service has no automatic updates. */

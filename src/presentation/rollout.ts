@@ -1,8 +1,8 @@
 /** Describes identity, update limits, disruption budgets and growing restart delays. */
-import { formatDuration } from '../../model/quantities.ts';
-import type { ServiceSpec, UpdateConfig } from '../../model/spec.ts';
-import { BACKOFF_RESET_MS, hasLimits } from '../../model/workload/rollout-limits.ts';
-import type { DisruptionBudget, IdentityConfig } from '../../model/workload/rollout.ts';
+import { formatDuration } from '../model/quantities.ts';
+import type { ServiceSpec, UpdateConfig } from '../model/spec.ts';
+import { BACKOFF_RESET_MS, hasLimits } from '../model/workload/rollout-limits.ts';
+import type { DisruptionBudget, IdentityConfig } from '../model/workload/rollout.ts';
 import type { Line } from './pretty-container.ts';
 
 /** The pace of an update that has limits; undefined for any other. */

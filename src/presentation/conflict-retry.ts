@@ -1,5 +1,5 @@
 /** Optimistic concurrency: retries a read-modify-write whose object changed between the read and the write. */
-import { SwarmdError } from '../../base/errors.ts';
+import { SwarmdError } from '../base/errors.ts';
 
 export const CONFLICT_RETRIES_MAX = 10;
 

@@ -1,17 +1,15 @@
 /** Formats what a deployment changes: as the lines of `stack deploy`, and as a diff in the terms of a compose file. */
-import { escapeValue } from '../../base/control-characters.ts';
-import { routeText } from '../../stacks/compose/export/routes.ts';
-import { composeKeyAt, keyOf } from '../../stacks/compose/field-names.ts';
-import type { Forecast } from '../../model/forecast.ts';
-import type { ChangedTasks } from '../../model/history/past.ts';
-import { hostAndPort } from '../../model/network/port-addresses.ts';
-import type { Platform } from '../../model/objects.ts';
-import { formatBytes, formatDuration } from '../../model/quantities.ts';
-import type { RouteConfig } from '../../model/routes/route.ts';
-import type { Mount, NetworkAttachmentConfig, PortConfig } from '../../model/spec.ts';
-import type { FieldChange, ObjectChange, StackChanges } from '../../model/stack/api.ts';
-import type { CliEnv } from '../context.ts';
-import { naturalCompare, printRaw, styled } from './format.ts';
+import { naturalCompare } from './format.ts';
+import { routeText } from '../stacks/compose/export/routes.ts';
+import { composeKeyAt, keyOf } from '../stacks/compose/field-names.ts';
+import type { Forecast } from '../model/forecast.ts';
+import type { ChangedTasks } from '../model/history/past.ts';
+import { hostAndPort } from '../model/network/port-addresses.ts';
+import type { Platform } from '../model/objects.ts';
+import { formatBytes, formatDuration } from '../model/quantities.ts';
+import type { RouteConfig } from '../model/routes/route.ts';
+import type { Mount, NetworkAttachmentConfig, PortConfig } from '../model/spec.ts';
+import type { FieldChange, ObjectChange, StackChanges } from '../model/stack/api.ts';
 
 /** Tasks named for one service; the rest are counted. */
 const RESTARTS_SHOWN_MAX = 8;
@@ -135,7 +133,7 @@ function fieldText(field: FieldChange): string {
 }
 
 /** A change of a deployment, or one between two times. */
-interface ShownChange extends Pick<ObjectChange, 'name' | 'action' | 'fields'> {
+export interface ShownChange extends Pick<ObjectChange, 'name' | 'action' | 'fields'> {
   readonly kind: string;
 }
 
@@ -149,13 +147,6 @@ export function restartsText({ action, restarts = [] }: ObjectChange): string {
   const more = restarts.length > names.length ? ` and ${restarts.length - names.length} more` : '';
   return `${action === 'remove' ? 'stops' : 'restarts'} ${names.join(', ')}${more}`;
 }
-
-const MARKS = {
-  create: ['+', 'green'],
-  update: ['~', 'yellow'],
-  remove: ['-', 'red'],
-  keep: ['=', 'yellow'],
-} as const;
 
 /** How the tasks of a service differ between two times. */
 export function tasksText({ runningBefore, runningAfter, started, stopped, failed }: ChangedTasks): string {
@@ -171,41 +162,12 @@ export function fieldLines({ kind, fields }: Pick<ShownChange, 'kind' | 'fields'
   return fields.map((field) => `${keyText(kind, field)}: ${fieldText(field)}`).toSorted();
 }
 
-/** A marked line for the object, and under it one for each field, and `note` unless it is empty. */
-export function changeLines(
-  cli: CliEnv,
-  { kind, name, action, fields }: ShownChange,
-  note: string,
-): string[] {
-  const [mark, style] = MARKS[action];
-  const details = fieldLines({ kind, fields });
-  if (note !== '') details.push(note);
-  const heading = styled(cli, style, escapeValue(`${mark} ${kind} ${name}`));
-  return [heading, ...details.map((line) => `    ${escapeValue(line)}`)];
-}
-
 /** The objects of a diff. A kept one is shown if its tasks restart, or if services return to it from another version. */
 export function shownChanges(changes: readonly ObjectChange[]): ObjectChange[] {
   return inDeployOrder(
     changes,
     ({ action, fields, restarts = [] }) => action !== 'keep' || fields.length + restarts.length > 0,
   );
-}
-
-/** Prints each changed object with its old and new values and the tasks that restart, and then the totals. */
-export function printDiff(cli: CliEnv, plan: StackChanges): void {
-  const lines: string[] = [];
-  const counts = { create: 0, update: 0, remove: 0 };
-  for (const change of shownChanges(plan.changes)) {
-    if (change.action !== 'keep') counts[change.action]++;
-    lines.push(...changeLines(cli, change, change.kind === 'service' ? restartsText(change) : ''));
-  }
-  lines.push(
-    hasChanges(plan)
-      ? `${counts.create} to create, ${counts.update} to update, ${counts.remove} to remove`
-      : `Stack ${escapeValue(plan.stack)} is up to date`,
-  );
-  printRaw(cli, `${lines.join('\n')}\n`);
 }
 
 /** A change for `--format json`: each field also has its compose key. */

@@ -1,0 +1,42 @@
+/** How ids, durations and labels are written, and how names are ordered. */
+
+/** Characters of an id shown unless `--no-trunc`. */
+export const SHORT_ID_LENGTH = 12;
+
+export function shortId(id: string, full = false): string {
+  return full ? id : id.slice(0, SHORT_ID_LENGTH);
+}
+
+/** Formats a duration: `3 minutes`, `about an hour`. */
+export function humanDuration(ms: number): string {
+  const seconds = Math.max(0, Math.floor(ms / 1000));
+  if (seconds < 1) return 'less than a second';
+  if (seconds === 1) return '1 second';
+  if (seconds < 60) return `${seconds} seconds`;
+  const minutes = Math.floor(seconds / 60);
+  if (minutes === 1) return 'about a minute';
+  if (minutes < 60) return `${minutes} minutes`;
+  const hours = Math.round(minutes / 60);
+  if (hours === 1) return 'about an hour';
+  if (hours < 48) return `${hours} hours`;
+  if (hours < 24 * 14) return `${Math.floor(hours / 24)} days`;
+  if (hours < 24 * 60) return `${Math.floor(hours / 24 / 7)} weeks`;
+  if (hours < 24 * 365 * 2) return `${Math.floor(hours / 24 / 30)} months`;
+  return `${Math.floor(hours / 24 / 365)} years`;
+}
+
+let namesOrder: Intl.Collator | undefined;
+
+/** Natural sort order: web.2 before web.10. */
+export function naturalCompare(a: string, b: string): number {
+  // A cached collator is about ten times as fast as `localeCompare`.
+  namesOrder ??= new Intl.Collator('en', { numeric: true });
+  return namesOrder.compare(a, b);
+}
+
+/** Labels as the LABELS field of listings: `a=b,c=`. */
+export function labelsText(labels: Readonly<Record<string, string>>): string {
+  return Object.entries(labels)
+    .map(([name, value]) => `${name}=${value}`)
+    .join(',');
+}
