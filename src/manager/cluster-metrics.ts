@@ -4,12 +4,12 @@ import type { ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
 import type { MetricValues, Sample } from '../model/metrics.ts';
 import { isDesired, taskStateRank } from '../model/task-state.ts';
-import { taskCountsOf } from './api/services.ts';
 import { certificateMetrics } from './controllers/certificates/core/metrics.ts';
 import { isRunning } from './planning/orchestrator/schedules.ts';
 import { filterReasons, filtersIn } from '../model/status/texts.ts';
 import type { StateView } from './state/view.ts';
 import { waitingTasks } from './state/waiting-tasks.ts';
+import { taskCountsOf } from './calls/views/services.ts';
 
 /** Limit on services with per-service metrics, oldest first. The rest appear only in totals. */
 export const MEASURED_SERVICES_MAX = 2_000;

@@ -28,17 +28,11 @@ import { IdentityVerifier } from './access/identity-verifier.ts';
 import { bootstrap } from './cluster/membership/bootstrap.ts';
 import { PendingRemovals } from './cluster/membership/pending-removals.ts';
 import { isLarge, isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
-import type { NodeApiContext } from './calls/context.ts';
 import type { DispatcherServer } from './cluster/dispatcher/server.ts';
 import { FrameworkStreams } from './controllers/frameworks/streams.ts';
 import { openHistory } from './records/history/assembly.ts';
 import type { History } from './records/history/history.ts';
-import {
-  BlockedNodes,
-  translateLeaderError,
-  noLeaderError,
-  REMOVED_NODE,
-} from './cluster/membership/errors.ts';
+import { translateLeaderError, noLeaderError } from './cluster/membership/errors.ts';
 import { callLarge } from './large-calls.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
 import { ManagerMetrics } from './metrics.ts';
@@ -59,6 +53,8 @@ import { deliverEntries } from './records/audit/delivery.ts';
 import type { DeliveredEntry } from '../model/audit/record.ts';
 import { followAlerts } from './controllers/webhooks/follow-alerts.ts';
 import type { AlertBacklog } from './controllers/webhooks/core/backlog.ts';
+import { BlockedNodes, REMOVED_NODE } from './access/peers.ts';
+import type { MethodContext } from './api/context.ts';
 
 /** Delay before retrying a failed ReadIndex request. */
 const LEAD_RETRY_MS = 100;
@@ -431,7 +427,7 @@ export class Manager {
     return false;
   }
 
-  #apiContext(caller = OWN_CALLER): NodeApiContext {
+  #apiContext(caller = OWN_CALLER): MethodContext {
     const { clock, random } = this.#dependencies;
     return {
       caller,
@@ -461,7 +457,7 @@ export class Manager {
     return await runMethod(await this.#currentContext(caller, signal), method, params, signal);
   }
 
-  async #currentContext(caller: Caller, signal: AbortSignal): Promise<NodeApiContext> {
+  async #currentContext(caller: Caller, signal: AbortSignal): Promise<MethodContext> {
     // ReadIndex makes the call linearizable: it sees everything acknowledged before it.
     await this.#raft.readIndex(signal);
     this.identities.requireValid(caller);

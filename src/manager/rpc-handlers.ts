@@ -18,10 +18,8 @@ import {
 import type { NodeApiContext } from './calls/context.ts';
 import type { Autoscaler } from './controllers/autoscaler.ts';
 import { NEEDS_METHOD } from '../model/session/needs.ts';
-import { routerCheck } from './cluster/dispatcher/core/routers.ts';
-import { hostOf, requirePeer } from './cluster/dispatcher/responses.ts';
+import { hostOf } from './cluster/dispatcher/responses.ts';
 import type { DispatcherServer } from './cluster/dispatcher/server.ts';
-import type { BlockedNodes } from './cluster/membership/errors.ts';
 import { admitNode, parseJoinRequest, renewCertificate } from './cluster/membership/join.ts';
 import { type ForwardedCall, LARGE_CALL_METHOD, serveLarge } from './large-calls.ts';
 import { historyHandlers } from './records/history/assembly.ts';
@@ -36,6 +34,8 @@ import { FORWARDED_SUBSCRIBE, type FrameworkStreams } from './controllers/framew
 import type { TaskAccess } from './task-access.ts';
 import { auditCalls } from './records/audit/delivery.ts';
 import { type Caller, clusterCaller } from '../model/access/caller.ts';
+import { type BlockedNodes, requirePeer } from './access/peers.ts';
+import { routerCheck } from './state/ingress-nodes.ts';
 
 /** The notification method that carries Raft messages. */
 export const RAFT_METHOD = 'raft';

@@ -9,8 +9,8 @@ import { LIVENESS_METHOD, type RelayRequest } from '../model/session/reconnect.t
 import type { HeartbeatResponse } from '../model/session/messages.ts';
 import type { RaftMember } from '../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../rpc/types.ts';
-import { requirePeer } from './cluster/dispatcher/responses.ts';
 import type { LeaderForwarder } from './leader-forwarder.ts';
+import { requirePeer } from './access/peers.ts';
 
 /** Call and stream from the relaying manager to the leader. */
 export const RELAY_TO_LEADER = 'relay.leader';

@@ -5,7 +5,6 @@ import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../src/base/clock.ts';
 import type { SwarmdError } from '../../src/base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
-import type { NodeApiContext } from '../../src/manager/calls/context.ts';
 import { type LeaderMethod, runMethod } from '../../src/manager/api/methods.ts';
 import { ControlLoop } from '../../src/manager/planning/control-loop.ts';
 import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
@@ -26,6 +25,7 @@ import { NEW_META } from '../../src/model/meta.ts';
 import type { ClusterNode, Task, TaskStatus } from '../../src/model/objects.ts';
 import { aNode } from './fixtures/builders.ts';
 import { apiContext, type LogLine, MemoryLog, recordingLogger } from './fixtures/manager.ts';
+import type { FrameworkContext } from '../../src/manager/controllers/frameworks/access.ts';
 
 const STEP_MS = 30_000;
 
@@ -40,7 +40,7 @@ export class FrameworkBed {
   readonly log = new MemoryLog();
   readonly store = this.log.store;
   readonly clock = new ManualClock(this.log.nowMs);
-  context!: NodeApiContext & { readonly frameworks: FrameworkLeader };
+  context!: FrameworkContext & { readonly frameworks: FrameworkLeader };
   #loop!: ControlLoop;
   readonly #lines: LogLine[] = [];
 

@@ -20,10 +20,10 @@ import { ProposedState } from '../admission/proposed-state.ts';
 import { ServiceNeeds } from '../admission/service-needs.ts';
 import { commitLatest } from '../calls/commit.ts';
 import type { ApiContext, StackContext } from '../calls/context.ts';
-import { required } from '../api/services.ts';
 import { commitPrepared } from '../controllers/stacks/methods.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
+import { required } from '../calls/required.ts';
 
 function parseRequest({ stack, allows }: ApiParams<'grant.add'>): Grant[] {
   const problem = stackPatternProblem(stack);

@@ -15,7 +15,6 @@ import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { rootDigest } from '../../pki/join-token.ts';
 import { commit } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
-import { theCluster } from '../api/nodes.ts';
 import { clusterLevel, requireLevel } from '../state/feature-levels.ts';
 import {
   ALL_SERIALS,
@@ -27,6 +26,7 @@ import {
   revocationId,
   roomForIdentity,
 } from './identity-records.ts';
+import { theCluster } from '../calls/lookup.ts';
 
 /** 100 years. */
 const TTL_MAX_MS = 36_500 * 86_400_000;

@@ -23,9 +23,9 @@ import {
 import { ID_LENGTH } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { rootDigest } from '../../pki/join-token.ts';
-import { theCluster } from '../api/nodes.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
+import { theCluster } from '../calls/lookup.ts';
 
 /** The serial number that stands for all certificates without a record. */
 export const ALL_SERIALS = 'all';

@@ -14,7 +14,8 @@ import { requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
 import { findService } from '../calls/lookup.ts';
 import type { NodeApiContext } from '../calls/context.ts';
-import { newService, removal, updatedService } from './services.ts';
+import { newService, updatedService } from './services.ts';
+import { removal } from '../calls/service-specs.ts';
 
 export async function deployServices(
   context: NodeApiContext,

@@ -18,13 +18,13 @@ import { nodesToRenew } from './root-trust.ts';
 import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext, NodeApiContext } from '../calls/context.ts';
-import { findNode } from '../calls/lookup.ts';
+import { findNode, theCluster } from '../calls/lookup.ts';
 import { nodeView } from './node-view.ts';
 import { demoteNode, promoteNode, requireQuorumWithout } from './roles.ts';
-import { required } from './services.ts';
 import { dataLeftOn } from './volume-views.ts';
 import type { NodeSpec } from '../../model/spec.ts';
 import { afterHeartbeatChange } from '../../model/session/lease.ts';
+import { required } from '../calls/required.ts';
 
 export function listNodes(context: NodeApiContext): NodeView[] {
   if (context.isPast) return [...context.view.all('node')];
@@ -152,13 +152,6 @@ function blockNode(cluster: Cluster, node: ClusterNode, nowMs: number): Action {
     blockedNodes: [...blockedNodes, { id: node.id, until: nowMs + nodeCertificateLifetimeMs }],
   };
   return { kind: 'update', table: 'cluster', object, expect: cluster.meta.version };
-}
-
-export function theCluster(view: StateView): Cluster {
-  const [cluster] = view.all('cluster');
-  if (cluster === undefined)
-    throw new SwarmdError('FAILED_PRECONDITION', 'the cluster is still starting; try again');
-  return cluster;
 }
 
 export function inspectCluster(view: StateView): ClusterView {

@@ -10,8 +10,8 @@ import type { StateView } from '../state/view.ts';
 import { commit } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import { findNetwork, requireFreeName } from '../calls/lookup.ts';
-import { required } from './services.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
+import { required } from '../calls/required.ts';
 
 type Labelled = { readonly spec: { readonly labels: Readonly<Record<string, string>> } };
 

@@ -22,9 +22,9 @@ import { commit, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import { findConfig, findSecret, requireFreeName } from '../calls/lookup.ts';
 import { rejectIfInUse } from './objects.ts';
-import { required } from './services.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { routeFileIds } from '../../model/routes/files.ts';
+import { required } from '../calls/required.ts';
 
 /** What differs between secrets and configs. */
 interface Kind<T extends Secret | Config> {

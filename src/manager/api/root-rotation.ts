@@ -13,7 +13,8 @@ import { removeAllJoinTokens } from '../cluster/membership/join-tokens.ts';
 import type { Action } from '../state/actions.ts';
 import { commit, commitLatest } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
-import { inspectCluster, theCluster } from './nodes.ts';
+import { inspectCluster } from './nodes.ts';
+import { theCluster } from '../calls/lookup.ts';
 
 /** Starts a rotation to the given root or a generated one. Throws FAILED_PRECONDITION if one is in progress. */
 export async function rotateRoot(

@@ -1,31 +1,19 @@
 /** API methods of services and tasks. */
 import { SwarmdError } from '../../base/errors.ts';
-import { isObject } from '../../base/is-object.ts';
 import type { ApiParams, AutoscaleView, ServiceView, Warned } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
-import { NEW_META } from '../../model/meta.ts';
-import { type ClusterNode, STACK_LABEL, type Service, type Tables, type Task } from '../../model/objects.ts';
-import { withExactImages } from '../../model/images/resolve.ts';
-import { namesOnlyProblem } from '../../model/network/names-only.ts';
-import { mapContainers } from '../../model/pod.ts';
-import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
-import { isUpToDate } from '../../model/task-currency.ts';
-import { hasEnded, isHeldBack, taskStateRank } from '../../model/task-state.ts';
+import { STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { hasEnded } from '../../model/task-state.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
-import { type ServiceConditions, type TaskView, withConditions } from '../../model/status/conditions.ts';
-import { scalingConditions, serviceConditions } from '../../model/status/service-conditions.ts';
-import { ingressByNameText } from '../../model/status/texts.ts';
-import type { Parsed } from '../../model/validation/schema.ts';
+import { type TaskView, withConditions } from '../../model/status/conditions.ts';
+import { scalingConditions } from '../../model/status/service-conditions.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
-import { holdStart } from '../planning/orchestrator/hold.ts';
-import { isRunning, scheduled, withRun } from '../planning/orchestrator/schedules.ts';
-import { slotsOf } from '../planning/orchestrator/slots.ts';
+import { isRunning, withRun } from '../planning/orchestrator/schedules.ts';
 import { withHolds } from '../planning/replacement/holds.ts';
-import { runningState } from '../planning/replacement/task-factory.ts';
 import { startRollback, startUpdate } from '../planning/update/start.ts';
 import type { Action } from '../state/actions.ts';
-import { runsOnce } from '../state/dependency-index.ts';
 import type { StateView } from '../state/view.ts';
 import { commit, commitLatest, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
@@ -35,27 +23,19 @@ import { withUpdater } from '../admission/spec-checks.ts';
 import { serviceStopWarnings } from '../planning/forecast/stop-warnings.ts';
 import { findNode, findService, findTask, requireFreeName } from '../calls/lookup.ts';
 import { withVolumeWarnings } from './volume-views.ts';
-import { mapRouteFiles } from '../../model/routes/files.ts';
 import { startPromotion } from '../planning/update/canary-changes.ts';
 import { Serving } from '../routes/serving.ts';
 import { isCanary } from '../../model/canary/status.ts';
-import { selectionStatusOf, selectorHealth } from '../selectors/status.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
-
-/** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
-export function required<T>(result: Parsed<T>): T {
-  if (result.ok) return result.value;
-  const details = result.hasUnknownField ? { unsupported: 'field' } : {};
-  throw new SwarmdError('INVALID_ARGUMENT', result.reason, { details });
-}
-
-/** Resolves the names of pushed images for clients that do not know them, such as Docker's. */
-function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
-  if (view.count('image') === 0) return spec;
-  const parsed = required(parseServiceSpec(current === undefined ? spec : withKeptSettings(spec, current)));
-  // Parsing drops these when they are empty, and without them the current ones would be kept.
-  return { routes: [], networkPolicy: {}, ...withExactImages(parsed, [...view.all('image')], current) };
-}
+import { required } from '../calls/required.ts';
+import {
+  withPushedImages,
+  withKeptSettings,
+  serviceOf,
+  removal,
+  resolveReferences,
+} from '../calls/service-specs.ts';
+import { type ReadContext, viewOf, nodesWithWarnings } from '../calls/views/services.ts';
 
 export async function createService(
   context: ApiContext,
@@ -84,24 +64,6 @@ export function newService(
   requireFreeName(view, 'service', spec.name);
   requireFreePorts(view, spec, null);
   return serviceOf(newId<ServiceId>(context.random), spec, context.nowMs());
-}
-
-/** Validates a spec, and resolves the images, networks and files that it names. */
-export function resolvedSpec(view: StateView, spec: ServiceSpec): ServiceSpec {
-  return resolveReferences(view, required(parseServiceSpec(withPushedImages(view, spec))));
-}
-
-/** A new service with a valid spec. */
-export function serviceOf(id: ServiceId, spec: ServiceSpec, nowMs: number): Service {
-  return holdStart({
-    id,
-    meta: NEW_META,
-    spec,
-    specVersion: 1,
-    endpoint: { ports: [], virtualIps: [] },
-    ...(spec.schedule === undefined ? {} : { scheduleStatus: scheduled(spec.schedule, null, nowMs) }),
-    pendingDelete: false,
-  });
 }
 
 export async function updateService(
@@ -151,13 +113,6 @@ export function updatedService(
   if (renumbering !== null) throw new SwarmdError('FAILED_PRECONDITION', renumbering);
   requireFreePorts(view, spec, current.id);
   return startUpdate(current, spec, context.nowMs());
-}
-
-/** An older client sends no routes and no policy, which must neither close a site nor open a service. Empty ones remove them. */
-function withKeptSettings(requested: ServiceSpec, current: ServiceSpec): ServiceSpec {
-  if (!isObject(requested)) return requested;
-  const { routes = current.routes, networkPolicy = current.networkPolicy } = requested;
-  return { ...requested, ...(routes && { routes }), ...(networkPolicy && { networkPolicy }) };
 }
 
 export async function rollbackService(
@@ -231,14 +186,6 @@ export async function removeService(
   const { id } = findService(context.view, params.ref);
   await commitLatest(context, () => removal(context.view, id), signal);
   return null;
-}
-
-/** The actions that mark a service for removal; none if it already is. */
-export function removal(view: StateView, id: ServiceId): readonly Action[] {
-  const service = view.get('service', id);
-  if (service === undefined || service.pendingDelete) return [];
-  const object = { ...service, pendingDelete: true };
-  return [{ kind: 'update', table: 'service', object, expect: service.meta.version }];
 }
 
 export function listServices(context: ReadContext, stack: string | null): ServiceView[] {
@@ -332,135 +279,4 @@ async function commitService(
 function requireVersion(service: Service, version: number): void {
   if (service.meta.version === version) return;
   throw outOfSequence('service', service.spec.name, version, service.meta.version);
-}
-
-type ReadContext = Pick<ApiContext, 'view' | 'nowMs'>;
-
-/** The service without the conditions of its ports and routes, which take a look at every node. */
-export function healthViewOf(context: ReadContext, service: Service): ServiceView {
-  return viewOf(context, service, [], { conditionsOf: () => [] });
-}
-
-function viewOf(
-  context: ReadContext,
-  service: Service,
-  nodes = service.endpoint.ports.length === 0 && service.spec.routes === undefined
-    ? []
-    : nodesWithWarnings(context.view),
-  serving: Pick<Serving, 'conditionsOf'> = new Serving(context),
-): ServiceView {
-  const tasks = [...context.view.tasksOfService(service.id)];
-  const isOnce = runningState(service) === 'running' && runsOnce(context.view, service);
-  const taskCounts = taskCountsOf(context.view, service, tasks);
-  const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
-  const conditions = serviceConditions(
-    counted,
-    tasks.map((task) => (isHeldBack(task) ? withHolds(context.view, task) : task)),
-    nodes,
-    context.nowMs(),
-  );
-  const all: ServiceConditions = [...conditions, ...serving.conditionsOf(service)];
-  const { selector } = service.spec;
-  if (selector === undefined || service.pendingDelete) return { ...counted, conditions: all };
-  const selection = selectionStatusOf(context.view, service);
-  const [, ...others] = all;
-  const health = selectorHealth(context.view, service.spec, selector, selection);
-  return { ...counted, selection, conditions: [health, ...others] };
-}
-
-function nodesWithWarnings(view: StateView): ClusterNode[] {
-  return [...view.all('node')].filter(({ description }) => (description.warnings?.length ?? 0) > 0);
-}
-
-/** Counts a service's running, desired and completed tasks. */
-export function taskCountsOf(
-  view: StateView,
-  service: Service,
-  tasks: Iterable<Task> = view.tasksOfService(service.id),
-): ServiceView['taskCounts'] {
-  let running = 0;
-  let wanted = 0;
-  // A lost node may complete a slot that has run again elsewhere.
-  const completedSlots = new Set<number | string>();
-  // The desired state of a started task. A job's tasks count until they are replaced.
-  const goal = runningState(service);
-  const isSlotted = service.spec.mode.kind === 'replicated-job';
-  for (const task of tasks) {
-    if (task.jobIteration !== service.jobIteration) continue;
-    const alive = taskStateRank[task.desiredState] <= taskStateRank[goal];
-    if (alive && task.status.state === 'running') running += 1;
-    if (task.desiredState === goal) wanted += 1;
-    if (task.status.state === 'complete') completedSlots.add(isSlotted ? task.slot : task.id);
-  }
-  let completed = completedSlots.size;
-  if (goal === 'running' && runsOnce(view, service)) {
-    // The completed tasks of earlier changes are history.
-    completed = slotsOf(view, service).filter(
-      ({ finished }) => finished?.status.state === 'complete' && isUpToDate(service, finished),
-    ).length;
-    wanted += completed;
-  }
-  return { running, desired: desiredTasks(service, wanted), completed };
-}
-
-function desiredTasks(service: Service, wanted: number): number {
-  switch (service.spec.mode.kind) {
-    case 'replicated':
-      return service.spec.mode.replicas;
-    case 'replicated-job':
-      return service.spec.mode.maxConcurrent;
-    case 'global':
-    case 'global-job':
-      return wanted;
-  }
-}
-
-/** Resolves networks, secrets and configs given by name to ids. Throws if one does not exist. */
-function resolveReferences(view: StateView, spec: ServiceSpec): ServiceSpec {
-  const networks = spec.task.networks.map((attachment) => {
-    const network = view.get('network', attachment.target) ?? view.byName('network', attachment.target);
-    if (network === undefined) {
-      throw new SwarmdError(
-        'NOT_FOUND',
-        `network ${attachment.target} not found; create it first, or check the name`,
-      );
-    }
-    if (network.spec.ingress) {
-      throw new SwarmdError('INVALID_ARGUMENT', ingressByNameText(spec.name, network.spec.name));
-    }
-    return { ...attachment, target: network.id };
-  });
-  const problem = namesOnlyProblem({ networks }, (id) => view.get('network', id)?.spec);
-  if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', problem);
-  const task = mapContainers(spec.task, (container) => resolveFiles(view, container));
-  return mapRouteFiles({ ...spec, task: { ...task, networks } }, (kind, reference) => {
-    const object = findFile(view, kind, reference);
-    return { id: object.id, name: object.spec.name };
-  });
-}
-
-function findFile<K extends 'secret' | 'config'>(
-  view: StateView,
-  kind: K,
-  { id, name }: { id: string; name: string },
-): Tables[K] {
-  const object = view.get(kind, id) ?? view.byName(kind, name);
-  if (object === undefined) throw new SwarmdError('NOT_FOUND', `${kind} not found: ${name}; create it first`);
-  return object;
-}
-
-function resolveFiles(view: StateView, container: ContainerSpec): ContainerSpec {
-  const secrets = container.secrets.map((one) => ({ ...one, id: findFile(view, 'secret', one).id }));
-  const configs = container.configs.map((one) => ({ ...one, id: findFile(view, 'config', one).id }));
-  const credentials = container.privileges?.credentialSpec?.config;
-  const privileges =
-    credentials === undefined
-      ? {}
-      : {
-          privileges: {
-            ...container.privileges,
-            credentialSpec: { config: findFile(view, 'config', { id: credentials, name: credentials }).id },
-          },
-        };
-  return { ...container, secrets, configs, ...privileges };
 }

@@ -3,13 +3,10 @@ import { errorMessage } from '../../base/errors.ts';
 import type { TaskStatsView } from '../../model/api.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
-import type { TaskStats } from '../../model/task-io.ts';
 import type { NodeApiContext } from '../calls/context.ts';
 import { findReachableTask, originOf, runningTasks } from '../calls/task-lookup.ts';
 import { findService } from '../calls/lookup.ts';
-
-/** A node that does not respond in time is reported as missing; the others are still returned. */
-const STATS_TIMEOUT_MS = 5_000;
+import { requestStats } from '../calls/node-stats.ts';
 
 export async function taskStats(
   context: NodeApiContext,
@@ -50,22 +47,4 @@ function tasksOf({ view }: NodeApiContext, ref: string | null): readonly Task[] 
   } catch {
     return [findReachableTask(view, ref)];
   }
-}
-
-/**
- * Requests the usage of one node's tasks, omitting those that have ended and any that the node adds. Throws if the node
- * does not respond.
- */
-export async function requestStats(
-  { connectionOf }: Pick<NodeApiContext, 'connectionOf'>,
-  nodeId: NodeId,
-  taskIds: readonly string[],
-  signal: AbortSignal,
-): Promise<readonly TaskStats[]> {
-  const connection = connectionOf(nodeId);
-  if (connection === null) throw new Error('the node is not connected');
-  const options = { signal, timeoutMs: STATS_TIMEOUT_MS };
-  const stats = (await connection.call('worker.stats', taskIds, options)) as readonly TaskStats[];
-  const unanswered = new Set(taskIds);
-  return stats.filter(({ taskId }) => unanswered.delete(taskId));
 }

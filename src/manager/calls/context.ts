@@ -7,12 +7,8 @@ import type { RaftStatus } from '../../raft/types.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 import type { Repositories } from '../controllers/follow/repositories.ts';
 import type { DraftStore } from '../planning/forecast/forecast.ts';
-import type { FrameworkLeader } from '../controllers/frameworks/leader.ts';
-import type { EventLog } from '../records/history/event-log.ts';
-import type { History } from '../records/history/history.ts';
 import type { Claims } from './keyed-lock.ts';
 import type { PendingRemovals } from '../cluster/membership/pending-removals.ts';
-import type { SampleSource } from '../records/samples/core/query.ts';
 import type { Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import type { IdempotencyKey } from './idempotency.ts';
@@ -50,14 +46,6 @@ export interface FollowContext extends StackContext {
 /** The dependencies of methods that need more than the replicated state. */
 export interface NodeApiContext extends FollowContext {
   raftStatus(): RaftStatus;
-  /** The events that this manager has recorded. Absent in the simulator. */
-  readonly events?: EventLog | undefined;
-  /** This manager's past states. Absent in the simulator. */
-  readonly history?: Pick<History, 'viewAt'> | undefined;
-  /** This manager's time series. Absent in the simulator. */
-  readonly samples?: SampleSource | undefined;
-  /** Absent on a follower. */
-  readonly frameworks?: FrameworkLeader | undefined;
   /** Set if `view` and `nowMs` are those of a past time, for which `raftStatus` does not hold. */
   readonly isPast?: true;
   /** Removes a manager from the Raft cluster; resolves once that is committed. */

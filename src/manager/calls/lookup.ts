@@ -1,6 +1,15 @@
 /** Finds objects by id, name or unique id prefix. NOT_FOUND errors suggest the nearest existing name. */
 import { SwarmdError } from '../../base/errors.ts';
-import type { ClusterNode, Config, Network, Secret, Service, Tables, Task } from '../../model/objects.ts';
+import type {
+  ClusterNode,
+  Config,
+  Network,
+  Secret,
+  Service,
+  Tables,
+  Task,
+  Cluster,
+} from '../../model/objects.ts';
 import type { NamedTable, StateView } from '../state/view.ts';
 
 interface Candidate {
@@ -132,4 +141,11 @@ function editDistance(a: string, b: string, bound: number): number {
     previous = current;
   }
   return Math.min(bound, previous[b.length] as number);
+}
+
+export function theCluster(view: StateView): Cluster {
+  const [cluster] = view.all('cluster');
+  if (cluster === undefined)
+    throw new SwarmdError('FAILED_PRECONDITION', 'the cluster is still starting; try again');
+  return cluster;
 }

@@ -22,7 +22,6 @@ import { isActive, isServing, isUp } from '../../model/task-state.ts';
 import { withAdmission } from '../admission/admission.ts';
 import { commitLatest } from '../calls/commit.ts';
 import type { NodeApiContext } from '../calls/context.ts';
-import { requestStats } from '../api/stats.ts';
 import {
   decideAtZero,
   decideScale,
@@ -41,6 +40,7 @@ import type { StateView } from '../state/view.ts';
 import { Poll } from './traffic/poll.ts';
 import { TrafficSampler } from './traffic/sampler.ts';
 import { withAudit } from '../records/audit/changes.ts';
+import { requestStats } from '../calls/node-stats.ts';
 
 export interface AutoscalerDependencies {
   readonly view: StateView;

@@ -5,7 +5,6 @@ import type { RouteView } from '../../model/routes/api.ts';
 import { type RouteConfig, routeKey } from '../../model/routes/route.ts';
 import { type RouterConfig, routerDefaults } from '../../model/routes/settings.ts';
 import { findService } from '../calls/lookup.ts';
-import { taskCountsOf } from '../api/services.ts';
 import { endpointOf } from '../cluster/dispatcher/core/assignments.ts';
 import { routerConfigOf } from '../state/ingress-nodes.ts';
 import { routeIndex, routesOf } from '../state/route-index.ts';
@@ -13,6 +12,7 @@ import type { StateView } from '../state/view.ts';
 import { Serving, type ServingContext } from './serving.ts';
 import { isUnready } from '../../model/network/selected-endpoints.ts';
 import { selectionStatusOf } from '../selectors/status.ts';
+import { taskCountsOf } from '../calls/views/services.ts';
 
 /** Of each route, so that the result does not grow with routes times nodes. */
 export const NODE_PROBLEMS_MAX = 10;

@@ -82,3 +82,8 @@ export function ingressChoiceOf(view: StateView): string {
     hasOnlyRoutes,
   ]);
 }
+
+/** The predicate for the nodes that serve routes. */
+export function routerCheck(view: StateView): (node: ClusterNode) => boolean {
+  return (node) => servesRoutes(view, node);
+}

@@ -3,6 +3,8 @@ import { ok, type Result } from '../../base/result.ts';
 import type { Placement } from '../spec.ts';
 import { nodeLimitKeys } from '../workload/spread.ts';
 import { type Constraint, type ConstraintError, constraintsHold, parseConstraints } from './constraint.ts';
+import type { ClusterNode } from '../objects.ts';
+import { platformMatches } from './platform.ts';
 
 type Parsed = Result<readonly Constraint[], ConstraintError>;
 
@@ -45,4 +47,14 @@ export function spreadKeysOf({ preferences, spreadLimits }: Placement): string[]
   if (spreadLimits === undefined) return preferred;
   const required = spreadLimits.map(({ key }) => key).filter((key) => !nodeLimitKeys.includes(key));
   return [...new Set([...required, ...preferred])];
+}
+
+/** Compiles constraints and platforms into a predicate on nodes. An invalid constraint matches no node. */
+export function placementCheck(placement: Placement): (node: ClusterNode) => boolean {
+  const constraints = requiredConstraints(placement);
+  return (node) =>
+    constraints.ok &&
+    constraintsHold(constraints.value, node) &&
+    (placement.platforms.length === 0 ||
+      placement.platforms.some((platform) => platformMatches(platform, node.description.platform)));
 }

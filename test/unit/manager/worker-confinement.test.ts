@@ -5,9 +5,7 @@ import { ManualClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { runMethod } from '../../../src/manager/api/methods.ts';
-import { requestStats } from '../../../src/manager/api/stats.ts';
 import { DispatcherServer } from '../../../src/manager/cluster/dispatcher/server.ts';
-import { BlockedNodes } from '../../../src/manager/cluster/membership/errors.ts';
 import { ReverseConnections } from '../../../src/manager/reverse-connections.ts';
 import { nodeRpcHandlers } from '../../../src/manager/rpc-handlers.ts';
 import { SessionRelay } from '../../../src/manager/session-relay.ts';
@@ -27,6 +25,8 @@ import {
   peerOf,
 } from '../../support/fixtures/manager.ts';
 import { waitFor } from '../../support/wait.ts';
+import { requestStats } from '../../../src/manager/calls/node-stats.ts';
+import { BlockedNodes } from '../../../src/manager/access/peers.ts';
 
 const { signal } = new AbortController();
 const authority = await createCertificateAuthority({ clusterId: 'cluster', nowMs: Date.now() });

@@ -21,11 +21,11 @@ import { rootDigest } from '../../../pki/join-token.ts';
 import { checkedAuthority, deletionOf, isExpired } from '../identity-records.ts';
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext, StackContext } from '../../calls/context.ts';
-import { theCluster } from '../../api/nodes.ts';
-import { required } from '../../api/services.ts';
 import type { Action } from '../../state/actions.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
+import { required } from '../../calls/required.ts';
+import { theCluster } from '../../calls/lookup.ts';
 
 const PROVIDER_ID = 'oidc';
 /** About 256 bits. */

@@ -11,9 +11,9 @@ import type { ServiceMode, TaskSpec } from '../../../model/spec.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import { isLive } from '../../../model/task-state.ts';
-import { placementCheck } from '../../planning/orchestrator/node-fit.ts';
 import type { StateView } from '../../state/view.ts';
 import { canaryCount, stableService } from '../../../model/canary/status.ts';
+import { placementCheck } from '../../../model/placement/requirements.ts';
 
 /** The resources that containers have limits for. */
 export const limitedResources = ['nanoCpus', 'memoryBytes'] as const;

@@ -1,9 +1,7 @@
 /** The dispatcher's errors, and helpers for peers and node status. */
 import { SwarmdError } from '../../../base/errors.ts';
-import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, NodeStatus } from '../../../model/objects.ts';
 import type { SessionMessage } from '../../../model/session/messages.ts';
-import type { RpcContext } from '../../../rpc/types.ts';
 
 /** The node's status, with the time it entered its state. */
 export function statusOf(
@@ -54,12 +52,4 @@ export function removed(nodeId: string): SwarmdError {
     `node ${nodeId} is not part of the cluster any more: it was removed. Run "swarmd leave --force" on it, then join again`,
     { details: { reason: 'removed' } },
   );
-}
-
-/** The node id of the peer's certificate; UNAUTHENTICATED without one. */
-export function requirePeer(context: RpcContext): NodeId {
-  const { peer } = context.connection;
-  if (peer === null)
-    throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed; join the cluster first');
-  return peer.nodeId as NodeId;
 }

@@ -25,7 +25,7 @@ import { trustOf } from '../../api/root-trust.ts';
 import { rejectDuplicate } from '../membership/node-claims.ts';
 import type { Change, Proposer } from '../../state/actions.ts';
 import type { Store } from '../../state/store.ts';
-import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf } from './responses.ts';
+import { hostOf, notLeading, removed, roleOf, sessionOver, statusOf } from './responses.ts';
 import { nextHeartbeat } from './core/heartbeat-period.ts';
 import { neededAmong } from './core/needed-names.ts';
 import { DispatcherCore } from './core/sessions.ts';
@@ -45,6 +45,7 @@ import {
   sessionIdOf,
   withdrawalOf,
 } from './requests.ts';
+import { requirePeer } from '../../access/peers.ts';
 
 export interface DispatcherDependencies {
   readonly store: Store;

@@ -20,11 +20,11 @@ import { parseJoinTokenSpec } from '../../../model/validation/join-token.ts';
 import { createJoinSecret, formatJoinToken, type JoinToken, rootDigest } from '../../../pki/join-token.ts';
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext, StackContext } from '../../calls/context.ts';
-import { theCluster } from '../../api/nodes.ts';
-import { required } from '../../api/services.ts';
 import type { Action } from '../../state/actions.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
+import { required } from '../../calls/required.ts';
+import { theCluster } from '../../calls/lookup.ts';
 
 /** The lock of every change to the tokens, so that many joins at once queue instead of conflicting. */
 export const JOIN_TOKENS_LOCK = ['join tokens'];

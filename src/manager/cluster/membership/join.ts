@@ -18,13 +18,13 @@ import {
 import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext, StackContext } from '../../calls/context.ts';
 import { atMostOnce } from '../../calls/idempotency.ts';
-import { theCluster } from '../../api/nodes.ts';
 import { withAudit } from '../../records/audit/changes.ts';
 import { managerPeers } from '../dispatcher/core/assignments.ts';
 import type { Action, Outcome } from '../../state/actions.ts';
 import { findJoinToken, hashOfJoinToken, JOIN_TOKENS_LOCK, spendJoinToken } from './join-tokens.ts';
 import { newRaftId } from './raft-id.ts';
 import { signingAuthority, trustedRoots } from '../../api/root-trust.ts';
+import { theCluster } from '../../calls/lookup.ts';
 
 /** A description of a node that has not connected yet. */
 export function unknownDescription(hostname: string, featureLevel = BASE_FEATURE_LEVEL): NodeDescription {

@@ -8,8 +8,9 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import { nodeFatesRequestSchema } from '../../../model/validation/rpc-schema.ts';
 import type { RpcConnection, RpcContext } from '../../../rpc/types.ts';
-import { hostOf, requirePeer } from '../dispatcher/responses.ts';
+import { hostOf } from '../dispatcher/responses.ts';
 import type { StateView } from '../../state/view.ts';
+import { requirePeer } from '../../access/peers.ts';
 
 /** Served by the leader: where the caller's own node is running, or null. */
 export const HOLDER_METHOD = 'node.holder';

@@ -16,7 +16,6 @@ import type { CertificateAuthority } from '../../../pki/certificate-authority.ts
 import { generatePrivateKey } from '../../../pki/key-pair.ts';
 import { createRouteAuthority, issueHostCertificate, keyThumbprint } from '../../../pki/route-authority.ts';
 import type { IssuedCertificate } from '../../../pki/leaf-certificate.ts';
-import { theCluster } from '../../api/nodes.ts';
 import type { Action, Change, Proposer } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { HostClaims } from './core/claims.ts';
@@ -31,6 +30,7 @@ import {
 import { type KeyedChain, readKeyedChain } from './core/pem.ts';
 import { type HostStep, planHost } from './core/plan.ts';
 import { acmeConfigOf } from './core/sources.ts';
+import { theCluster } from '../../calls/lookup.ts';
 
 export type PlaceOrder = (
   host: string,

@@ -5,8 +5,8 @@
 import { get } from 'node:http';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { routerRecordOf } from '../../cluster/dispatcher/core/router-records.ts';
-import { routerCheck } from '../../cluster/dispatcher/core/routers.ts';
 import type { StateView } from '../../state/view.ts';
+import { routerCheck } from '../../state/ingress-nodes.ts';
 
 /** A firewall may keep the leader from a router that the CA can reach, so after this time the order goes ahead. */
 const ROUTERS_WAIT_MS = 15_000;

@@ -31,7 +31,6 @@ import { admitSource, admitSync, delegationOf, lapseOf } from '../../admission/c
 import { commit } from '../../calls/commit.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { isEmptyAuth } from '../../api/credentials.ts';
-import { required } from '../../api/services.ts';
 import type { DeploymentRequest } from '../stacks/deployment.ts';
 import { deploy, forecastStack, parseTarget, planStack, requireStacksLevel } from '../stacks/methods.ts';
 import { revisionsOf } from '../stacks/revisions.ts';
@@ -42,6 +41,7 @@ import { definitionDigest, nextStep, revisionNote, type SyncMode } from './core/
 import { lookUpImage } from './image-lookup.ts';
 import type { LoadedCommit, Remote, Repositories } from './repositories.ts';
 import { revisionDigest } from './source-view.ts';
+import { required } from '../../calls/required.ts';
 
 /** What a deployment needs of a source, which may not be stored yet. */
 type Target = Pick<FollowedSource, 'id' | 'spec' | 'registryAuth' | 'by'>;

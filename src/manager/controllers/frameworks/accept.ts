@@ -20,18 +20,25 @@ import type { ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import { PRIORITY_MIN } from '../../../model/workload/priority.ts';
 import { CallerScope } from '../../access/caller-scope.ts';
 import { commitLatest } from '../../calls/commit.ts';
-import type { NodeApiContext } from '../../calls/context.ts';
 import { credentialActions, isEmptyAuth } from '../../api/credentials.ts';
 import { requireFreeName } from '../../calls/lookup.ts';
 import { requireFreePorts } from '../../admission/service-conflicts.ts';
-import { resolvedSpec, serviceOf } from '../../api/services.ts';
 import { newTask } from '../../planning/replacement/task-factory.ts';
 import { launchObstacle } from '../../planning/scheduler/volume-data.ts';
 import type { Action } from '../../state/actions.ts';
-import { invalid, leaderOf, onStream, refuseMsOf, type Stream, wordsOf } from './access.ts';
+import {
+  invalid,
+  leaderOf,
+  onStream,
+  refuseMsOf,
+  type Stream,
+  wordsOf,
+  type FrameworkContext,
+} from './access.ts';
 import type { Launch as Accepted } from './allocation/allocator.ts';
 import { covers, NOTHING, plus } from './allocation/amounts.ts';
 import { acknowledgement, isLaunched, reservationOf } from './core/ledger.ts';
+import { resolvedSpec, serviceOf } from '../../calls/service-specs.ts';
 
 interface Draft {
   readonly name: string;
@@ -50,7 +57,7 @@ const LAUNCH_KEYS: readonly string[] = [
 const LEADER_LOST: readonly string[] = ['OUTCOME_UNKNOWN', 'NO_LEADER'];
 
 export async function acceptOffers(
-  context: NodeApiContext,
+  context: FrameworkContext,
   params: ApiParams<'framework.accept'>,
 ): Promise<null> {
   const offerIds = wordsOf('offerIds', params.offerIds);
@@ -79,7 +86,7 @@ function refusal(name: string, reason: StatusReason, message: string): LaunchSta
 
 /** The valid launches. The others are answered. */
 function draftsOf(
-  context: NodeApiContext,
+  context: FrameworkContext,
   { broker, framework }: Stream,
   launches: readonly Launch[],
 ): Draft[] {
@@ -108,7 +115,7 @@ function draftsOf(
   return [...drafts.values()];
 }
 
-function draftOf(context: NodeApiContext, framework: Framework, launch: Launch): Draft {
+function draftOf(context: FrameworkContext, framework: Framework, launch: Launch): Draft {
   const { name, task, labels = {}, ports = [], registryAuth = null } = launch;
   const unknown = Object.keys(launch).find((key) => !LAUNCH_KEYS.includes(key));
   if (unknown !== undefined) throw invalid(`a launch has no ${unknown}; it takes ${LAUNCH_KEYS.join(', ')}`);
@@ -147,7 +154,7 @@ function requireYielding(task: TaskSpec): void {
 
 /** Stores the launches in one entry. If that is refused, each is tried alone, so that one does not fail the others. */
 async function storeAll(
-  context: NodeApiContext,
+  context: FrameworkContext,
   { broker, framework }: Stream,
   drafts: readonly Draft[],
   accepted: Accepted,
@@ -191,12 +198,12 @@ async function storeAll(
   }
 }
 
-function redactedText({ caller, view }: NodeApiContext, text: string): string {
+function redactedText({ caller, view }: FrameworkContext, text: string): string {
   return new CallerScope(caller, view).redact(text);
 }
 
 function actionsOf(
-  context: NodeApiContext,
+  context: FrameworkContext,
   { name, service, registryAuth }: Draft,
   accepted: Accepted,
 ): Action[] {

@@ -10,6 +10,11 @@ import type { Broker, Time } from './core/broker.ts';
 import type { Session } from './core/session.ts';
 import type { FrameworkLeader } from './leader.ts';
 
+export interface FrameworkContext extends NodeApiContext {
+  /** Absent on a follower. */
+  readonly frameworks?: FrameworkLeader | undefined;
+}
+
 export function invalid(message: string): SwarmdError {
   return new SwarmdError('INVALID_ARGUMENT', message);
 }
@@ -32,7 +37,7 @@ export function requireOwner(caller: Caller, { name, owner }: Framework): void {
   );
 }
 
-export function leaderOf({ frameworks }: NodeApiContext): FrameworkLeader {
+export function leaderOf({ frameworks }: FrameworkContext): FrameworkLeader {
   if (frameworks === undefined)
     throw new SwarmdError('NO_LEADER', 'this manager is not the leader; try again');
   return frameworks;
@@ -46,7 +51,7 @@ export interface Stream {
 }
 
 /** Runs a call of a framework. Throws unless the caller may act for it and names its open stream. */
-export function onStream<T>(context: NodeApiContext, ref: StreamRef, work: (stream: Stream) => T): T {
+export function onStream<T>(context: FrameworkContext, ref: StreamRef, work: (stream: Stream) => T): T {
   const framework = context.view.get('framework', ref.frameworkId);
   if (framework === undefined) throw removedError();
   requireOwner(context.caller, framework);

@@ -8,25 +8,33 @@ import type { Framework } from '../../../model/frameworks/objects.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import { SCHEDULING_LEVEL } from '../../../model/workload/level.ts';
 import { commit, commitLatest } from '../../calls/commit.ts';
-import type { NodeApiContext } from '../../calls/context.ts';
 import { pick } from '../../calls/lookup.ts';
 import type { Action } from '../../state/actions.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
 import { acceptOffers } from './accept.ts';
-import { invalid, leaderOf, onStream, refuseMsOf, requireOwner, type Stream, wordsOf } from './access.ts';
+import {
+  invalid,
+  leaderOf,
+  onStream,
+  refuseMsOf,
+  requireOwner,
+  type Stream,
+  wordsOf,
+  type FrameworkContext,
+} from './access.ts';
 import { isLaunched } from './core/ledger.ts';
 import { requireRole } from './subscribe.ts';
 
 /** A call that changes only what the leader has in memory. */
 function streamCall<P extends StreamRef>(work: (stream: Stream, params: P) => void) {
-  return (context: NodeApiContext, params: P): null => {
+  return (context: FrameworkContext, params: P): null => {
     onStream(context, params, (stream) => work(stream, params));
     return null;
   };
 }
 
 async function killTask(
-  context: NodeApiContext,
+  context: FrameworkContext,
   params: ApiParams<'framework.kill'>,
   signal: AbortSignal,
 ): Promise<null> {
@@ -52,27 +60,27 @@ async function killTask(
   return null;
 }
 
-async function remove(context: NodeApiContext, framework: Framework, signal: AbortSignal): Promise<null> {
+async function remove(context: FrameworkContext, framework: Framework, signal: AbortSignal): Promise<null> {
   requireOwner(context.caller, framework);
   await commit(context, [{ kind: 'delete', table: 'framework', id: framework.id, expect: null }], signal);
   return null;
 }
 
-function visible({ view, caller }: NodeApiContext): Framework[] {
+function visible({ view, caller }: FrameworkContext): Framework[] {
   return [...view.all('framework')]
     .filter(({ name }) => isInScope(caller, name))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function find(context: NodeApiContext, ref: string): Framework {
+function find(context: FrameworkContext, ref: string): Framework {
   return pick('framework', ref, visible(context), ({ name }) => name);
 }
 
-function viewOf(context: NodeApiContext, framework: Framework): FrameworkView {
+function viewOf(context: FrameworkContext, framework: Framework): FrameworkView {
   return leaderOf(context).use((broker) => broker.viewOf(framework));
 }
 
-function listRoles(context: NodeApiContext): RoleView[] {
+function listRoles(context: FrameworkContext): RoleView[] {
   const { view } = context;
   const frameworks = visible(context);
   const weighted = Array.from(view.all('roleWeight'), ({ id }) => id);
@@ -84,7 +92,7 @@ function listRoles(context: NodeApiContext): RoleView[] {
 }
 
 async function setWeight(
-  context: NodeApiContext,
+  context: FrameworkContext,
   { role: id, weight }: ApiParams<'framework.set-weight'>,
   signal: AbortSignal,
 ): Promise<null> {
@@ -127,14 +135,14 @@ export const frameworkMethods = {
   'framework.reconcile': streamCall<ApiParams<'framework.reconcile'>>(
     ({ broker, framework }, { names = [] }) => broker.reconcile(framework.id, wordsOf('names', names)),
   ),
-  'framework.teardown': (context: NodeApiContext, params: StreamRef, signal: AbortSignal): Promise<null> =>
+  'framework.teardown': (context: FrameworkContext, params: StreamRef, signal: AbortSignal): Promise<null> =>
     onStream(context, params, ({ framework }) => remove(context, framework, signal)),
-  'framework.list': (context: NodeApiContext): FrameworkView[] =>
+  'framework.list': (context: FrameworkContext): FrameworkView[] =>
     visible(context).map((framework) => viewOf(context, framework)),
-  'framework.inspect': (context: NodeApiContext, { ref }: ApiParams<'framework.inspect'>): FrameworkView =>
+  'framework.inspect': (context: FrameworkContext, { ref }: ApiParams<'framework.inspect'>): FrameworkView =>
     viewOf(context, find(context, ref)),
   'framework.remove': (
-    context: NodeApiContext,
+    context: FrameworkContext,
     { ref }: ApiParams<'framework.remove'>,
     signal: AbortSignal,
   ): Promise<null> => remove(context, find(context, ref), signal),

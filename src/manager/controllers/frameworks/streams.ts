@@ -10,11 +10,11 @@ import { type FrameworkEvent, SUBSCRIBE_METHOD } from '../../../model/frameworks
 import { SCHEDULING_LEVEL } from '../../../model/workload/level.ts';
 import type { RaftMember } from '../../../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../../rpc/types.ts';
-import type { NodeApiContext } from '../../calls/context.ts';
 import type { LeaderForwarder } from '../../leader-forwarder.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
 import { leaderChanged, type Subscription } from './leader.ts';
 import { subscribe } from './subscribe.ts';
+import type { FrameworkContext } from './access.ts';
 
 export const FORWARDED_SUBSCRIBE = `api.${SUBSCRIBE_METHOD}`;
 
@@ -23,7 +23,7 @@ export interface FrameworkStreamsDependencies {
   readonly ownNode: string;
   leader(): RaftMember | 'self' | null;
   /** The context of a call, once this replica is current and the caller is known to be valid. */
-  contextOf(caller: Caller, signal: AbortSignal): Promise<NodeApiContext>;
+  contextOf(caller: Caller, signal: AbortSignal): Promise<FrameworkContext>;
 }
 
 interface Forwarded {

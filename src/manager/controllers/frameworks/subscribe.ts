@@ -15,12 +15,18 @@ import { parseSubscribeParams } from '../../../model/validation/api-schema.ts';
 import { SCHEDULING_LEVEL } from '../../../model/workload/level.ts';
 import { withAdmission } from '../../admission/admission.ts';
 import { commitLatest } from '../../calls/commit.ts';
-import type { NodeApiContext } from '../../calls/context.ts';
 import { withAudit } from '../../records/audit/changes.ts';
 import type { Action } from '../../state/actions.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
-import { invalid, leaderOf, removedError, requireOwner, requireScope } from './access.ts';
+import {
+  invalid,
+  leaderOf,
+  removedError,
+  requireOwner,
+  requireScope,
+  type FrameworkContext,
+} from './access.ts';
 import type { Subscription } from './leader.ts';
 
 /** Without `_`, which separates it from the name of a task. */
@@ -50,7 +56,7 @@ function named(view: StateView, name: string): Framework | undefined {
 }
 
 /** `untrusted` are the parameters of `framework.subscribe`. */
-export async function subscribe(context: NodeApiContext, untrusted: unknown): Promise<Subscription> {
+export async function subscribe(context: FrameworkContext, untrusted: unknown): Promise<Subscription> {
   const { view, caller } = context;
   authorize(caller, SUBSCRIBE_METHOD);
   const params = parseSubscribeParams(untrusted);

@@ -24,7 +24,6 @@ import { rejectionError } from '../../calls/commit.ts';
 import { credentialActions } from '../../api/credentials.ts';
 import { requireNoCycle } from '../../admission/service-conflicts.ts';
 import { withUpdater } from '../../admission/spec-checks.ts';
-import { removal, serviceOf } from '../../api/services.ts';
 import { cancelRemovals } from '../../planning/dependencies/networks.ts';
 import type { DraftStore } from '../../planning/forecast/forecast.ts';
 import type { Action } from '../../state/actions.ts';
@@ -50,6 +49,7 @@ import {
   type StackSnapshot,
   takeSnapshot,
 } from './snapshot.ts';
+import { removal, serviceOf } from '../../calls/service-specs.ts';
 
 export interface DeploymentContext {
   readonly view: DraftStore;

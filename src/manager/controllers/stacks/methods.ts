@@ -9,7 +9,6 @@ import { admit } from '../../admission/admission.ts';
 import { admitDelegated, admitPlanning, delegationOf } from '../../admission/confinement.ts';
 import { rejectionError } from '../../calls/commit.ts';
 import type { StackContext } from '../../calls/context.ts';
-import { required } from '../../api/services.ts';
 import { forecastChange } from '../../planning/forecast/forecast.ts';
 import type { Action } from '../../state/actions.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
@@ -20,6 +19,7 @@ import { collectChunks, commitWhole } from './staging.ts';
 import { findStack } from './views.ts';
 import { located } from '../../../stacks/plan/resolve.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
+import { required } from '../../calls/required.ts';
 
 /** Attempts of a change whose services other writers keep changing. */
 const ATTEMPTS_MAX = 10;

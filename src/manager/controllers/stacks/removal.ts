@@ -3,7 +3,6 @@ import { STACK_LABEL } from '../../../model/objects.ts';
 import type { ObjectChange, StackChanges } from '../../../model/stack/api.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';
 import { fileIdsOf } from '../../../stacks/plan/file-versions.ts';
-import { removal } from '../../api/services.ts';
 import { deferRemoval, networksOfDependants } from '../../planning/dependencies/networks.ts';
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
@@ -11,6 +10,7 @@ import { serviceRemoval } from './changes.ts';
 import { deleteRevisions, retainPayload, revisionsOf } from './revisions.ts';
 import { objectsOf } from './snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
+import { removal } from '../../calls/service-specs.ts';
 
 /** The actions that delete the stack's record, its source and its revisions. */
 export function forgetStack(view: StateView, stack: string): Action[] {

@@ -9,9 +9,9 @@ import {
 } from '../../../model/routes/traffic.ts';
 import { parseTraffic } from '../../../model/validation/routes/traffic.ts';
 import type { NodeApiContext } from '../../calls/context.ts';
-import { routerCheck } from '../../cluster/dispatcher/core/routers.ts';
 import type { StateView } from '../../state/view.ts';
 import { type Readings, sampleOf, type TrafficSample } from './samples.ts';
+import { routerCheck } from '../../state/ingress-nodes.ts';
 
 export interface SamplerDependencies {
   readonly view: StateView;

@@ -13,13 +13,14 @@ import { addTask } from '../replacement/task-factory.ts';
 import type { Plan, PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { eachService, finishPlan, newPlanBuilder, type PlanBuilder } from './plan-builder.ts';
-import { isDrained, isLost, placementCheck } from './node-fit.ts';
+import { isDrained, isLost } from './node-fit.ts';
 import { removeAllTasks } from './replicated.ts';
 import { restartCause, superviseSlot } from './restart.ts';
 import { isOccupied, slotsOf, type Slot } from './slots.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { barringTaint, evictingTaint, matchesExclusive } from '../../../model/workload/taints.ts';
 import { taintIndex } from '../../state/taint-index.ts';
+import { placementCheck } from '../../../model/placement/requirements.ts';
 
 /** What a global service does on a node: run a task, keep an existing task but add none, or stop its task. */
 export type NodeVerdict = 'run' | 'keep' | 'stop';

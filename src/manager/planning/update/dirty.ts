@@ -9,10 +9,10 @@ import type { Service, Task } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { predatesRestart, taskEndpoint } from '../../../model/task-currency.ts';
 import type { StateView } from '../../state/view.ts';
-import { placementCheck } from '../orchestrator/node-fit.ts';
 import type { Slot } from '../orchestrator/slots.ts';
 import { reachesRoutedPorts, taskEndpointSpec } from '../../../model/routes/task-ports.ts';
 import { isBelowPartition, taskSpecOf } from '../../../model/workload/identity.ts';
+import { placementCheck } from '../../../model/placement/requirements.ts';
 
 type SpecDifference = 'none' | 'placement' | 'more';
 

@@ -9,12 +9,11 @@ import { deliverySchema } from '../../../model/validation/audit.ts';
 import type { PeerIdentity, RpcHandlers } from '../../../rpc/types.ts';
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
-import { requirePeer } from '../../cluster/dispatcher/responses.ts';
 import type { LeaderForwarder } from '../../leader-forwarder.ts';
-import type { BlockedNodes } from '../../cluster/membership/errors.ts';
 import type { Action } from '../../state/actions.ts';
 import { isAuditing, nodeName } from './changes.ts';
 import { recordAction } from './records.ts';
+import { type BlockedNodes, requirePeer } from '../../access/peers.ts';
 
 export const AUDIT_METHOD = 'audit.deliver';
 const FORWARDED_METHOD = 'audit.deliver.forwarded';

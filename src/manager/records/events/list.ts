@@ -14,7 +14,10 @@ import type { NodeApiContext } from '../../calls/context.ts';
 import type { EventLog, HistoryGap } from '../history/event-log.ts';
 import { isVisible, matchesFilter } from './core/filter.ts';
 
-export type EventContext = Pick<NodeApiContext, 'caller' | 'view' | 'events' | 'nowMs'>;
+export interface EventContext extends Pick<NodeApiContext, 'caller' | 'view' | 'nowMs'> {
+  /** The events that this manager has recorded. Absent in the simulator. */
+  readonly events?: EventLog | undefined;
+}
 
 export function logOf({ events }: EventContext): EventLog {
   if (events !== undefined) return events;

@@ -6,11 +6,17 @@ import type { ClusterDifference } from '../../../model/history/past.ts';
 import type { NodeApiContext } from '../../calls/context.ts';
 import type { Store } from '../../state/store.ts';
 import { differenceOf } from './difference.ts';
+import type { History } from './history.ts';
+
+export interface HistoryContext extends NodeApiContext {
+  /** This manager's past states. Absent in the simulator. */
+  readonly history?: Pick<History, 'viewAt'> | undefined;
+}
 
 /** The latest time that a Date can hold. */
 const TIME_MS_MAX = 8.64e15;
 
-async function viewAt({ history }: NodeApiContext, atMs: number, signal: AbortSignal): Promise<Store> {
+async function viewAt({ history }: HistoryContext, atMs: number, signal: AbortSignal): Promise<Store> {
   if (Math.abs(atMs) > TIME_MS_MAX)
     throw new SwarmdError('INVALID_ARGUMENT', `${atMs} is not a time in milliseconds since the epoch`);
   if (history === undefined) throw new SwarmdError('FAILED_PRECONDITION', 'this manager keeps no history');
@@ -19,15 +25,15 @@ async function viewAt({ history }: NodeApiContext, atMs: number, signal: AbortSi
 
 /** The context in which a read answers for a past time. The caller, and so the permissions, are those of now. */
 export async function contextAt(
-  context: NodeApiContext,
+  context: HistoryContext,
   atMs: number,
   signal: AbortSignal,
-): Promise<NodeApiContext> {
+): Promise<HistoryContext> {
   return { ...context, view: await viewAt(context, atMs, signal), nowMs: () => atMs, isPast: true };
 }
 
 export async function diffHistory(
-  context: NodeApiContext,
+  context: HistoryContext,
   { sinceMs, untilMs, stack }: ApiParams<'history.diff'>,
   signal: AbortSignal,
 ): Promise<ClusterDifference> {

@@ -13,11 +13,11 @@ import {
   type SampleRequest,
 } from '../../../model/samples/report.ts';
 import type { NodeApiContext } from '../../calls/context.ts';
-import { requestStats } from '../../api/stats.ts';
-import { routerCheck } from '../../cluster/dispatcher/core/routers.ts';
 import type { StateView } from '../../state/view.ts';
 import type { Catalog } from './core/catalog.ts';
 import { Round, type ServedRoutes } from './core/round.ts';
+import { requestStats } from '../../calls/node-stats.ts';
+import { routerCheck } from '../../state/ingress-nodes.ts';
 
 export interface CollectorDependencies {
   readonly view: StateView;

@@ -2,9 +2,14 @@
 import { SwarmdError } from '../../../base/errors.ts';
 import type { TrafficParams, TrafficSamples, UsageParams, UsageSamples } from '../../../model/samples/api.ts';
 import type { NodeApiContext } from '../../calls/context.ts';
-import { type QueryContext, sharedUsageSamples, trafficSamples } from './core/query.ts';
+import { type QueryContext, sharedUsageSamples, trafficSamples, type SampleSource } from './core/query.ts';
 
-async function queryContext({ samples, view, caller, nowMs }: NodeApiContext): Promise<QueryContext> {
+export interface SampleContext extends NodeApiContext {
+  /** This manager's time series. Absent in the simulator. */
+  readonly samples?: SampleSource | undefined;
+}
+
+async function queryContext({ samples, view, caller, nowMs }: SampleContext): Promise<QueryContext> {
   if (samples === undefined)
     throw new SwarmdError(
       'FAILED_PRECONDITION',
@@ -15,8 +20,8 @@ async function queryContext({ samples, view, caller, nowMs }: NodeApiContext): P
 }
 
 export const sampleMethods = {
-  'samples.usage': async (context: NodeApiContext, params: UsageParams): Promise<UsageSamples> =>
+  'samples.usage': async (context: SampleContext, params: UsageParams): Promise<UsageSamples> =>
     sharedUsageSamples(await queryContext(context), params),
-  'samples.traffic': async (context: NodeApiContext, params: TrafficParams): Promise<TrafficSamples> =>
+  'samples.traffic': async (context: SampleContext, params: TrafficParams): Promise<TrafficSamples> =>
     trafficSamples(await queryContext(context), params),
 };

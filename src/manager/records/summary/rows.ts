@@ -20,8 +20,8 @@ import type { RaftStatus } from '../../../raft/types.ts';
 import { type CallerScope, isRestricted } from '../../access/caller-scope.ts';
 import { shownWarnings } from '../../access/shown.ts';
 import { nodeView } from '../../api/node-view.ts';
-import { healthViewOf } from '../../api/services.ts';
 import type { StateView } from '../../state/view.ts';
+import { healthViewOf } from '../../calls/views/services.ts';
 
 /** The autoscaler's measurements, by service id. */
 export type Measurements = Readonly<Record<string, AutoscaleView>>;

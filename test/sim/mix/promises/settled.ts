@@ -1,11 +1,12 @@
 /** In the healed cluster, the engines run what each service asks for, or its conditions give a reason that can last. */
 import type { ReadContext } from '../../../../src/manager/calls/context.ts';
-import { healthViewOf, listTasks } from '../../../../src/manager/api/services.ts';
+import { listTasks } from '../../../../src/manager/api/services.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { ServiceView } from '../../../../src/model/api.ts';
 import type { TaskView } from '../../../../src/model/status/conditions.ts';
 import { isUnpullable } from '../../world/runtime.ts';
 import { isWanted, type Ledger, type Run, slotOf } from '../ledger.ts';
+import { healthViewOf } from '../../../../src/manager/calls/views/services.ts';
 
 /** Waits that end only when the operator, or another service, does something. */
 const lastingForTasks = [

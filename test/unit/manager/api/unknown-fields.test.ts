@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clusterSpecFromDocker, clusterSpecToDocker } from '../../../../src/http/docker/routes/swarm.ts';
-import { serviceOf, updatedService } from '../../../../src/manager/api/services.ts';
+import { updatedService } from '../../../../src/manager/api/services.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { NEW_META } from '../../../../src/model/meta.ts';
 import { defaultClusterSpec } from '../../../../src/model/defaults.ts';
@@ -12,6 +12,7 @@ import { apiContext, MemoryLog } from '../../../support/fixtures/manager.ts';
 import { RoutedCluster } from '../../../support/fixtures/routed-cluster.ts';
 import { target } from '../../../support/fixtures/stack-cluster.ts';
 import { aSpec } from '../../../support/fixtures/ways-out.ts';
+import { serviceOf } from '../../../../src/manager/calls/service-specs.ts';
 
 test('an update without routes keeps them, and one with an empty list removes them', () => {
   const context = apiContext(new MemoryLog(), []);

@@ -5,7 +5,6 @@ import {
   serviceSpecFromDocker,
   serviceSpecToDocker,
 } from '../../../../src/http/docker/convert/service-spec.ts';
-import { taskCountsOf } from '../../../../src/manager/api/services.ts';
 import { features } from '../../../../src/manager/state/features.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
@@ -17,6 +16,7 @@ import { workerSettings } from '../../../../src/model/workload/level.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeNode, makeService, makeTaskSpec } from '../../../support/fixtures/planner.ts';
+import { taskCountsOf } from '../../../../src/manager/calls/views/services.ts';
 
 const JOB = { kind: 'replicated-job', maxConcurrent: 2, totalCompletions: 3 } as const;
 

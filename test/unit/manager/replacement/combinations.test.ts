@@ -1,11 +1,11 @@
 /** Settings that meet each other, reduced from runs of the simulator's mix. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { taskCountsOf } from '../../../../src/manager/api/services.ts';
 import { serviceConditions } from '../../../../src/model/status/service-conditions.ts';
 import type { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import { changeNode, currentCluster, replicated } from '../../../support/fixtures/rollout.ts';
+import { taskCountsOf } from '../../../../src/manager/calls/views/services.ts';
 
 const HOUR_MS = 3_600_000;
 

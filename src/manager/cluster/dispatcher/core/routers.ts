@@ -12,7 +12,7 @@ import { ROUTER_ID } from '../../../../model/routes/records.ts';
 import type { AssignmentItem } from '../../../../model/session/messages.ts';
 import { certificateRecordOf } from '../../../controllers/certificates/core/sources.ts';
 import type { Change } from '../../../state/actions.ts';
-import { servesRoutes } from '../../../state/ingress-nodes.ts';
+import { routerCheck } from '../../../state/ingress-nodes.ts';
 import type { StateView } from '../../../state/view.ts';
 import type { ChangeSink } from './changes.ts';
 import { rivalsOf, routedServiceOf, routerRecordOf } from './router-records.ts';
@@ -20,11 +20,6 @@ import { routeFileIds } from '../../../../model/routes/files.ts';
 
 type RouterKind = 'router' | 'routedService' | 'certificate';
 type RouterItem = Extract<AssignmentItem, { readonly kind: RouterKind }>;
-
-/** The predicate for the nodes that serve routes. */
-export function routerCheck(view: StateView): (node: ClusterNode) => boolean {
-  return (node) => servesRoutes(view, node);
-}
 
 /** Which services use which objects, in both directions. */
 class Uses {

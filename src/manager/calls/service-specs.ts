@@ -1,0 +1,109 @@
+/** From a requested spec to a stored service: what the methods of services, stacks and frameworks share. */
+import { SwarmdError } from '../../base/errors.ts';
+import { isObject } from '../../base/is-object.ts';
+import type { ServiceId } from '../../model/ids.ts';
+import { NEW_META } from '../../model/meta.ts';
+import type { Service, Tables } from '../../model/objects.ts';
+import { withExactImages } from '../../model/images/resolve.ts';
+import { namesOnlyProblem } from '../../model/network/names-only.ts';
+import { mapContainers } from '../../model/pod.ts';
+import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
+import { parseServiceSpec } from '../../model/validation/service.ts';
+import { ingressByNameText } from '../../model/status/texts.ts';
+import { holdStart } from '../planning/orchestrator/hold.ts';
+import { scheduled } from '../planning/orchestrator/schedules.ts';
+import type { Action } from '../state/actions.ts';
+import type { StateView } from '../state/view.ts';
+import { mapRouteFiles } from '../../model/routes/files.ts';
+import { required } from './required.ts';
+
+/** Resolves the names of pushed images for clients that do not know them, such as Docker's. */
+export function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
+  if (view.count('image') === 0) return spec;
+  const parsed = required(parseServiceSpec(current === undefined ? spec : withKeptSettings(spec, current)));
+  // Parsing drops these when they are empty, and without them the current ones would be kept.
+  return { routes: [], networkPolicy: {}, ...withExactImages(parsed, [...view.all('image')], current) };
+}
+
+/** An older client sends no routes and no policy, which must neither close a site nor open a service. Empty ones remove them. */
+export function withKeptSettings(requested: ServiceSpec, current: ServiceSpec): ServiceSpec {
+  if (!isObject(requested)) return requested;
+  const { routes = current.routes, networkPolicy = current.networkPolicy } = requested;
+  return { ...requested, ...(routes && { routes }), ...(networkPolicy && { networkPolicy }) };
+}
+
+/** Validates a spec, and resolves the images, networks and files that it names. */
+export function resolvedSpec(view: StateView, spec: ServiceSpec): ServiceSpec {
+  return resolveReferences(view, required(parseServiceSpec(withPushedImages(view, spec))));
+}
+
+/** A new service with a valid spec. */
+export function serviceOf(id: ServiceId, spec: ServiceSpec, nowMs: number): Service {
+  return holdStart({
+    id,
+    meta: NEW_META,
+    spec,
+    specVersion: 1,
+    endpoint: { ports: [], virtualIps: [] },
+    ...(spec.schedule === undefined ? {} : { scheduleStatus: scheduled(spec.schedule, null, nowMs) }),
+    pendingDelete: false,
+  });
+}
+
+/** The actions that mark a service for removal; none if it already is. */
+export function removal(view: StateView, id: ServiceId): readonly Action[] {
+  const service = view.get('service', id);
+  if (service === undefined || service.pendingDelete) return [];
+  const object = { ...service, pendingDelete: true };
+  return [{ kind: 'update', table: 'service', object, expect: service.meta.version }];
+}
+
+/** Resolves networks, secrets and configs given by name to ids. Throws if one does not exist. */
+export function resolveReferences(view: StateView, spec: ServiceSpec): ServiceSpec {
+  const networks = spec.task.networks.map((attachment) => {
+    const network = view.get('network', attachment.target) ?? view.byName('network', attachment.target);
+    if (network === undefined) {
+      throw new SwarmdError(
+        'NOT_FOUND',
+        `network ${attachment.target} not found; create it first, or check the name`,
+      );
+    }
+    if (network.spec.ingress) {
+      throw new SwarmdError('INVALID_ARGUMENT', ingressByNameText(spec.name, network.spec.name));
+    }
+    return { ...attachment, target: network.id };
+  });
+  const problem = namesOnlyProblem({ networks }, (id) => view.get('network', id)?.spec);
+  if (problem !== null) throw new SwarmdError('INVALID_ARGUMENT', problem);
+  const task = mapContainers(spec.task, (container) => resolveFiles(view, container));
+  return mapRouteFiles({ ...spec, task: { ...task, networks } }, (kind, reference) => {
+    const object = findFile(view, kind, reference);
+    return { id: object.id, name: object.spec.name };
+  });
+}
+
+function findFile<K extends 'secret' | 'config'>(
+  view: StateView,
+  kind: K,
+  { id, name }: { id: string; name: string },
+): Tables[K] {
+  const object = view.get(kind, id) ?? view.byName(kind, name);
+  if (object === undefined) throw new SwarmdError('NOT_FOUND', `${kind} not found: ${name}; create it first`);
+  return object;
+}
+
+function resolveFiles(view: StateView, container: ContainerSpec): ContainerSpec {
+  const secrets = container.secrets.map((one) => ({ ...one, id: findFile(view, 'secret', one).id }));
+  const configs = container.configs.map((one) => ({ ...one, id: findFile(view, 'config', one).id }));
+  const credentials = container.privileges?.credentialSpec?.config;
+  const privileges =
+    credentials === undefined
+      ? {}
+      : {
+          privileges: {
+            ...container.privileges,
+            credentialSpec: { config: findFile(view, 'config', { id: credentials, name: credentials }).id },
+          },
+        };
+  return { ...container, secrets, configs, ...privileges };
+}

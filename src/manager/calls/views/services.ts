@@ -1,0 +1,96 @@
+/** The API's view of a service: its task counts and conditions. */
+import type { ServiceView } from '../../../model/api.ts';
+import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { isUpToDate } from '../../../model/task-currency.ts';
+import { isHeldBack, taskStateRank } from '../../../model/task-state.ts';
+import type { ServiceConditions } from '../../../model/status/conditions.ts';
+import { serviceConditions } from '../../../model/status/service-conditions.ts';
+import { slotsOf } from '../../planning/orchestrator/slots.ts';
+import { withHolds } from '../../planning/replacement/holds.ts';
+import { runningState } from '../../planning/replacement/task-factory.ts';
+import { runsOnce } from '../../state/dependency-index.ts';
+import type { StateView } from '../../state/view.ts';
+import type { ApiContext } from '../context.ts';
+import { Serving } from '../../routes/serving.ts';
+import { selectionStatusOf, selectorHealth } from '../../selectors/status.ts';
+
+export type ReadContext = Pick<ApiContext, 'view' | 'nowMs'>;
+
+/** The service without the conditions of its ports and routes, which take a look at every node. */
+export function healthViewOf(context: ReadContext, service: Service): ServiceView {
+  return viewOf(context, service, [], { conditionsOf: () => [] });
+}
+
+export function viewOf(
+  context: ReadContext,
+  service: Service,
+  nodes = service.endpoint.ports.length === 0 && service.spec.routes === undefined
+    ? []
+    : nodesWithWarnings(context.view),
+  serving: Pick<Serving, 'conditionsOf'> = new Serving(context),
+): ServiceView {
+  const tasks = [...context.view.tasksOfService(service.id)];
+  const isOnce = runningState(service) === 'running' && runsOnce(context.view, service);
+  const taskCounts = taskCountsOf(context.view, service, tasks);
+  const counted: ServiceView = { ...service, taskCounts, ...(isOnce ? { runsOnce: true } : {}) };
+  const conditions = serviceConditions(
+    counted,
+    tasks.map((task) => (isHeldBack(task) ? withHolds(context.view, task) : task)),
+    nodes,
+    context.nowMs(),
+  );
+  const all: ServiceConditions = [...conditions, ...serving.conditionsOf(service)];
+  const { selector } = service.spec;
+  if (selector === undefined || service.pendingDelete) return { ...counted, conditions: all };
+  const selection = selectionStatusOf(context.view, service);
+  const [, ...others] = all;
+  const health = selectorHealth(context.view, service.spec, selector, selection);
+  return { ...counted, selection, conditions: [health, ...others] };
+}
+
+export function nodesWithWarnings(view: StateView): ClusterNode[] {
+  return [...view.all('node')].filter(({ description }) => (description.warnings?.length ?? 0) > 0);
+}
+
+/** Counts a service's running, desired and completed tasks. */
+export function taskCountsOf(
+  view: StateView,
+  service: Service,
+  tasks: Iterable<Task> = view.tasksOfService(service.id),
+): ServiceView['taskCounts'] {
+  let running = 0;
+  let wanted = 0;
+  // A lost node may complete a slot that has run again elsewhere.
+  const completedSlots = new Set<number | string>();
+  // The desired state of a started task. A job's tasks count until they are replaced.
+  const goal = runningState(service);
+  const isSlotted = service.spec.mode.kind === 'replicated-job';
+  for (const task of tasks) {
+    if (task.jobIteration !== service.jobIteration) continue;
+    const alive = taskStateRank[task.desiredState] <= taskStateRank[goal];
+    if (alive && task.status.state === 'running') running += 1;
+    if (task.desiredState === goal) wanted += 1;
+    if (task.status.state === 'complete') completedSlots.add(isSlotted ? task.slot : task.id);
+  }
+  let completed = completedSlots.size;
+  if (goal === 'running' && runsOnce(view, service)) {
+    // The completed tasks of earlier changes are history.
+    completed = slotsOf(view, service).filter(
+      ({ finished }) => finished?.status.state === 'complete' && isUpToDate(service, finished),
+    ).length;
+    wanted += completed;
+  }
+  return { running, desired: desiredTasks(service, wanted), completed };
+}
+
+function desiredTasks(service: Service, wanted: number): number {
+  switch (service.spec.mode.kind) {
+    case 'replicated':
+      return service.spec.mode.replicas;
+    case 'replicated-job':
+      return service.spec.mode.maxConcurrent;
+    case 'global':
+    case 'global-job':
+      return wanted;
+  }
+}
