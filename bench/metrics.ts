@@ -5,7 +5,7 @@
  * tasks is pending. Collecting stats of the leader's own tasks is not included.
  */
 import { parseArgs } from 'node:util';
-import { clusterMetrics, stateMetrics } from '../src/manager/cluster-metrics.ts';
+import { clusterMetrics, stateMetrics } from '../src/manager/api/cluster-metrics.ts';
 import { metricsText } from '../src/model/metrics-text.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../test/support/fixtures/planner.ts';
 import { print, printHeading, printTable } from './lib/results.ts';

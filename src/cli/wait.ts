@@ -4,7 +4,7 @@ import { sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ServiceView } from '../model/api.ts';
 import type { ClusterNode, Task, UpdateStatus } from '../model/objects.ts';
-import { isJob } from '../model/placement/service-mode.ts';
+import { isJob } from '../model/workload/service-mode.ts';
 import { waitingFor } from '../model/status/conditions.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
 import { printError, printLine, printRaw, styled } from './output/format.ts';

@@ -14,7 +14,7 @@ import { ok } from '../base/result.ts';
 import type { EventFeed } from '../http/docker/event-feed.ts';
 import { eventsOf } from '../manager/api/events.ts';
 import { Manager } from '../manager/manager.ts';
-import { isForOwnContainers, OWN_CONTAINERS_METHOD } from '../manager/container-attachments.ts';
+import { isForOwnContainers, OWN_CONTAINERS_METHOD } from '../manager/api/container-attachments.ts';
 import type { Caller } from '../model/access/caller.ts';
 import type { InfoView } from '../model/api.ts';
 import { CONSENSUS_PORT, type NodeExamination } from '../model/doctor.ts';

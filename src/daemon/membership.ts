@@ -9,7 +9,7 @@ import { errorMessage, SwarmdError } from '../base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
-import { initialActions } from '../manager/initial-state.ts';
+import { initialActions } from '../manager/cluster/initial-state.ts';
 import { newRaftId } from '../manager/cluster/membership/raft-id.ts';
 import type { Manager } from '../manager/manager.ts';
 import type { ManagerOptions } from '../manager/options.ts';

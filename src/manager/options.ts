@@ -6,7 +6,7 @@ import type { RaftNode } from '../raft/node.ts';
 import type { RaftMember, RaftNodeDependencies, RaftNodeOptions } from '../raft/types.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
 import type { ListenProbe } from './cluster/dispatcher/manager-probes.ts';
-import type { Repositories } from './controllers/follow/repositories.ts';
+import type { Repositories } from './calls/repositories.ts';
 import type { SamplesAssembly } from './records/samples/samples.ts';
 import type { Action } from './state/actions.ts';
 

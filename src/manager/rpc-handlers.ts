@@ -16,22 +16,27 @@ import {
   handleAnnouncement,
 } from './cluster/membership/address-announcer.ts';
 import type { NodeApiContext } from './calls/context.ts';
-import type { Autoscaler } from './controllers/autoscaler.ts';
+import type { Autoscaler } from './controllers/autoscaling/autoscaler.ts';
 import { NEEDS_METHOD } from '../model/session/needs.ts';
 import { hostOf } from './cluster/dispatcher/responses.ts';
 import type { DispatcherServer } from './cluster/dispatcher/server.ts';
 import { admitNode, parseJoinRequest, renewCertificate } from './cluster/membership/join.ts';
-import { type ForwardedCall, LARGE_CALL_METHOD, serveLarge } from './large-calls.ts';
+import { type ForwardedCall, LARGE_CALL_METHOD, serveLarge } from './calls/forwarding/large-calls.ts';
 import { historyHandlers } from './records/history/assembly.ts';
 import type { History } from './records/history/history.ts';
 import { type ImageCallDependencies, imageCalls } from './controllers/images/calls.ts';
-import type { LeaderForwarder } from './leader-forwarder.ts';
+import type { LeaderForwarder } from './calls/forwarding/leader-forwarder.ts';
 import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './cluster/membership/node-claims.ts';
-import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachments.ts';
-import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
+import { OWN_CONTAINERS_METHOD, ownContainersCall } from './api/container-attachments.ts';
+import {
+  RELAY_TO_LEADER,
+  RELAY_TO_NODE,
+  type SessionRelay,
+  unwrapRelayed,
+} from './cluster/dispatcher/session-relay.ts';
 import { sampleCalls, type StepHolder } from './records/samples/copying.ts';
 import { FORWARDED_SUBSCRIBE, type FrameworkStreams } from './controllers/frameworks/streams.ts';
-import type { TaskAccess } from './task-access.ts';
+import type { TaskAccess } from './api/streams/task-access.ts';
 import { auditCalls } from './records/audit/delivery.ts';
 import { type Caller, clusterCaller } from '../model/access/caller.ts';
 import { type BlockedNodes, requirePeer } from './access/peers.ts';

@@ -34,12 +34,12 @@ import type {
   ServiceSpec,
 } from './spec.ts';
 import type { AuditMethods } from './audit/api.ts';
-import type { ResourceMethods } from './workload/resource-api.ts';
+import type { ResourceMethods } from './resource-api.ts';
 import type { RouteMethods } from './routes/api.ts';
 import type { SampleMethods } from './samples/api.ts';
 import type { SummaryMethods, SummarySelection, WatchMessage } from './summary/api.ts';
-import type { LogFilter } from './workload/log-filter.ts';
-import type { SelectionStatus } from './workload/selector.ts';
+import type { LogFilter } from './log-filter.ts';
+import type { SelectionStatus } from './network/selector.ts';
 
 /** A node with its Raft status, as seen by the responding manager. */
 export interface NodeView extends ClusterNode {

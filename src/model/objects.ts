@@ -44,7 +44,7 @@ import type { TaskOrigin } from './status/task-origin.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
 import type { TaskEndpointSpec } from './routes/task-ports.ts';
 import type { CanaryStatus } from './canary/status.ts';
-import type { Preemptor } from './workload/priority.ts';
+import type { Preemptor } from './placement/priority.ts';
 
 export type * from './status/service-status.ts';
 export type { Meta, NodeState, NodeStatus };

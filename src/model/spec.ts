@@ -12,11 +12,11 @@ import type { RouteConfig } from './routes/route.ts';
 import type { AcmeConfig, RouterConfig } from './routes/settings.ts';
 import type { Share } from './placement/sharing.ts';
 import type { CanaryConfig } from './canary/config.ts';
-import type { NetworkPolicy } from './workload/network-policy.ts';
+import type { NetworkPolicy } from './network/network-policy.ts';
 import type { DisruptionBudget, IdentityConfig, RestartBackoff, TaskCount } from './workload/rollout.ts';
-import type { ExposedPort, Selector } from './workload/selector.ts';
-import type { ReplicaLimit, SpreadLimit } from './workload/spread.ts';
-import type { Taint, Toleration } from './workload/taints.ts';
+import type { ExposedPort, Selector } from './network/selector.ts';
+import type { ReplicaLimit, SpreadLimit } from './placement/spread.ts';
+import type { Taint, Toleration } from './placement/taints.ts';
 
 export type * from './container-spec.ts';
 export type { Labels } from './meta.ts';

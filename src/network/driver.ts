@@ -12,7 +12,7 @@ import type { Timer } from '../base/clock.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
 import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
-import { isRequired, type NetworkPolicy } from '../model/workload/network-policy.ts';
+import { isRequired, type NetworkPolicy } from '../model/network/network-policy.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import { AttachedContainers } from './attached-containers.ts';
 import type { EngineNetwork } from './engine-networks.ts';

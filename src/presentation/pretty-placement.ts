@@ -1,7 +1,7 @@
 /** The lines of `service inspect --pretty` for tolerations, limits by attribute and alternative constraints. */
 import { alternativesText } from '../model/placement/requirements.ts';
 import type { Placement } from '../model/spec.ts';
-import { tolerationText } from '../model/workload/taints.ts';
+import { tolerationText } from '../model/placement/taints.ts';
 
 export function placementRuleLines(placement: Placement): [label: string, value: string][] {
   const { anyOf = [], tolerations = [], spreadLimits = [], replicaLimits = [] } = placement;

@@ -1,8 +1,8 @@
 /** Formats objects as labelled lines for `inspect --pretty`. */
 import { escapeValue } from '../base/control-characters.ts';
 import { routeText } from '../stacks/compose/export/routes.ts';
-import type { NetworkPolicy, PolicyRule } from '../model/workload/network-policy.ts';
-import { NO_RULE, policyRuleText } from '../model/workload/policy-syntax.ts';
+import type { NetworkPolicy, PolicyRule } from '../model/network/network-policy.ts';
+import { NO_RULE, policyRuleText } from '../model/network/policy-syntax.ts';
 import type { NodeView, ScaledView } from '../model/api.ts';
 import type { Network } from '../model/objects.ts';
 import type {
@@ -26,7 +26,7 @@ import { canaryFacts } from './canary.ts';
 import { selectorFacts } from './selector.ts';
 import { limitsText, rolloutFacts } from './rollout.ts';
 import { placementRuleLines } from './pretty-placement.ts';
-import { taintText } from '../model/workload/taints.ts';
+import { taintText } from '../model/placement/taints.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */

@@ -1,6 +1,6 @@
 /** A service's task counts as text. */
 import type { ServiceView } from '../model/api.ts';
-import { isExternal } from '../model/workload/selector.ts';
+import { isExternal } from '../model/network/selector.ts';
 
 /** `3/5`, `3/5 (max 2 per node)`, `1/1 (3/5 completed)`. */
 export function replicasText(service: ServiceView): string {

@@ -1,8 +1,8 @@
 /** Formats selector services and exposed ports. */
 import type { ServiceView } from '../model/api.ts';
 import { selectorText } from '../model/summary/texts.ts';
-import { exposedPortText, selectorPortText } from '../model/workload/port-syntax.ts';
-import { isExternal } from '../model/workload/selector.ts';
+import { exposedPortText, selectorPortText } from '../model/network/port-syntax.ts';
+import { isExternal } from '../model/network/selector.ts';
 
 export function selectorFacts({ spec, selection }: ServiceView): [string, string | undefined][] {
   const { selector, endpoint } = spec;

@@ -1,6 +1,6 @@
 /** Formats the scheduler's evaluation of a node. */
 import type { NodeExplanation } from '../model/forecast.ts';
-import { victimsText } from '../model/workload/priority.ts';
+import { victimsText } from '../model/placement/priority.ts';
 
 /** Why a node cannot take a task, or how well it fits. */
 export function verdictText({ refusals, victims, avoided, unmetWishes }: NodeExplanation): string {

@@ -4,7 +4,7 @@ import { clusterDigest } from '../model/images/reference.ts';
 import { withExactImages } from '../model/images/resolve.ts';
 import { type Service, STACK_IMAGE_LABEL } from '../model/objects.ts';
 import { platformMatches } from '../model/placement/platform.ts';
-import { pinsDigest } from '../model/placement/pull-policy.ts';
+import { pinsDigest } from '../model/workload/pull-policy.ts';
 import { mapContainers, podContainers } from '../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../model/spec.ts';
 import type { ResolveMode } from '../model/image-origin.ts';

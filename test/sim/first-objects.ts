@@ -2,7 +2,7 @@
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import type { Random } from '../../src/base/random.ts';
 import { type ClusterId, type ConfigId, newId, type NodeId } from '../../src/model/ids.ts';
-import { initialActions } from '../../src/manager/initial-state.ts';
+import { initialActions } from '../../src/manager/cluster/initial-state.ts';
 import { unknownDescription } from '../../src/manager/cluster/membership/join.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
 import type { RaftMember } from '../../src/raft/types.ts';

@@ -5,7 +5,7 @@ import { escapeValue } from '../../base/control-characters.ts';
 import { systemErrorCode } from '../../base/errors.ts';
 import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../model/defaults.ts';
 import type { Config, Secret } from '../../model/objects.ts';
-import { payloadFields } from '../../model/workload/payloads.ts';
+import { payloadFields } from '../../model/payloads.ts';
 import { FlagReader, keyValues } from '../flags/values.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';

@@ -1,14 +1,14 @@
 /** The flags for taints, tolerations, limits by attribute and alternative constraints. */
 import { compact } from '../../stacks/compose/yaml/reader.ts';
 import type { Placement } from '../../model/spec.ts';
-import type { ReplicaLimit, SpreadLimit } from '../../model/workload/spread.ts';
+import type { ReplicaLimit, SpreadLimit } from '../../model/placement/spread.ts';
 import {
   type Taint,
   taintEffects,
   tolerates,
   type Toleration,
   tolerationText,
-} from '../../model/workload/taints.ts';
+} from '../../model/placement/taints.ts';
 import { UsageError } from '../command.ts';
 import { commaPairs, type FlagReader } from './values.ts';
 

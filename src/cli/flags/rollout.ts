@@ -11,7 +11,7 @@ import {
 import { UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import { PRIORITY_MAX, PRIORITY_MIN } from '../../model/workload/priority.ts';
+import { PRIORITY_MAX, PRIORITY_MIN } from '../../model/placement/priority.ts';
 
 function invalid(flag: string, given: string, expected: string): never {
   throw new UsageError(`--${flag}: invalid value "${given}": must be ${expected}`);

@@ -13,7 +13,7 @@ import { DEFAULT_FILES } from '../../stacks/compose/paths.ts';
 import { withVariableFiles } from '../../stacks/compose/variables.ts';
 import { readManifests } from '../../stacks/formats/detect.ts';
 import { loadManifests } from '../../stacks/formats/load.ts';
-import type { LoadedFiles } from '../../manager/controllers/follow/repositories.ts';
+import type { LoadedFiles } from '../../manager/calls/repositories.ts';
 import type { SourceSpec } from '../../model/follow/source.ts';
 import { containersOf } from '../../model/pod.ts';
 import { isVirtualPath, ROOT } from './commit-files.ts';

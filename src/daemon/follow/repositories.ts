@@ -8,12 +8,7 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
-import type {
-  LoadedCommit,
-  LoadedFiles,
-  Remote,
-  Repositories,
-} from '../../manager/controllers/follow/repositories.ts';
+import type { LoadedCommit, LoadedFiles, Remote, Repositories } from '../../manager/calls/repositories.ts';
 import { refText, shortCommit, type SourceProblem } from '../../model/follow/source.ts';
 import { selfCommand } from '../../system/program.ts';
 import { Git, type GitLimits, localGitEnvironment } from './git.ts';

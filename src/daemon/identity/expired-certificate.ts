@@ -6,7 +6,7 @@
  */
 import { join } from 'node:path';
 import type { Logger } from '../../base/log.ts';
-import { signingAuthority, trustedRoots } from '../../manager/api/root-trust.ts';
+import { signingAuthority, trustedRoots } from '../../manager/cluster/membership/root-trust.ts';
 import { StoreStateMachine } from '../../manager/state/state-machine.ts';
 import type { Store } from '../../manager/state/store.ts';
 import { issueNodeCertificate } from '../../pki/certificate-authority.ts';

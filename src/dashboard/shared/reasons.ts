@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
-import { plainLogText } from '../../model/workload/log-filter.ts';
+import { plainLogText } from '../../model/log-filter.ts';
 import type { LogBatch } from '../../model/task-io.ts';
 import { grouped } from './findings.ts';
 import { placementHelp } from './placement-help.ts';

@@ -1,5 +1,5 @@
 /** Each kind of object as a restricted caller gets it. The caller has checked that the object is visible. */
-import { withheld } from '../../model/workload/payloads.ts';
+import { withheld } from '../../model/payloads.ts';
 import { MASK, maskNetworkSpec, maskService, maskTaskSpec } from '../../model/access/masks.ts';
 import type { HistoryEvent } from '../../model/history/event.ts';
 import type { NodeView, ServiceView } from '../../model/api.ts';

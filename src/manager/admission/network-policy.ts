@@ -5,7 +5,7 @@ import { enforcementProblem } from '../../model/network/policy-members.ts';
 import type { Service } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { isLive } from '../../model/task-state.ts';
-import { isRequired } from '../../model/workload/network-policy.ts';
+import { isRequired } from '../../model/network/network-policy.ts';
 import type { Proposal } from './proposal.ts';
 import { ProposedState } from './proposed-state.ts';
 

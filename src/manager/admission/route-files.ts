@@ -5,7 +5,7 @@ import type { Service } from '../../model/objects.ts';
 import { filesOfRoute, type RouteFileUse } from '../../model/routes/files.ts';
 import { parseHtpasswd } from '../../model/routes/htpasswd.ts';
 import { MAINTENANCE_PAGE_BYTES_MAX, ROUTE_FILES_BYTES_MAX } from '../../model/routes/limits.ts';
-import { ownCertificate } from '../controllers/certificates/core/own.ts';
+import { ownCertificate } from '../state/certificates/own.ts';
 import { routesOf } from '../state/route-index.ts';
 import type { WrittenRoute } from './proposed-routes.ts';
 import type { ProposedState } from './proposed-state.ts';

@@ -10,7 +10,7 @@ import { ABANDONED_ORDERS_MAX, ACME_HOSTS_MAX } from '../../model/routes/limits.
 import { wildcardOver } from '../../model/routes/normalize.ts';
 import type { RouteConfig } from '../../model/routes/route.ts';
 import { routerDefaults } from '../../model/routes/settings.ts';
-import { usesAcme } from '../controllers/certificates/core/sources.ts';
+import { usesAcme } from '../state/certificates/sources.ts';
 import { routerConfigOf } from '../state/ingress-nodes.ts';
 import type { Change } from '../state/actions.ts';
 import type { RouteClaim } from '../state/route-index.ts';

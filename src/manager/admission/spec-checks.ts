@@ -5,7 +5,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import { type Caller, clusterCaller } from '../../model/access/caller.ts';
 import type { Service } from '../../model/objects.ts';
-import { isScaling } from '../../model/placement/service-mode.ts';
+import { isScaling } from '../../model/workload/service-mode.ts';
 import { quotaRefusal } from './quotas/check.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';

@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import { deployedServiceSchema } from '../../model/validation/rpc-schema.ts';
 import type { Action } from '../state/actions.ts';
 import { commitLatest, rejectionError } from '../calls/commit.ts';
-import { credentialActions } from './credentials.ts';
+import { credentialActions } from '../calls/credentials.ts';
 import { requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
 import { findService } from '../calls/lookup.ts';

@@ -4,9 +4,9 @@ import { authorize } from '../../model/access/permissions.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
 import type { PortConfig } from '../../model/spec.ts';
-import { identityMethods, lostTokenError } from '../access/identity-methods.ts';
+import { identityMethods, lostTokenError } from './identities.ts';
 import { callersKey, runVisibly } from '../access/visibility.ts';
-import { grantMethods } from '../access/grants.ts';
+import { grantMethods } from './grants.ts';
 import { withAdmission } from '../admission/admission.ts';
 import { withAudit } from '../records/audit/changes.ts';
 import { listAudit } from '../records/audit/list.ts';
@@ -15,7 +15,7 @@ import { lookUpForCaller } from '../controllers/follow/image-lookup.ts';
 import { inspectImage, listImages } from '../controllers/images/records.ts';
 import type { Claims } from '../calls/keyed-lock.ts';
 import { joinTokenMethods } from '../cluster/membership/join-tokens.ts';
-import { oidcMethods } from '../access/oidc/sign-in.ts';
+import { oidcMethods } from './sign-in.ts';
 import type { Outcome } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { atMostOnce, type IdempotencyKey, idempotencyKey } from '../calls/idempotency.ts';
@@ -56,9 +56,9 @@ import { timelineOf } from '../records/events/timeline.ts';
 import { followSource, syncSourceNow, unfollowSource } from '../controllers/follow/sources.ts';
 import { untagImage } from '../controllers/images/untag.ts';
 import { frameworkMethods } from '../controllers/frameworks/methods.ts';
-import { quotaMethods } from '../admission/quotas/methods.ts';
-import { listReferences } from '../resources/references.ts';
-import { listVolumes } from '../resources/volumes.ts';
+import { quotaMethods } from './quotas.ts';
+import { listReferences } from './references.ts';
+import { listVolumes } from './volume-list.ts';
 import { applyStack, forecastStack, planStack, removeStack } from '../controllers/stacks/methods.ts';
 import {
   inspectRevision,
@@ -72,7 +72,7 @@ import { certificateMethods } from '../controllers/certificates/methods.ts';
 import { createdWebhook, webhookMethods } from '../controllers/webhooks/methods.ts';
 import { sampleMethods } from '../records/samples/methods.ts';
 import { taskStats } from './stats.ts';
-import { listRoutes } from '../routes/list.ts';
+import { listRoutes } from './routes.ts';
 import { abandonVolume } from './volumes.ts';
 
 /** Methods that the daemon serves itself instead of the leader. */

@@ -8,7 +8,7 @@ import {
   crossSign,
 } from '../../pki/certificate-authority.ts';
 import { createJoinSecret, rootDigest } from '../../pki/join-token.ts';
-import { nodesToRenew, signingAuthority } from './root-trust.ts';
+import { nodesToRenew, signingAuthority } from '../cluster/membership/root-trust.ts';
 import { removeAllJoinTokens } from '../cluster/membership/join-tokens.ts';
 import type { Action } from '../state/actions.ts';
 import { commit, commitLatest } from '../calls/commit.ts';

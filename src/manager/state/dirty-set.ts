@@ -6,7 +6,7 @@
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, TableName, Task } from '../../model/objects.ts';
-import { isGlobal } from '../../model/placement/service-mode.ts';
+import { isGlobal } from '../../model/workload/service-mode.ts';
 import { hasEnded, isTerminalState } from '../../model/task-state.ts';
 import type { Action, Change } from './actions.ts';
 import { type DependencyIndex, dependencyIndex } from './dependency-index.ts';

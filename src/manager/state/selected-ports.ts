@@ -4,8 +4,8 @@ import { drainingOf } from '../../model/routes/task-ports.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
 import { isUpToDate, runSameTasks } from '../../model/task-currency.ts';
 import { isBelowPartition } from '../../model/workload/identity.ts';
-import { resolveTarget, selectorPortOf } from '../../model/workload/selection.ts';
-import type { ExposedPort } from '../../model/workload/selector.ts';
+import { resolveTarget, selectorPortOf } from '../../model/network/selection.ts';
+import type { ExposedPort } from '../../model/network/selector.ts';
 import { selectorsOfTask } from './selector-index.ts';
 import type { StateView } from './view.ts';
 

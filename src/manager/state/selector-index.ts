@@ -11,7 +11,7 @@ import {
   selectsSpec,
   selectsTask,
   stackOf,
-} from '../../model/workload/selection.ts';
+} from '../../model/network/selection.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 

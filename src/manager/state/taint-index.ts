@@ -1,7 +1,7 @@
 /** The distinct taints of all nodes, so that a plan need not visit the nodes to learn that there are none. */
 import { tally } from '../../base/tally.ts';
 import type { ClusterNode } from '../../model/objects.ts';
-import { type Taint, taintText } from '../../model/workload/taints.ts';
+import { type Taint, taintText } from '../../model/placement/taints.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 

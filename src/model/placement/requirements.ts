@@ -1,7 +1,7 @@
 /** What a placement as a whole asks of nodes: its constraints with their alternatives, and the keys that it spreads over. */
 import { ok, type Result } from '../../base/result.ts';
 import type { Placement } from '../spec.ts';
-import { nodeLimitKeys } from '../workload/spread.ts';
+import { nodeLimitKeys } from './spread.ts';
 import { type Constraint, type ConstraintError, constraintsHold, parseConstraints } from './constraint.ts';
 import type { ClusterNode } from '../objects.ts';
 import { platformMatches } from './platform.ts';

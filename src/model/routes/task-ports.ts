@@ -1,7 +1,7 @@
 /** What a service's routes require of its tasks: ports that routers can reach, and time to finish requests. */
 import type { EndpointSpec, PortConfig, ServiceSpec } from '../spec.ts';
 import { routeDefaults } from './route.ts';
-import type { ExposedPort } from '../workload/selector.ts';
+import type { ExposedPort } from '../network/selector.ts';
 
 /** A service's endpoint as its tasks record it. */
 export interface TaskEndpointSpec extends EndpointSpec {

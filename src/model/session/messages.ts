@@ -23,7 +23,7 @@ import type {
 import type { CertificateRecord, RoutedService, RouterRecord } from '../routes/records.ts';
 import type { MemberRecord } from '../network/policy-members.ts';
 import { isDesired } from '../task-state.ts';
-import type { NetworkPolicy } from '../workload/network-policy.ts';
+import type { NetworkPolicy } from '../network/network-policy.ts';
 import type { Draining } from '../routes/task-ports.ts';
 import type { Selection, SelectorRecord } from '../network/selector-records.ts';
 

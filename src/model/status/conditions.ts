@@ -21,7 +21,7 @@ import {
 import { isHeldBack, isTerminalState } from '../task-state.ts';
 import { formatDuration } from '../quantities.ts';
 import { restartDelayMs } from '../workload/rollout-limits.ts';
-import { preemptedText } from '../workload/priority.ts';
+import { preemptedText } from '../placement/priority.ts';
 
 interface Condition<Type extends string, Reason extends string> {
   readonly type: Type;

@@ -2,7 +2,7 @@
 import type { NodeId, TaskId } from '../ids.ts';
 import type { TaskState } from '../task-state.ts';
 import type { DownReason } from './node-status.ts';
-import { type Preemptor, preemptedText } from '../workload/priority.ts';
+import { type Preemptor, preemptedText } from '../placement/priority.ts';
 
 /** The feature level of `Task.origin`, which older managers would drop from their snapshots. */
 export const TASK_ORIGIN_LEVEL = 4;

@@ -1,8 +1,8 @@
 /** What a service runs and publishes, as listings and summaries show it. */
 import { hostAndPort } from '../network/port-addresses.ts';
 import type { PortConfig, ServiceSpec } from '../spec.ts';
-import { selectorLabelsText } from '../workload/port-syntax.ts';
-import type { Selector } from '../workload/selector.ts';
+import { selectorLabelsText } from '../network/port-syntax.ts';
+import type { Selector } from '../network/selector.ts';
 
 /** The short form of an image reference: without `docker.io/`, `library/` and the digest. */
 export function familiarImage(image: string): string {

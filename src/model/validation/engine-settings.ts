@@ -2,7 +2,7 @@
 import { nearestName } from '../../base/nearest-name.ts';
 import type { Problems } from './schema.ts';
 import { imageReferenceProblem } from '../image-reference.ts';
-import { isPullPolicy, PULL_POLICIES } from '../placement/pull-policy.ts';
+import { isPullPolicy, PULL_POLICIES } from '../workload/pull-policy.ts';
 import type {
   ContainerSpec,
   DeviceMapping,

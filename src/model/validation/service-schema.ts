@@ -43,11 +43,11 @@ import {
   POLL_INTERVAL_MS_MAX,
   POLL_INTERVAL_MS_MIN,
 } from '../follow/auto-update.ts';
-import { containerSchema as container } from './workload/container-schema.ts';
+import { containerSchema as container } from './container-schema.ts';
 import * as workload from './workload/schema.ts';
 import { shareSchema } from './sharing.ts';
-import { canarySchema } from './routes/canary.ts';
-import { PRIORITY_MAX, PRIORITY_MIN } from '../workload/priority.ts';
+import { canarySchema } from './workload/canary.ts';
+import { PRIORITY_MAX, PRIORITY_MIN } from '../placement/priority.ts';
 
 /** The most replicas of one service, so that a typo cannot fill the cluster. */
 export const REPLICAS_MAX = 100_000;

@@ -15,7 +15,7 @@ import { checkNodePorts } from './workload/variables.ts';
 import { checkShares } from './sharing.ts';
 import { withCheckedRoutes } from './routes/rules.ts';
 import { withCheckedPolicy } from './workload/network-policy.ts';
-import { checkCanary } from './routes/canary.ts';
+import { checkCanary } from './workload/canary.ts';
 import { checkExposedPorts, checkSelectorService } from './workload/selector.ts';
 import { checkRollout } from './workload/rollout.ts';
 import { GANG_SIZE_MAX } from '../workload/jobs.ts';

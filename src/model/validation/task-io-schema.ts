@@ -13,7 +13,7 @@ import type {
   LogWish,
   TerminalSize,
 } from '../task-io.ts';
-import { LOG_REFS_MAX, LOG_SEARCH_LENGTH_MAX } from '../workload/log-filter.ts';
+import { LOG_REFS_MAX, LOG_SEARCH_LENGTH_MAX } from '../log-filter.ts';
 
 const taskId = z.custom<TaskId>((value) => typeof value === 'string' && isId(value), 'expected a task ID');
 

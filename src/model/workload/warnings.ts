@@ -1,6 +1,6 @@
 /** What a command says at the moment when a service gets settings that contradict each other or put its data at risk. */
 import { localVolumeSources, volumeAffinityWarning, writtenSources } from '../placement/local-volumes.ts';
-import { isGlobal } from '../placement/service-mode.ts';
+import { isGlobal } from './service-mode.ts';
 import type { ServiceSpec } from '../spec.ts';
 import { overlapObstacle } from './exclusivity.ts';
 import { asksToOverlap } from './rollout-limits.ts';

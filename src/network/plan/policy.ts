@@ -18,7 +18,7 @@ import {
   type PolicyPeer,
   type PolicyPort,
   type PolicyRule,
-} from '../../model/workload/network-policy.ts';
+} from '../../model/network/network-policy.ts';
 import type { RoutingState } from '../../worker/types.ts';
 import { endpointsByService } from './endpoints.ts';
 import { bareAddress, type FamilyNetwork, familyNetworks, taskMac } from './family.ts';

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../model/defaults.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec } from '../../model/spec.ts';
-import { payloadFields } from '../../model/workload/payloads.ts';
+import { payloadFields } from '../../model/payloads.ts';
 import { composeError } from './compose-error.ts';
 import type { LoadContext, NamedObject, StackVolume } from './load-context.ts';
 import { absolutePath } from './paths.ts';

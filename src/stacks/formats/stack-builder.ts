@@ -10,7 +10,7 @@ import { mapContainers } from '../../model/pod.ts';
 import type { ConfigSpec, Labels, NetworkSpec, ServiceSpec } from '../../model/spec.ts';
 import { parseConfigSpec, parseSecretSpec } from '../../model/validation/objects.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
-import { payloadFields } from '../../model/workload/payloads.ts';
+import { payloadFields } from '../../model/payloads.ts';
 import type { Field } from './field.ts';
 
 /** What a front end knows of the cluster. It is absent where files are read without one. */

@@ -17,7 +17,7 @@ import {
   type RepositoryLimits,
   repositoryLimits,
 } from '../../../src/daemon/follow/repositories.ts';
-import type { Remote } from '../../../src/manager/controllers/follow/repositories.ts';
+import type { Remote } from '../../../src/manager/calls/repositories.ts';
 import type { SourceProblem, SourceSpec } from '../../../src/model/follow/source.ts';
 import { parseSourceSpec } from '../../../src/model/validation/source.ts';
 import { TestRepository } from '../../support/git-repository.ts';

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { GitRepositories } from '../../../src/daemon/follow/repositories.ts';
-import type { Remote } from '../../../src/manager/controllers/follow/repositories.ts';
+import type { Remote } from '../../../src/manager/calls/repositories.ts';
 import { parseGitCredentials } from '../../../src/model/follow/git-names.ts';
 import { parseSourceSpec } from '../../../src/model/validation/source.ts';
 import { freePort } from '../../support/free-port.ts';

@@ -1,6 +1,6 @@
 /** The git repository that the stack may follow. */
 import { ok, refuse } from '../../../src/base/result.ts';
-import type { LoadedCommit, Repositories } from '../../../src/manager/controllers/follow/repositories.ts';
+import type { LoadedCommit, Repositories } from '../../../src/manager/calls/repositories.ts';
 import type { SourceProblem, SourceSpec } from '../../../src/model/follow/source.ts';
 import type { StackDefinition } from '../../../src/model/stack/definition.ts';
 

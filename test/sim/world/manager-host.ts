@@ -8,7 +8,7 @@ import { AssertionError } from '../../../src/base/assert.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import { errorMessage, SwarmdError } from '../../../src/base/errors.ts';
 import type { Logger } from '../../../src/base/log.ts';
-import type { Repositories } from '../../../src/manager/controllers/follow/repositories.ts';
+import type { Repositories } from '../../../src/manager/calls/repositories.ts';
 import { Manager } from '../../../src/manager/manager.ts';
 import type { ManagerOptions, OpenRaft } from '../../../src/manager/options.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';

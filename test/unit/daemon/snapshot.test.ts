@@ -8,7 +8,7 @@ import { Level } from 'level';
 import { systemRandom } from '../../../src/base/random.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { unpack } from '../../../src/manager/records/audit/records.ts';
-import { initialActions } from '../../../src/manager/initial-state.ts';
+import { initialActions } from '../../../src/manager/cluster/initial-state.ts';
 import { decodeCheckpoint, encodeBatch, encodeCheckpoint } from '../../../src/manager/state/codec.ts';
 import { Store } from '../../../src/manager/state/store.ts';
 import { StoreStateMachine } from '../../../src/manager/state/state-machine.ts';

@@ -7,7 +7,7 @@ import { type Clock, ManualClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { unpack } from '../../../src/manager/records/audit/records.ts';
-import { Autoscaler } from '../../../src/manager/controllers/autoscaler.ts';
+import { Autoscaler } from '../../../src/manager/controllers/autoscaling/autoscaler.ts';
 import { SAMPLE_INTERVAL_MS } from '../../../src/manager/planning/orchestrator/autoscale.ts';
 import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';
 import type { ServiceId } from '../../../src/model/ids.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ownContainersCall } from '../../../src/manager/container-attachments.ts';
+import { ownContainersCall } from '../../../src/manager/api/container-attachments.ts';
 import type { PeerIdentity } from '../../../src/rpc/types.ts';
 
 const worker: PeerIdentity = { nodeId: 'w1', role: 'worker', clusterId: 'c', certificateExpiresAtMs: 0 };

@@ -6,9 +6,13 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { runMethod, withKey } from '../../../src/manager/api/methods.ts';
-import { translateLeaderError, noLeaderError } from '../../../src/manager/cluster/membership/errors.ts';
+import { translateLeaderError, noLeaderError } from '../../../src/manager/calls/forwarding/errors.ts';
 import { admitNode, parseJoinRequest } from '../../../src/manager/cluster/membership/join.ts';
-import { CALL_RETRY_MS, LEADER_WAIT_MS, LeaderForwarder } from '../../../src/manager/leader-forwarder.ts';
+import {
+  CALL_RETRY_MS,
+  LEADER_WAIT_MS,
+  LeaderForwarder,
+} from '../../../src/manager/calls/forwarding/leader-forwarder.ts';
 import { Leadership } from '../../../src/manager/leadership.ts';
 import { newRaftId } from '../../../src/manager/cluster/membership/raft-id.ts';
 import { encodeBatch } from '../../../src/manager/state/codec.ts';

@@ -8,7 +8,7 @@ import { SUPPORTED_FEATURE_LEVEL } from '../../../src/base/feature-level.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { systemRandom } from '../../../src/base/random.ts';
-import { initialActions } from '../../../src/manager/initial-state.ts';
+import { initialActions } from '../../../src/manager/cluster/initial-state.ts';
 import { Manager } from '../../../src/manager/manager.ts';
 import type { ManagerOptions } from '../../../src/manager/options.ts';
 import type { NodeView, ServiceView } from '../../../src/model/api.ts';

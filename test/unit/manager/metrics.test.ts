@@ -3,8 +3,12 @@ import { describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { DurationHistogram } from '../../../src/base/duration-stats.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { clusterMetrics, MEASURED_SERVICES_MAX, stateMetrics } from '../../../src/manager/cluster-metrics.ts';
-import { ManagerMetrics } from '../../../src/manager/metrics.ts';
+import {
+  clusterMetrics,
+  MEASURED_SERVICES_MAX,
+  stateMetrics,
+} from '../../../src/manager/api/cluster-metrics.ts';
+import { ManagerMetrics } from '../../../src/manager/api/metrics.ts';
 import { filters } from '../../../src/manager/planning/scheduler/filters.ts';
 import { filterReasons, filtersIn } from '../../../src/model/status/texts.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';

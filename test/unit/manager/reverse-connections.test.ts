@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { LINK_IDLE_MS, ReverseConnections } from '../../../src/manager/reverse-connections.ts';
+import { LINK_IDLE_MS, ReverseConnections } from '../../../src/manager/api/streams/reverse-connections.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { ChannelRequest } from '../../../src/model/task-io.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../../src/rpc/types.ts';

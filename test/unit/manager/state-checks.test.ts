@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { CHECK_INTERVAL_MS, StateChecks } from '../../../src/manager/state-checks.ts';
+import { CHECK_INTERVAL_MS, StateChecks } from '../../../src/manager/cluster/state-checks.ts';
 import { ContentDigests, SLICES } from '../../../src/manager/state/digest.ts';
 import { aNode } from '../../support/fixtures/builders.ts';
 import { MemoryLog } from '../../support/fixtures/manager.ts';

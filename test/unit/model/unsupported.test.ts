@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { connectWithNames } from '../../../src/http/client-attach.ts';
-import { translateLeaderError } from '../../../src/manager/cluster/membership/errors.ts';
+import { translateLeaderError } from '../../../src/manager/calls/forwarding/errors.ts';
 import { isTooOld, unknownMethodError, unsupportedPart } from '../../../src/model/unsupported.ts';
 
 const reworded = (unsupported: string): SwarmdError =>

@@ -7,7 +7,7 @@ import {
   parseNodeSpec,
   parseSecretSpec,
 } from '../../../src/model/validation/objects.ts';
-import { payloadFields, withheld } from '../../../src/model/workload/payloads.ts';
+import { payloadFields, withheld } from '../../../src/model/payloads.ts';
 import type { Result } from '../../../src/base/result.ts';
 
 function refused(result: Result<unknown>, reason: RegExp): void {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { NetworkPolicy } from '../../../src/model/workload/network-policy.ts';
+import type { NetworkPolicy } from '../../../src/model/network/network-policy.ts';
 import { NO_POLICIES, planPolicies } from '../../../src/network/plan/policy.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 

@@ -42,11 +42,11 @@ import { QUEUE_MAX as WATCH_QUEUE_MAX } from '../../../src/manager/records/summa
 import { WATCHES_MAX } from '../../../src/model/summary/api.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import { ITEMS_SHOWN_MAX, OBJECTS_SHOWN_MAX } from '../../../src/manager/admission/refusal.ts';
-import { NODE_PROBLEMS_MAX } from '../../../src/manager/routes/list.ts';
+import { NODE_PROBLEMS_MAX } from '../../../src/manager/api/routes.ts';
 import * as routeLimits from '../../../src/model/routes/limits.ts';
 import * as frameworks from '../../../src/model/frameworks/limits.ts';
-import { POLICY_ENTRIES_MAX } from '../../../src/model/workload/network-policy.ts';
-import { LISTED_VOLUMES_MAX } from '../../../src/model/workload/resource-api.ts';
+import { POLICY_ENTRIES_MAX } from '../../../src/model/network/network-policy.ts';
+import { LISTED_VOLUMES_MAX } from '../../../src/model/resource-api.ts';
 import { HOST_LENGTH_MAX, PATH_LENGTH_MAX } from '../../../src/model/routes/normalize.ts';
 import { GRANT_LENGTH_MAX, GRANTS_MAX } from '../../../src/model/access/grant.ts';
 import { SUBNET_PREFIX_MAX } from '../../../src/manager/planning/allocator/network-allocation.ts';
@@ -82,7 +82,7 @@ import {
   TRAFFIC_TARGET_MAX,
   TRAFFIC_TARGET_MIN,
 } from '../../../src/model/validation/service-schema.ts';
-import { MEASURED_SERVICES_MAX } from '../../../src/manager/cluster-metrics.ts';
+import { MEASURED_SERVICES_MAX } from '../../../src/manager/api/cluster-metrics.ts';
 import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../../src/daemon/follow/git.ts';
 import { repositoryLimits as git } from '../../../src/daemon/follow/repositories.ts';
@@ -102,7 +102,7 @@ import {
   UNUSED_NAMED_MS,
   UNUSED_UNNAMED_MS,
 } from '../../../src/manager/controllers/images/plan.ts';
-import { CALL_RETRY_MS, LEADER_WAIT_MS } from '../../../src/manager/leader-forwarder.ts';
+import { CALL_RETRY_MS, LEADER_WAIT_MS } from '../../../src/manager/calls/forwarding/leader-forwarder.ts';
 import { CHECKPOINT_BYTES_MAX } from '../../../src/manager/state/state-machine.ts';
 import { BATCH_ACTIONS_MAX, BATCH_BYTES_MAX } from '../../../src/manager/state/actions.ts';
 import { OUTCOMES_MAX, OUTCOME_TTL_MS } from '../../../src/manager/state/idempotency-keys.ts';
@@ -155,7 +155,7 @@ import {
   PROVIDER_RESPONSE_BYTES_MAX,
   PROVIDER_TIMEOUT_MS,
 } from '../../../src/manager/access/oidc/provider-fetch.ts';
-import { PROVIDER_CALLS_MAX } from '../../../src/manager/access/oidc/sign-in.ts';
+import { PROVIDER_CALLS_MAX } from '../../../src/manager/api/sign-in.ts';
 import { REPLICAS_MAX } from '../../../src/model/validation/service-schema.ts';
 import {
   backdateMs,
@@ -173,7 +173,7 @@ import {
 } from '../../../src/dashboard/browser/pages/logs/log-buffer.ts';
 import { LOG_PAGE_STREAMS_MAX } from '../../../src/dashboard/browser/pages/logs/log-reader.ts';
 import { GRAPH_EDGES_MAX } from '../../../src/dashboard/browser/pages/stacks/graph-layout.ts';
-import { LOG_REFS_MAX, LOG_SEARCH_LENGTH_MAX } from '../../../src/model/workload/log-filter.ts';
+import { LOG_REFS_MAX, LOG_SEARCH_LENGTH_MAX } from '../../../src/model/log-filter.ts';
 import { LOG_LINE_BYTES_MAX } from '../../../src/worker/runtime/log-lines.ts';
 import { PROCESS_LOG_BYTES_MAX } from '../../../src/worker/runtime/process/logs.ts';
 import { PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from '../../../src/worker/runtime/process/ports.ts';
@@ -197,7 +197,7 @@ import { RATE_CLIENTS_MAX } from '../../../src/ingress/routing/rate-limiter.ts';
 import { BCRYPT_COST_MAX } from '../../../src/model/routes/htpasswd.ts';
 import * as acme from '../../../src/manager/controllers/certificates/acme.ts';
 import * as orders from '../../../src/manager/controllers/certificates/core/orders.ts';
-import { CHAIN_LENGTH_MAX } from '../../../src/manager/controllers/certificates/core/pem.ts';
+import { CHAIN_LENGTH_MAX } from '../../../src/manager/state/certificates/pem.ts';
 import { ORDERS_AT_ONCE } from '../../../src/manager/controllers/certificates/keeper.ts';
 import { QUOTAS_MAX } from '../../../src/model/access/quota.ts';
 import { WEBHOOKS_MAX } from '../../../src/model/history/webhook.ts';
@@ -207,8 +207,8 @@ import {
   SELECTOR_PORTS_MAX,
 } from '../../../src/model/validation/workload/selector.ts';
 import { ALIASES_MAX } from '../../../src/dns/resolve.ts';
-import { TAINTS_MAX } from '../../../src/model/workload/taints.ts';
-import { PLACEMENT_LIMITS_MAX } from '../../../src/model/workload/spread.ts';
+import { TAINTS_MAX } from '../../../src/model/placement/taints.ts';
+import { PLACEMENT_LIMITS_MAX } from '../../../src/model/placement/spread.ts';
 import { GANG_SIZE_MAX } from '../../../src/model/workload/jobs.ts';
 import { RESTART_PERIODS_MAX, HEARTBEAT_PERIODS_MAX } from '../../../src/model/session/lease.ts';
 

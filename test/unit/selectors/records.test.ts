@@ -17,7 +17,7 @@ import { type ClusterNode, type Service, STACK_LABEL, type Task } from '../../..
 import { taskDraining } from '../../../src/model/routes/task-ports.ts';
 import type { PortConfig, ServiceSpec, TaskSpec } from '../../../src/model/spec.ts';
 import { runSameTasks } from '../../../src/model/task-currency.ts';
-import type { ExposedPort, Selector } from '../../../src/model/workload/selector.ts';
+import type { ExposedPort, Selector } from '../../../src/model/network/selector.ts';
 import { noAssignments, receive, routingOf } from '../../../src/worker/core/assignments.ts';
 import {
   aNetwork,

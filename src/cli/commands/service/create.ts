@@ -5,7 +5,7 @@ import { errorMessage } from '../../../base/errors.ts';
 import { randomBase36, systemRandom } from '../../../base/random.ts';
 import { warnOfSelection } from '../../output/selector.ts';
 import { parseEnvFile } from '../../../stacks/compose/env-file.ts';
-import { pinsDigest } from '../../../model/placement/pull-policy.ts';
+import { pinsDigest } from '../../../model/workload/pull-policy.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
 import { FlagReader, unwrap } from '../../flags/values.ts';

@@ -25,7 +25,7 @@ import {
 import { naturalCompare } from '../../../presentation/format.ts';
 import { prettyService } from '../../../presentation/pretty.ts';
 import { lastRunText, nextRunText } from '../../../presentation/schedule.ts';
-import { selectsTask } from '../../../model/workload/selection.ts';
+import { selectsTask } from '../../../model/network/selection.ts';
 
 interface ListFlags {
   readonly filter: readonly string[];

@@ -2,7 +2,7 @@
 import { SwarmdError } from '../../../base/errors.ts';
 import { warnOfSelection } from '../../output/selector.ts';
 import type { Service } from '../../../model/objects.ts';
-import { pinsDigest } from '../../../model/placement/pull-policy.ts';
+import { pinsDigest } from '../../../model/workload/pull-policy.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';

@@ -11,7 +11,7 @@ import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
-import { hasPriority } from '../../../model/workload/priority.ts';
+import { hasPriority } from '../../../model/placement/priority.ts';
 import { CONFLICT_RETRIES_MAX } from '../../../presentation/conflict-retry.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';

@@ -11,7 +11,7 @@ import {
   type QuotaView,
 } from '../../../model/access/quota.ts';
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import type { Change } from '../../state/actions.ts';
 import type { Follower, StateView } from '../../state/view.ts';
 import { containersWithoutLimit, type Demand, demandOf, limitedResources, NO_DEMAND } from './demand.ts';

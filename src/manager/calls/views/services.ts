@@ -11,8 +11,8 @@ import { runningState } from '../../planning/replacement/task-factory.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import type { StateView } from '../../state/view.ts';
 import type { ApiContext } from '../context.ts';
-import { Serving } from '../../routes/serving.ts';
-import { selectionStatusOf, selectorHealth } from '../../selectors/status.ts';
+import { Serving } from './routes.ts';
+import { selectionStatusOf, selectorHealth } from './selectors.ts';
 
 export type ReadContext = Pick<ApiContext, 'view' | 'nowMs'>;
 

@@ -21,7 +21,7 @@ import type { HeartbeatResponse, SessionRequest } from '../../../model/session/m
 import { unpingedMs } from '../../../model/session/reconnect.ts';
 import { compareTaskStates } from '../../../model/task-state.ts';
 import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../../rpc/types.ts';
-import { trustOf } from '../../api/root-trust.ts';
+import { trustOf } from '../membership/root-trust.ts';
 import { rejectDuplicate } from '../membership/node-claims.ts';
 import type { Change, Proposer } from '../../state/actions.ts';
 import type { Store } from '../../state/store.ts';

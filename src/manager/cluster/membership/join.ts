@@ -23,7 +23,7 @@ import { managerPeers } from '../dispatcher/core/assignments.ts';
 import type { Action, Outcome } from '../../state/actions.ts';
 import { findJoinToken, hashOfJoinToken, JOIN_TOKENS_LOCK, spendJoinToken } from './join-tokens.ts';
 import { newRaftId } from './raft-id.ts';
-import { signingAuthority, trustedRoots } from '../../api/root-trust.ts';
+import { signingAuthority, trustedRoots } from './root-trust.ts';
 import { theCluster } from '../../calls/lookup.ts';
 
 /** A description of a node that has not connected yet. */

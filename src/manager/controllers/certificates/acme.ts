@@ -15,7 +15,7 @@ import type { AcmeConfig } from '../../../model/routes/settings.ts';
 import { generatePrivateKey } from '../../../pki/key-pair.ts';
 import { createHostRequest } from '../../../pki/route-authority.ts';
 import type { OrderError } from './core/orders.ts';
-import { hostProblem, type KeyedChain, readKeyedChain } from './core/pem.ts';
+import { hostProblem, type KeyedChain, readKeyedChain } from '../../state/certificates/pem.ts';
 
 export const ORDER_TIMEOUT_MS = 180_000;
 export const RESPONSE_BYTES_MAX = 65_536;

@@ -27,9 +27,9 @@ import {
   plainLine,
   withOrderCounted,
 } from './core/orders.ts';
-import { type KeyedChain, readKeyedChain } from './core/pem.ts';
+import { type KeyedChain, readKeyedChain } from '../../state/certificates/pem.ts';
 import { type HostStep, planHost } from './core/plan.ts';
-import { acmeConfigOf } from './core/sources.ts';
+import { acmeConfigOf } from '../../state/certificates/sources.ts';
 import { theCluster } from '../../calls/lookup.ts';
 
 export type PlaceOrder = (

@@ -8,7 +8,7 @@ import { normalizeHost } from '../../../model/routes/normalize.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { Action } from '../../state/actions.ts';
-import { acmeConfigOf, currentFailure, usesAcme } from './core/sources.ts';
+import { acmeConfigOf, currentFailure, usesAcme } from '../../state/certificates/sources.ts';
 
 function routeRoot({ view }: ApiContext): ApiResult<'certificate.root'> {
   const root = view.get('certificate', ROUTE_ROOT_ID)?.issued;

@@ -1,7 +1,7 @@
 /** Reads the state of a followed stack for the API. */
 import type { SourceView } from '../../../model/follow/source.ts';
 import type { StoredRevision } from '../../../model/stack/objects.ts';
-import { definitionOf, revisionOf, revisionsOf } from '../stacks/revisions.ts';
+import { definitionOf, revisionOf, revisionsOf } from '../../records/stacks/revisions.ts';
 import type { StateView } from '../../state/view.ts';
 import { describeSource, deployedDigest } from './core/source.ts';
 

@@ -10,7 +10,7 @@ import { type FrameworkEvent, SUBSCRIBE_METHOD } from '../../../model/frameworks
 import { SCHEDULING_LEVEL } from '../../../model/workload/level.ts';
 import type { RaftMember } from '../../../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../../rpc/types.ts';
-import type { LeaderForwarder } from '../../leader-forwarder.ts';
+import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';
 import { requireLevel } from '../../state/feature-levels.ts';
 import { leaderChanged, type Subscription } from './leader.ts';
 import { subscribe } from './subscribe.ts';

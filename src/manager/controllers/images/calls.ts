@@ -6,7 +6,7 @@ import { parseLocateRequest, parseRegistration, parseReport } from '../../../mod
 import type { PeerIdentity, RpcContext, RpcHandlers } from '../../../rpc/types.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
-import type { LeaderForwarder } from '../../leader-forwarder.ts';
+import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';
 import { holderChanges, inspectImage, locateImage, registration, released } from './records.ts';
 
 export interface ImageCallDependencies {

@@ -4,7 +4,7 @@
  * dependency, fails only at the deadline, or when that dependency has failed.
  */
 import { isNodeUp, type Service, type Task } from '../../../model/objects.ts';
-import { isJob } from '../../../model/placement/service-mode.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
@@ -17,7 +17,7 @@ import { byCreation, slotKey } from '../../planning/orchestrator/slots.ts';
 import { runsOnce } from '../../state/dependency-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
-import { revisionOf, servicesOf } from './revisions.ts';
+import { revisionOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { awaitsPromotion } from '../../../model/canary/status.ts';
 
 /** Tasks of one slot that end by themselves before the service counts as crash-looping. */

@@ -2,7 +2,7 @@
 import { createHmac } from 'node:crypto';
 import { assertDefined } from '../../../base/assert.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { isJob } from '../../../model/placement/service-mode.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { ObjectChange, StackTarget } from '../../../model/stack/api.ts';
 import { keepsRunning } from '../../../model/task-state.ts';
@@ -13,7 +13,7 @@ import { unresolveSpec } from '../../../stacks/plan/resolve.ts';
 import { restartedAfter } from '../../planning/dependencies/restarts.ts';
 import type { StateView } from '../../state/view.ts';
 import { dirtyCheck } from '../../planning/update/dirty.ts';
-import { deployedSettings, namedSpec } from './snapshot.ts';
+import { deployedSettings, namedSpec } from '../../records/stacks/snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
 import { awaitsPromotion, isCanary } from '../../../model/canary/status.ts';
 

@@ -21,7 +21,7 @@ import { undeployable } from '../../../stacks/plan/diff.ts';
 import { type StackFile, unusedFiles } from '../../../stacks/plan/file-versions.ts';
 import { type DeploymentPlan, planDeployment } from '../../../stacks/plan/plan.ts';
 import { rejectionError } from '../../calls/commit.ts';
-import { credentialActions } from '../../api/credentials.ts';
+import { credentialActions } from '../../calls/credentials.ts';
 import { requireNoCycle } from '../../admission/service-conflicts.ts';
 import { withUpdater } from '../../admission/spec-checks.ts';
 import { cancelRemovals } from '../../planning/dependencies/networks.ts';
@@ -40,7 +40,7 @@ import {
   revisionOf,
   revisionsOf,
   servicesOf,
-} from './revisions.ts';
+} from '../../records/stacks/revisions.ts';
 import {
   differingServices,
   objectsOf,
@@ -48,7 +48,7 @@ import {
   packageRevisionNumber,
   type StackSnapshot,
   takeSnapshot,
-} from './snapshot.ts';
+} from '../../records/stacks/snapshot.ts';
 import { removal, serviceOf } from '../../calls/service-specs.ts';
 
 export interface DeploymentContext {

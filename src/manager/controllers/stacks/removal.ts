@@ -7,8 +7,8 @@ import { deferRemoval, networksOfDependants } from '../../planning/dependencies/
 import type { Action } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { serviceRemoval } from './changes.ts';
-import { deleteRevisions, retainPayload, revisionsOf } from './revisions.ts';
-import { objectsOf } from './snapshot.ts';
+import { deleteRevisions, retainPayload, revisionsOf } from '../../records/stacks/revisions.ts';
+import { objectsOf } from '../../records/stacks/snapshot.ts';
 import { routeFileIds } from '../../../model/routes/files.ts';
 import { removal } from '../../calls/service-specs.ts';
 

@@ -15,7 +15,7 @@ import { atomicVerdict } from './atomic.ts';
 import { stackAction } from './deployment.ts';
 import { deploy } from './methods.ts';
 import { forgetStack } from './removal.ts';
-import { objectsByStack } from './snapshot.ts';
+import { objectsByStack } from '../../records/stacks/snapshot.ts';
 import { collectChunks, commitWhole } from './staging.ts';
 import { isAbandoned } from './views.ts';
 import { withOwnAudit } from '../../records/audit/changes.ts';

@@ -5,13 +5,19 @@ import { withoutAutoUpdates } from '../../../model/follow/auto-update.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import type { ObjectChange, RevisionSummary, StackChanges, StackView } from '../../../model/stack/api.ts';
 import type { Stack, StackRevision, StoredRevision } from '../../../model/stack/objects.ts';
-import { withheld } from '../../../model/workload/payloads.ts';
+import { withheld } from '../../../model/payloads.ts';
 import { serviceFields } from '../../../stacks/plan/fields.ts';
 import { sourceOf } from '../follow/source-view.ts';
 import type { Outcome } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { findRevision } from './deployment.ts';
-import { definitionOf, packageOf, revisionOf, revisionsOf, servicesOf } from './revisions.ts';
+import {
+  definitionOf,
+  packageOf,
+  revisionOf,
+  revisionsOf,
+  servicesOf,
+} from '../../records/stacks/revisions.ts';
 import {
   deployedServices,
   differingServices,
@@ -22,7 +28,7 @@ import {
   objectsByStack,
   packageRevisionNumber,
   type StackObjects,
-} from './snapshot.ts';
+} from '../../records/stacks/snapshot.ts';
 
 /** Whether the stack's objects were all removed by other commands, such as `docker stack rm`. */
 export function isAbandoned(

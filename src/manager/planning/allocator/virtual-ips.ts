@@ -9,7 +9,7 @@ import { isNamesOnly } from '../../../model/network/names-only.ts';
 import { isInMesh } from './connected-services.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
 import type { NetworkPool } from './network-pools.ts';
-import { isExternal } from '../../../model/workload/selector.ts';
+import { isExternal } from '../../../model/network/selector.ts';
 
 /** The VIPs that a service keeps, and the networks on which it needs a new one. */
 export interface VirtualIpNeed {

@@ -1,7 +1,7 @@
 /** Decides whether one service, by its own tasks and update, meets the condition of a dependency. */
 import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { isGlobal, isJob } from '../../../model/placement/service-mode.ts';
+import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { DependencyCondition } from '../../../model/stack/dependencies.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
 import { isActive, isReleased, isTerminalState, isUp } from '../../../model/task-state.ts';
@@ -12,7 +12,7 @@ import { byCreation, slotKey } from '../orchestrator/slots.ts';
 import type { StateView } from '../../state/view.ts';
 import { dirtyCheck } from '../update/dirty.ts';
 import { stableService } from '../../../model/canary/status.ts';
-import { isExternal } from '../../../model/workload/selector.ts';
+import { isExternal } from '../../../model/network/selector.ts';
 import { selectedServices, selectedTasks } from '../../state/selector-index.ts';
 
 export type Readiness =

@@ -1,7 +1,7 @@
 /** Restarts a service after an update of a dependency that has `restart`. */
 import { hash } from 'node:crypto';
 import type { Service } from '../../../model/objects.ts';
-import { isJob } from '../../../model/placement/service-mode.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import { type DependencyStatus, withDependencyStatus } from '../../../model/status/dependency-status.ts';
 import { taskEndpoint } from '../../../model/task-currency.ts';

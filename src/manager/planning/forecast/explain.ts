@@ -17,7 +17,7 @@ import type { TaskId } from '../../../model/ids.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { resourceClaim } from '../../../model/placement/resource-claims.ts';
-import { isGlobal, isJob } from '../../../model/placement/service-mode.ts';
+import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import { holdsPlace, isDesired } from '../../../model/task-state.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
 import { withHeldUpdate } from '../../../model/status/dependency-conditions.ts';
@@ -41,7 +41,7 @@ import { sharerIndex } from '../../state/sharer-index.ts';
 import { taskEndpointSpec } from '../../../model/routes/task-ports.ts';
 import { spreadKeysOf } from '../../../model/placement/requirements.ts';
 import { pendingCause } from '../../../model/status/task-origin.ts';
-import { preemptedText } from '../../../model/workload/priority.ts';
+import { preemptedText } from '../../../model/placement/priority.ts';
 import { victimsFor } from '../preemption/preempt.ts';
 
 /** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for the next task. */

@@ -7,7 +7,7 @@ import type { Random } from '../../../base/random.ts';
 import type { Forecast, ForecastMove, ForecastShortage } from '../../../model/forecast.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { hasEnded, isActive } from '../../../model/task-state.ts';
 import { slotKey, slotsOf, canarySlotsOf } from '../orchestrator/slots.ts';
 import { drainHold } from '../replacement/budgets.ts';
@@ -16,7 +16,7 @@ import type { Action, Refusal } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import { settle } from './settle.ts';
 import { isCanary } from '../../../model/canary/status.ts';
-import { type Preemptor, preemptedText } from '../../../model/workload/priority.ts';
+import { type Preemptor, preemptedText } from '../../../model/placement/priority.ts';
 
 /** A store that can apply actions tentatively and roll them back. */
 export interface DraftStore extends StateView {

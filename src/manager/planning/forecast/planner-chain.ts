@@ -3,7 +3,7 @@ import { planVolumeOrigins } from '../../admission/volume-origins.ts';
 import { planAllocation, planAttachments } from '../allocator/allocator.ts';
 import { planNetworkRemoval } from '../dependencies/networks.ts';
 import { planDependencies } from '../dependencies/planner.ts';
-import { planLaunches } from '../../controllers/frameworks/core/planner.ts';
+import { planLaunches } from '../orchestrator/launches.ts';
 import { planEnforcement } from '../orchestrator/constraint-enforcer.ts';
 import { planGlobal } from '../orchestrator/global.ts';
 import { planJobs } from '../orchestrator/jobs.ts';

@@ -1,7 +1,7 @@
 /** What a command says when its change can stop tasks that nothing replaces. Cheap enough for every call, unlike a forecast. */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { leaderlessWarning } from '../../../model/workload/fence-warnings.ts';
 import { nodeMismatch } from '../orchestrator/constraint-enforcer.ts';

@@ -15,7 +15,7 @@ import {
   takeClaim,
   type AvailableResources,
 } from '../../../model/placement/resource-claims.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { NODE_CHANGED } from '../../../model/status/texts.ts';
 import { holdsPlace, isActive } from '../../../model/task-state.ts';
 import { displaceTasks, type Replacement, stopTask } from '../replacement/replace.ts';
@@ -23,7 +23,7 @@ import { clusterLevel } from '../../state/feature-levels.ts';
 import { nodesOf, type Plan, type PlanContext } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { requiredConstraints } from '../../../model/placement/requirements.ts';
-import { evictingTaint, taintText } from '../../../model/workload/taints.ts';
+import { evictingTaint, taintText } from '../../../model/placement/taints.ts';
 import { stayingTasks } from './lost-runtime.ts';
 import { finishPlan, newPlanBuilder } from './plan-builder.ts';
 

@@ -18,7 +18,7 @@ import { removeAllTasks } from './replicated.ts';
 import { restartCause, superviseSlot } from './restart.ts';
 import { isOccupied, slotsOf, type Slot } from './slots.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
-import { barringTaint, evictingTaint, matchesExclusive } from '../../../model/workload/taints.ts';
+import { barringTaint, evictingTaint, matchesExclusive } from '../../../model/placement/taints.ts';
 import { taintIndex } from '../../state/taint-index.ts';
 import { placementCheck } from '../../../model/placement/requirements.ts';
 

@@ -6,7 +6,7 @@
  */
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { isUp } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';
 import { isExclusive } from '../replacement/claims.ts';

@@ -6,7 +6,7 @@
  */
 import type { NodeId } from '../../../model/ids.ts';
 import type { Service, Task, UpdateStatus } from '../../../model/objects.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { isActive, isUp, mayHaveStarted, taskStateRank } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import { isCanary } from '../../../model/canary/status.ts';

@@ -7,7 +7,7 @@
  * 3. Nothing but the store is remembered between plans.
  */
 import type { Task } from '../../../model/objects.ts';
-import { priorityOf } from '../../../model/workload/priority.ts';
+import { priorityOf } from '../../../model/placement/priority.ts';
 import { type BudgetLedger, newLedger, newPlanBuilder } from '../orchestrator/plan-builder.ts';
 import { displaceTasks, type Replacement } from '../replacement/replace.ts';
 import type { NodeInfo } from '../scheduler/node-info.ts';

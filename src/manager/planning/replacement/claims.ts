@@ -6,7 +6,7 @@
  */
 import type { Service, Task } from '../../../model/objects.ts';
 import { writtenSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
-import { isGlobal, isJob } from '../../../model/placement/service-mode.ts';
+import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { NODE_REMOVED_MESSAGE } from '../../../model/status/texts.ts';
 import { holdsPlace, isDesired, isStopped, mayHaveStarted } from '../../../model/task-state.ts';

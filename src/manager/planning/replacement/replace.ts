@@ -5,7 +5,7 @@
 import { isCanary } from '../../../model/canary/status.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { localVolumeSources, writtenVolumes } from '../../../model/placement/local-volumes.ts';
-import { isJob } from '../../../model/placement/service-mode.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
 import { compareTaskStates, hasEnded, isDesired } from '../../../model/task-state.ts';
 import { overlapObstacle } from '../../../model/workload/exclusivity.ts';

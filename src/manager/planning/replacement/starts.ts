@@ -5,7 +5,7 @@
 import { STOP_WAIT_MS } from '../../../model/defaults.ts';
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
 import { sharesLocalVolume } from '../../../model/placement/local-volumes.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { drainingOf, taskDraining } from '../../../model/routes/task-ports.ts';
 import { isHeldBack, isReleased, mayHaveStarted } from '../../../model/task-state.ts';
 import { hasLimits } from '../../../model/workload/rollout-limits.ts';

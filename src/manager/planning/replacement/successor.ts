@@ -1,6 +1,6 @@
 /** What a successor inherits from the task that it replaces, and what it waits for. */
 import type { Service, Task } from '../../../model/objects.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import type { OriginReason } from '../../../model/status/task-origin.ts';
 import { isLive, isUp } from '../../../model/task-state.ts';

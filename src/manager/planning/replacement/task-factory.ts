@@ -5,7 +5,7 @@ import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependenc
 import type { TaskOrigin } from '../../../model/status/task-origin.ts';
 import { AWAITS_DEPENDENCIES_MESSAGE } from '../../../model/status/texts.ts';
 import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
-import { isJob } from '../../../model/placement/service-mode.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';
 import type { PlanContext } from '../../state/planner.ts';

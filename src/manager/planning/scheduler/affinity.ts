@@ -11,7 +11,7 @@ import { spreadValue } from '../../../model/placement/constraint.ts';
 import type { ServiceId } from '../../../model/ids.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { AffinityTerm } from '../../../model/spec.ts';
-import type { Taint } from '../../../model/workload/taints.ts';
+import type { Taint } from '../../../model/placement/taints.ts';
 import { tasksOf, type NodeInfo } from './node-info.ts';
 
 /** The cluster state that affinity terms are evaluated against. */

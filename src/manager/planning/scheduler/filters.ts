@@ -20,13 +20,13 @@ import type { PreparedTerm } from './affinity.ts';
 import type { PreparedLimit } from './limits.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
 import { enforcementProblem } from '../../../model/network/policy-members.ts';
-import { isRequired, type NetworkPolicy } from '../../../model/workload/network-policy.ts';
+import { isRequired, type NetworkPolicy } from '../../../model/network/network-policy.ts';
 import { SHARING_LEVEL } from '../../../model/placement/sharing.ts';
 import { ROUTES_LEVEL } from '../../../model/routes/route.ts';
 import { unpublishedPorts } from '../../../model/routes/task-ports.ts';
 import { requiredConstraints } from '../../../model/placement/requirements.ts';
 import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
-import { barringTaint, matchesExclusive, type Taint, taintText } from '../../../model/workload/taints.ts';
+import { barringTaint, matchesExclusive, type Taint, taintText } from '../../../model/placement/taints.ts';
 
 /** Whether a node passes a filter, for the task that the check was prepared for. */
 export type NodeCheck = (info: NodeInfo) => boolean;

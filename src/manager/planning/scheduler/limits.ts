@@ -8,7 +8,7 @@
 import { tally } from '../../../base/tally.ts';
 import type { Task } from '../../../model/objects.ts';
 import { spreadValue } from '../../../model/placement/constraint.ts';
-import type { ReplicaLimit, SpreadLimit } from '../../../model/workload/spread.ts';
+import type { ReplicaLimit, SpreadLimit } from '../../../model/placement/spread.ts';
 import type { SchedulingContext } from './affinity.ts';
 import { type NodeInfo, tasksOf } from './node-info.ts';
 

@@ -1,7 +1,7 @@
 /** Prepares the filters and preferences of a group of tasks once, to evaluate them for many nodes. */
 import type { Task } from '../../../model/objects.ts';
 import { unschedulableText } from '../../../model/status/texts.ts';
-import { untolerated } from '../../../model/workload/taints.ts';
+import { untolerated } from '../../../model/placement/taints.ts';
 import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
 import {
   classFilters,

@@ -1,6 +1,6 @@
 /** The priorities in use, so that a plan need not visit the services to learn that all are equal. */
 import { tally } from '../../../base/tally.ts';
-import { priorityOf } from '../../../model/workload/priority.ts';
+import { priorityOf } from '../../../model/placement/priority.ts';
 import type { Change } from '../../state/actions.ts';
 import type { Follower, StateView } from '../../state/view.ts';
 

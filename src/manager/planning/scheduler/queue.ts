@@ -2,7 +2,7 @@
 import type { ServiceId } from '../../../model/ids.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
-import { priorityOf } from '../../../model/workload/priority.ts';
+import { priorityOf } from '../../../model/placement/priority.ts';
 import { priorityIndex } from './priority-index.ts';
 import { groupSpec, sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';

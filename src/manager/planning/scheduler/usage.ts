@@ -11,8 +11,8 @@ import { containersOf } from '../../../model/pod.ts';
 import type { PlacementStrategy } from '../../../model/spec.ts';
 import { hasFailed, holdsPlace, isDesired } from '../../../model/task-state.ts';
 import { isNewerTemplate } from '../../../model/workload/level.ts';
-import { isRequired } from '../../../model/workload/network-policy.ts';
-import type { Taint } from '../../../model/workload/taints.ts';
+import { isRequired } from '../../../model/network/network-policy.ts';
+import type { Taint } from '../../../model/placement/taints.ts';
 import type { Change } from '../../state/actions.ts';
 import type { Follower, StateView } from '../../state/view.ts';
 import {

@@ -26,7 +26,7 @@ import {
   type Task,
   type VolumeLocation,
 } from '../../../model/objects.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { holdsPlace, isTerminalState } from '../../../model/task-state.ts';
 import type { StateView } from '../../state/view.ts';
 import { requiredOf } from './filters.ts';

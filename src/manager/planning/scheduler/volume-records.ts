@@ -43,7 +43,7 @@ import {
 } from './volume-data.ts';
 import { currentHolder, existingVolumes, reportsVolume, volumeIndex } from '../../state/volume-index.ts';
 import { constraintsHold } from '../../../model/placement/constraint.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { waitingTasks } from '../../state/waiting-tasks.ts';
 import { requiredOf } from './filters.ts';
 

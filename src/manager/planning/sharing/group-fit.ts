@@ -9,7 +9,7 @@ import type { TaskId } from '../../../model/ids.ts';
 import type { Task } from '../../../model/objects.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import { claimFits, resourceClaim, takeClaim } from '../../../model/placement/resource-claims.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { filterPhrases, unschedulableText } from '../../../model/status/texts.ts';

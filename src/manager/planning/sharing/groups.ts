@@ -6,7 +6,7 @@
  */
 import type { ServiceId } from '../../../model/ids.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { needsRunning, providerNames } from '../../../model/placement/sharing.ts';
 import { isDesired, isHeldBack, isLive, keepsRunning } from '../../../model/task-state.ts';
 import { byCreation, isOccupied, slotsOf } from '../orchestrator/slots.ts';

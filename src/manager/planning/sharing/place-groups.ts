@@ -7,7 +7,7 @@
  *   because its node is paused or restarting, nor while a budget holds it on a drained node.
  */
 import type { Task } from '../../../model/objects.ts';
-import { isJob } from '../../../model/placement/service-mode.ts';
+import { isJob } from '../../../model/workload/service-mode.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import { AWAITS_PLACE_MESSAGE, AWAITS_PROVIDER_MESSAGE } from '../../../model/status/texts.ts';
 import { holdsPlace, isLive } from '../../../model/task-state.ts';

@@ -4,7 +4,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { awaitsPromotion, canaryCount, stableService } from '../../../model/canary/status.ts';
 import type { Service, UpdateStatus } from '../../../model/objects.ts';
-import { isScaling } from '../../../model/placement/service-mode.ts';
+import { isScaling } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec, TaskSpec } from '../../../model/spec.ts';
 import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { taskEndpoint } from '../../../model/task-currency.ts';

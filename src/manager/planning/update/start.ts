@@ -9,7 +9,7 @@ import { keepScaledReplicas } from '../../../model/autoscale.ts';
 import { withRejectedDigest } from '../../../model/follow/auto-update.ts';
 import { joinTimes } from '../../../model/network/name-claims.ts';
 import type { Service } from '../../../model/objects.ts';
-import { isJob, isScaling } from '../../../model/placement/service-mode.ts';
+import { isJob, isScaling } from '../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { holdChange } from '../orchestrator/hold.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';

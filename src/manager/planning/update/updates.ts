@@ -14,7 +14,7 @@
 import { isRollback, type Service, type Task, type UpdateStatus } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { isActive } from '../../../model/task-state.ts';
 import { isDue, laterThan } from '../orchestrator/deadline.ts';
 import {

@@ -9,7 +9,7 @@ import { deliverySchema } from '../../../model/validation/audit.ts';
 import type { PeerIdentity, RpcHandlers } from '../../../rpc/types.ts';
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
-import type { LeaderForwarder } from '../../leader-forwarder.ts';
+import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';
 import type { Action } from '../../state/actions.ts';
 import { isAuditing, nodeName } from './changes.ts';
 import { recordAction } from './records.ts';

@@ -5,7 +5,7 @@ import { type ClusterNode, STACK_LABEL, type Tables, type Task } from '../../../
 import type { FieldChange } from '../../../model/stack/api.ts';
 import { hasFailed, keepsRunning } from '../../../model/task-state.ts';
 import { changedFields, serviceFields } from '../../../stacks/plan/fields.ts';
-import { namedSpec } from '../../controllers/stacks/snapshot.ts';
+import { namedSpec } from '../stacks/snapshot.ts';
 import type { StateView } from '../../state/view.ts';
 
 type Kind = ChangedObject['kind'];

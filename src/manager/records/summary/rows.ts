@@ -19,7 +19,7 @@ import { matchesFilter, taskSummary } from '../../../model/summary/task.ts';
 import type { RaftStatus } from '../../../raft/types.ts';
 import { type CallerScope, isRestricted } from '../../access/caller-scope.ts';
 import { shownWarnings } from '../../access/shown.ts';
-import { nodeView } from '../../api/node-view.ts';
+import { nodeView } from '../../calls/views/nodes.ts';
 import type { StateView } from '../../state/view.ts';
 import { healthViewOf } from '../../calls/views/services.ts';
 

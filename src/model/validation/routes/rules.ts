@@ -3,7 +3,7 @@ import { escapeValue } from '../../../base/control-characters.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
 import { parseIpAddress, parseIpPrefix } from '../../network/ip-address.ts';
 import { parseConstraint } from '../../placement/constraint.ts';
-import { isJob } from '../../placement/service-mode.ts';
+import { isJob } from '../../workload/service-mode.ts';
 import { networkProvider } from '../../placement/sharing.ts';
 import { ADDRESS_RANGES_MAX, DIRECTORY_ROOTS_LENGTH_MAX, SERVICE_ROUTES_MAX } from '../../routes/limits.ts';
 import { ANY_HOST, isAddressHost, normalizeHost, normalizePath } from '../../routes/normalize.ts';

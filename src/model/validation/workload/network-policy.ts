@@ -8,7 +8,7 @@ import {
   POLICY_ENTRIES_MAX,
   type PolicyPeer,
   type PolicyRule,
-} from '../../workload/network-policy.ts';
+} from '../../network/network-policy.ts';
 import { checkDnsName } from '../names.ts';
 import type { Problems } from '../schema.ts';
 

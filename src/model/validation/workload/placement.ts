@@ -1,8 +1,8 @@
 /** Validation rules of taints, tolerations, limits by attribute and alternative constraints. */
 import { isLabelKey, parseConstraint, spreadKeyProblem } from '../../placement/constraint.ts';
 import type { Placement } from '../../spec.ts';
-import { nodeLimitKeys, PLACEMENT_LIMITS_MAX } from '../../workload/spread.ts';
-import { type Taint, TAINTS_MAX, type Toleration } from '../../workload/taints.ts';
+import { nodeLimitKeys, PLACEMENT_LIMITS_MAX } from '../../placement/spread.ts';
+import { type Taint, TAINTS_MAX, type Toleration } from '../../placement/taints.ts';
 import type { Problems } from '../schema.ts';
 
 const TAINT_VALUE = /^[\w./-]{0,253}$/;

@@ -1,10 +1,10 @@
 /** The schemas of the settings in `model/workload/`. */
 import * as z from 'zod';
-import type { NetworkPolicy, PolicyPeer, PolicyPort, PolicyRule } from '../../workload/network-policy.ts';
+import type { NetworkPolicy, PolicyPeer, PolicyPort, PolicyRule } from '../../network/network-policy.ts';
 import type { DisruptionBudget, IdentityConfig, RestartBackoff, TaskCount } from '../../workload/rollout.ts';
-import type { ExposedPort, Selector, SelectorPort } from '../../workload/selector.ts';
-import type { ReplicaLimit, SpreadLimit } from '../../workload/spread.ts';
-import type { Taint, Toleration } from '../../workload/taints.ts';
+import type { ExposedPort, Selector, SelectorPort } from '../../network/selector.ts';
+import type { ReplicaLimit, SpreadLimit } from '../../placement/spread.ts';
+import type { Taint, Toleration } from '../../placement/taints.ts';
 import { integer, list, nonEmptyText, number, object, record, text } from '../schema.ts';
 
 const port = integer(1, 65_535);

@@ -3,7 +3,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import { defaultContainerSpec } from '../../defaults.ts';
 import { formatIpAddress, parseIpAddress } from '../../network/ip-address.ts';
 import type { ContainerSpec, ServiceSpec } from '../../spec.ts';
-import type { Selector } from '../../workload/selector.ts';
+import type { Selector } from '../../network/selector.ts';
 import { checkDnsLabel, checkLabels } from '../names.ts';
 import type { Problems } from '../schema.ts';
 

@@ -4,8 +4,8 @@ import {
   type NetworkPolicy,
   type PolicyPeer,
   type PolicyRule,
-} from '../../../model/workload/network-policy.ts';
-import { isRange, policyPortText } from '../../../model/workload/policy-syntax.ts';
+} from '../../../model/network/network-policy.ts';
+import { isRange, policyPortText } from '../../../model/network/policy-syntax.ts';
 import { type Keys, section } from './values.ts';
 
 /** `keyOf` returns a service's key in the file; undefined for one that the file lacks. */

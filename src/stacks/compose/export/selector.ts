@@ -6,8 +6,8 @@ import {
   parseSelectorLabels,
   selectorLabelsText,
   selectorPortText,
-} from '../../../model/workload/port-syntax.ts';
-import type { Selector } from '../../../model/workload/selector.ts';
+} from '../../../model/network/port-syntax.ts';
+import type { Selector } from '../../../model/network/selector.ts';
 import { type Keys, section, some } from './values.ts';
 
 export function selectorKeys({ selector, endpoint }: ServiceSpec): Keys {

@@ -1,7 +1,7 @@
 /** Reads a service's low-level container settings: devices, privileges, namespaces and swap. */
 import { didYouMean } from '../../../base/nearest-name.ts';
 import { decodeText } from '../../../base/text-file.ts';
-import { isPullPolicy, PULL_POLICIES } from '../../../model/placement/pull-policy.ts';
+import { isPullPolicy, PULL_POLICIES } from '../../../model/workload/pull-policy.ts';
 import type {
   ContainerSpec,
   DeviceMapping,

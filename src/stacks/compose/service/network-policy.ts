@@ -5,8 +5,8 @@ import {
   type NetworkPolicy,
   type PolicyPeer,
   type PolicyRule,
-} from '../../../model/workload/network-policy.ts';
-import { asRange, isRange, parsePolicyPort } from '../../../model/workload/policy-syntax.ts';
+} from '../../../model/network/network-policy.ts';
+import { asRange, isRange, parsePolicyPort } from '../../../model/network/policy-syntax.ts';
 import type { LoadContext } from '../load-context.ts';
 import {
   bool,

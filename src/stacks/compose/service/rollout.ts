@@ -24,7 +24,7 @@ import {
 } from '../yaml/reader.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { PRIORITY_MIN } from '../../../model/workload/priority.ts';
+import { PRIORITY_MIN } from '../../../model/placement/priority.ts';
 
 export function taskCount(node: YamlNode, path: string): TaskCount {
   const count = parseTaskCount(text(node, path));

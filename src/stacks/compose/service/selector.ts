@@ -6,7 +6,7 @@ import {
   parseSelectorLabels,
   parseSelectorPort,
   selectorLabelsText,
-} from '../../../model/workload/port-syntax.ts';
+} from '../../../model/network/port-syntax.ts';
 import {
   frontPorts,
   isOpenToIngress,
@@ -14,8 +14,8 @@ import {
   resolveTarget,
   selectorPortOf,
   selectsSpec,
-} from '../../../model/workload/selection.ts';
-import { type ExposedPort, isExternal, type Selector } from '../../../model/workload/selector.ts';
+} from '../../../model/network/selection.ts';
+import { type ExposedPort, isExternal, type Selector } from '../../../model/network/selector.ts';
 import { composeError } from '../compose-error.ts';
 import type { LoadContext } from '../load-context.ts';
 import {

@@ -5,7 +5,7 @@
 import { ok, refuse, type Result } from '../../../base/result.ts';
 import { didYouMean } from '../../../base/nearest-name.ts';
 import { predefinedNetwork } from '../../../model/network/predefined-networks.ts';
-import { isGlobal } from '../../../model/placement/service-mode.ts';
+import { isGlobal } from '../../../model/workload/service-mode.ts';
 import {
   needsRunning,
   networkOwner,

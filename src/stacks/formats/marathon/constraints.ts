@@ -5,8 +5,8 @@ import { defaultPlacement } from '../../../model/defaults.ts';
 import { isLabelKey } from '../../../model/placement/constraint.ts';
 import { compilePattern, MATCH_CASE } from '../../../model/placement/pattern.ts';
 import type { AffinityTerm, Placement } from '../../../model/spec.ts';
-import type { ReplicaLimit, SpreadLimit } from '../../../model/workload/spread.ts';
-import type { Toleration } from '../../../model/workload/taints.ts';
+import type { ReplicaLimit, SpreadLimit } from '../../../model/placement/spread.ts';
+import type { Toleration } from '../../../model/placement/taints.ts';
 import type { Field } from '../field.ts';
 import { nonEmpty } from './values.ts';
 

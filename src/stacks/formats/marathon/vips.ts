@@ -2,7 +2,7 @@
 import { defaultServiceSpec, defaultTaskSpec } from '../../../model/defaults.ts';
 import { parseIpAddress } from '../../../model/network/ip-address.ts';
 import type { Labels } from '../../../model/spec.ts';
-import type { ExposedPort, SelectorPort } from '../../../model/workload/selector.ts';
+import type { ExposedPort, SelectorPort } from '../../../model/network/selector.ts';
 import type { Field } from '../field.ts';
 import type { StackBuilder } from '../stack-builder.ts';
 import { dnsNames, fittedKey } from './names.ts';

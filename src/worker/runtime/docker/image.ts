@@ -12,7 +12,7 @@ import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import { type DistributionInfo, type ImageInfo, imageOrigin } from '../../../model/image-origin.ts';
 import { registryOf, repositoryOf } from '../../../model/image-reference.ts';
 import type { Task } from '../../../model/objects.ts';
-import { pullPeriodMs } from '../../../model/placement/pull-policy.ts';
+import { pullPeriodMs } from '../../../model/workload/pull-policy.ts';
 import type { DockerEngine } from './engine.ts';
 import { engineText, pullError, statusOf } from './errors.ts';
 import { throttleProgress, PullProgress } from '../pull-progress.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { diagnose, type LocalHost } from '../../../../src/host/doctor/diagnose.ts';
-import { translateLeaderError } from '../../../../src/manager/cluster/membership/errors.ts';
+import { translateLeaderError } from '../../../../src/manager/calls/forwarding/errors.ts';
 import type { ApiClient } from '../../../../src/model/api.ts';
 import type { Check } from '../../../../src/model/doctor.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';

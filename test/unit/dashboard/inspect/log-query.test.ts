@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import { queryLogs } from '../../../../src/manager/log-query.ts';
+import { queryLogs } from '../../../../src/manager/api/streams/log-query.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../../src/model/api.ts';
 import { readServiceLogsParams } from '../../../../src/model/validation/task-io-schema.ts';
-import { plainLogText } from '../../../../src/model/workload/log-filter.ts';
+import { plainLogText } from '../../../../src/model/log-filter.ts';
 import { linesBatch } from './batches.ts';
 
 const { signal } = new AbortController();

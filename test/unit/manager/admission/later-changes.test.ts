@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ok } from '../../../../src/base/result.ts';
-import type { Repositories } from '../../../../src/manager/controllers/follow/repositories.ts';
+import type { Repositories } from '../../../../src/manager/calls/repositories.ts';
 import { syncSource } from '../../../../src/manager/controllers/follow/sources.ts';
 import { type Caller, LOCAL_ADMIN, OWN_CALLER } from '../../../../src/model/access/caller.ts';
 import { target } from '../../../support/fixtures/stack-cluster.ts';

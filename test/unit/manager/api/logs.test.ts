@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import { NODE_RETRY_MS, serviceLogs } from '../../../../src/manager/api/logs.ts';
+import { NODE_RETRY_MS, serviceLogs } from '../../../../src/manager/api/streams/logs.ts';
 import type { ChangeListener } from '../../../../src/manager/state/state-machine.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../../src/model/api.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';

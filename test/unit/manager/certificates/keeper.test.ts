@@ -7,14 +7,14 @@ import { refuse } from '../../../../src/base/result.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { certificateMetrics } from '../../../../src/manager/controllers/certificates/core/metrics.ts';
 import { DAY_MS, type OrderError } from '../../../../src/manager/controllers/certificates/core/orders.ts';
-import { readKeyedChain } from '../../../../src/manager/controllers/certificates/core/pem.ts';
+import { readKeyedChain } from '../../../../src/manager/state/certificates/pem.ts';
 import { UNUSED_KEPT_MS } from '../../../../src/manager/controllers/certificates/core/plan.ts';
 import {
   acmeThumbprintOf,
   certificateRecordOf,
   certificateStatusOf,
   isPublicName,
-} from '../../../../src/manager/controllers/certificates/core/sources.ts';
+} from '../../../../src/manager/state/certificates/sources.ts';
 import {
   CertificateKeeper,
   ORDERS_AT_ONCE,

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { createPrivateKey, generateKeyPairSync } from 'node:crypto';
 import { describe, it } from 'node:test';
 import { createSecureContext } from 'node:tls';
-import { ownCertificate } from '../../../../src/manager/controllers/certificates/core/own.ts';
+import { ownCertificate } from '../../../../src/manager/state/certificates/own.ts';
 import {
   certificateIdOf,
   certificateRecordOf,
   certificateStatusOf,
-} from '../../../../src/manager/controllers/certificates/core/sources.ts';
+} from '../../../../src/manager/state/certificates/sources.ts';
 import type { SecretId } from '../../../../src/model/ids.ts';
 import { NEW_META } from '../../../../src/model/meta.ts';
 import { MemoryLog } from '../../../support/fixtures/manager.ts';

@@ -12,7 +12,7 @@ import {
 } from '../../../../src/manager/controllers/follow/core/auto-update.ts';
 import { Following } from '../../../../src/manager/controllers/follow/following.ts';
 import type { ImageQuery } from '../../../../src/manager/controllers/follow/image-lookup.ts';
-import type { Repositories } from '../../../../src/manager/controllers/follow/repositories.ts';
+import type { Repositories } from '../../../../src/manager/calls/repositories.ts';
 import { registration } from '../../../../src/manager/controllers/images/records.ts';
 import { inspectStack, stackHistory } from '../../../../src/manager/controllers/stacks/views.ts';
 import { automaticRollback } from '../../../../src/manager/planning/update/start.ts';

@@ -1,7 +1,7 @@
 /** Streams, launches, statuses and failovers of frameworks that behave. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { clusterMetrics } from '../../../../src/manager/cluster-metrics.ts';
+import { clusterMetrics } from '../../../../src/manager/api/cluster-metrics.ts';
 import {
   ENDED_TASKS_KEPT,
   FRAMEWORK_HEARTBEAT_MS,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { type ErrorCode, SwarmdError } from '../../../../src/base/errors.ts';
 import { FrameworkStreams } from '../../../../src/manager/controllers/frameworks/streams.ts';
-import type { LeaderForwarder } from '../../../../src/manager/leader-forwarder.ts';
+import type { LeaderForwarder } from '../../../../src/manager/calls/forwarding/leader-forwarder.ts';
 import { LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { bedOf, type FrameworkBed } from '../../../support/frameworks.ts';
 

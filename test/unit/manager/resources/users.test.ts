@@ -1,15 +1,15 @@
 /** `reference.list` and `volume.list`, for an admin and for a scoped caller. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { listReferences } from '../../../../src/manager/resources/references.ts';
-import { listVolumes } from '../../../../src/manager/resources/volumes.ts';
+import { listReferences } from '../../../../src/manager/api/references.ts';
+import { listVolumes } from '../../../../src/manager/api/volume-list.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { type Authority, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import type { NetworkId, NodeId } from '../../../../src/model/ids.ts';
 import { NEW_META, STACK_LABEL } from '../../../../src/model/meta.ts';
 import type { Service, TableName } from '../../../../src/model/objects.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
-import { LISTED_HOLDERS_MAX, LISTED_VOLUMES_MAX } from '../../../../src/model/workload/resource-api.ts';
+import { LISTED_HOLDERS_MAX, LISTED_VOLUMES_MAX } from '../../../../src/model/resource-api.ts';
 import {
   aNetwork,
   aNode,

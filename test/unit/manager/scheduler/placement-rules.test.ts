@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { defaultRebalanceConfig, defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { Placement, ServiceSpec } from '../../../../src/model/spec.ts';
-import type { Taint } from '../../../../src/model/workload/taints.ts';
+import type { Taint } from '../../../../src/model/placement/taints.ts';
 import { PlannedCluster } from '../../../support/fixtures/planned-cluster.ts';
 import { makeTaskSpec, NOW_MS } from '../../../support/fixtures/planner.ts';
 

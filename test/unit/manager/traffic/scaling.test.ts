@@ -6,7 +6,7 @@ import { ManualClock } from '../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
 import { Traffic } from '../../../../src/ingress/traffic/traffic.ts';
-import { Autoscaler } from '../../../../src/manager/controllers/autoscaler.ts';
+import { Autoscaler } from '../../../../src/manager/controllers/autoscaling/autoscaler.ts';
 import { TRAFFIC_INTERVAL_MS } from '../../../../src/manager/planning/orchestrator/autoscale.ts';
 import { TrafficSampler } from '../../../../src/manager/controllers/traffic/sampler.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';

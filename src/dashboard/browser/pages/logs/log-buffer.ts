@@ -1,6 +1,6 @@
 /** The newest lines of several tasks, merged in time order, in bounded memory. */
 import type { ServiceLogBatch } from '../../../../model/api.ts';
-import { plainLogText } from '../../../../model/workload/log-filter.ts';
+import { plainLogText } from '../../../../model/log-filter.ts';
 
 /** The most lines that a page keeps. */
 export const LOG_PAGE_LINES_MAX = 50_000;

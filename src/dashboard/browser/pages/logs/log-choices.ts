@@ -1,5 +1,5 @@
 /** What a person has chosen to see of a log, and the request and the command that follow from it. */
-import { LOG_SEARCH_LENGTH_MAX } from '../../../../model/workload/log-filter.ts';
+import { LOG_SEARCH_LENGTH_MAX } from '../../../../model/log-filter.ts';
 import { commandLine, shellWord } from '../../ui/command-line.ts';
 import { LOG_PAGE_LINES_MAX } from './log-buffer.ts';
 import type { LogQuery } from './log-reader.ts';

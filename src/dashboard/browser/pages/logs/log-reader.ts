@@ -5,7 +5,7 @@
 import { type ErrorCode, type SwarmdError, toSwarmdError } from '../../../../base/errors.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../../model/api.ts';
 import type { LogSelection } from '../../../../model/task-io.ts';
-import { LOG_REFS_MAX, type LogFilter, logMatcher } from '../../../../model/workload/log-filter.ts';
+import { LOG_REFS_MAX, type LogFilter, logMatcher } from '../../../../model/log-filter.ts';
 import { LogBuffer, type LogLines } from './log-buffer.ts';
 import { shortId } from '../../../../presentation/format.ts';
 

@@ -1,5 +1,5 @@
 /** Log lines as text: their times, their matches, and the rows that they take. */
-import { searchPattern } from '../../../../model/workload/log-filter.ts';
+import { searchPattern } from '../../../../model/log-filter.ts';
 import type { LogLine } from './log-buffer.ts';
 
 /** More highlights in one line would only slow the page down. */

@@ -1,6 +1,6 @@
 /** The controls above a log. They keep their values in the address. */
 import type { ComponentChildren, JSX } from 'preact';
-import { LOG_SEARCH_LENGTH_MAX } from '../../../../model/workload/log-filter.ts';
+import { LOG_SEARCH_LENGTH_MAX } from '../../../../model/log-filter.ts';
 import { setParameters } from '../../app/location.ts';
 import { inputText } from '../../ui/format.ts';
 import { LOG_RANGES, type LogChoices } from './log-choices.ts';

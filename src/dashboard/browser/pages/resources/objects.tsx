@@ -4,7 +4,7 @@ import { useMemo } from 'preact/hooks';
 import { isInScope } from '../../../../model/access/caller.ts';
 import { STACK_LABEL } from '../../../../model/meta.ts';
 import type { Config, Network, Secret } from '../../../../model/objects.ts';
-import type { ReferenceKind, References } from '../../../../model/workload/resource-api.ts';
+import type { ReferenceKind, References } from '../../../../model/resource-api.ts';
 import { useOnce } from '../../api/actions.ts';
 import { call } from '../../api/client.ts';
 import type { Query } from '../../api/query.ts';

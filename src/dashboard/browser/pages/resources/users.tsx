@@ -1,7 +1,7 @@
 /** The services that use a network, volume, config or secret. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { ReferenceKind, References } from '../../../../model/workload/resource-api.ts';
+import type { ReferenceKind, References } from '../../../../model/resource-api.ts';
 import { type Query, useQuery } from '../../api/query.ts';
 import { useServiceChanges } from './service-changes.ts';
 import { useCluster } from '../../app/cluster.ts';

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import type { ApiResult } from '../../../../model/api.ts';
 import type { NodeSummary } from '../../../../model/summary/api.ts';
-import type { VolumeView } from '../../../../model/workload/resource-api.ts';
+import type { VolumeView } from '../../../../model/resource-api.ts';
 import { type Query, useQuery, useTopic } from '../../api/query.ts';
 import { useServiceChanges } from './service-changes.ts';
 import { useCluster } from '../../app/cluster.ts';

@@ -5,7 +5,7 @@ import type { NodeExplanation } from '../../../../model/forecast.ts';
 import { Link } from '../../ui/links.tsx';
 import { Status } from '../../ui/status.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
-import { victimsText } from '../../../../model/workload/priority.ts';
+import { victimsText } from '../../../../model/placement/priority.ts';
 
 function Verdict(node: NodeExplanation): JSX.Element {
   const { refusals, victims, avoided, unmetWishes } = node;

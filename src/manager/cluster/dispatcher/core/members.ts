@@ -6,7 +6,7 @@
 import type { Service, Task } from '../../../../model/objects.ts';
 import type { AssignmentItem, SessionMessage } from '../../../../model/session/messages.ts';
 import { holdsPlace } from '../../../../model/task-state.ts';
-import { peerServices } from '../../../../model/workload/network-policy.ts';
+import { peerServices } from '../../../../model/network/network-policy.ts';
 import type { Change } from '../../../state/actions.ts';
 import type { Follower, StateView } from '../../../state/view.ts';
 

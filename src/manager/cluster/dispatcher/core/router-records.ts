@@ -5,11 +5,7 @@ import type { RoutedService, RouteRecord, RouterRecord } from '../../../../model
 import type { RouteConfig } from '../../../../model/routes/route.ts';
 import { routerDefaults } from '../../../../model/routes/settings.ts';
 import { hasRoutes } from '../../../../model/routes/task-ports.ts';
-import {
-  acmeThumbprintOf,
-  certificateIdOf,
-  usesAcme,
-} from '../../../controllers/certificates/core/sources.ts';
+import { acmeThumbprintOf, certificateIdOf, usesAcme } from '../../../state/certificates/sources.ts';
 import { routerConfigOf } from '../../../state/ingress-nodes.ts';
 import type { StateView } from '../../../state/view.ts';
 import { canaryWeightOf } from '../../../../model/canary/status.ts';

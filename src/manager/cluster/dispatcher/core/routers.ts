@@ -10,7 +10,7 @@ import type { NodeId } from '../../../../model/ids.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
 import { ROUTER_ID } from '../../../../model/routes/records.ts';
 import type { AssignmentItem } from '../../../../model/session/messages.ts';
-import { certificateRecordOf } from '../../../controllers/certificates/core/sources.ts';
+import { certificateRecordOf } from '../../../state/certificates/sources.ts';
 import type { Change } from '../../../state/actions.ts';
 import { routerCheck } from '../../../state/ingress-nodes.ts';
 import type { StateView } from '../../../state/view.ts';

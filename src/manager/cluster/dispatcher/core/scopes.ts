@@ -12,7 +12,7 @@ import { hasRoutes } from '../../../../model/routes/task-ports.ts';
 import type { AssignmentItem, PeerRecord, ServiceRecord } from '../../../../model/session/messages.ts';
 import type { PortConfig } from '../../../../model/spec.ts';
 import { SCHEDULING_LEVEL } from '../../../../model/workload/level.ts';
-import { peerServices } from '../../../../model/workload/network-policy.ts';
+import { peerServices } from '../../../../model/network/network-policy.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import { isEntryNode, servesPorts, servesRoutes } from '../../../state/ingress-nodes.ts';
 import { selectorsOfTask } from '../../../state/selector-index.ts';

@@ -10,8 +10,8 @@ import {
   isOpenToIngress,
   resolveTarget,
   selectorPortOf,
-} from '../../../../model/workload/selection.ts';
-import { isExternal, type SelectorPort } from '../../../../model/workload/selector.ts';
+} from '../../../../model/network/selection.ts';
+import { isExternal, type SelectorPort } from '../../../../model/network/selector.ts';
 import { selectorsOfTask } from '../../../state/selector-index.ts';
 import type { StateView } from '../../../state/view.ts';
 import { exposedPortsOf } from '../../../state/selected-ports.ts';

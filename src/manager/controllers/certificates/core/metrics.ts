@@ -1,7 +1,7 @@
 /** The metrics of certificates, by host. */
 import type { MetricValues, Sample } from '../../../../model/metrics.ts';
 import type { StateView } from '../../../state/view.ts';
-import { acmeConfigOf, certificateStatusOf, currentFailure } from './sources.ts';
+import { acmeConfigOf, certificateStatusOf, currentFailure } from '../../../state/certificates/sources.ts';
 
 export function certificateMetrics(view: StateView): MetricValues {
   const seen = new Set<string>();

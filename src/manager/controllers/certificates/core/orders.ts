@@ -12,8 +12,8 @@ import type {
   OrderFailure,
 } from '../../../../model/routes/certificate.ts';
 import type { AcmeConfig } from '../../../../model/routes/settings.ts';
-import type { KeyedChain } from './pem.ts';
-import { currentFailure, settingsDigest } from './sources.ts';
+import type { KeyedChain } from '../../../state/certificates/pem.ts';
+import { currentFailure, settingsDigest } from '../../../state/certificates/sources.ts';
 
 const MINUTE_MS = 60_000;
 export const DAY_MS = 86_400_000;

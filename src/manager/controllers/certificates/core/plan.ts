@@ -12,8 +12,8 @@ import type { HostCertificate, IssuedCertificate } from '../../../../model/route
 import type { StateView } from '../../../state/view.ts';
 import type { HostClaim } from './claims.ts';
 import { DAY_MS, type OrderOutcome, retryTime, withOutcome } from './orders.ts';
-import { ownCertificate } from './own.ts';
-import { acmeConfigOf, currentFailure, usesAcme } from './sources.ts';
+import { ownCertificate } from '../../../state/certificates/own.ts';
+import { acmeConfigOf, currentFailure, usesAcme } from '../../../state/certificates/sources.ts';
 
 /** How long what ACME has issued or refused is remembered after the host's last route is removed. */
 export const UNUSED_KEPT_MS = 30 * DAY_MS;

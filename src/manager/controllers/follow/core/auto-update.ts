@@ -11,7 +11,7 @@ import { registryOf, withoutDigest } from '../../../../model/image-reference.ts'
 import { clusterReference, shownName } from '../../../../model/images/reference.ts';
 import { type ClusterNode, type Service, STACK_LABEL } from '../../../../model/objects.ts';
 import { platformMatches } from '../../../../model/placement/platform.ts';
-import { isJob } from '../../../../model/placement/service-mode.ts';
+import { isJob } from '../../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import { runsOnce } from '../../../state/dependency-index.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';

@@ -6,7 +6,7 @@
 import type { Resources } from '../../../../model/frameworks/api.ts';
 import type { Task } from '../../../../model/objects.ts';
 import { isDesired } from '../../../../model/task-state.ts';
-import { barringTaint } from '../../../../model/workload/taints.ts';
+import { barringTaint } from '../../../../model/placement/taints.ts';
 import { clusterUsage } from '../../../planning/scheduler/usage.ts';
 import type { StateView } from '../../../state/view.ts';
 import { waitingTasks } from '../../../state/waiting-tasks.ts';

@@ -1,7 +1,7 @@
 /** The events of services: changes of the spec, updates and rollbacks, and runs of jobs. */
 import { counted, type EventCause, roughDuration } from '../../../../model/history/event.ts';
 import type { Service, Task } from '../../../../model/objects.ts';
-import { isJob } from '../../../../model/placement/service-mode.ts';
+import { isJob } from '../../../../model/workload/service-mode.ts';
 import { isTerminalState } from '../../../../model/task-state.ts';
 import { brief, deploymentCause, emit, type Entry, stackOf, type Subject } from './entry.ts';
 import { specChanges } from './spec-changes.ts';

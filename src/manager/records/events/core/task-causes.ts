@@ -2,7 +2,7 @@
 import { counted, type EventCause } from '../../../../model/history/event.ts';
 import { isRollback, type Service, type Task, type TaskStatus } from '../../../../model/objects.ts';
 import { constraintsHold } from '../../../../model/placement/constraint.ts';
-import { isGlobal, isJob } from '../../../../model/placement/service-mode.ts';
+import { isGlobal, isJob } from '../../../../model/workload/service-mode.ts';
 import { TASK_ORIGIN_LEVEL, type TaskOrigin } from '../../../../model/status/task-origin.ts';
 import { exitIn, isNodeChangedError, NODE_CHANGED } from '../../../../model/status/texts.ts';
 import { isUpToDate } from '../../../../model/task-currency.ts';
@@ -12,8 +12,8 @@ import { brief } from './entry.ts';
 import { downText, hostnameOf } from './nodes.ts';
 import { isCanary } from '../../../../model/canary/status.ts';
 import { requiredConstraints } from '../../../../model/placement/requirements.ts';
-import { evictingTaint, taintText } from '../../../../model/workload/taints.ts';
-import { preemptedText } from '../../../../model/workload/priority.ts';
+import { evictingTaint, taintText } from '../../../../model/placement/taints.ts';
+import { preemptedText } from '../../../../model/placement/priority.ts';
 
 /** The host name of a node, or the start of its id if it was removed. */
 export function nodeNameOf(view: StateView, id: string): string {

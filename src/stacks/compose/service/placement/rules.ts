@@ -1,6 +1,6 @@
 /** Reads the keys of `deploy.placement` for tolerations and limits by attribute. */
 import type { Placement } from '../../../../model/spec.ts';
-import { taintEffects } from '../../../../model/workload/taints.ts';
+import { taintEffects } from '../../../../model/placement/taints.ts';
 import { composeError } from '../../compose-error.ts';
 import {
   bool,

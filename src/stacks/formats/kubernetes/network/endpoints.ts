@@ -1,6 +1,6 @@
 /** Reads the Endpoints and EndpointSlices that give a Service without selector its addresses. */
 import { parseIpAddress } from '../../../../model/network/ip-address.ts';
-import type { SelectorPort } from '../../../../model/workload/selector.ts';
+import type { SelectorPort } from '../../../../model/network/selector.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest } from '../objects.ts';
 import { passOverAnnotations } from '../annotations.ts';

@@ -8,7 +8,7 @@ import {
   type PolicyPeer,
   type PolicyPort,
   type PolicyRule,
-} from '../../../../model/workload/network-policy.ts';
+} from '../../../../model/network/network-policy.ts';
 import type { Field } from '../../field.ts';
 import type { Manifest, Workload } from '../objects.ts';
 import { passOverAnnotations } from '../annotations.ts';

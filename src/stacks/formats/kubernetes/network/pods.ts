@@ -1,7 +1,7 @@
 /** Finds the workloads and namespaces that the selectors of Services, policies and Gateways select. */
 import { nearestName } from '../../../../base/nearest-name.ts';
 import type { Labels } from '../../../../model/spec.ts';
-import type { Selector } from '../../../../model/workload/selector.ts';
+import type { Selector } from '../../../../model/network/selector.ts';
 import type { Field } from '../../field.ts';
 import {
   matchesLabels,

@@ -3,7 +3,7 @@ import { parseIpPrefix } from '../../../../model/network/ip-address.ts';
 import { canonicalHostIp } from '../../../../model/network/port-addresses.ts';
 import { routerDefaults } from '../../../../model/routes/settings.ts';
 import type { PortConfig } from '../../../../model/spec.ts';
-import type { ExposedPort } from '../../../../model/workload/selector.ts';
+import type { ExposedPort } from '../../../../model/network/selector.ts';
 import type { Field } from '../../field.ts';
 import type { ClusterFacts } from '../../stack-builder.ts';
 import type { Workload } from '../objects.ts';

@@ -3,7 +3,7 @@ import { defaultServiceSpec, defaultTaskSpec } from '../../../../model/defaults.
 import { parseIpAddress } from '../../../../model/network/ip-address.ts';
 import type { RouteConfig } from '../../../../model/routes/route.ts';
 import type { PortConfig, PortProtocol, ServiceSpec } from '../../../../model/spec.ts';
-import type { Selector, SelectorPort } from '../../../../model/workload/selector.ts';
+import type { Selector, SelectorPort } from '../../../../model/network/selector.ts';
 import type { Field } from '../../field.ts';
 import type { StackBuilder } from '../../stack-builder.ts';
 import type { Manifest, Workload } from '../objects.ts';

@@ -2,8 +2,8 @@
 import { compact } from '../../../compose/yaml/reader.ts';
 import { defaultPlacement } from '../../../../model/defaults.ts';
 import type { Labels, Placement } from '../../../../model/spec.ts';
-import type { SpreadLimit } from '../../../../model/workload/spread.ts';
-import type { Toleration } from '../../../../model/workload/taints.ts';
+import type { SpreadLimit } from '../../../../model/placement/spread.ts';
+import type { Toleration } from '../../../../model/placement/taints.ts';
 import type { Field } from '../../field.ts';
 import { matchesLabels, readLabelSelector } from '../label-selector.ts';
 import {

@@ -1,0 +1,226 @@
+/** The API methods that issue, list and revoke tokens and client certificates. */
+import { hash as digestOf, X509Certificate } from 'node:crypto';
+import { SwarmdError } from '../../base/errors.ts';
+import { ACCESS_LEVEL, holderName, isOwnName } from '../../model/access/caller.ts';
+import {
+  CLIENT_UNIT,
+  type Identity,
+  type IdentityView,
+  LEGACY_CLIENT_UNIT,
+  SERVER_UNIT,
+} from '../../model/access/identity.ts';
+import type { ApiParams, ApiResult } from '../../model/api.ts';
+import { NEW_META } from '../../model/meta.ts';
+import { issueApiCertificate } from '../../pki/api-certificate.ts';
+import { rootDigest } from '../../pki/join-token.ts';
+import { commit } from '../calls/commit.ts';
+import type { ApiContext } from '../calls/context.ts';
+import { clusterLevel, requireLevel } from '../state/feature-levels.ts';
+import {
+  ALL_SERIALS,
+  checkedAuthority,
+  deletionOf,
+  isExpired,
+  newIdentity,
+  recordOf,
+  revocationId,
+  roomForIdentity,
+} from '../access/identity-records.ts';
+import { theCluster } from '../calls/lookup.ts';
+
+/** 100 years. */
+const TTL_MAX_MS = 36_500 * 86_400_000;
+
+export const identityMethods = {
+  'identity.create': createToken,
+  'identity.list': listIdentities,
+  'identity.remove': removeIdentities,
+  'identity.revoke-legacy': revokeLegacy,
+  'cluster.certificate': issueCertificate,
+};
+
+async function createToken(
+  context: ApiContext,
+  params: ApiParams<'identity.create'>,
+  signal: AbortSignal,
+): Promise<ApiResult<'identity.create'>> {
+  const { view } = context;
+  const { name, ttlMs } = params;
+  const nowMs = context.nowMs();
+  requireLevel(view, ACCESS_LEVEL, 'a token');
+  checkName(name);
+  checkTtl(ttlMs);
+  const authority = checkedAuthority(params);
+  const earlier = [...view.all('identity')].find((one) => one.kind === 'token' && one.name === name);
+  if (earlier !== undefined && !isExpired(earlier, nowMs))
+    throw new SwarmdError(
+      'ALREADY_EXISTS',
+      `token ${name} already exists; choose another name, or remove it`,
+    );
+  const expiresAt = ttlMs === undefined ? null : nowMs + ttlMs;
+  const { token, identity } = newIdentity(context, { name, kind: 'token', ...authority, expiresAt });
+  const room = earlier === undefined ? roomForIdentity(view, nowMs) : [deletionOf(earlier)];
+  // The idempotency key remembers the first action's object.
+  await commit(context, [{ kind: 'create', table: 'identity', object: identity }, ...room], signal);
+  return { token, identity: viewer(context)(view.get('identity', identity.id) ?? identity) };
+}
+
+/** The error for a repeated `identity.create`: only the hash is left of the token that the first call made. */
+export function lostTokenError(id: string): SwarmdError {
+  return new SwarmdError(
+    'ALREADY_EXISTS',
+    `an earlier attempt created this token, and it cannot be shown again; run "swarmd token rm ${id}" and create it again`,
+    { details: { lostIdentity: id } },
+  );
+}
+
+async function issueCertificate(
+  context: ApiContext,
+  params: ApiParams<'cluster.certificate'>,
+  signal: AbortSignal,
+): Promise<ApiResult<'cluster.certificate'>> {
+  const { view } = context;
+  const { name, hosts, role, stacks, ttlMs } = params;
+  checkCertificateRequest(context, params);
+  const authority = checkedAuthority({ role: role ?? 'admin', stacks: stacks ?? [] });
+  const isRecorded = hosts === null && clusterLevel(view) >= ACCESS_LEVEL;
+  const clientUnit = isRecorded ? CLIENT_UNIT : LEGACY_CLIENT_UNIT;
+  const { rootCertificatePem, rootKeyPem } = theCluster(view);
+  const issued = await issueApiCertificate(
+    { certificatePem: rootCertificatePem, privateKeyPem: rootKeyPem },
+    { name, hosts, unit: hosts === null ? clientUnit : SERVER_UNIT, nowMs: context.nowMs(), ttlMs },
+  );
+  if (!isRecorded) return { ...issued, rootCertificatePem };
+  const { raw, validToDate } = new X509Certificate(issued.certificatePem);
+  const object = recordOf(digestOf('sha256', raw), {
+    name: holderName(name),
+    kind: 'certificate',
+    ...authority,
+    expiresAt: validToDate.getTime(),
+    rootDigest: rootDigest(rootCertificatePem),
+  });
+  const room = roomForIdentity(view, context.nowMs());
+  await commit(context, [{ kind: 'create', table: 'identity', object }, ...room], signal);
+  const identity = viewer(context)(view.get('identity', object.id) ?? object);
+  return { ...issued, rootCertificatePem, identity };
+}
+
+function checkCertificateRequest(
+  context: ApiContext,
+  { name, hosts, role, stacks, ttlMs }: ApiParams<'cluster.certificate'>,
+): void {
+  const isNamed = name.length > 0 && name.length <= 64;
+  if (!isNamed || hosts?.every((host) => typeof host === 'string' && host !== '') === false)
+    throw invalid('a certificate needs a name of up to 64 characters, and hosts that are names or addresses');
+  checkTtl(ttlMs);
+  if ((role ?? stacks ?? ttlMs) !== undefined) {
+    if (hosts !== null) throw invalid("a daemon's certificate takes no role, stacks or lifetime");
+    requireLevel(context.view, ACCESS_LEVEL, 'a certificate with a role or a lifetime');
+    checkName(name);
+  }
+  if (hosts !== null || role !== undefined) return;
+  if (stacks !== undefined) throw invalid('stack patterns need a role: viewer or deployer');
+  // Forgetting the role at a renewal must not make a deployer an admin.
+  const lesser = [...context.view.all('identity')].find((one) => one.name === name && one.role !== 'admin');
+  if (lesser !== undefined)
+    throw invalid(`${name} already has the role ${lesser.role}; state the certificate's role with --role`);
+}
+
+function listIdentities(context: ApiContext): IdentityView[] {
+  return [...context.view.all('identity')].map(viewer(context));
+}
+
+/** Returns the function that converts records for the API. */
+function viewer(context: ApiContext): (identity: Identity) => IdentityView {
+  const root = rootDigest(theCluster(context.view).rootCertificatePem);
+  const nowMs = context.nowMs();
+  return ({ hash: _hash, rootDigest: signer = root, ...fields }) => {
+    if (fields.kind === 'revocation') return { ...fields, status: 'revoked' };
+    return { ...fields, status: isExpired(fields, nowMs) || signer !== root ? 'expired' : 'active' };
+  };
+}
+
+async function removeIdentities(
+  context: ApiContext,
+  { ref, force }: ApiParams<'identity.remove'>,
+  signal: AbortSignal,
+): Promise<null> {
+  const all = listIdentities(context);
+  const matching = all.filter(({ id, name }) => id === ref || name === ref);
+  const removed = new Set(matching.filter(({ kind }) => kind !== 'revocation').map(({ id }) => id));
+  if (removed.size === 0) {
+    throw matching.length > 0
+      ? new SwarmdError('FAILED_PRECONDITION', 'a revocation cannot be undone; issue a new certificate')
+      : new SwarmdError(
+          'NOT_FOUND',
+          `no token, certificate or sign-in is named ${ref}; see "swarmd token ls"`,
+        );
+  }
+  if (force !== true && matching.some(isActiveAdmin))
+    requireAnotherAdmin(
+      context,
+      all.filter(({ id }) => !removed.has(id)),
+    );
+  await commit(context, matching.filter(({ id }) => removed.has(id)).map(deletionOf), signal);
+  return null;
+}
+
+async function revokeLegacy(
+  context: ApiContext,
+  params: ApiParams<'identity.revoke-legacy'>,
+  signal: AbortSignal,
+): Promise<null> {
+  const { view, caller } = context;
+  requireLevel(view, ACCESS_LEVEL, 'revoking a certificate');
+  const serial = params.serial.replaceAll(':', '').toLowerCase();
+  const isAll = serial === ALL_SERIALS;
+  if (!isAll && !/^[0-9a-f]{32}$/.test(serial))
+    throw invalid('invalid serial number: it has 32 hexadecimal digits, as "openssl x509 -serial" prints it');
+  if ([serial, ALL_SERIALS].some((one) => view.get('identity', revocationId(one)) !== undefined)) return null;
+  if (params.force !== true && caller.serial !== undefined && (isAll || serial === caller.serial))
+    requireAnotherAdmin(context, listIdentities(context));
+  const object: Identity = {
+    id: revocationId(serial),
+    meta: NEW_META,
+    name: isAll ? 'all legacy certificates' : `legacy certificate ${serial}`,
+    kind: 'revocation',
+    role: 'admin',
+    stacks: null,
+    expiresAt: null,
+  };
+  const room = isAll
+    ? [...view.all('identity')].filter(({ kind }) => kind === 'revocation').map(deletionOf)
+    : roomForIdentity(view, context.nowMs());
+  await commit(context, [{ kind: 'create', table: 'identity', object }, ...room], signal);
+  return null;
+}
+
+function isActiveAdmin({ role, status }: IdentityView): boolean {
+  return role === 'admin' && status === 'active';
+}
+
+/** The socket's own client is admin whatever is removed, so it cannot lock itself out. */
+function requireAnotherAdmin({ caller }: ApiContext, remaining: readonly IdentityView[]): void {
+  if (caller.via === 'socket' || remaining.some(isActiveAdmin)) return;
+  throw new SwarmdError(
+    'FAILED_PRECONDITION',
+    "this would revoke the last admin identity, and leave only a manager's unix socket to administer the cluster; create another admin first, or use --force",
+  );
+}
+
+function checkName(name: string): void {
+  if (isOwnName(name)) throw invalid(`the name ${name} is reserved; choose another`);
+  if (/^[a-zA-Z0-9][\w.@+-]{0,63}$/.test(name)) return;
+  throw invalid(
+    `invalid name ${JSON.stringify(name.slice(0, 80))}: use up to 64 letters, digits and "_.@+-", beginning with a letter or digit`,
+  );
+}
+
+function checkTtl(ttlMs: number | undefined): void {
+  if (ttlMs !== undefined && !(Number.isInteger(ttlMs) && ttlMs >= 1_000 && ttlMs <= TTL_MAX_MS))
+    throw invalid('invalid lifetime: it must be whole milliseconds, from 1 second to 100 years');
+}
+
+function invalid(message: string): SwarmdError {
+  return new SwarmdError('INVALID_ARGUMENT', message);
+}

@@ -1,0 +1,40 @@
+/** The API method `reference.list`. It counts the same uses as the removal of these objects does. */
+import { type Authority, isInScope } from '../../model/access/caller.ts';
+import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
+import { type Service, STACK_LABEL } from '../../model/objects.ts';
+import { routeFileIds } from '../../model/routes/files.ts';
+import type { Annotations } from '../../model/spec.ts';
+import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
+import type { ReferenceKind, References } from '../../model/resource-api.ts';
+import type { StateView } from '../state/view.ts';
+
+/** The files of routes are of both kinds. */
+function idsUsedBy(service: Service, kind: ReferenceKind): readonly string[] {
+  const tasks = taskSpecsInUse(service);
+  if (kind === 'network') return tasks.flatMap(({ networks }) => networks.map(({ target }) => target));
+  return [...tasks.flatMap(kind === 'secret' ? secretIdsOf : configIdsOf), ...routeFileIds(service.spec)];
+}
+
+export function listReferences(view: StateView, caller: Authority, kind: ReferenceKind): References[] {
+  const isOwn = ({ spec }: { readonly spec: Annotations }): boolean =>
+    isInScope(caller, spec.labels[STACK_LABEL]);
+  const users = new Map<string, Set<string>>();
+  const others = new Set<string>();
+  for (const service of view.all('service')) {
+    if (service.pendingDelete) continue;
+    // Published ports put a service on the ingress network, which its spec does not name.
+    const attached = kind === 'network' ? service.endpoint.virtualIps.map(({ networkId }) => networkId) : [];
+    for (const id of [...idsUsedBy(service, kind), ...attached]) {
+      if (isOwn(service)) users.set(id, (users.get(id) ?? new Set<string>()).add(service.id));
+      else others.add(id);
+    }
+  }
+  if (kind === 'network')
+    for (const { containers = [] } of view.all('node'))
+      for (const { networkId } of containers) others.add(networkId);
+  return [...view.all(kind)].flatMap((object): References[] => {
+    const found = { id: object.id, serviceIds: [...(users.get(object.id) ?? [])] };
+    if (others.has(object.id) && isOwn(object)) return [{ ...found, hasOthers: true }];
+    return found.serviceIds.length === 0 ? [] : [found];
+  });
+}

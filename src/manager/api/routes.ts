@@ -1,0 +1,72 @@
+/** The API method `route.list`. */
+import type { ApiParams } from '../../model/api.ts';
+import { type Service, STACK_LABEL } from '../../model/objects.ts';
+import type { RouteView } from '../../model/routes/api.ts';
+import { type RouteConfig, routeKey } from '../../model/routes/route.ts';
+import { type RouterConfig, routerDefaults } from '../../model/routes/settings.ts';
+import { findService } from '../calls/lookup.ts';
+import { endpointOf } from '../cluster/dispatcher/core/assignments.ts';
+import { routerConfigOf } from '../state/ingress-nodes.ts';
+import { routeIndex, routesOf } from '../state/route-index.ts';
+import type { StateView } from '../state/view.ts';
+import { Serving, type ServingContext } from '../calls/views/routes.ts';
+import { isUnready } from '../../model/network/selected-endpoints.ts';
+import { selectionStatusOf } from '../calls/views/selectors.ts';
+import { taskCountsOf } from '../calls/views/services.ts';
+
+/** Of each route, so that the result does not grow with routes times nodes. */
+export const NODE_PROBLEMS_MAX = 10;
+
+export function listRoutes(
+  context: ServingContext,
+  { stack, service: ref }: ApiParams<'route.list'>,
+): RouteView[] {
+  const { view } = context;
+  const services =
+    ref === null
+      ? [...view.derived(routeIndex).services].flatMap((id) => view.get('service', id) ?? [])
+      : [findService(view, ref)];
+  const serving = new Serving(context);
+  return services
+    .filter(({ spec }) => stack === null || spec.labels[STACK_LABEL] === stack)
+    .flatMap((service) => viewsOf(view, serving, service))
+    .sort((a, b) => compare(a.host, b.host) || compare(a.path, b.path) || compare(a.service, b.service));
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b);
+}
+
+function viewsOf(view: StateView, serving: Serving, service: Service): RouteView[] {
+  const { id, spec } = service;
+  const router = routerConfigOf(view);
+  const selection = spec.selector && selectionStatusOf(view, service);
+  const endpoints = [...view.tasksOfService(id)].flatMap((task) => endpointOf(view, task) ?? []);
+  const tasks = {
+    ready: selection?.ready ?? endpoints.filter((endpoint) => !isUnready(endpoint)).length,
+    desired: selection?.selected ?? taskCountsOf(view, service).desired,
+  };
+  return routesOf(service).map((route) => {
+    const routers = serving.routersOf(service, route);
+    const tls = serving.certificateOf(route);
+    const problem = serving.rivalOf(service, route) ?? routers.problem;
+    return {
+      ...route,
+      key: routeKey(route),
+      url: urlOf(route, router),
+      serviceId: id,
+      service: spec.name,
+      stack: spec.labels[STACK_LABEL] ?? '',
+      tasks,
+      ...(tls === undefined ? {} : { tls }),
+      nodeProblems: routers.nodeProblems.slice(0, NODE_PROBLEMS_MAX),
+      ...(problem === undefined ? {} : { problem }),
+    };
+  });
+}
+
+function urlOf({ scheme, host, path }: RouteConfig, router: RouterConfig): string {
+  const standard = routerDefaults[`${scheme}Port`];
+  const port = router[`${scheme}Port`] ?? standard;
+  return `${scheme}://${host}${port === standard ? '' : `:${port}`}${path}`;
+}

@@ -1,0 +1,209 @@
+/**
+ * Service logs: merges the output of a service's tasks, with one stream per node over the workers' connections.
+ *
+ * - Backpressure: at most one batch per node is buffered here.
+ * - An unreachable node produces one notice; the others continue.
+ * - With `follow`, later tasks are followed too, and a node that reconnects is resumed without losing or repeating
+ *   lines.
+ */
+import { type Clock, sleep } from '../../../base/clock.ts';
+import { errorMessage } from '../../../base/errors.ts';
+import { FanIn } from '../../../base/fan-in.ts';
+import type { ServiceLogBatch, ServiceLogsParams } from '../../../model/api.ts';
+import type { NodeId, TaskId } from '../../../model/ids.ts';
+import type { Task } from '../../../model/objects.ts';
+import type { LogWish, WorkerLogs } from '../../../model/task-io.ts';
+import { compareTaskStates } from '../../../model/task-state.ts';
+import type { RpcConnection, RpcStream } from '../../../rpc/types.ts';
+import type { ChangeListener } from '../../state/state-machine.ts';
+import type { StateView } from '../../state/view.ts';
+import { findLogSource, hasContainer, originOf, requireContainer } from '../../calls/task-lookup.ts';
+import { selectsTask } from '../../../model/network/selection.ts';
+
+export interface LogSources {
+  readonly view: StateView;
+  readonly clock: Clock;
+  connectionOf(nodeId: NodeId): RpcConnection | null;
+  subscribe(listener: ChangeListener): () => void;
+}
+
+/** Interval between attempts to resume a disconnected node. */
+export const NODE_RETRY_MS = 1_000;
+
+/** Streams batches until all tasks are read (with `follow`, indefinitely) or `signal` aborts. */
+export async function* serviceLogs(
+  sources: LogSources,
+  params: ServiceLogsParams,
+  signal: AbortSignal,
+): AsyncGenerator<ServiceLogBatch> {
+  const { view } = sources;
+  const selects = withContainer(view, selectTasks(view, params.ref), params);
+  const stop = new AbortController();
+  const batches = new FanIn<ServiceLogBatch>();
+  const onAbort = (): void => {
+    stop.abort();
+    batches.abandon();
+  };
+  signal.addEventListener('abort', onAbort, { once: true });
+  const nodes = new Map<NodeId, NodeLogs>();
+  const seen = new Set<TaskId>();
+  let isFollowing = false;
+  const open = (task: Task): void => {
+    if (seen.has(task.id) || !selects(task) || task.nodeId === '') return;
+    // A task has no output before it starts, and a rejected one never starts.
+    if (compareTaskStates(task.status.state, 'starting') < 0 || task.status.state === 'rejected') return;
+    seen.add(task.id);
+    let node = nodes.get(task.nodeId);
+    if (node === undefined) {
+      node = new NodeLogs(task.nodeId, params, sources, batches, stop.signal);
+      nodes.set(task.nodeId, node);
+    }
+    node.add(task, isFollowing);
+  };
+  const listener: ChangeListener = (changes) => {
+    if (changes === null) for (const task of view.all('task')) open(task);
+    else
+      for (const change of changes) if (change.table === 'task' && change.after !== null) open(change.after);
+  };
+  const unsubscribe = params.follow ? sources.subscribe(listener) : () => {};
+  try {
+    if (signal.aborted) return;
+    listener(null);
+    isFollowing = true;
+    if (!params.follow)
+      void Promise.all([...nodes.values()].map((node) => node.done)).then(() => batches.close());
+    for (let batch = await batches.take(); batch !== undefined; batch = await batches.take()) yield batch;
+  } finally {
+    unsubscribe();
+    signal.removeEventListener('abort', onAbort);
+    onAbort();
+  }
+}
+
+/** Narrows the selection to tasks that have the requested container; during an update some may not. */
+function withContainer(
+  view: StateView,
+  selects: (task: Task) => boolean,
+  { ref, container }: ServiceLogsParams,
+): (task: Task) => boolean {
+  if (container === undefined) return selects;
+  requireContainer([...view.all('task')].filter(selects), ref, container);
+  return (task) => selects(task) && hasContainer(task, container);
+}
+
+/** Selects the tasks of a service, those that it selects, or one task. */
+function selectTasks(view: StateView, ref: string): (task: Task) => boolean {
+  const source = findLogSource(view, ref);
+  if ('serviceId' in source) return (task) => task.id === source.id;
+  return (task) => task.serviceId === source.id || selectsTask(source.spec, task);
+}
+
+interface OpenTask {
+  readonly task: Task;
+  /** The task started after following began. */
+  readonly isNew: boolean;
+  position: string | undefined;
+}
+
+/** Reads the logs of one node's tasks. It never throws: errors become notices. */
+class NodeLogs {
+  /** Resolves when there is nothing more to read of this node. */
+  readonly done: Promise<void>;
+  readonly #nodeId: NodeId;
+  readonly #params: ServiceLogsParams;
+  readonly #sources: LogSources;
+  readonly #batches: FanIn<ServiceLogBatch>;
+  readonly #signal: AbortSignal;
+  /** Tasks not yet read to their end, with the position reached. */
+  readonly #open = new Map<TaskId, OpenTask>();
+  #stream: RpcStream | null = null;
+  #hasReportedFailure = false;
+
+  constructor(
+    nodeId: NodeId,
+    params: ServiceLogsParams,
+    sources: LogSources,
+    batches: FanIn<ServiceLogBatch>,
+    signal: AbortSignal,
+  ) {
+    this.#nodeId = nodeId;
+    this.#params = params;
+    this.#sources = sources;
+    this.#batches = batches;
+    this.#signal = signal;
+    // Deferred, so that the caller can add the known tasks first.
+    this.done = Promise.resolve().then(() => this.#run());
+  }
+
+  add(task: Task, isNew: boolean): void {
+    this.#open.set(task.id, { task, isNew, position: this.#params.after?.[task.id] });
+    if (this.#stream !== null) this.#subscribe(this.#stream, [task.id]);
+  }
+
+  async #run(): Promise<void> {
+    const { clock, view, connectionOf } = this.#sources;
+    while (!this.#signal.aborted) {
+      const connection = connectionOf(this.#nodeId);
+      const failure = connection === null ? 'it is not connected' : await this.#read(connection);
+      if (failure === null || this.#signal.aborted) return;
+      if (!this.#hasReportedFailure && this.#open.size > 0)
+        await this.#notice('', `node ${this.#hostname()} cannot be read: ${failure}`);
+      this.#hasReportedFailure = true;
+      // A node that was removed does not come back.
+      if (!this.#params.follow || view.get('node', this.#nodeId) === undefined) return;
+      await sleep(clock, NODE_RETRY_MS, this.#signal).catch(() => {});
+    }
+  }
+
+  #hostname(): string {
+    return this.#sources.view.get('node', this.#nodeId)?.description.hostname ?? this.#nodeId;
+  }
+
+  #notice(taskId: string, message: string): Promise<void> {
+    const hostname = this.#hostname();
+    return this.#batches.offer({ kind: 'notice', taskId, nodeId: this.#nodeId, hostname, message });
+  }
+
+  #subscribe(stream: RpcStream, taskIds: readonly TaskId[]): void {
+    const requests = taskIds.map((taskId): LogWish => {
+      const { position: after, isNew } = this.#open.get(taskId) ?? {};
+      if (after !== undefined) return { taskId, after };
+      return isNew === true && this.#params.tail !== null ? { taskId, isNew } : { taskId };
+    });
+    // If the stream breaks, its reader gets the error.
+    stream.write(requests, this.#signal).catch(() => {});
+  }
+
+  /** Reads over one connection. Returns null when everything is read, or the reason why reading broke off. */
+  async #read(connection: RpcConnection): Promise<string | null> {
+    const { ref: _ref, after: _after, ...selection } = this.#params;
+    const { follow } = selection;
+    const stream = connection.openStream('worker.logs', selection, { signal: this.#signal });
+    this.#subscribe(stream, [...this.#open.keys()]);
+    if (follow) this.#stream = stream;
+    else stream.end();
+    try {
+      for await (const message of stream) await this.#take(message as WorkerLogs);
+      return follow ? 'its worker ended the stream' : null;
+    } catch (error) {
+      return errorMessage(error);
+    } finally {
+      this.#stream = null;
+    }
+  }
+
+  async #take(message: WorkerLogs): Promise<void> {
+    const open = this.#open.get(message.taskId);
+    if (open === undefined) return;
+    this.#hasReportedFailure = false;
+    if (message.kind === 'end') {
+      this.#open.delete(message.taskId);
+      if (message.error !== '') await this.#notice(message.taskId, message.error);
+      return;
+    }
+    const { records, position } = message;
+    const origin = originOf(this.#sources.view, open.task);
+    await this.#batches.offer({ kind: 'lines', ...origin, records, position });
+    open.position = position;
+  }
+}

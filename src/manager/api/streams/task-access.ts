@@ -1,0 +1,211 @@
+/**
+ * Gives any manager access to the tasks of any node. Logs flow through the leader, to which every worker is connected.
+ * For a channel, the leader makes the task's worker connect to the manager that received the request.
+ * Invariants: followed logs survive a leader change without losing or repeating lines; a channel lasts as long as its
+ * manager and the task's node, whichever manager leads.
+ */
+import { type Clock, sleep } from '../../../base/clock.ts';
+import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
+import { type Caller, OWN_CALLER } from '../../../model/access/caller.ts';
+import { authorize } from '../../../model/access/permissions.ts';
+import type { ServiceLogBatch, ServiceLogsParams, TaskChannelParams } from '../../../model/api.ts';
+import type { NodeId, TaskId } from '../../../model/ids.ts';
+import type { LinkRequest, TaskChannel } from '../../../model/task-io.ts';
+import type { RpcContext, RpcStream } from '../../../rpc/types.ts';
+import { logSourceId, reachableTask } from '../../access/visibility.ts';
+import { admitEntry } from '../../admission/confinement.ts';
+import { serviceLogs } from './logs.ts';
+import { originOf, requireContainer } from '../../calls/task-lookup.ts';
+import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';
+import type { Leadership } from '../../leadership.ts';
+import { queryLogs } from './log-query.ts';
+import type { StoreStateMachine } from '../../state/state-machine.ts';
+import { ReverseConnections } from './reverse-connections.ts';
+import type { Task } from '../../../model/objects.ts';
+
+export interface TaskAccessDependencies {
+  readonly clock: Clock;
+  readonly stateMachine: StoreStateMachine;
+  readonly calls: LeaderForwarder;
+  /** `host:port` of this manager, where workers reach it. */
+  readonly address: string;
+  /** The leader's components; null on a follower. */
+  leadership(): Leadership | null;
+  noLeader(): SwarmdError;
+}
+
+/** Delay before resuming a log stream on the next leader. */
+const RESUME_WAIT_MS = 200;
+/** Consecutive attempts without output before the error reaches the reader. Each attempt also waits for a leader. */
+const RESUME_TRIES_MAX = 25;
+/** Time for a worker to open its reverse connection. */
+const LINK_WAIT_MS = 10_000;
+const transient: readonly ErrorCode[] = ['UNAVAILABLE', 'NO_LEADER'];
+
+/** The leader checks the scope, on the state in which it resolves the ref. Managers without roles name no caller. */
+interface ForCaller {
+  readonly caller?: Caller;
+}
+
+/** A manager's request for a reverse connection from the worker of the task `ref`. */
+interface TaskLinkRequest extends LinkRequest, ForCaller {
+  readonly ref: string;
+}
+
+/** The response once that worker has connected. */
+interface Linked {
+  readonly taskId: TaskId;
+  readonly nodeId: NodeId;
+}
+
+export class TaskAccess {
+  readonly links: ReverseConnections;
+  readonly #dependencies: TaskAccessDependencies;
+
+  constructor(dependencies: TaskAccessDependencies) {
+    this.#dependencies = dependencies;
+    this.links = new ReverseConnections(dependencies.clock);
+  }
+
+  /** The logs of services or tasks, from all nodes involved. */
+  serviceLogs(
+    params: ServiceLogsParams,
+    signal: AbortSignal,
+    caller: Caller,
+  ): AsyncGenerator<ServiceLogBatch> {
+    return queryLogs(params, (one, either) => this.#resumedLogs(one, either, caller), signal);
+  }
+
+  async *#resumedLogs(
+    params: ServiceLogsParams,
+    signal: AbortSignal,
+    caller: Caller,
+  ): AsyncGenerator<ServiceLogBatch> {
+    authorize(caller, 'service.logs');
+    this.#denyEarly(caller, params.ref);
+    const after: Record<string, string> = { ...params.after };
+    // An older leader passes what it does not know to the workers, which reject it. Its cluster has only admins.
+    const confined = caller.role === 'admin' ? {} : { caller };
+    for (let tries = 1; ; tries++) {
+      try {
+        for await (const batch of await this.#logs({ ...params, after, ...confined }, signal)) {
+          tries = 0;
+          yield batch;
+          if (batch.kind === 'lines') after[batch.taskId] = batch.position;
+        }
+        return;
+      } catch (error) {
+        const isTransient = error instanceof SwarmdError && transient.includes(error.code);
+        if (!params.follow || !isTransient || signal.aborted || tries >= RESUME_TRIES_MAX) throw error;
+      }
+      await sleep(this.#dependencies.clock, RESUME_WAIT_MS, signal);
+    }
+  }
+
+  /** The leader's denial arrives after the status of the response is sent, so this replica is asked first. */
+  #denyEarly(caller: Caller, ref: string): void {
+    try {
+      logSourceId({ caller, view: this.#dependencies.stateMachine.store }, ref);
+    } catch (error) {
+      if (!(error instanceof SwarmdError) || error.code === 'PERMISSION_DENIED') throw error;
+    }
+  }
+
+  #logs(params: ServiceLogsParams & ForCaller, signal: AbortSignal): Promise<AsyncIterable<ServiceLogBatch>> {
+    return this.#dependencies.calls.atLeader(signal, {
+      local: () => Promise.resolve(this.#localLogs(params, signal)),
+      remote: (connection) => {
+        const stream = connection.openStream('api.logs', params, { signal });
+        stream.end();
+        return Promise.resolve(stream as AsyncIterable<ServiceLogBatch>);
+      },
+    });
+  }
+
+  /** Opens a channel to a task, unless `record` rejects. Errors from its runtime surface in the channel. */
+  async openChannel(
+    { ref, purpose }: TaskChannelParams,
+    signal: AbortSignal,
+    caller: Caller,
+    record: (taskId: TaskId, task: Task | undefined) => Promise<void>,
+  ): Promise<TaskChannel> {
+    authorize(caller, 'task.channel');
+    const { calls, address, stateMachine } = this.#dependencies;
+    let recorded: TaskId | null = null;
+    const requestLink = async (isNew: boolean) => {
+      const request: TaskLinkRequest = { ref, address, isNew, caller };
+      const { taskId, nodeId } = await calls.atLeader<Linked>(signal, {
+        local: () => this.#linkLocally(request, signal),
+        remote: (connection) => connection.call('api.link', request, { signal }) as Promise<Linked>,
+      });
+      const task = stateMachine.store.get('task', taskId);
+      if (purpose.kind === 'exec' && purpose.container !== undefined && task !== undefined)
+        requireContainer([task], ref, purpose.container);
+      if (recorded !== taskId) await record(taskId, task);
+      recorded = taskId;
+      return { nodeId, request: { taskId, purpose } };
+    };
+    return (await this.links.open(requestLink, signal)) as unknown as TaskChannel;
+  }
+
+  /** On the leader: serves another manager's request for logs. */
+  async streamLogs(params: unknown, stream: RpcStream, { signal }: RpcContext): Promise<void> {
+    for await (const batch of this.#localLogs(params as ServiceLogsParams, signal))
+      await stream.write(batch, signal);
+  }
+
+  /** On the leader: serves another manager's request for a reverse connection. */
+  linkTask(params: unknown, { signal }: RpcContext): Promise<Linked> {
+    return this.#linkLocally(params as TaskLinkRequest, signal);
+  }
+
+  #leadership(): Leadership {
+    const leadership = this.#dependencies.leadership();
+    if (leadership === null) throw this.#dependencies.noLeader();
+    return leadership;
+  }
+
+  /** Streams logs until they end or this term of leadership does. */
+  async *#localLogs(
+    { caller = OWN_CALLER, ...params }: ServiceLogsParams & ForCaller,
+    signal: AbortSignal,
+  ): AsyncGenerator<ServiceLogBatch> {
+    const { stateMachine, clock } = this.#dependencies;
+    const { dispatcher, ended } = this.#leadership();
+    const sources = {
+      clock,
+      view: stateMachine.store,
+      connectionOf: dispatcher.connectionOf.bind(dispatcher),
+      subscribe: stateMachine.subscribe.bind(stateMachine),
+    };
+    const ref = logSourceId({ caller, view: sources.view }, params.ref);
+    yield* serviceLogs(sources, { ...params, ref }, AbortSignal.any([signal, ended]));
+    if (ended.aborted && !signal.aborted)
+      throw new SwarmdError('UNAVAILABLE', 'the leader changed while logs were being read; try again');
+  }
+
+  /** Makes the task's worker connect to the requesting manager. */
+  async #linkLocally(
+    { ref, address, isNew, caller = OWN_CALLER }: TaskLinkRequest,
+    signal: AbortSignal,
+  ): Promise<Linked> {
+    const { store } = this.#dependencies.stateMachine;
+    const { dispatcher } = this.#leadership();
+    const found = reachableTask({ caller, view: store }, ref);
+    admitEntry(store, caller, found);
+    const { id: taskId, nodeId, ...task } = found;
+    if (nodeId === '')
+      throw new SwarmdError('FAILED_PRECONDITION', `task ${taskId} is not assigned to a node yet`);
+    const connection = dispatcher.connectionOf(nodeId);
+    if (connection === null) {
+      const { hostname } = originOf(store, { id: taskId, nodeId, ...task });
+      // A ready node is about to reconnect to this leader, so a retry may succeed.
+      const isUp = store.get('node', nodeId)?.status.state === 'ready';
+      const code = isUp ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
+      throw new SwarmdError(code, `task ${taskId} is on node ${hostname}, which is not connected`);
+    }
+    const request: LinkRequest = { address, isNew };
+    await connection.call('worker.link', request, { signal, timeoutMs: LINK_WAIT_MS });
+    return { taskId, nodeId };
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * The API method `volume.list`, from the mounts of services, the scheduler's records and the reports of nodes.
+ * Invariant: a scoped caller gets only the volumes of its services, and only the nodes where those have used them.
+ */
+import { type Authority, isInScope } from '../../model/access/caller.ts';
+import type { ApiResult } from '../../model/api.ts';
+import { type Service, STACK_LABEL } from '../../model/objects.ts';
+import { isLocalStorage, localVolumeSources, volumeName } from '../../model/placement/local-volumes.ts';
+import { containersOf } from '../../model/pod.ts';
+import type { Mount } from '../../model/spec.ts';
+import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
+import { expandTemplate, SETTINGS_BUDGET, taskTemplateData } from '../../model/task-template.ts';
+import { LISTED_HOLDERS_MAX, LISTED_VOLUMES_MAX } from '../../model/resource-api.ts';
+import type { StateView } from '../state/view.ts';
+
+interface Found {
+  isLocal: boolean;
+  driver: string;
+  readonly services: Set<string>;
+  readonly nodes: Set<string>;
+}
+
+/** The entry of a name, which is created if it is missing. Undefined if the name was not asked for. */
+type Entry = (name: string) => Found | undefined;
+
+function namedMounts(service: Service): Mount[] {
+  return taskSpecsInUse(service)
+    .flatMap(containersOf)
+    .flatMap(({ mounts }) => mounts)
+    .filter(
+      ({ type, source = '', volume }) => type === 'volume' && source !== '' && volume?.scope !== 'task',
+    );
+}
+
+function addMounts(view: StateView, service: Service, entry: Entry): void {
+  for (const { source = '', volume = {} } of namedMounts(service)) {
+    const use = (name: string): Found | undefined => {
+      const found = entry(name);
+      found?.services.add(service.id);
+      return (
+        found &&
+        Object.assign(found, { isLocal: isLocalStorage(volume), driver: volume.driver ?? found.driver })
+      );
+    };
+    if (!source.includes('{{')) use(source);
+    for (const task of view.tasksOfService(service.id)) {
+      const node = view.get('node', task.nodeId);
+      if (node === undefined || task.status.state !== 'running') continue;
+      const data = taskTemplateData(task, node.description);
+      const name = expandTemplate(source, data, {}, { left: SETTINGS_BUDGET });
+      // During an update, an old task may not have the mount.
+      const isMounted = containersOf(task.spec).some(({ mounts }) =>
+        mounts.some((one) => one.source === source),
+      );
+      if (name.ok && isMounted) use(name.value)?.nodes.add(node.id);
+    }
+  }
+}
+
+export function listVolumes(
+  view: StateView,
+  caller: Authority,
+  only: string | null,
+): ApiResult<'volume.list'> {
+  const all = new Map<string, Found>();
+  const entry: Entry = (name) => {
+    if (only !== null && name !== only) return undefined;
+    if (!all.has(name)) all.set(name, { isLocal: true, driver: '', services: new Set(), nodes: new Set() });
+    return all.get(name);
+  };
+  const isOwn = (service: Service | undefined): service is Service =>
+    service?.pendingDelete === false && isInScope(caller, service.spec.labels[STACK_LABEL]);
+  for (const service of view.all('service')) if (isOwn(service)) addMounts(view, service, entry);
+  // The records also know the data of slots that have no running task.
+  for (const record of view.all('volume')) {
+    const [name, service] = [volumeName(record), view.byName('service', record.user?.service ?? '')];
+    if (!isOwn(service) || record.unused === true || view.get('node', record.nodeId) === undefined) continue;
+    if (record.abandoned === true) continue;
+    const isPerSlot =
+      record.id === name && localVolumeSources(service.spec.task).some((one) => one.includes('{{'));
+    const found = isPerSlot ? entry(name) : all.get(name);
+    if (isPerSlot) found?.services.add(service.id);
+    if (found?.services.has(service.id) === true) found.nodes.add(record.nodeId);
+  }
+  for (const { id, description } of caller.stacks === null ? view.all('node') : []) {
+    for (const name of description.volumes?.local ?? []) entry(name)?.nodes.add(id);
+    for (const name of description.volumes?.other ?? []) {
+      const found = entry(name);
+      found?.nodes.add(id);
+      if (found?.services.size === 0) found.isLocal = false;
+    }
+  }
+  const volumes = [...all].slice(0, LISTED_VOLUMES_MAX).map(([name, { services, nodes, ...storage }]) => ({
+    name,
+    ...storage,
+    serviceIds: [...services],
+    nodeIds: [...nodes].slice(0, only === null ? LISTED_HOLDERS_MAX : undefined),
+    nodes: nodes.size,
+  }));
+  return { volumes, total: all.size };
+}

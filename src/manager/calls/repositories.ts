@@ -1,0 +1,36 @@
+/** What the leader asks of git and the compose loader. The daemon implements it. */
+import type { Result } from '../../base/result.ts';
+import type { StackDefinition } from '../../model/stack/definition.ts';
+import type { GitCredentials } from '../../model/follow/git-names.ts';
+import type { Commit, SourceProblem, SourceSpec } from '../../model/follow/source.ts';
+
+export interface Remote {
+  readonly spec: SourceSpec;
+  readonly credentials: GitCredentials | null;
+}
+
+/** The stack that a commit's files describe. Its images are not pinned yet. */
+export interface LoadedFiles {
+  readonly definition: StackDefinition;
+  readonly warnings: readonly string[];
+}
+
+export interface LoadedCommit extends LoadedFiles {
+  readonly commit: Commit;
+}
+
+/** Both methods reject only when their signal aborts, or if the host fails. */
+export interface Repositories {
+  /** The id of the commit that the followed reference points to. */
+  head(remote: Remote, signal: AbortSignal): Promise<Result<string, SourceProblem>>;
+  /**
+   * Fetches the latest commit and loads its files as the stack `stack`.
+   * @param ancestor a commit that it must descend from; null for any.
+   */
+  load(
+    remote: Remote,
+    stack: string,
+    ancestor: string | null,
+    signal: AbortSignal,
+  ): Promise<Result<LoadedCommit, SourceProblem>>;
+}

@@ -1,0 +1,133 @@
+/** Whether routes are served: by which nodes, and with which certificate. */
+import { deepEqual } from '../../../base/deep-equal.ts';
+import type { ClusterNode, Service } from '../../../model/objects.ts';
+import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
+import type { RouteCertificateView, RouteNodeProblem } from '../../../model/routes/api.ts';
+import { hasNewerMatching, type RouteConfig, ROUTES_LEVEL, routeKey } from '../../../model/routes/route.ts';
+import type { RouteCondition } from '../../../model/status/conditions.ts';
+import { isRouterPortWarning } from '../../../model/status/texts.ts';
+import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
+import { certificateStatusOf } from '../../state/certificates/sources.ts';
+import { routerConfigOf } from '../../state/ingress-nodes.ts';
+import { reportedLevel } from '../../state/feature-levels.ts';
+import { type RouteClaim, routeIndex, routesOf } from '../../state/route-index.ts';
+import type { StateView } from '../../state/view.ts';
+import type { ApiContext, NodeApiContext } from '../context.ts';
+
+export type ServingContext = Pick<ApiContext, 'view' | 'nowMs'> & Pick<NodeApiContext, 'isPast'>;
+
+/** The nodes that should serve the routes of one scheme. */
+interface Routers {
+  readonly nodeProblems: readonly RouteNodeProblem[];
+  /** Why none does. */
+  readonly problem?: string;
+}
+
+/** It remembers what routes have in common, so use one for one state. */
+export class Serving {
+  readonly #view: StateView;
+  readonly #nowMs: number;
+  readonly #isPast: boolean;
+  readonly #routers = new Map<string, Routers>();
+  readonly #disagreements = new Map<string, boolean>();
+
+  constructor({ view, nowMs, isPast }: ServingContext) {
+    this.#view = view;
+    this.#nowMs = nowMs();
+    this.#isPast = isPast === true;
+  }
+
+  routersOf({ spec }: Service, route: RouteConfig): Routers {
+    const isNewer = spec.selector !== undefined || (spec.routes ?? []).some(hasNewerMatching);
+    const level = isNewer ? WORKLOADS_LEVEL : ROUTES_LEVEL;
+    return this.#routers.getOrInsertComputed(`${route.scheme}/${level}`, () =>
+      routersOf(this.#view, route.scheme, level),
+    );
+  }
+
+  /** Why another service gets the route's requests; undefined if none does. */
+  rivalOf({ id }: Service, route: RouteConfig): string | undefined {
+    const [owner] = this.#view.derived(routeIndex).at(route);
+    return owner === undefined || owner.serviceId === id
+      ? undefined
+      : `service ${owner.service} has the same route and gets its requests; remove one of them`;
+  }
+
+  certificateOf(route: RouteConfig): RouteCertificateView | undefined {
+    // The history keeps no content of secrets.
+    if (this.#isPast && route.certificate?.kind === 'secret') return { source: 'secret', issuedBy: 'secret' };
+    const status = certificateStatusOf(this.#view, route);
+    if (status === undefined) return undefined;
+    const { notAfter, ...rest } = status;
+    const error =
+      status.error ??
+      ((notAfter ?? Infinity) <= this.#nowMs ? 'the certificate has expired' : undefined) ??
+      (this.#disagrees(route.host)
+        ? "the host's routes have different certificates, and nodes serve either; give them the same"
+        : undefined);
+    return {
+      ...rest,
+      ...(notAfter === undefined ? {} : { expiresAt: notAfter }),
+      ...(error === undefined ? {} : { error }),
+    };
+  }
+
+  /** At most one condition for each reason, however many routes it concerns. */
+  conditionsOf(service: Service): RouteCondition[] {
+    const found = new Map<RouteCondition['reason'], string>();
+    const add = (reason: RouteCondition['reason'], route: RouteConfig, text: string | undefined): void => {
+      if (text !== undefined) found.getOrInsert(reason, `${route.scheme}://${routeKey(route)}: ${text}`);
+    };
+    for (const route of routesOf(service)) {
+      add('NoRouter', route, this.routersOf(service, route).problem);
+      add('Conflict', route, this.rivalOf(service, route));
+      add('NoCertificate', route, this.#certificateProblem(route));
+    }
+    return Array.from(found, ([reason, message]) => ({ type: 'RouteUnavailable', reason, message }));
+  }
+
+  /** A failed renewal is not a problem while the certificate in use is valid. */
+  #certificateProblem(route: RouteConfig): string | undefined {
+    const tls = this.certificateOf(route);
+    if (tls === undefined || (tls.issuedBy === tls.source && (tls.expiresAt ?? Infinity) > this.#nowMs))
+      return undefined;
+    return tls.error ?? 'its certificate is not issued yet';
+  }
+
+  #disagrees(host: string): boolean {
+    return this.#disagreements.getOrInsertComputed(host, () => {
+      const isSecure = ({ route }: RouteClaim): boolean => route.scheme === 'https';
+      const [first, ...others] = this.#view.derived(routeIndex).onHost(host).filter(isSecure);
+      return others.some(({ route }) => !deepEqual(route.certificate, first?.route.certificate));
+    });
+  }
+}
+
+function routersOf(view: StateView, scheme: RouteConfig['scheme'], level: number): Routers {
+  const { constraints: texts = [] } = routerConfigOf(view);
+  const constraints = parseConstraints(texts);
+  const selected = [...view.all('node')].filter(
+    (node) => constraints.ok && constraintsHold(constraints.value, node),
+  );
+  if (selected.length === 0)
+    return { nodeProblems: [], problem: `no node satisfies the router's constraints: ${texts.join(', ')}` };
+  const nodeProblems = selected
+    .flatMap((node) => {
+      // An `https` route is served without the plain port, but loses its redirect and the CA's challenges.
+      const message = nodeProblem(node, scheme, level) ?? nodeProblem(node, 'http', level);
+      return message === undefined ? [] : [{ nodeId: node.id, hostname: node.description.hostname, message }];
+    })
+    .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
+  const [first] = nodeProblems;
+  return first === undefined || selected.some((node) => nodeProblem(node, scheme, level) === undefined)
+    ? { nodeProblems }
+    : { nodeProblems, problem: `no node serves it (${first.hostname}: ${first.message})` };
+}
+
+function nodeProblem(node: ClusterNode, scheme: RouteConfig['scheme'], level: number): string | undefined {
+  if (node.status.state === 'down') return 'the node is down';
+  if (reportedLevel(node) < ROUTES_LEVEL) return 'its swarmd is too old to serve routes; upgrade it';
+  if (reportedLevel(node) < level)
+    return 'its swarmd is too old for selector services, exact paths and the host *; upgrade it';
+  return node.description.warnings?.find((warning) => isRouterPortWarning(warning, scheme));
+}

@@ -1,0 +1,48 @@
+/** The API's view of volume location records. */
+import type { RemovedNode } from '../../../model/api.ts';
+import { isRequiredData, localVolumes, volumeName } from '../../../model/placement/local-volumes.ts';
+import type { ClusterNode, Task, VolumeLocation } from '../../../model/objects.ts';
+import { warningNote } from '../../../model/status/texts.ts';
+import { currentHolder, reportsVolume } from '../../state/volume-index.ts';
+import { volumeWarnings } from '../../planning/scheduler/volume-records.ts';
+import type { StateView } from '../../state/view.ts';
+
+/**
+ * Adds a warning for each volume whose data the task was placed away from. This is done on read, because workers
+ * overwrite the stored status.
+ */
+export function withVolumeWarnings(view: StateView, task: Task): Task {
+  const warnings = volumeWarnings(view, task);
+  if (warnings.length === 0) return task;
+  const notes = warnings.map((warning) => ` (${warningNote(warning)})`);
+  return { ...task, status: { ...task.status, message: task.status.message + notes.join('') } };
+}
+
+/**
+ * The volumes that leave with a node: those it has records for, and those of tasks without records, such as global ones.
+ */
+export function dataLeftOn(
+  view: StateView,
+  node: ClusterNode,
+  records: readonly VolumeLocation[],
+): RemovedNode | null {
+  const users = new Map<string, Set<string>>();
+  const add = (name: string, service: string | undefined): void => {
+    const services = users.get(name) ?? new Set();
+    users.set(name, service === undefined ? services : services.add(service));
+  };
+  for (const record of records) add(volumeName(record), record.user?.service);
+  for (const task of view.tasksOfNode(node.id)) {
+    for (const { name } of localVolumes(task)) {
+      if (reportsVolume(node, name) && currentHolder(view, node, name) === node)
+        add(name, task.serviceAnnotations.name);
+    }
+  }
+  const required = new Set(records.filter(isRequiredData).map(volumeName));
+  const volumes = [...users.keys()].toSorted().map((name) => ({
+    name,
+    services: [...(users.get(name) ?? [])].toSorted(),
+    ...(required.has(name) && { required: true as const }),
+  }));
+  return volumes.length === 0 ? null : { volumes };
+}

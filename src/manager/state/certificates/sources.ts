@@ -1,0 +1,115 @@
+/** Which certificate a route is served with, and its status: what the dispatcher and the API read from the state. */
+import { createHash } from 'node:crypto';
+import { isIP } from 'node:net';
+import {
+  type CertificateStatus,
+  type HostCertificate,
+  type OrderFailure,
+  ROUTE_ROOT_ID,
+} from '../../../model/routes/certificate.ts';
+import type { CertificateRecord } from '../../../model/routes/records.ts';
+import type { RouteConfig } from '../../../model/routes/route.ts';
+import type { AcmeConfig } from '../../../model/routes/settings.ts';
+import type { StateView } from '../view.ts';
+import { ownCertificate, readSecrets } from './own.ts';
+
+type Route = Pick<RouteConfig, 'scheme' | 'host' | 'certificate'>;
+
+/** Top-level names that are reserved (RFC 6761, 6762, 7686, 8375, 9476) or common in private networks. */
+const PRIVATE_TOP_LEVELS: ReadonlySet<string> = new Set(
+  'alt arpa corp example home internal intranet invalid lan local localdomain localhost onion private test'.split(
+    ' ',
+  ),
+);
+
+/** The cluster's ACME settings; undefined while ACME is off. */
+export function acmeConfigOf(view: StateView): AcmeConfig | undefined {
+  for (const cluster of view.all('cluster')) return cluster.spec.acme;
+  return undefined;
+}
+
+/** Whether any CA could validate the host by HTTP-01. */
+function canValidate(host: string): boolean {
+  return !host.startsWith('*') && !host.includes(':') && isIP(host) === 0;
+}
+
+/** Whether a public CA could. */
+export function isPublicName(host: string): boolean {
+  const dot = host.lastIndexOf('.');
+  return canValidate(host) && dot > 0 && !host.includes('_') && !PRIVATE_TOP_LEVELS.has(host.slice(dot + 1));
+}
+
+/** Whether the route's certificate is ordered through ACME. Of the state, it depends only on the cluster's spec. */
+export function usesAcme(view: StateView, { scheme, host, certificate }: Route): boolean {
+  if (scheme !== 'https' || acmeConfigOf(view) === undefined) return false;
+  return certificate === undefined ? isPublicName(host) : certificate.kind === 'acme' && canValidate(host);
+}
+
+const OWN_PREFIX = 'secret/';
+
+/**
+ * The id of the route's {@link CertificateRecord}; undefined for an `http` route. Unless the certificate comes from
+ * secrets, whose data never changes, this is its id in the table `certificate`.
+ */
+export function certificateIdOf({ scheme, host, certificate }: Route): string | undefined {
+  if (scheme !== 'https') return undefined;
+  if (certificate?.kind !== 'secret') return host;
+  return `${OWN_PREFIX}${certificate.chain.id}/${(certificate.key ?? certificate.chain).id}`;
+}
+
+/** What routers get for an id; undefined if there is nothing to serve yet. */
+export function certificateRecordOf(view: StateView, id: string): CertificateRecord | undefined {
+  if (id.startsWith(OWN_PREFIX)) {
+    const ids = id.slice(OWN_PREFIX.length).split('/');
+    const [chain, key] = ids.map((secretId) => view.get('secret', secretId));
+    const result = chain === undefined || key === undefined ? undefined : readSecrets(chain, key);
+    return result?.ok === true ? result.value.record : undefined;
+  }
+  const issued = id === ROUTE_ROOT_ID ? undefined : view.get('certificate', id)?.issued;
+  return issued === undefined ? undefined : { chainPem: issued.chainPem, keyPem: issued.keyPem };
+}
+
+/** It depends on the cluster's spec and the table `acmeAccount`. */
+export function acmeThumbprintOf(view: StateView): string | undefined {
+  const acme = acmeConfigOf(view);
+  return acme === undefined ? undefined : view.get('acmeAccount', acme.directory)?.thumbprint;
+}
+
+/** @see OrderFailure.settings */
+export function settingsDigest({ directory, email, directoryRootsPem }: AcmeConfig): string {
+  const text = JSON.stringify([directory, email, directoryRootsPem]);
+  return createHash('sha256').update(text).digest('base64url').slice(0, 16);
+}
+
+/** The failure of the host's last order, unless the settings have changed since. */
+export function currentFailure(
+  stored: HostCertificate | undefined,
+  acme: AcmeConfig | undefined,
+): OrderFailure | undefined {
+  const failure = stored?.failure;
+  if (failure === undefined || acme === undefined) return undefined;
+  return failure.settings === settingsDigest(acme) ? failure : undefined;
+}
+
+/** Undefined for an `http` route. */
+export function certificateStatusOf(view: StateView, route: Route): CertificateStatus | undefined {
+  const { scheme, host, certificate } = route;
+  if (scheme !== 'https') return undefined;
+  if (certificate?.kind === 'secret') {
+    const own = ownCertificate(view, certificate, host);
+    return own.ok
+      ? { source: 'secret', issuedBy: 'secret', notAfter: own.value.notAfter }
+      : { source: 'secret', error: own.reason };
+  }
+  const stored = view.get('certificate', host);
+  const issued = stored?.issued;
+  const inUse = issued === undefined ? {} : { issuedBy: issued.by, notAfter: issued.notAfter };
+  if (usesAcme(view, route)) {
+    const failure = currentFailure(stored, acmeConfigOf(view));
+    const failed = failure === undefined ? {} : { error: failure.error, retryAt: failure.retryAt };
+    return { source: 'acme', ...inUse, ...failed };
+  }
+  if (certificate?.kind !== 'acme') return { source: 'cluster', ...inUse };
+  const error = canValidate(host) ? 'ACME is off' : 'HTTP-01 cannot validate a wildcard or an address';
+  return { source: 'acme', ...inUse, error };
+}

@@ -1,0 +1,38 @@
+/** The API methods that tell what uses a network, secret, config or volume, and that give up a volume's data. */
+import type { AtTime } from './history/at-time.ts';
+
+/** The most volumes in one result. */
+export const LISTED_VOLUMES_MAX = 5_000;
+/** The most nodes that a list gives for each volume. */
+export const LISTED_HOLDERS_MAX = 5;
+
+export type ReferenceKind = 'network' | 'secret' | 'config';
+
+/** What uses one network, secret or config, and so keeps it from being removed. */
+export interface References {
+  readonly id: string;
+  readonly serviceIds: readonly string[];
+  /** Standalone containers use it, or services that the caller may not see. Set only for the caller's own objects. */
+  readonly hasOthers?: true;
+}
+
+/** A named volume. Nodes keep their own, so one name may stand for different data on each. */
+export interface VolumeView {
+  readonly name: string;
+  /** Whether its data is on the nodes, unlike that of other drivers and network file systems. */
+  readonly isLocal: boolean;
+  /** Empty unless a service that mounts it names one. */
+  readonly driver: string;
+  readonly serviceIds: readonly string[];
+  /** The nodes that have it: all if it was asked for by name, otherwise the first few. */
+  readonly nodeIds: readonly string[];
+  readonly nodes: number;
+}
+
+export interface ResourceMethods {
+  /** Unused objects are omitted. */
+  'reference.list': { params: { kind: ReferenceKind } & AtTime; result: References[] };
+  /** Those that services mount come first. `total` counts those beyond the limit too. */
+  'volume.list': { params: { name: string | null }; result: { volumes: VolumeView[]; total: number } };
+  'volume.abandon': { params: { name: string; node: string | null; once?: string }; result: null };
+}
