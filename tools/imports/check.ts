@@ -7,7 +7,7 @@
 import { readFileSync, globSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { matchesGlob, posix } from 'node:path';
-import { type ImportRule, importRules, packageAdapters, pureBuiltins } from './rules.ts';
+import { type ImportRule, importRules, managerGroups, packageAdapters, pureBuiltins } from './rules.ts';
 
 /** The project's root directory, without a trailing slash. */
 export const projectRoot = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '');
@@ -104,20 +104,29 @@ function packageViolation(path: string, imported: Import): string | null {
   return matchesAny(path, adapters) ? null : `only ${adapters.join(', ')} may import ${name}`;
 }
 
+/** A file's place in the order of src/manager, in which the wiring at its root is last; null for other files. */
+function managerRank(path: string): number | null {
+  const [top, group = ''] = path.split('/');
+  if (top !== 'manager') return null;
+  return managerGroups.includes(group) ? managerGroups.indexOf(group) : managerGroups.length;
+}
+
 function fileViolation(path: string, rule: ImportRule, imported: Import): string | null {
   const target = posix.normalize(`src/${posix.dirname(path)}/${imported.specifier}`);
   if (!target.startsWith('src/')) return `src may not import ${target}`;
   const inside = target.slice('src/'.length);
+  const [from, to] = [managerRank(path), managerRank(inside)];
+  if (from !== null && to !== null && to > from)
+    return `it may not import upward: ${target} is above manager/${managerGroups[from]}`;
   const own = `${posix.dirname(path)}/`;
-  const isOwn = inside.startsWith(own) && !(rule.mayNotImport ?? []).includes(inside);
+  const isOwn = inside.startsWith(own);
   const ownerRule = ruleFor(inside);
   const inPart =
     (ownerRule === rule || (ownerRule?.pure === true && !rule.pure)) &&
     rule.files.some((glob) => matchesGlob(path, glob) && matchesGlob(inside, glob));
   const allowed = isOwn || inPart || matchesAny(inside, rule.mayImport);
   const asTypes = imported.typesOnly && matchesAny(inside, rule.mayImportTypes ?? []);
-  if ((!allowed && !asTypes) || (rule.mayNotImport ?? []).includes(inside))
-    return `it may not import ${target}`;
+  if (!allowed && !asTypes) return `it may not import ${target}`;
   if (rule.pure && !imported.typesOnly && !ownerRule?.pure && !inside.startsWith('base/')) {
     return `it is pure and ${target} is not`;
   }

@@ -14,31 +14,30 @@ export interface ImportRule {
   readonly mayImport: readonly string[];
   /** Globs of files of src of which only types may be imported. */
   readonly mayImportTypes?: readonly string[];
-  /** Globs within their own directory that they may not import. */
-  readonly mayNotImport?: readonly string[];
   /** No timers, input or output, clock, randomness, promises or logging. */
   readonly pure?: true;
 }
 
+/**
+ * The folders of src/manager, lowest first. None imports from a later one, not even types, whatever its rule allows.
+ * The files directly in src/manager wire them together and come last (ADR 93).
+ */
+export const managerGroups: readonly string[] = [
+  'state',
+  'admission',
+  'planning',
+  'calls',
+  'access',
+  'records',
+  'cluster',
+  'controllers',
+  'api',
+];
+
 const LEAVES = ['base/**', 'model/**'];
-const ORCHESTRATION = [
-  ...LEAVES,
-  'manager/state/**',
-  'manager/planning/orchestrator/**',
-  'manager/planning/replacement/**',
-];
-const PURE_MANAGER = [
-  'manager/state/**',
-  'manager/planning/{orchestrator,replacement}/**',
-  'manager/planning/update/**',
-  'manager/planning/dependencies/**',
-  'manager/planning/scheduler/**',
-  'manager/planning/sharing/**',
-  'manager/planning/preemption/**',
-  'manager/planning/allocator/**',
-  'manager/planning/forecast/**',
-  'manager/controllers/frameworks/core/**',
-];
+const STATE = [...LEAVES, 'manager/state/**'];
+const ORCHESTRATION = [...STATE, 'manager/planning/{orchestrator,replacement}/**'];
+const PLANNERS = [...STATE, 'manager/planning/*/**'];
 /** The components of a node depend only on each other's types; src/daemon wires them together. */
 const NODE_PARTS = ['worker/**', 'network/**', 'dns/**', 'ingress/**'];
 
@@ -55,173 +54,94 @@ export const importRules: readonly ImportRule[] = [
   { files: ['raft/**'], mayImport: ['base/**'] },
   { files: ['raft/core/**'], mayImport: ['base/**'], pure: true },
   {
-    files: ['manager/**'],
-    mayImport: [
-      ...LEAVES,
-      ...PURE_MANAGER,
-      'manager/cluster/dispatcher/**',
-      'manager/api/**',
-      'manager/calls/**',
-      'manager/admission/**',
-      'manager/controllers/canary/**',
-      'manager/controllers/traffic/**',
-      'manager/records/samples/**',
-      'manager/admission/quotas/**',
-      'manager/routes/**',
-      'manager/resources/**',
-      'manager/selectors/**',
-      'manager/records/summary/**',
-      'manager/controllers/webhooks/**',
-      'manager/controllers/certificates/**',
-      'manager/controllers/stacks/**',
-      'manager/records/history/**',
-      'manager/controllers/follow/**',
-      'manager/records/audit/**',
-      'manager/records/events/**',
-      'manager/controllers/frameworks/**',
-      'registry/**',
-      'stacks/plan/**',
-      'rpc/**',
-      'pki/**',
-    ],
+    files: ['manager/*.ts', ...managerGroups.map((group) => `manager/${group}/**`)],
+    mayImport: [...LEAVES, 'manager/*/**', 'registry/**', 'stacks/plan/**', 'rpc/**', 'pki/**'],
     // Only the types of proposal outcomes and membership; manager.ts alone drives Raft.
     mayImportTypes: ['raft/types.ts'],
-    mayNotImport: ['manager/manager.ts'],
   },
+  { files: ['manager/options.ts'], mayImport: [], mayImportTypes: [...LEAVES, 'raft/**', 'rpc/**'] },
+  { files: ['manager/manager.ts'], mayImport: [...LEAVES, 'stacks/plan/**', 'raft/**', 'rpc/**', 'pki/**'] },
+  // The cores that need only the state.
   {
-    files: ['manager/options.ts'],
-    mayImport: [],
-    mayImportTypes: [...LEAVES, 'manager/**', 'raft/**', 'rpc/**'],
-  },
-  {
-    files: ['manager/manager.ts'],
-    mayImport: [...LEAVES, 'manager/**', 'stacks/plan/**', 'raft/**', 'rpc/**', 'pki/**'],
-  },
-  {
-    files: ['manager/planning/scheduler/**', 'manager/planning/allocator/**'],
-    mayImport: [...LEAVES, 'manager/state/**'],
+    files: [
+      'manager/state/**',
+      'manager/admission/**',
+      'manager/planning/allocator/**',
+      'manager/planning/scheduler/**',
+      'manager/records/events/core/**',
+      'manager/records/samples/core/**',
+      'manager/cluster/dispatcher/core/**',
+      'manager/controllers/certificates/core/**',
+      'manager/controllers/follow/core/**',
+      'manager/controllers/images/{plan,records}.ts',
+      'manager/controllers/webhooks/core/**',
+    ],
+    mayImport: STATE,
     pure: true,
   },
+  // These connect the store to Raft.
   {
-    files: ['manager/cluster/dispatcher/core/**'],
-    mayImport: [...LEAVES, 'manager/state/**', 'manager/controllers/certificates/core/**'],
-    pure: true,
+    files: ['manager/state/{state-machine,proposer,propose-all}.ts'],
+    mayImport: LEAVES,
+    mayImportTypes: ['raft/types.ts'],
   },
+  // These wrap the proposer.
+  { files: ['manager/admission/admission.ts', 'manager/admission/quotas/reservation.ts'], mayImport: STATE },
+  { files: ['manager/admission/quotas/{check,demand,usage}.ts'], mayImport: STATE, pure: true },
   // The orchestrators ask for replacements, which go by the orchestrators' slots.
+  { files: ['manager/planning/{orchestrator,replacement}/**'], mayImport: ORCHESTRATION, pure: true },
+  // Updates and dependencies change specs by themselves, which must pass the checks of any new spec.
   {
-    files: ['manager/planning/orchestrator/**', 'manager/planning/replacement/**'],
-    mayImport: ORCHESTRATION,
+    files: ['manager/planning/update/**', 'manager/planning/dependencies/**'],
+    mayImport: [...ORCHESTRATION, 'manager/planning/update/**', 'manager/admission/spec-checks.ts'],
     pure: true,
   },
   // These ask the scheduler where a task would go.
   {
     files: [
-      'manager/planning/orchestrator/rebalance.ts',
-      'manager/planning/orchestrator/lost-runtime.ts',
-      'manager/planning/orchestrator/handover.ts',
+      'manager/planning/orchestrator/{rebalance,lost-runtime,handover}.ts',
+      'manager/planning/update/slot-step.ts',
+      'manager/planning/sharing/**',
+      'manager/planning/preemption/**',
     ],
     mayImport: [...ORCHESTRATION, 'manager/planning/scheduler/**'],
-    pure: true,
-  },
-  // The updater uses the orchestrators' slots and task factory.
-  {
-    files: ['manager/planning/update/**'],
-    mayImport: [...ORCHESTRATION, 'manager/admission/spec-checks.ts'],
-    pure: true,
-  },
-  // A start-first update asks the scheduler whether the old task keeps the new one out.
-  {
-    files: ['manager/planning/update/slot-step.ts'],
-    mayImport: [...ORCHESTRATION, 'manager/planning/scheduler/**'],
-    pure: true,
-  },
-  // Groups of services and preemptors are placed by the scheduler's filters, and move tasks as the orchestrators do.
-  {
-    files: ['manager/planning/sharing/**', 'manager/planning/preemption/**'],
-    mayImport: [...ORCHESTRATION, 'manager/planning/scheduler/**'],
-    pure: true,
-  },
-  // Dependencies are judged by the orchestrators' slots and the updater's view of outdated tasks.
-  {
-    files: ['manager/planning/dependencies/**'],
-    mayImport: [...ORCHESTRATION, 'manager/planning/update/**', 'manager/admission/spec-checks.ts'],
     pure: true,
   },
   // The chain of all planners, run by the control loop and on a tentative copy.
   {
     files: ['manager/planning/forecast/**'],
-    mayImport: [...LEAVES, ...PURE_MANAGER, 'manager/admission/volume-origins.ts'],
+    mayImport: [...PLANNERS, 'manager/admission/volume-origins.ts'],
     pure: true,
   },
   {
-    files: ['manager/controllers/stacks/{atomic,changes,checks,revisions,snapshot}.ts'],
-    mayImport: [...LEAVES, ...PURE_MANAGER, 'stacks/plan/**'],
-    pure: true,
-  },
-  {
-    files: ['manager/admission/**'],
-    mayImport: [
-      ...LEAVES,
-      'manager/admission/quotas/check.ts',
-      'manager/state/**',
-      'manager/controllers/certificates/core/**',
-    ],
-    pure: true,
-  },
-  // It wraps the proposer.
-  {
-    files: ['manager/admission/admission.ts'],
-    mayImport: [...LEAVES, 'manager/admission/**', 'manager/admission/quotas/**', 'manager/state/**'],
-  },
-  {
-    files: ['manager/admission/quotas/{check,demand,scaling,usage}.ts'],
-    mayImport: ORCHESTRATION,
-    pure: true,
-  },
-  {
-    files: ['manager/records/audit/{tables,difference,records,retention}.ts'],
-    mayImport: [...LEAVES, 'manager/state/**', 'stacks/plan/**'],
-    pure: true,
-  },
-  { files: ['manager/controllers/frameworks/allocation/**'], mayImport: LEAVES, pure: true },
-  {
-    files: ['manager/controllers/frameworks/core/**'],
-    mayImport: [...LEAVES, ...PURE_MANAGER, 'manager/controllers/frameworks/allocation/**'],
-    pure: true,
-  },
-  { files: ['manager/controllers/webhooks/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
-  {
-    files: ['manager/controllers/certificates/core/**'],
-    mayImport: [...LEAVES, 'manager/state/**'],
-    pure: true,
-  },
-  { files: ['manager/records/samples/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
-  { files: ['manager/controllers/canary/verdict.ts'], mayImport: LEAVES, pure: true },
-  { files: ['manager/controllers/follow/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
-  {
-    files: ['manager/controllers/images/{plan,records}.ts'],
-    mayImport: [...LEAVES, 'manager/state/**'],
+    files: ['manager/records/audit/{tables,difference,records,retention}.ts', 'manager/records/stacks/**'],
+    mayImport: [...STATE, 'stacks/plan/**'],
     pure: true,
   },
   {
     files: ['manager/records/events/*.ts'],
-    mayImport: [
-      ...LEAVES,
-      'manager/access/caller-scope.ts',
-      'manager/calls/**',
-      'manager/records/events/core/**',
-    ],
+    mayImport: [...LEAVES, 'manager/access/caller-scope.ts', 'manager/calls/*.ts'],
     mayImportTypes: ['manager/records/history/event-log.ts'],
   },
-  { files: ['manager/records/events/core/**'], mayImport: [...LEAVES, 'manager/state/**'], pure: true },
-  { files: ['manager/state/**'], mayImport: LEAVES, pure: true },
   {
-    files: [
-      'manager/state/{state-machine,proposer,propose-all}.ts',
-      'manager/admission/quotas/{methods,reservation}.ts',
-    ],
-    mayImport: [...LEAVES, 'manager/**', 'rpc/**'],
-    mayImportTypes: ['raft/types.ts'],
+    files: ['manager/controllers/autoscaling/within-quotas.ts'],
+    mayImport: [...ORCHESTRATION, 'manager/admission/quotas/**'],
+    pure: true,
+  },
+  {
+    files: ['manager/controllers/stacks/{atomic,changes,checks}.ts'],
+    mayImport: [...PLANNERS, 'manager/records/stacks/**', 'stacks/plan/**'],
+    pure: true,
+  },
+  {
+    files: ['manager/controllers/canary/verdict.ts', 'manager/controllers/frameworks/allocation/**'],
+    mayImport: LEAVES,
+    pure: true,
+  },
+  {
+    files: ['manager/controllers/frameworks/core/**'],
+    mayImport: [...PLANNERS, 'manager/controllers/frameworks/allocation/**'],
+    pure: true,
   },
   { files: NODE_PARTS, mayImport: [...LEAVES, 'rpc/**', 'system/**'], mayImportTypes: NODE_PARTS },
   {

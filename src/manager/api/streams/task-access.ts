@@ -17,11 +17,17 @@ import { admitEntry } from '../../admission/confinement.ts';
 import { serviceLogs } from './logs.ts';
 import { originOf, requireContainer } from '../../calls/task-lookup.ts';
 import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';
-import type { Leadership } from '../../leadership.ts';
 import { queryLogs } from './log-query.ts';
 import type { StoreStateMachine } from '../../state/state-machine.ts';
 import { ReverseConnections } from './reverse-connections.ts';
 import type { Task } from '../../../model/objects.ts';
+import type { DispatcherServer } from '../../cluster/dispatcher/server.ts';
+
+/** What streams need of a term of leadership. */
+interface Leader {
+  readonly dispatcher: DispatcherServer;
+  readonly ended: AbortSignal;
+}
 
 export interface TaskAccessDependencies {
   readonly clock: Clock;
@@ -30,7 +36,7 @@ export interface TaskAccessDependencies {
   /** `host:port` of this manager, where workers reach it. */
   readonly address: string;
   /** The leader's components; null on a follower. */
-  leadership(): Leadership | null;
+  leadership(): Leader | null;
   noLeader(): SwarmdError;
 }
 
@@ -159,7 +165,7 @@ export class TaskAccess {
     return this.#linkLocally(params as TaskLinkRequest, signal);
   }
 
-  #leadership(): Leadership {
+  #leadership(): Leader {
     const leadership = this.#dependencies.leadership();
     if (leadership === null) throw this.#dependencies.noLeader();
     return leadership;
