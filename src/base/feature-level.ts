@@ -6,6 +6,35 @@
 /** The level of swarmd 0.1.0, and of any node or cluster that does not state one. */
 export const BASE_FEATURE_LEVEL: number = 1;
 
+// Levels 2 to 7 all came with 0.2.0. A later release adds at most one, which is named after it.
+
+/** Managers store `hostIps`, and workers honour it. */
+export const HOST_IPS_LEVEL = 2;
+/** A spec may carry an echo for Docker's API. */
+export const ECHO_FEATURE_LEVEL = 2;
+/** Managers store and deploy stacks. */
+export const STACKS_LEVEL = 3;
+/** Dependencies between services. */
+export const DEPENDENCIES_LEVEL = 3;
+/** Tasks share namespaces and volumes with those of another service. */
+export const SHARING_LEVEL = 3;
+/** Workers honour the container settings that 0.1.0 lacks. */
+export const CONTAINER_SETTINGS_LEVEL = 3;
+/** Images that the cluster builds and stores itself. */
+export const CLUSTER_IMAGES_LEVEL = 3;
+/** Nodes serve the lookups of automatic updates. */
+export const LOOKUP_LEVEL = 3;
+/** Identities, policies, the audit log, named join tokens and webhooks. */
+export const ACCESS_LEVEL = 4;
+/** `Task.origin`, which older managers would drop from their snapshots. */
+export const TASK_ORIGIN_LEVEL = 4;
+/** Routes, certificates, canaries and scaling by traffic. */
+export const ROUTES_LEVEL = 5;
+/** The settings of Kubernetes workloads, such as pods, probes and taints. */
+export const WORKLOADS_LEVEL = 6;
+/** Priorities, indexed and gang jobs, frameworks and the choice of ingress nodes. */
+export const SCHEDULING_LEVEL = 7;
+
 /** The level of everything that 0.3.0 adds to the replicated state. */
 export const LEVEL_0_3: number = 8;
 

@@ -7,6 +7,7 @@
 import { join } from 'node:path';
 import { sleep } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { STACKS_LEVEL } from '../base/feature-level.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
 import { type Caller, clusterCaller, OWN_CALLER } from '../model/access/caller.ts';
 import type { SnapshotInPieces } from '../model/api.ts';
@@ -42,7 +43,6 @@ import { Leadership } from './leadership.ts';
 import { levelChecked, logProposer } from './state/proposer.ts';
 import type { Proposer } from './state/actions.ts';
 import { clusterLevel } from './state/feature-levels.ts';
-import { STACKS_LEVEL } from '../stacks/plan/older-clusters.ts';
 import { RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
 import { openSamples, type Samples } from './records/samples/samples.ts';
 import { SessionRelay } from './cluster/dispatcher/session-relay.ts';

@@ -1,6 +1,7 @@
 /** Identity, update limits, budgets and restart delays hold on real managers and agents whose leader is killed half-way. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { WORKLOADS_LEVEL } from '../../src/base/feature-level.ts';
 import type { NodeView, ServiceView } from '../../src/model/api.ts';
 import {
   defaultRestartPolicy,
@@ -10,7 +11,6 @@ import {
 } from '../../src/model/defaults.ts';
 import type { Task } from '../../src/model/objects.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
-import { WORKLOADS_LEVEL } from '../../src/model/workload/level.ts';
 import { FailoverCluster } from './failover-cluster.ts';
 
 const SEEDS = [1, 2];

@@ -3,7 +3,7 @@
  * name that two stacks could claim, and which volumes were created with host access. Records are never deleted.
  */
 import { createHash } from 'node:crypto';
-import { ACCESS_LEVEL } from '../../model/access/caller.ts';
+import { ACCESS_LEVEL } from '../../base/feature-level.ts';
 import { grantText, type VolumeOrigin } from '../../model/access/grant.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { containersOf } from '../../model/pod.ts';

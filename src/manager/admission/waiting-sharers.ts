@@ -3,7 +3,7 @@
  * and would get into that service once a stack `shop_eu` creates it. This check holds for every caller.
  */
 import { SwarmdError } from '../../base/errors.ts';
-import { ACCESS_LEVEL } from '../../model/access/caller.ts';
+import { ACCESS_LEVEL } from '../../base/feature-level.ts';
 import { clusterLevel } from '../state/feature-levels.ts';
 import { sharerIndex } from '../state/sharer-index.ts';
 import { stackOf } from './patterns.ts';

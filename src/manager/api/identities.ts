@@ -1,7 +1,8 @@
 /** The API methods that issue, list and revoke tokens and client certificates. */
 import { hash as digestOf, X509Certificate } from 'node:crypto';
 import { SwarmdError } from '../../base/errors.ts';
-import { ACCESS_LEVEL, holderName, isOwnName } from '../../model/access/caller.ts';
+import { ACCESS_LEVEL } from '../../base/feature-level.ts';
+import { holderName, isOwnName } from '../../model/access/caller.ts';
 import {
   CLIENT_UNIT,
   type Identity,

@@ -1,6 +1,7 @@
 /** The API methods of quotas. */
 import { SwarmdError } from '../../base/errors.ts';
-import { ACCESS_LEVEL, stackPatternProblem } from '../../model/access/caller.ts';
+import { ACCESS_LEVEL } from '../../base/feature-level.ts';
+import { stackPatternProblem } from '../../model/access/caller.ts';
 import {
   patternsOverlap,
   type Quota,

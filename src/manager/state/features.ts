@@ -1,22 +1,23 @@
 /** The uses of existing object kinds that need a higher feature level. Released entries never change. */
-import { LEVEL_0_3 } from '../../base/feature-level.ts';
-import { usesTraffic } from '../../model/autoscale.ts';
-import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../model/images/reference.ts';
-import type { Service } from '../../model/objects.ts';
-import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
-import { DEPENDENCIES_LEVEL } from '../../model/stack/dependencies.ts';
-import { CONTAINER_SETTINGS_LEVEL, newerTaskSettings } from '../../model/placement/worker-requirements.ts';
-import { TASK_ORIGIN_LEVEL } from '../../model/status/task-origin.ts';
-import { ROUTES_LEVEL } from '../../model/routes/route.ts';
 import {
-  isNewerTemplate,
-  managerSettings,
-  SCHEDULING_LEVEL,
-  workerSettings,
+  LEVEL_0_3,
+  HOST_IPS_LEVEL,
+  DEPENDENCIES_LEVEL,
+  SHARING_LEVEL,
+  CONTAINER_SETTINGS_LEVEL,
+  CLUSTER_IMAGES_LEVEL,
+  TASK_ORIGIN_LEVEL,
+  ROUTES_LEVEL,
   WORKLOADS_LEVEL,
-} from '../../model/workload/level.ts';
+  SCHEDULING_LEVEL,
+} from '../../base/feature-level.ts';
+import { usesTraffic } from '../../model/autoscale.ts';
+import { clusterDigestsOf } from '../../model/images/reference.ts';
+import type { Service } from '../../model/objects.ts';
+import { isBound } from '../../model/network/port-addresses.ts';
+import { newerTaskSettings } from '../../model/placement/worker-requirements.ts';
+import { isNewerTemplate, managerSettings, workerSettings } from '../../model/workload/level.ts';
 import type { Action } from './actions.ts';
-import { SHARING_LEVEL } from '../../model/placement/sharing.ts';
 import { isGang, isIndexed } from '../../model/workload/jobs.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */

@@ -1,7 +1,7 @@
 /** Which nodes accept connections from outside: for ports published in ingress mode, and for routes. */
+import { ROUTES_LEVEL } from '../../base/feature-level.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
-import { ROUTES_LEVEL } from '../../model/routes/route.ts';
 import type { RouterConfig } from '../../model/routes/settings.ts';
 import { hasRoutes } from '../../model/routes/task-ports.ts';
 import { reportedLevel } from './feature-levels.ts';

@@ -4,9 +4,6 @@
 export const roles = ['viewer', 'deployer', 'operator', 'admin'] as const;
 export type Role = (typeof roles)[number];
 
-/** The feature level of identities, policies, the audit log, named join tokens and webhooks. */
-export const ACCESS_LEVEL = 4;
-
 /** A role, and where it holds. */
 export interface Authority {
   readonly role: Role;

@@ -6,9 +6,6 @@ import { registryOf, repositoryOf, withoutDigest } from '../image-reference.ts';
 import { containersOf } from '../pod.ts';
 import type { TaskSpec } from '../spec.ts';
 
-/** The feature level of clusters and nodes that have cluster images. */
-export const CLUSTER_IMAGES_LEVEL = 3;
-
 /** The start of every reference. No registry is ever asked for such a name. */
 export const CLUSTER_IMAGE_PREFIX = 'swarmd.internal/';
 

@@ -1,7 +1,7 @@
 /** What nodes need to enforce network policies, and which nodes can (ADR 72). */
+import { WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import type { NetworkAttachment, NodeDescription } from '../objects.ts';
-import { WORKLOADS_LEVEL } from '../workload/level.ts';
 
 /**
  * A task whose service has a policy, or is a peer in one. Unlike an endpoint it exists from the task's assignment until

@@ -4,9 +4,6 @@ import type { PortMapping } from '../objects.ts';
 import type { PortConfig } from '../spec.ts';
 import type { ServiceRecord } from '../session/messages.ts';
 
-/** The feature level from which managers store `hostIps` and workers honour it. */
-export const HOST_IPS_LEVEL = 2;
-
 /** Whether an address in canonical form is a loopback address. */
 export function isLoopback(address: string): boolean {
   return address === '::1' || address.startsWith('127.');

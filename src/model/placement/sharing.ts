@@ -15,9 +15,6 @@ interface Sharer {
   readonly shares?: readonly Share[];
 }
 
-/** The feature level that managers and workers need for shares. */
-export const SHARING_LEVEL = 3;
-
 /** The most shares of one service. */
 export const SHARES_MAX = 32;
 

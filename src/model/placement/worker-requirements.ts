@@ -1,11 +1,10 @@
 /** Settings of a task that older workers would ignore or misread. */
+import { CONTAINER_SETTINGS_LEVEL, WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import { containersOf } from '../pod.ts';
 import type { ContainerSpec, PortConfig, TaskSpec } from '../spec.ts';
 import { hasPlainBraces } from '../task-template.ts';
-import { workerSettings, WORKLOADS_LEVEL } from '../workload/level.ts';
+import { workerSettings } from '../workload/level.ts';
 import { unpacksByName } from '../workload/volumes.ts';
-
-export const CONTAINER_SETTINGS_LEVEL = 3;
 
 const settings: Readonly<Record<string, (container: ContainerSpec) => boolean>> = {
   'a privileged container': ({ privileged }) => privileged !== undefined,

@@ -2,9 +2,6 @@
 import type { ConfigId, SecretId } from '../ids.ts';
 import { ANY_HOST } from './normalize.ts';
 
-/** The feature level of routes, certificates, canaries and scaling by traffic. */
-export const ROUTES_LEVEL = 5;
-
 /** A secret or config that a route uses. */
 export interface RouteFile<Id extends SecretId | ConfigId> {
   readonly id: Id;

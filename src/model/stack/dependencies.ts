@@ -27,9 +27,6 @@ export function prerequisitesOf(spec: {
   return [...(spec.dependsOn ?? []).map(({ service }) => service), ...providerNames(spec.task)];
 }
 
-/** The cluster feature level that dependencies need. */
-export const DEPENDENCIES_LEVEL = 3;
-
 /** The most dependencies of one service. */
 export const DEPENDENCIES_MAX = 2_000;
 

@@ -4,9 +4,6 @@ import type { TaskState } from '../task-state.ts';
 import type { DownReason } from './node-status.ts';
 import { type Preemptor, preemptedText } from '../placement/priority.ts';
 
-/** The feature level of `Task.origin`, which older managers would drop from their snapshots. */
-export const TASK_ORIGIN_LEVEL = 4;
-
 export type OriginReason =
   /** The task ended without being asked to. `error` is shortened. */
   | { readonly kind: 'ended'; readonly state: TaskState; readonly error: string }

@@ -4,10 +4,6 @@ import { hasNewerMatching } from '../routes/route.ts';
 import type { ConfigSpec, ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 import { hasPlaceholder, isTemplate, usesStartFacts } from '../task-template.ts';
 
-export const WORKLOADS_LEVEL = 6;
-/** The level of priorities, indexed and gang jobs, frameworks and the choice of ingress nodes. */
-export const SCHEDULING_LEVEL = 7;
-
 /** Tests of whether something uses a setting, by the setting's name in messages. */
 type Settings<T> = Readonly<Record<string, (subject: T) => boolean>>;
 

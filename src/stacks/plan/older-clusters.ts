@@ -6,15 +6,12 @@
  * A setting that protects a service is omitted only if the deployed service already runs without that protection.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
+import { STACKS_LEVEL, ROUTES_LEVEL } from '../../base/feature-level.ts';
 import { isBound } from '../../model/network/port-addresses.ts';
 import { networkProvider } from '../../model/placement/sharing.ts';
 import { containersOf, mapContainers } from '../../model/pod.ts';
-import { ROUTES_LEVEL } from '../../model/routes/route.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { withoutShare, withoutSharedNetwork } from './without-shares.ts';
-
-/** The feature level from which the managers store stacks, and the settings below. */
-export const STACKS_LEVEL = 3;
 
 export interface NewerSetting {
   /** The key below a service in a compose file. */

@@ -1,9 +1,9 @@
 /** Each flag of feature level 6 sets its field, shows in `inspect --pretty`, and can be undone. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { WORKLOADS_LEVEL } from '../../../src/base/feature-level.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import { features } from '../../../src/manager/state/features.ts';
-import { WORKLOADS_LEVEL } from '../../../src/model/workload/level.ts';
 import { ManagedCli } from '../../support/fixtures/managed-cli.ts';
 
 /** The flags of `create`, what is shown, and the flags of `update` that undo them. */

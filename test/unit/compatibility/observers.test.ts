@@ -1,12 +1,12 @@
 /** Selector services, taints and budgets in snapshots, the time machine, forecasts and the dashboard. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { WORKLOADS_LEVEL } from '../../../src/base/feature-level.ts';
 import type { Overview, Page, ServicePage } from '../../../src/dashboard/views.ts';
 import { runMethod } from '../../../src/manager/api/methods.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../../src/manager/state/codec.ts';
 import type { ServiceView } from '../../../src/model/api.ts';
-import { WORKLOADS_LEVEL } from '../../../src/model/workload/level.ts';
 import { ManagedCli } from '../../support/fixtures/managed-cli.ts';
 import { apiContext, MemoryLog } from '../../support/fixtures/manager.ts';
 import { runTasks } from '../../support/task-runner.ts';

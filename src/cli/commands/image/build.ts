@@ -4,10 +4,11 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { CLUSTER_IMAGES_LEVEL } from '../../../base/feature-level.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { BuildRecipe, ServiceBuild } from '../../../stacks/compose/service/build.ts';
 import type { ImageView } from '../../../model/images/objects.ts';
-import { CLUSTER_IMAGES_LEVEL, clusterDigest, imageName } from '../../../model/images/reference.ts';
+import { clusterDigest, imageName } from '../../../model/images/reference.ts';
 import { withExactImages } from '../../../model/images/resolve.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';

@@ -1,7 +1,6 @@
 /** Whether the managers store stacks. Until all of them are upgraded, stack commands fall back to older-clusters/. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { BASE_FEATURE_LEVEL } from '../../../base/feature-level.ts';
-import { STACKS_LEVEL } from '../../../stacks/plan/older-clusters.ts';
+import { BASE_FEATURE_LEVEL, STACKS_LEVEL } from '../../../base/feature-level.ts';
 import type { ApiConnection } from '../../context.ts';
 
 /** Reads the cluster object: the level in `info` may lag on a manager that has just started. */

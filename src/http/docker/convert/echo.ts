@@ -5,12 +5,10 @@
  * Invariant: an echo only fills in fields that a response lacks. It never overrides the spec and never reaches a task.
  * Whoever writes a spec can forge its echo, and an admin's client sends back what it reads, so an echo is decoded like a request.
  */
+import { ECHO_FEATURE_LEVEL } from '../../../base/feature-level.ts';
 import type { DockerEcho } from '../../../model/spec.ts';
 import { decode, type Decoder } from '../go-json.ts';
 import type { SwarmCalls } from '../request.ts';
-
-/** Managers below this feature level reject a spec with an echo. */
-const ECHO_FEATURE_LEVEL = 2;
 
 type Members = Readonly<Record<string, unknown>>;
 

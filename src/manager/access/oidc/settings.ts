@@ -4,8 +4,8 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
 import { randomBase36 } from '../../../base/random.ts';
-import { ACCESS_LEVEL } from '../../../model/access/caller.ts';
 import type { Identity } from '../../../model/access/identity.ts';
 import {
   authorityOfGroups,

@@ -1,12 +1,12 @@
 /** Whether routes are served: by which nodes, and with which certificate. */
 import { deepEqual } from '../../../base/deep-equal.ts';
+import { ROUTES_LEVEL, WORKLOADS_LEVEL } from '../../../base/feature-level.ts';
 import type { ClusterNode, Service } from '../../../model/objects.ts';
 import { constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
 import type { RouteCertificateView, RouteNodeProblem } from '../../../model/routes/api.ts';
-import { hasNewerMatching, type RouteConfig, ROUTES_LEVEL, routeKey } from '../../../model/routes/route.ts';
+import { hasNewerMatching, type RouteConfig, routeKey } from '../../../model/routes/route.ts';
 import type { RouteCondition } from '../../../model/status/conditions.ts';
 import { isRouterPortWarning } from '../../../model/status/texts.ts';
-import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
 import { certificateStatusOf } from '../../state/certificates/sources.ts';
 import { routerConfigOf } from '../../state/ingress-nodes.ts';
 import { reportedLevel } from '../../state/feature-levels.ts';

@@ -4,8 +4,8 @@
  */
 import { hash } from 'node:crypto';
 import { SwarmdError } from '../../../base/errors.ts';
+import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
 import { randomBase36 } from '../../../base/random.ts';
-import { ACCESS_LEVEL } from '../../../model/access/caller.ts';
 import {
   JOIN_TOKENS_MAX,
   joinTokenState,

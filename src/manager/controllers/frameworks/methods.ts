@@ -1,12 +1,12 @@
 /** The API methods of frameworks. The leader serves them all, because only it knows the streams and offers. */
 import { SwarmdError } from '../../../base/errors.ts';
+import { SCHEDULING_LEVEL } from '../../../base/feature-level.ts';
 import { isInScope } from '../../../model/access/caller.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { FrameworkView, RoleView, StreamRef } from '../../../model/frameworks/api.ts';
 import { ROLE_WEIGHT_MAX, ROLE_WEIGHT_MIN, ROLE_WEIGHTS_MAX } from '../../../model/frameworks/limits.ts';
 import type { Framework } from '../../../model/frameworks/objects.ts';
 import { NEW_META } from '../../../model/meta.ts';
-import { SCHEDULING_LEVEL } from '../../../model/workload/level.ts';
 import { commit, commitLatest } from '../../calls/commit.ts';
 import { pick } from '../../calls/lookup.ts';
 import type { Action } from '../../state/actions.ts';

@@ -5,9 +5,9 @@
  * - A follower half-closes the leader's stream if the framework left. Any other end is not the framework's fault.
  */
 import { SwarmdError } from '../../../base/errors.ts';
+import { SCHEDULING_LEVEL } from '../../../base/feature-level.ts';
 import type { Caller } from '../../../model/access/caller.ts';
 import { type FrameworkEvent, SUBSCRIBE_METHOD } from '../../../model/frameworks/api.ts';
-import { SCHEDULING_LEVEL } from '../../../model/workload/level.ts';
 import type { RaftMember } from '../../../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../../rpc/types.ts';
 import type { LeaderForwarder } from '../../calls/forwarding/leader-forwarder.ts';

@@ -1,5 +1,6 @@
 /** Stores a framework and opens its stream, on the leader. */
 import { SwarmdError } from '../../../base/errors.ts';
+import { SCHEDULING_LEVEL } from '../../../base/feature-level.ts';
 import { authorize } from '../../../model/access/permissions.ts';
 import { DEFAULT_ROLE, SUBSCRIBE_METHOD, type SubscribeParams } from '../../../model/frameworks/api.ts';
 import {
@@ -12,7 +13,6 @@ import type { Framework } from '../../../model/frameworks/objects.ts';
 import { newId } from '../../../model/ids.ts';
 import { NEW_META } from '../../../model/meta.ts';
 import { parseSubscribeParams } from '../../../model/validation/api-schema.ts';
-import { SCHEDULING_LEVEL } from '../../../model/workload/level.ts';
 import { withAdmission } from '../../admission/admission.ts';
 import { commitLatest } from '../../calls/commit.ts';
 import { withAudit } from '../../records/audit/changes.ts';

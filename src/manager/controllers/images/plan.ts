@@ -5,9 +5,10 @@
  * - Copies are made until {@link COPIES} are on nodes that are up and not drained, and one is on a manager: every node
  *   can reach the managers, while a worker's port may be closed.
  */
+import { CLUSTER_IMAGES_LEVEL } from '../../../base/feature-level.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterImage } from '../../../model/images/objects.ts';
-import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../../model/images/reference.ts';
+import { clusterDigestsOf } from '../../../model/images/reference.ts';
 import { type ClusterNode, isNodeUp } from '../../../model/objects.ts';
 import type { TaskSpec } from '../../../model/spec.ts';
 import { taskSpecsInUse } from '../../../model/status/dependency-status.ts';

@@ -1,9 +1,9 @@
 /** The API methods that plan, apply and remove stacks. Callers of those that write hold the lock on everything. */
 import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
+import { STACKS_LEVEL } from '../../../base/feature-level.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { Forecast } from '../../../model/forecast.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
-import { STACKS_LEVEL } from '../../../stacks/plan/older-clusters.ts';
 import { parseStackDefinition } from '../../../model/validation/stack.ts';
 import { admit } from '../../admission/admission.ts';
 import { admitDelegated, admitPlanning, delegationOf } from '../../admission/confinement.ts';

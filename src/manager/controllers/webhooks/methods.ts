@@ -1,7 +1,8 @@
 /** The API methods of webhooks. A URL is a credential for most receivers, so no result or error repeats it. */
 import { systemClock } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
-import { ACCESS_LEVEL, stackPatternProblem } from '../../../model/access/caller.ts';
+import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
+import { stackPatternProblem } from '../../../model/access/caller.ts';
 import { PATTERNS_MAX } from '../../../model/access/identity.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import {

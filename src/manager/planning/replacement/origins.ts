@@ -3,16 +3,12 @@
  * Invariant: one task per streak has `beginsCrashLoop`. The count and the window are those of the condition `CrashLoop`.
  * A streak ends with a new spec version, or after a window without a failure.
  */
+import { TASK_ORIGIN_LEVEL } from '../../../base/feature-level.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { FAILURE_WINDOW_MS, REPEATED_FAILURES } from '../../../model/status/service-conditions.ts';
-import {
-  type FailureStreak,
-  type OriginReason,
-  TASK_ORIGIN_LEVEL,
-  type TaskOrigin,
-} from '../../../model/status/task-origin.ts';
+import type { FailureStreak, OriginReason, TaskOrigin } from '../../../model/status/task-origin.ts';
 import { isTerminalState } from '../../../model/task-state.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';

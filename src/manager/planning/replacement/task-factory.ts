@@ -1,10 +1,10 @@
 /** Creates tasks. A new task carries its service's spec, or the previous one while dependencies hold an update. */
+import { WORKLOADS_LEVEL } from '../../../base/feature-level.ts';
 import { newId, type NodeId, type TaskId } from '../../../model/ids.ts';
 import type { RestartHistory, Service, Task, TaskStatus, TaskUpdateMark } from '../../../model/objects.ts';
 import { holdsNewTasks, releasedTemplate } from '../../../model/status/dependency-status.ts';
 import type { TaskOrigin } from '../../../model/status/task-origin.ts';
 import { AWAITS_DEPENDENCIES_MESSAGE } from '../../../model/status/texts.ts';
-import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import type { PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';

@@ -4,14 +4,21 @@
  * Filters run in the order of {@link filters}; an explanation counts each node under the first one it fails. The
  * filters that Docker Swarm also has keep its messages.
  */
+import {
+  HOST_IPS_LEVEL,
+  SHARING_LEVEL,
+  CLUSTER_IMAGES_LEVEL,
+  ROUTES_LEVEL,
+  WORKLOADS_LEVEL,
+} from '../../../base/feature-level.ts';
 import { type Constraint, constraintsHold, parseConstraints } from '../../../model/placement/constraint.ts';
 import { engineRequirements, unmetRequirement } from '../../../model/placement/engine-requirements.ts';
-import { CLUSTER_IMAGES_LEVEL, clusterDigestsOf } from '../../../model/images/reference.ts';
+import { clusterDigestsOf } from '../../../model/images/reference.ts';
 import type { Task } from '../../../model/objects.ts';
 import { platformMatches } from '../../../model/placement/platform.ts';
 import { hasEngineRuntime, newerTaskSetting } from '../../../model/placement/worker-requirements.ts';
 import { containersOf, earlySidecars, isPod } from '../../../model/pod.ts';
-import { HOST_IPS_LEVEL, isBound } from '../../../model/network/port-addresses.ts';
+import { isBound } from '../../../model/network/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../../model/placement/resource-claims.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import { type FilterName, filterPhrases as phrases } from '../../../model/status/texts.ts';
@@ -21,11 +28,8 @@ import type { PreparedLimit } from './limits.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
 import { enforcementProblem } from '../../../model/network/policy-members.ts';
 import { isRequired, type NetworkPolicy } from '../../../model/network/network-policy.ts';
-import { SHARING_LEVEL } from '../../../model/placement/sharing.ts';
-import { ROUTES_LEVEL } from '../../../model/routes/route.ts';
 import { unpublishedPorts } from '../../../model/routes/task-ports.ts';
 import { requiredConstraints } from '../../../model/placement/requirements.ts';
-import { WORKLOADS_LEVEL } from '../../../model/workload/level.ts';
 import { barringTaint, matchesExclusive, type Taint, taintText } from '../../../model/placement/taints.ts';
 
 /** Whether a node passes a filter, for the task that the check was prepared for. */

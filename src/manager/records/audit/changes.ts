@@ -3,8 +3,9 @@
  * Invariant: a record is the last action of its change's log entry, so both are applied or neither is, and a retry with
  * the same idempotency key adds none.
  */
+import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
 import { type Random, randomBase36 } from '../../../base/random.ts';
-import { ACCESS_LEVEL, type Caller, clusterCaller, type OwnName } from '../../../model/access/caller.ts';
+import { type Caller, clusterCaller, type OwnName } from '../../../model/access/caller.ts';
 import { AUDIT_NAME_MAX, type AuditEntry, auditCaller, clip } from '../../../model/audit/record.ts';
 import type { Action, Proposer } from '../../state/actions.ts';
 import { clusterLevel } from '../../state/feature-levels.ts';

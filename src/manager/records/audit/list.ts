@@ -1,6 +1,7 @@
 /** The API method `audit.list`. Any manager serves it from its own replica. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { ACCESS_LEVEL, type Caller, includesRole, isInScope } from '../../../model/access/caller.ts';
+import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
+import { type Caller, includesRole, isInScope } from '../../../model/access/caller.ts';
 import {
   AUDIT_PAGE_MAX,
   AUDIT_WAIT_MS_MAX,

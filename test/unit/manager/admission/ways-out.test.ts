@@ -1,6 +1,7 @@
 /** Every way from a stack to a node or a neighbour, through swarmd's API and Docker's. The specs are only stored. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
+import { ROUTES_LEVEL } from '../../../../src/base/feature-level.ts';
 import { serviceSpecToDocker } from '../../../../src/http/docker/convert/service-spec.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
 import { grantKinds } from '../../../../src/model/access/grant.ts';
@@ -16,7 +17,6 @@ import {
   suggestedGrants,
   usualSettings,
 } from '../../../support/fixtures/ways-out.ts';
-import { ROUTES_LEVEL } from '../../../../src/model/routes/route.ts';
 
 const HIDDEN = /(?:secret|config) not found: (?:blog_x|common)$|^network (?:blog_x|common) not found$/;
 

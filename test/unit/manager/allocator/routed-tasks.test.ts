@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ROUTES_LEVEL } from '../../../../src/base/feature-level.ts';
 import { planAllocation } from '../../../../src/manager/planning/allocator/allocator.ts';
 import { endpointOf } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 import { newTask } from '../../../../src/manager/planning/replacement/task-factory.ts';
@@ -9,7 +10,6 @@ import type { Store } from '../../../../src/manager/state/store.ts';
 import { dirtyCheck } from '../../../../src/manager/planning/update/dirty.ts';
 import type { NetworkId, NodeId } from '../../../../src/model/ids.ts';
 import type { Service, Task } from '../../../../src/model/objects.ts';
-import { ROUTES_LEVEL } from '../../../../src/model/routes/route.ts';
 import type { PortConfig, TaskSpec } from '../../../../src/model/spec.ts';
 import { isUpToDate } from '../../../../src/model/task-currency.ts';
 import {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { WORKLOADS_LEVEL } from '../../../../src/base/feature-level.ts';
 import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Service, Task } from '../../../../src/model/objects.ts';
-import { WORKLOADS_LEVEL } from '../../../../src/model/workload/level.ts';
 import { HEARTBEAT, Mirror } from '../../../support/fixtures/dispatcher.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../../../support/fixtures/planner.ts';
 

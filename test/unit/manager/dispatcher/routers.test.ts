@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { ROUTES_LEVEL } from '../../../../src/base/feature-level.ts';
 import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { SecretId } from '../../../../src/model/ids.ts';
 import type { ClusterNode, Service, Tables } from '../../../../src/model/objects.ts';
-import { type RouteConfig, ROUTES_LEVEL } from '../../../../src/model/routes/route.ts';
+import type { RouteConfig } from '../../../../src/model/routes/route.ts';
 import type { AssignmentItem } from '../../../../src/model/session/messages.ts';
 import { parseSessionMessage } from '../../../../src/worker/connection/session-message.ts';
 import { HEARTBEAT, Mirror, normal } from '../../../support/fixtures/dispatcher.ts';

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
+import { SCHEDULING_LEVEL } from '../../../../src/base/feature-level.ts';
 import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
@@ -10,7 +11,6 @@ import { withPeers } from '../../../../src/model/network/peers.ts';
 import type { ClusterNode, Service, Tables, Task } from '../../../../src/model/objects.ts';
 import type { AssignmentItem } from '../../../../src/model/session/messages.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
-import { SCHEDULING_LEVEL } from '../../../../src/model/workload/level.ts';
 import { IngressTable } from '../../../../src/ingress/table.ts';
 import {
   type AssignmentMessage,

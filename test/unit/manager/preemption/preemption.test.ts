@@ -1,6 +1,7 @@
 /** Priorities and preemption, with the real planners. Every node has 4 GiB. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SCHEDULING_LEVEL } from '../../../../src/base/feature-level.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
 import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { forecastChange } from '../../../../src/manager/planning/forecast/forecast.ts';
@@ -10,7 +11,6 @@ import type { Task } from '../../../../src/model/objects.ts';
 import type { Placement, ServiceSpec } from '../../../../src/model/spec.ts';
 import { findCondition } from '../../../../src/model/status/conditions.ts';
 import { pendingCause } from '../../../../src/model/status/task-origin.ts';
-import { SCHEDULING_LEVEL } from '../../../../src/model/workload/level.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeService, makeTaskSpec } from '../../../support/fixtures/planner.ts';
 import { replicated } from '../../../support/fixtures/rollout.ts';

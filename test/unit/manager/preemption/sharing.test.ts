@@ -1,8 +1,8 @@
 /** Preemption with the whole chain of planners: services that share as victims, and the timeline. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SCHEDULING_LEVEL } from '../../../../src/base/feature-level.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
-import { SCHEDULING_LEVEL } from '../../../../src/model/workload/level.ts';
 import { aTaskSpec } from '../../../support/fixtures/builders.ts';
 import { EventCluster, replicas } from '../events/event-cluster.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { WORKLOADS_LEVEL } from '../../../../src/base/feature-level.ts';
 import { preparePipeline } from '../../../../src/manager/planning/scheduler/pipeline.ts';
 import { clusterUsage } from '../../../../src/manager/planning/scheduler/usage.ts';
-import { WORKLOADS_LEVEL } from '../../../../src/model/workload/level.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../../../support/fixtures/planner.ts';
 
 const node = (id: string, featureLevel: number, virtualIps: 'direct' | 'translated') =>

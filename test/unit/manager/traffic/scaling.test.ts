@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { it, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../../src/base/clock.ts';
+import { ROUTES_LEVEL } from '../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
 import { Traffic } from '../../../../src/ingress/traffic/traffic.ts';
@@ -10,7 +11,6 @@ import { Autoscaler } from '../../../../src/manager/controllers/autoscaling/auto
 import { TRAFFIC_INTERVAL_MS } from '../../../../src/manager/planning/orchestrator/autoscale.ts';
 import { TrafficSampler } from '../../../../src/manager/controllers/traffic/sampler.ts';
 import { STACK_LABEL } from '../../../../src/model/objects.ts';
-import { ROUTES_LEVEL } from '../../../../src/model/routes/route.ts';
 import type { AutoscaleConfig } from '../../../../src/model/spec.ts';
 import { aNode, aService, aServiceSpec, aTask } from '../../../support/fixtures/builders.ts';
 import { MemoryLog } from '../../../support/fixtures/manager.ts';

@@ -15,6 +15,7 @@
  * - No node expires before its liveness notice could arrive through a follower, and one that sent a notice gets time to
  *   reconnect (ADR 34).
  */
+import { WORKLOADS_LEVEL } from '../../../../base/feature-level.ts';
 import { withoutKeepalive } from '../../../../model/session/liveness.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import type { ClusterNode } from '../../../../model/objects.ts';
@@ -49,7 +50,6 @@ import {
   unreachableManagerMs,
 } from './grace-period.ts';
 import { sentFiles } from './assignments.ts';
-import { WORKLOADS_LEVEL } from '../../../../model/workload/level.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import { HEARTBEAT_PERIODS_MAX, RESTART_PERIODS_MAX } from '../../../../model/session/lease.ts';
 

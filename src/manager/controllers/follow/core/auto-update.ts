@@ -1,4 +1,5 @@
 /** Decides who asks a registry about a tag, and what its answer means for a service. */
+import { LOOKUP_LEVEL } from '../../../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../../../base/result.ts';
 import {
   digestOf,
@@ -16,9 +17,6 @@ import type { ServiceSpec } from '../../../../model/spec.ts';
 import { runsOnce } from '../../../state/dependency-index.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import type { StateView } from '../../../state/view.ts';
-
-/** The feature level from which a node serves lookups. */
-const LOOKUP_LEVEL = 3;
 
 /**
  * The nodes that may ask a registry, best first: managers, then nodes that run one of `services`, then the others.

@@ -1,9 +1,10 @@
 /** Why a task was created, and why it is stopped. */
+import { TASK_ORIGIN_LEVEL } from '../../../../base/feature-level.ts';
 import { counted, type EventCause } from '../../../../model/history/event.ts';
 import { isRollback, type Service, type Task, type TaskStatus } from '../../../../model/objects.ts';
 import { constraintsHold } from '../../../../model/placement/constraint.ts';
 import { isGlobal, isJob } from '../../../../model/workload/service-mode.ts';
-import { TASK_ORIGIN_LEVEL, type TaskOrigin } from '../../../../model/status/task-origin.ts';
+import type { TaskOrigin } from '../../../../model/status/task-origin.ts';
 import { exitIn, isNodeChangedError, NODE_CHANGED } from '../../../../model/status/texts.ts';
 import { isUpToDate } from '../../../../model/task-currency.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';

@@ -3,9 +3,9 @@
  * that the old one had not put into a step.
  */
 import { deepEqual } from '../../../../base/deep-equal.ts';
+import { TASK_ORIGIN_LEVEL } from '../../../../base/feature-level.ts';
 import { type Service, STACK_LABEL, type Task } from '../../../../model/objects.ts';
 import type { Annotations } from '../../../../model/spec.ts';
-import { TASK_ORIGIN_LEVEL } from '../../../../model/status/task-origin.ts';
 import { hasEnded, isDesired } from '../../../../model/task-state.ts';
 import type { Change } from '../../../state/actions.ts';
 import { clusterLevel } from '../../../state/feature-levels.ts';
