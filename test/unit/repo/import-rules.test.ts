@@ -1,7 +1,7 @@
 /** The import table holds in src, and each of its rules fires on a source that breaks it. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
@@ -80,54 +80,80 @@ test('imports are found in every form, and not in comments', () => {
   );
 });
 
-const refused: readonly (readonly [path: string, source: string])[] = [
-  ['src/base/errors.ts', "import type { Task } from '../model/objects.ts';"],
-  ['src/model/spec.ts', "import { x } from '../manager/state/store.ts';"],
-  ['src/raft/core/step.ts', "import { x } from '../driver.ts';"],
-  ['src/raft/core/step.ts', "import { x } from '../../model/ids.ts';"],
-  ['src/raft/driver.ts', "import { x } from '../manager/manager.ts';"],
-  ['src/manager/state/store.ts', "import { x } from '../api/services.ts';"],
-  ['src/manager/planning/orchestrator/global.ts', "import { x } from '../scheduler/filters.ts';"],
-  ['src/manager/planning/orchestrator/global.ts', "import { x } from '../../rpc/types.ts';"],
-  ['src/manager/cluster/dispatcher/core/sessions.ts', "import { x } from '../server.ts';"],
-  ['src/manager/api/services.ts', "import type { X } from '../../raft/driver.ts';"],
-  ['src/manager/planning/control-loop.ts', "import { x } from '../manager.ts';"],
-  ['src/worker/agent.ts', "import { x } from '../manager/state/store.ts';"],
-  ['src/worker/agent.ts', "import type { x } from '../raft/types.ts';"],
-  ['src/worker/agent.ts', "import { x } from '../network/driver.ts';"],
-  ['src/worker/core/step.ts', "import { x } from '../agent.ts';"],
-  ['src/network/plan/networks.ts', "import { x } from '../driver.ts';"],
-  ['src/dns/resolve.ts', "import { x } from './server.ts';"],
-  ['src/ingress/balancer.ts', "import { x } from './proxy.ts';"],
-  ['src/stacks/compose/parse.ts', "import { x } from '../rpc/types.ts';"],
-  ['src/http/server.ts', "import { x } from '../manager/api/services.ts';"],
-  ['src/daemon/node.ts', "import { x } from '../cli/main.ts';"],
-  ['src/dashboard/server/pages.ts', "import type { Row } from '../../cli/output/format.ts';"],
-  ['src/dashboard/browser/main.tsx', "import type { Row } from '../../cli/output/format.ts';"],
-  ['src/presentation/format.ts', "import type { CliEnv } from '../cli/context.ts';"],
-  ['src/cli/main.ts', "import { x } from '../manager/manager.ts';"],
-  ['src/cli/main.ts', "import { x } from '../../test/support/wait.ts';"],
-  ['src/pki/authority.ts', "import { x } from '../model/ids.ts';"],
-  ['src/newcomer/file.ts', ''],
-  ['src/raft/driver.ts', "import { Level } from 'level';"],
-  ['src/worker/agent.ts', "import Docker from 'dockerode';"],
-  ['src/dns/zone.ts', "import dns from 'dns2';"],
-  ['src/http/server.ts', "import { WebSocket } from 'ws';"],
-  ['src/rpc/tls.ts', "import * as x509 from '@peculiar/x509';"],
-  ['src/rpc/tls.ts', "import fastify from 'fastify';"],
-  ['src/stacks/compose/parse.ts', "import { Command } from 'commander';"],
-  ['src/cli/main.ts', "import * as yaml from 'js-yaml';"],
-  ['src/worker/agent.ts', "const { pack } = await import('msgpackr/pack');"],
-  ['src/cli/main.ts', "import chalk from 'chalk';"],
-  ['src/manager/state/store.ts', "import { readFileSync } from 'node:fs';"],
-  ['src/manager/state/store.ts', "import { randomBytes } from 'node:crypto';"],
-  ['src/network/plan/networks.ts', "import * as net from 'node:net';"],
-];
+/** By a part of the message that gives the reason. */
+const refused: Readonly<Record<string, readonly (readonly [path: string, source: string])[]>> = {
+  'it may not import src/': [
+    ['src/base/errors.ts', "import type { Task } from '../model/objects.ts';"],
+    ['src/model/spec.ts', "import { x } from '../manager/state/store.ts';"],
+    ['src/raft/core/step.ts', "import { x } from '../driver.ts';"],
+    ['src/raft/core/step.ts', "import { x } from '../../model/ids.ts';"],
+    ['src/raft/driver.ts', "import { x } from '../manager/manager.ts';"],
+    ['src/manager/planning/orchestrator/global.ts', "import { x } from '../scheduler/filters.ts';"],
+    ['src/manager/planning/orchestrator/global.ts', "import { x } from '../../../rpc/types.ts';"],
+    ['src/manager/cluster/dispatcher/core/sessions.ts', "import { x } from '../server.ts';"],
+    ['src/manager/api/services.ts', "import type { X } from '../../raft/driver.ts';"],
+    ['src/worker/agent.ts', "import { x } from '../manager/state/store.ts';"],
+    ['src/worker/agent.ts', "import type { x } from '../raft/types.ts';"],
+    ['src/worker/agent.ts', "import { x } from '../network/driver.ts';"],
+    ['src/worker/core/step.ts', "import { x } from '../agent.ts';"],
+    ['src/network/plan/networks.ts', "import { x } from '../driver.ts';"],
+    ['src/stacks/compose/parse.ts', "import { x } from '../../rpc/types.ts';"],
+    ['src/http/server.ts', "import { x } from '../manager/api/services.ts';"],
+    ['src/daemon/node.ts', "import { x } from '../cli/main.ts';"],
+    ['src/dashboard/server/pages.ts', "import type { Row } from '../../cli/output/format.ts';"],
+    ['src/dashboard/browser/main.tsx', "import type { Row } from '../../cli/output/format.ts';"],
+    ['src/presentation/format.ts', "import type { CliEnv } from '../cli/context.ts';"],
+    ['src/cli/main.ts', "import { x } from '../manager/manager.ts';"],
+    ['src/pki/authority.ts', "import { x } from '../model/ids.ts';"],
+    ['src/manager/state/state-machine.ts', "import { x } from '../../rpc/types.ts';"],
+  ],
+  'it may not import upward': [
+    ['src/manager/state/store.ts', "import { x } from '../api/services.ts';"],
+    ['src/manager/planning/control-loop.ts', "import { x } from '../manager.ts';"],
+    ['src/manager/calls/context.ts', "import type { X } from '../records/history/history.ts';"],
+    ['src/manager/controllers/stacks/methods.ts', "import { x } from '../../api/services.ts';"],
+    ['src/manager/api/services.ts', "import type { X } from '../leadership.ts';"],
+  ],
+  'it is pure and': [
+    ['src/dns/resolve.ts', "import { x } from './server.ts';"],
+    ['src/ingress/balancer.ts', "import { x } from './proxy.ts';"],
+    ['src/manager/state/store.ts', "import { x } from './proposer.ts';"],
+  ],
+  'src may not import test/': [['src/cli/main.ts', "import { x } from '../../test/support/wait.ts';"]],
+  'no rule': [
+    ['src/newcomer/file.ts', ''],
+    ['src/manager/newcomer/file.ts', ''],
+  ],
+  only: [
+    ['src/raft/driver.ts', "import { Level } from 'level';"],
+    ['src/worker/agent.ts', "import Docker from 'dockerode';"],
+    ['src/dns/zone.ts', "import dns from 'dns2';"],
+    ['src/http/server.ts', "import { WebSocket } from 'ws';"],
+    ['src/rpc/tls.ts', "import * as x509 from '@peculiar/x509';"],
+    ['src/rpc/tls.ts', "import fastify from 'fastify';"],
+    ['src/stacks/compose/parse.ts', "import { Command } from 'commander';"],
+    ['src/cli/main.ts', "import * as yaml from 'js-yaml';"],
+    ['src/worker/agent.ts', "const { pack } = await import('msgpackr/pack');"],
+  ],
+  'is not in packageAdapters': [['src/cli/main.ts', "import chalk from 'chalk';"]],
+  'a pure file may not use': [
+    ['src/manager/state/store.ts', "import { readFileSync } from 'node:fs';"],
+    ['src/manager/state/store.ts', "import { randomBytes } from 'node:crypto';"],
+    ['src/network/plan/networks.ts', "import * as net from 'node:net';"],
+  ],
+};
 
-for (const [path, source] of refused) {
-  test(`refused: ${path}: ${source}`, () => {
-    assert.equal(judge(path, source).length, 1);
-  });
+for (const [reason, examples] of Object.entries(refused)) {
+  for (const [path, source] of examples) {
+    test(`refused: ${path}: ${source}`, () => {
+      const [message = '', ...others] = judge(path, source);
+      assert.ok(message.includes(reason), message);
+      assert.deepEqual(others, []);
+      // After a move, an example could be refused only because its import leads nowhere.
+      for (const { specifier } of importsOf(source).filter((one) => one.specifier.startsWith('.')))
+        assert.ok(existsSync(join(projectRoot, dirname(path), specifier)), `${specifier} does not exist`);
+    });
+  }
 }
 
 const accepted: readonly (readonly [path: string, source: string])[] = [
@@ -139,7 +165,7 @@ const accepted: readonly (readonly [path: string, source: string])[] = [
   ['src/manager/cluster/dispatcher/core/sessions.ts', "import { changes } from '../../../state/feed.ts';"],
   ['src/manager/cluster/dispatcher/server.ts', "import { step } from './core/sessions.ts';"],
   ['src/manager/manager.ts', "import { RaftDriver } from '../raft/driver.ts';"],
-  ['src/manager/manager.ts', "import { plan } from './orchestrator/global.ts';"],
+  ['src/manager/manager.ts', "import { plan } from './planning/orchestrator/global.ts';"],
   ['src/worker/core/step.ts', "import type { Task } from '../../model/objects.ts';"],
   ['src/worker/agent.ts', "import type { X } from '../network/types.ts';"],
   ['src/worker/runtime/docker/runtime.ts', "import Docker from 'dockerode';"],
