@@ -23,6 +23,8 @@ export function awaitedProvider(task: Task | null, tasks: LocalTasks): string | 
     if (provider === undefined || provider.observed === 'unknown') return true;
     const { observed, status } = provider;
     if (observed?.phase === 'running' && observed.main === undefined) return false;
+    // It never had a container. The managers replace the sharer once the provider has a successor.
+    if (observed === null && status.state === 'rejected') return true;
     return needsRunning(task.spec, service) || !isTerminalState(status.state);
   })?.service;
 }

@@ -13,8 +13,8 @@ function seen({ id }: Task, phase: Observation['phase']): Observation & { readon
   return { taskId: id, phase, container: { containerId: `c-${id}`, pid: 1 }, ports: [], error: '' };
 }
 
-/** A provider and its sharer, both prepared. `done` ends an operation and returns those that begin. */
-function prepared(kind: Share['kind']) {
+/** A prepared sharer and its provider. `done` ends an operation and returns those that begin. */
+function waiting(kind: Share['kind']) {
   const provider = makeTask();
   const sharer = makeTask({
     spec: { shares: [{ kind, service: 'vpn' }] },
@@ -35,6 +35,11 @@ function prepared(kind: Share['kind']) {
   feed({ kind: 'assignments', complete: true, put: [sharer, provider], remove: [] });
   assert.deepEqual(done(sharer, 'prepare', null), []);
   assert.equal(state.tasks.get(sharer.id)?.status.message, 'preparing: waiting for vpn to start');
+  return { provider, sharer, feed, done };
+}
+
+function prepared(kind: Share['kind']) {
+  const { provider, sharer, feed, done } = waiting(kind);
   done(provider, 'prepare', null);
   assert.deepEqual(done(provider, 'create', seen(provider, 'created')), ['start provider']);
   return { provider, sharer, feed, done };
@@ -45,6 +50,12 @@ test("a sharer is created when its provider's container runs, before that is hea
   assert.deepEqual(done(provider, 'start', { ...seen(provider, 'running'), health: 'starting' }), [
     'create sharer',
   ]);
+});
+
+test('a provider whose image is missing has no volumes to lend', () => {
+  const { provider, feed } = waiting('volumes');
+  const failure = { code: 'NOT_FOUND', message: 'no such image', waits: false } as const;
+  assert.deepEqual(feed({ kind: 'failed', taskId: provider.id, operation: 'prepare', failure }), []);
 });
 
 test('a provider that has exited has no namespace to join', () => {
