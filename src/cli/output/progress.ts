@@ -205,7 +205,8 @@ function slotLine(slot: Slot, label: string): string {
 }
 
 function slotErrors(service: ServiceView, { current, lastFailed }: Slot): Problem[] {
-  const errors = lastFailed?.specVersion === service.specVersion ? [errorOf(lastFailed)] : [];
+  const errors =
+    lastFailed !== undefined && isOfThisAttempt(service, lastFailed) ? [errorOf(lastFailed)] : [];
   if (current === undefined) return errors;
   const { state, message, error } = current.status;
   const blocked = findCondition(current, 'Blocked');
@@ -213,6 +214,12 @@ function slotErrors(service: ServiceView, { current, lastFailed }: Slot): Proble
   // An error that is retried, such as a failed pull, explains why nothing happens meanwhile.
   else if (!isTerminalState(state) && error !== '' && error !== message) errors.push(errorOf(current));
   return [...errors, ...taskWarnings(current).map((warning) => ({ message: `warning: ${warning}` }))];
+}
+
+/** A resumed update has the same spec version as the attempt that failed. */
+function isOfThisAttempt({ specVersion, updateStatus }: ServiceView, task: Task): boolean {
+  const beganAt = task.update?.startedAt ?? task.meta.createdAt;
+  return task.specVersion === specVersion && beganAt >= (updateStatus?.startedAt ?? 0);
 }
 
 function errorOf(task: Task): Problem {

@@ -38,6 +38,17 @@ describe('the progress of a replicated service', () => {
     assert.deepEqual(view.errors, [`task ${task.id.slice(0, 12)} preparing: the registry is away`]);
   });
 
+  it('does not blame a resumed update for the failures before it', () => {
+    const api = new FakeApi();
+    const web = service(api, three);
+    const { meta } = api.addTask(web, { status: status('rejected', { error: 'no such image' }) });
+    const errorsSince = (startedAt: number): number =>
+      viewOf({ ...web, updateStatus: { state: 'updating', startedAt, message: '' } }, api.tasks, api.nodes)
+        .errors.length;
+    assert.equal(errorsSince(meta.createdAt), 1);
+    assert.equal(errorsSince(meta.createdAt + 1), 0);
+  });
+
   it('reports which node cannot answer on a port, and why', () => {
     const api = new FakeApi();
     const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'ingress' } as const;
