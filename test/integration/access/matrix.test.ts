@@ -43,7 +43,13 @@ let neighbour: Subject;
 const call: Call = (method, params) => leader.call(method, params);
 
 async function subjectOf(stack: string, sinceMs: number): Promise<Subject> {
-  const task = await waitFor('a task', async () => (await leader.tasks(`${stack}_web`))[0], slow);
+  // The task of the first deployment is deleted once the second replaces it.
+  const { spec, specVersion } = await call('service.inspect', { ref: `${stack}_web` });
+  const task = await waitFor(
+    'a task',
+    async () => (await leader.tasks(spec.name)).find((one) => one.specVersion === specVersion),
+    slow,
+  );
   return {
     stack,
     sinceMs,
