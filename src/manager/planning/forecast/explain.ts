@@ -24,7 +24,7 @@ import { withHeldUpdate } from '../../../model/status/dependency-conditions.ts';
 import { awaitsDependency } from '../../../model/status/texts.ts';
 import { byCreation, canarySlotsOf, slotsOf } from '../orchestrator/slots.ts';
 import { drainHold } from '../replacement/budgets.ts';
-import { claimCondition } from '../replacement/holds.ts';
+import { startCondition } from '../replacement/holds.ts';
 import { type Filter, requiredOf } from '../scheduler/filters.ts';
 import { preparePipeline } from '../scheduler/pipeline.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
@@ -397,8 +397,8 @@ function dependencyHelp(service: Service | undefined): string[] {
 }
 
 function delayOf(view: StateView, task: Task): string | null {
-  const claim = claimCondition(view, task);
-  if (claim !== null) return claim.message;
+  const hold = startCondition(view, task);
+  if (hold !== null) return hold.message;
   const waits = findCondition(task, 'Waiting');
   if (waits?.reason === 'AwaitingTurn' || waits?.reason === 'BackingOff') return waits.message;
   if (task.desiredState !== 'ready' || task.delayedStart === undefined) return null;

@@ -115,7 +115,9 @@ function isDisposable(view: StateView, task: Task, service: Service | undefined)
   const leaves = service === undefined || task.desiredState === 'remove';
   if (!leaves && isDesired(task)) return false;
   if (leaves && isStopped(task)) return true;
-  if (isStopped(task) && !hasEnded(task)) return task.update === undefined;
+  // One that failed an update shows why.
+  if (!leaves && isStopped(task) && !hasEnded(task))
+    return task.update?.failedAt === undefined && !isCounted(service, task);
   if (task.nodeId === '' || view.get('node', task.nodeId) !== undefined) return false;
   // Without this record, a migration would run again because its node was removed.
   const isCompleted = task.finished === true && task.status.state === 'complete' && task.slot > 0;

@@ -2,7 +2,7 @@
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { conditionsOf, type TaskCondition, type TaskView } from '../../../model/status/conditions.ts';
-import { isDesired, isHeldBack, mayHaveStarted } from '../../../model/task-state.ts';
+import { isDesired, isHeldBack, keepsRunning, mayHaveStarted } from '../../../model/task-state.ts';
 import { isFenced } from '../../../model/workload/exclusivity.ts';
 import { enforcesFence } from '../orchestrator/fencing.ts';
 import { isLost } from '../orchestrator/node-fit.ts';
@@ -15,7 +15,7 @@ export function withHolds(view: StateView, task: TaskView): TaskView {
   const message = drainHold(view, task);
   const hold: TaskCondition | null =
     message === null
-      ? claimCondition(view, task)
+      ? startCondition(view, task)
       : { type: 'DrainHeld', reason: 'DisruptionBudget', message };
   if (hold === null) return task;
   // Docker's clients know no conditions.
@@ -23,13 +23,32 @@ export function withHolds(view: StateView, task: TaskView): TaskView {
     hold.type === 'Blocked' && task.status.error === ''
       ? { ...task.status, error: hold.message }
       : task.status;
-  // A task that waits for a claim may have had its turn already.
-  const others = conditionsOf(task).filter(({ reason }) => reason !== 'AwaitingTurn');
+  // The hold may have outlasted the task's turn and its restart delay.
+  const others = conditionsOf(task).filter(
+    ({ reason }) => reason !== 'AwaitingTurn' && reason !== 'BackingOff',
+  );
   return { ...task, status, conditions: [...others, hold] };
 }
 
+/** The claim or the paused update that keeps the task from starting; null if none does. */
+export function startCondition(view: StateView, task: Task): TaskCondition | null {
+  const claim = claimCondition(view, task);
+  return claim?.type === 'Blocked' ? claim : (pauseCondition(view, task) ?? claim);
+}
+
+function pauseCondition(view: StateView, task: Task): TaskCondition | null {
+  if (!isHeldBack(task) || task.status.state !== 'ready') return null;
+  const state = view.get('service', task.serviceId)?.updateStatus?.state;
+  if (state !== 'paused' && state !== 'rollback_paused') return null;
+  const old = view.get('task', task.delayedStart?.afterTask ?? '');
+  if (old === undefined || !keepsRunning(old) || old.specVersion === task.specVersion) return null;
+  const subject = state === 'paused' ? 'update' : 'rollback';
+  const message = `the ${subject} is paused until the service is updated again`;
+  return { type: 'Waiting', reason: 'AwaitingPredecessor', message };
+}
+
 /** What the task waits for because of a claim, and how to go on if that does not end by itself; null if nothing. */
-export function claimCondition(view: StateView, task: Task): TaskCondition | null {
+function claimCondition(view: StateView, task: Task): TaskCondition | null {
   const service = isHeldBack(task) ? view.get('service', task.serviceId) : undefined;
   if (service === undefined) return null;
   const holder = lastRival(view, service, task);

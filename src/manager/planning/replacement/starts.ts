@@ -45,7 +45,7 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
       const earlier = needsEmptySlot(view, service, task)
         ? (started ??= startedTasks(view, service))
             .get(placeOf(service, task))
-            ?.filter((other) => isExclusive(view, task) || slotKey(service, other) === slotKey(service, task))
+            ?.filter((other) => precedes(view, service, other, task))
         : undefined;
       const mayRun = (other: Task): boolean => awaits(builder, view, task, other);
       const isClaimed = (index: ClaimIndex): boolean => rivalsOf(view, index, service, task).some(mayRun);
@@ -61,11 +61,19 @@ export function planStarts(view: StateView, context: PlanContext): Plan {
   return finishPlan(builder);
 }
 
-/** Whether the task waits for all earlier tasks of its slot, however long they take to stop. */
+/** Whether the task waits for the earlier tasks of its slot, however long they take to stop. */
 function needsEmptySlot(view: StateView, { spec, updateStatus }: Service, task: Task): boolean {
   if (spec.identity !== undefined || isExclusive(view, task)) return true;
   const config = isRollback(updateStatus) ? spec.rollback : spec.update;
   return task.update !== undefined && task.delayedStart !== undefined && hasLimits(spec, config);
+}
+
+/** Whether `task`, which needs an empty slot, waits for `other` in its place. */
+function precedes(view: StateView, service: Service, other: Task, task: Task): boolean {
+  if (isExclusive(view, task)) return true;
+  if (slotKey(service, other) !== slotKey(service, task)) return false;
+  // An update keeps the old task until a surge's task is up, or the task that replaced that one.
+  return service.spec.identity !== undefined || !isReleased(other);
 }
 
 /** The tasks that were released to start and have not stopped, by slot. Those of a removed slot or namesake are among them. */

@@ -1,6 +1,9 @@
 /** A ready task stops only for a successor that is prepared, and that no claim blocks. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { explainTask } from '../../../../src/manager/planning/forecast/explain.ts';
+import { withHolds } from '../../../../src/manager/planning/replacement/holds.ts';
+import { waitingFor } from '../../../../src/model/status/conditions.ts';
 import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { AWAITS_SUBNET_ERROR } from '../../../../src/model/status/texts.ts';
@@ -191,4 +194,49 @@ it('an update of all slots at once keeps every old task while one node still pul
   cluster.fate = () => 'run';
   cluster.advance(15_000);
   assert.deepEqual(images(cluster), ['new', 'new']);
+});
+
+for (const [kind, settings] of Object.entries(kinds))
+  it(`a prepared successor (${kind}) says that its update is paused`, () => {
+    const cluster = failedUpdate(settings);
+    cluster.fate = () => 'run';
+    cluster.advance(90_000);
+    const task = cluster.active().find(({ status }) => status.state === 'ready') ?? assert.fail();
+    assert.match(waitingFor(withHolds(cluster.store, task)), /^the update is paused/);
+    assert.match(explainTask(cluster.store, task, cluster.nowMs).task.reason, /^the update is paused/);
+  });
+
+it("the successor of a surge's evicted task starts beside the old task", () => {
+  const cluster = currentCluster(1);
+  cluster.create({ mode: replicated(1), update: { ...defaultUpdateConfig, maxSurge: 1, maxUnavailable: 0 } });
+  cluster.settle();
+  cluster.fate = () => 'hang';
+  cluster.updateImage('new');
+  cluster.settle();
+  const { description } = cluster.node('n1');
+  changeNode(cluster, 'n1', { description: { runtimes: [] } });
+  cluster.settle();
+  changeNode(cluster, 'n1', { description });
+  cluster.fate = () => 'run';
+  cluster.afterApply = () => assert.notEqual(cluster.up().length, 0);
+  cluster.advance(90_000);
+  assert.deepEqual(images(cluster), ['new']);
+});
+
+it('a successor that was stopped before it had room is deleted after its update', () => {
+  const cluster = currentCluster(1);
+  cluster.create({ mode: { kind: 'global' } });
+  cluster.settle();
+  const resources = { reservations: { nanoCpus: 0, memoryBytes: 2 ** 50 } };
+  cluster.update((spec) => ({ ...spec, task: makeTaskSpec({ resources }) }));
+  cluster.settle();
+  const states = (): string[] =>
+    cluster
+      .tasks()
+      .map(({ status }) => status.state)
+      .sort();
+  assert.deepEqual(states(), ['pending', 'running']);
+  changeNode(cluster, 'n1', { spec: { availability: 'drain' } });
+  cluster.advance(90_000);
+  assert.deepEqual(states(), ['shutdown']);
 });
