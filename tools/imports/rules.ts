@@ -40,6 +40,11 @@ const ORCHESTRATION = [...STATE, 'manager/planning/{orchestrator,replacement}/**
 const PLANNERS = [...STATE, 'manager/planning/*/**'];
 /** The components of a node depend only on each other's types; src/daemon wires them together. */
 const NODE_PARTS = ['worker/**', 'network/**', 'dns/**', 'ingress/**'];
+// Each folder of compat/ has the rule of the part that it serves.
+const DISPATCHER_CORE = ['manager/cluster/dispatcher/core/**', 'compat/dispatcher/**'];
+const STACK_PLANS = ['stacks/plan/**', 'compat/stacks/**'];
+const COMPOSE = ['stacks/compose/**', 'compat/compose/**'];
+const CLI = ['cli/**', 'compat/cli/**'];
 
 /** Every part of src, general before specific. */
 export const importRules: readonly ImportRule[] = [
@@ -70,7 +75,6 @@ export const importRules: readonly ImportRule[] = [
       'manager/planning/scheduler/**',
       'manager/records/events/core/**',
       'manager/records/samples/core/**',
-      'manager/cluster/dispatcher/core/**',
       'manager/controllers/certificates/core/**',
       'manager/controllers/follow/core/**',
       'manager/controllers/images/{plan,records}.ts',
@@ -79,6 +83,7 @@ export const importRules: readonly ImportRule[] = [
     mayImport: STATE,
     pure: true,
   },
+  { files: DISPATCHER_CORE, mayImport: [...STATE, ...DISPATCHER_CORE], pure: true },
   // These connect the store to Raft.
   {
     files: ['manager/state/{state-machine,proposer,propose-all}.ts'],
@@ -167,8 +172,8 @@ export const importRules: readonly ImportRule[] = [
     mayImportTypes: [...NODE_PARTS, 'data-plane/protocol.ts'],
     pure: true,
   },
-  { files: ['stacks/plan/**'], mayImport: LEAVES, pure: true },
-  { files: ['stacks/compose/**'], mayImport: [...LEAVES, 'stacks/plan/**'], pure: true },
+  { files: STACK_PLANS, mayImport: [...LEAVES, ...STACK_PLANS], pure: true },
+  { files: COMPOSE, mayImport: [...LEAVES, ...STACK_PLANS, ...COMPOSE], pure: true },
   { files: ['stacks/formats/**'], mayImport: [...LEAVES, 'stacks/plan/**', 'stacks/compose/**'], pure: true },
   { files: ['http/**'], mayImport: LEAVES, mayImportTypes: ['manager/api/**'] },
   { files: ['http/client-pinning.ts'], mayImport: [...LEAVES, 'pki/join-token.ts'] },
@@ -177,15 +182,16 @@ export const importRules: readonly ImportRule[] = [
   { files: ['host/remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'host/install/**'] },
   { files: ['host/doctor/**'], mayImport: [...LEAVES, 'system/**', 'rpc/**', 'pki/**', 'network/**'] },
   { files: ['host/doctor/core/**'], mayImport: [...LEAVES, 'network/plan/**'], pure: true },
-  { files: ['daemon/**'], mayImport: ['!(cli|dashboard|presentation)/**'] },
+  { files: ['daemon/**'], mayImport: ['!(cli|compat|dashboard|presentation)/**'] },
   // What the CLI and the dashboard share. It knows neither a terminal nor a page.
   { files: ['presentation/**'], mayImport: [...LEAVES, 'stacks/compose/**'] },
   {
-    files: ['cli/**'],
+    files: CLI,
     mayImport: [
       ...LEAVES,
+      ...CLI,
+      ...STACK_PLANS,
       'rpc/**',
-      'stacks/plan/**',
       'stacks/compose/**',
       'stacks/formats/**',
       'daemon/**',
@@ -197,13 +203,15 @@ export const importRules: readonly ImportRule[] = [
       'http/client*.ts',
       'presentation/**',
       'dashboard/server/server.ts',
-      'dashboard/server/summary-fallback.ts',
+      'compat/dashboard/summary-fallback.ts',
     ],
   },
   {
-    files: ['dashboard/**'],
+    files: ['dashboard/**', 'compat/dashboard/**'],
     mayImport: [
       ...LEAVES,
+      'dashboard/{views.ts,server/**,shared/**}',
+      'compat/dashboard/**',
       'presentation/**',
       'http/wire.ts',
       'http/streams/**',

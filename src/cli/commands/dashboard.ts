@@ -22,7 +22,7 @@ async function dashboard(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const port = requested ?? ((await cli.isPortFree(PORT)) ? PORT : 0);
   // Loaded lazily to keep other commands' startup fast.
   const { serveDashboard } = await import('../../dashboard/server/server.ts');
-  const { withSummaries } = await import('../../dashboard/server/summary-fallback.ts');
+  const { withSummaries } = await import('../../compat/dashboard/summary-fallback.ts');
   return await withApi(command, cli, async (api) => {
     // Report connection errors in the terminal, before a page is opened.
     await api.call('node.list', {}, { signal }).catch((error: unknown) => {

@@ -17,14 +17,12 @@ import { WebFiles } from '../../http/web/files.ts';
 import { securityHeaders } from '../../http/web/policy.ts';
 import { type ErrorBody, requestBytesMax, statusOfCode, tooLargeMessage } from '../../http/wire.ts';
 import { loadDashboardBundle } from '../../system/dashboard-bundle.ts';
-import type { ApiClient, WatchingClient } from '../../model/api.ts';
-import { applyAction, planAction } from '../shared/actions.ts';
-import { readAction } from './action-request.ts';
-import { PageData } from './page-data.ts';
+import type { WatchingClient } from '../../model/api.ts';
+import { handleAction } from '../../compat/dashboard/action-request.ts';
+import { PageData } from '../../compat/dashboard/page-data.ts';
 import { forwardCall, forwardedStreams } from './forwarding.ts';
 import { ACTION_PREFIX, CALL_PREFIX, checkRequest, checkStream, DATA_PREFIX } from './guard.ts';
-import { logLines } from './logs.ts';
-import type { Plan } from '../views.ts';
+import { logLines } from '../../compat/dashboard/logs.ts';
 
 const HEADERS = securityHeaders();
 
@@ -160,20 +158,6 @@ async function respond(
       sendError(statusOfCode[failure.code], failure);
     }
   }
-}
-
-/** Previews or applies an action. */
-async function handleAction(
-  path: string,
-  body: string,
-  api: ApiClient,
-  signal: AbortSignal,
-): Promise<Plan | null> {
-  const action = readAction(body);
-  if (path === `${ACTION_PREFIX}plan`) return await planAction(api, action, signal);
-  if (path !== `${ACTION_PREFIX}apply`) throw new SwarmdError('NOT_FOUND', `the dashboard has no ${path}`);
-  await applyAction(api, action, signal);
-  return null;
 }
 
 /** Reads the whole body even if it is too long, so that the client gets the error instead of a reset. */

@@ -8,7 +8,7 @@ import { plainLogText } from '../../model/log-filter.ts';
 import type { LogBatch } from '../../model/task-io.ts';
 import { grouped } from './findings.ts';
 import { placementHelp } from './placement-help.ts';
-import type { Finding, Overview } from '../views.ts';
+import type { Finding } from '../views.ts';
 
 /** In a finding's `why`, what separates the cause from the task's last output. */
 export const LAST_OUTPUT = '; it printed last: ';
@@ -56,13 +56,6 @@ export class Reasons {
     this.#clock = clock;
     this.#signal = signal;
     this.#ttlMs = ttlMs;
-  }
-
-  /** Returns the page with enriched findings. */
-  async add(page: Overview): Promise<Overview> {
-    const unschedulable = page.services.filter((service) => service.isUnschedulable).map(({ id }) => id);
-    const found = await this.find(page.findings, new Set(unschedulable));
-    return { ...page, findings: withReasons(page.findings, found) };
   }
 
   /** `unschedulable` holds ids of services. */

@@ -31,7 +31,7 @@ import { readCollectingErrors, type CollectedErrors } from './collect-errors.ts'
 import type { Declared, LoadContext, NamedObject, ReadFile, StackBind } from './load-context.ts';
 import { dropUnset } from './merge-files.ts';
 import { parseDocuments, resolveDocuments } from './includes.ts';
-import { formerPayloadsOf, formerValuesOf } from './former/values.ts';
+import { formerPayloadsOf, formerValuesOf } from '../../compat/compose/values.ts';
 import { tracked, warnOfUnread } from './yaml/unread.ts';
 import { interpolateTree } from './interpolate.ts';
 import { activeProfiles, withProfiles } from './profiles.ts';
@@ -101,7 +101,7 @@ export interface StackPlan
   readonly declaredAt: Readonly<Record<`${StackObjectKind}s`, ReadonlyMap<string, string>>>;
   /** Names of the secrets and configs that get a new version when their content changes (file-versions.ts). */
   readonly versioned: { readonly secrets: ReadonlySet<string>; readonly configs: ReadonlySet<string> };
-  /** Values that 0.1.0 read differently; a deployed service keeps them (stack/former-values.ts). */
+  /** Values that 0.1.0 read differently; a deployed service keeps them (compat/stacks/former-values.ts). */
   readonly formerValues: readonly FormerValue[];
   readonly formerPayloads: readonly FormerPayload[];
   readonly warnings: readonly StackWarning[];

@@ -1,7 +1,7 @@
 /** The variables for interpolation: the environment, and below it those of `--env-file` or an include's `env_file`. */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { parseEnvFile } from './env-file.ts';
-import { formerVariables } from './former/variables.ts';
+import { formerVariables } from '../../compat/compose/variables.ts';
 import type { Lookup } from './substitute.ts';
 
 export interface Variables {

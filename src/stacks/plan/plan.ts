@@ -12,7 +12,7 @@ import {
   servicesToPrune,
 } from './diff.ts';
 import { chooseVersions, type StackFile, unusedFiles } from './file-versions.ts';
-import { formerPayloadsIn, keepFormerPayloads, keepFormerValues } from './former-values.ts';
+import { formerPayloadsIn, keepFormerPayloads, keepFormerValues } from '../../compat/stacks/former-values.ts';
 import type { IdsByName } from './resolve.ts';
 
 export interface PlanOptions {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WORKLOADS_LEVEL } from '../../../src/base/feature-level.ts';
-import type { Overview, Page, ServicePage } from '../../../src/dashboard/views.ts';
+import type { Overview, Page, ServicePage } from '../../../src/compat/dashboard/views.ts';
 import { runMethod } from '../../../src/manager/api/methods.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../../src/manager/state/codec.ts';

@@ -11,7 +11,7 @@ import type { NodeDescription } from '../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { taskTemplateData } from '../../../src/model/task-template.ts';
 import { pinServices } from '../../../src/registry/pin-images.ts';
-import { omitNewerSettings } from '../../../src/stacks/plan/older-clusters.ts';
+import { omitNewerSettings } from '../../../src/compat/stacks/older-clusters.ts';
 import { expandTask } from '../../../src/worker/core/task-expansion.ts';
 import { aNode, aService, aTask } from '../../support/fixtures/builders.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';

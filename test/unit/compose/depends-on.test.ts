@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { omitNewerSettings } from '../../../src/stacks/plan/older-clusters.ts';
+import { omitNewerSettings } from '../../../src/compat/stacks/older-clusters.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 const OTHERS = 'services:\n  db: {image: i}\n  cache: {image: i}\n';

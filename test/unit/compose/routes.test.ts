@@ -10,7 +10,7 @@ import type { ConfigId } from '../../../src/model/ids.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { serviceFields } from '../../../src/stacks/plan/fields.ts';
 import { withFileReferences } from '../../../src/stacks/plan/file-versions.ts';
-import { omitNewerSettings } from '../../../src/stacks/plan/older-clusters.ts';
+import { omitNewerSettings } from '../../../src/compat/stacks/older-clusters.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 const FILES = 'secrets: {users: {content: x}, tls: {external: true}}\nconfigs: {page: {content: back soon}}';

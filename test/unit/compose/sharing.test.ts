@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import type { StackPlan } from '../../../src/stacks/compose/load-stack.ts';
 import type { TaskSpec } from '../../../src/model/spec.ts';
 import { parseServiceSpec } from '../../../src/model/validation/service.ts';
-import { omitNewerSettings } from '../../../src/stacks/plan/older-clusters.ts';
+import { omitNewerSettings } from '../../../src/compat/stacks/older-clusters.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 /** Loads one service per line, starting at line 2. Every spec must be valid for the managers. */

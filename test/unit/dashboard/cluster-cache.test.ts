@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
-import { ClusterCache, REFRESH_MS } from '../../../src/dashboard/server/cluster-cache.ts';
+import { ClusterCache, REFRESH_MS } from '../../../src/compat/dashboard/cluster-cache.ts';
 import { FakeApi } from '../../support/fakes/api.ts';
 
 test('in an idle cluster only the services are read again, because their conditions age', async () => {

@@ -1,10 +1,10 @@
 /** What the dashboard reports is wrong, from the lists of the API alone. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findingsOf, assessServices } from '../../../src/dashboard/server/findings.ts';
+import { findingsOf, assessServices } from '../../../src/compat/dashboard/findings.ts';
 import { serviceHealth } from '../../../src/model/summary/service-health.ts';
 import { FAILURE_WINDOW_MS, GRACE_PERIOD_MS } from '../../../src/model/status/service-conditions.ts';
-import { overviewOf } from '../../../src/dashboard/server/pages.ts';
+import { overviewOf } from '../../../src/compat/dashboard/pages.ts';
 import { placementHelp } from '../../../src/dashboard/shared/placement-help.ts';
 import type { Finding } from '../../../src/dashboard/views.ts';
 import type { NodeView, ScaledView, ServiceView } from '../../../src/model/api.ts';

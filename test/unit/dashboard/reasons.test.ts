@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
-import { overviewOf } from '../../../src/dashboard/server/pages.ts';
+import { explainOverview } from '../../../src/compat/dashboard/page-data.ts';
+import { overviewOf } from '../../../src/compat/dashboard/pages.ts';
 import { Reasons } from '../../../src/dashboard/shared/reasons.ts';
 import type { ApiClient } from '../../../src/model/api.ts';
 import type { Task } from '../../../src/model/objects.ts';
@@ -35,7 +36,10 @@ async function findingsFor(
     },
   } as unknown as ApiClient;
   const reasons = new Reasons(api, new ManualClock(0), new AbortController().signal);
-  const { findings } = await reasons.add(overviewOf({ nodes: [], services, tasks }, cluster.nowMs));
+  const { findings } = await explainOverview(
+    overviewOf({ nodes: [], services, tasks }, cluster.nowMs),
+    reasons,
+  );
   return findings.map(
     ({ subjects, why, help }) => `${subjects.map(({ name }) => name).join(' ')}: ${why}; ${help}`,
   );

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { request } from 'node:http';
 import { after, before, describe, it } from 'node:test';
-import type { LogPiece, Overview, Page, Plan, ServicePage } from '../../../src/dashboard/views.ts';
+import type { LogPiece, Overview, Page, ServicePage } from '../../../src/compat/dashboard/views.ts';
+import type { Plan } from '../../../src/dashboard/views.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { NodeExplanation } from '../../../src/model/forecast.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';

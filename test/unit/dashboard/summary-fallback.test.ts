@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { POLL_MS, withSummaries } from '../../../src/dashboard/server/summary-fallback.ts';
+import { POLL_MS, withSummaries } from '../../../src/compat/dashboard/summary-fallback.ts';
 import type { ApiClient } from '../../../src/model/api.ts';
 import { topics, type WatchMessage } from '../../../src/model/summary/api.ts';
 import { aNode } from '../../support/fixtures/builders.ts';

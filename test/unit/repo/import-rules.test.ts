@@ -100,7 +100,7 @@ const refused: Readonly<Record<string, readonly (readonly [path: string, source:
     ['src/stacks/compose/parse.ts', "import { x } from '../../rpc/types.ts';"],
     ['src/http/server.ts', "import { x } from '../manager/api/services.ts';"],
     ['src/daemon/node.ts', "import { x } from '../cli/main.ts';"],
-    ['src/dashboard/server/pages.ts', "import type { Row } from '../../cli/output/format.ts';"],
+    ['src/compat/dashboard/pages.ts', "import type { Row } from '../../cli/output/format.ts';"],
     ['src/dashboard/browser/main.tsx', "import type { Row } from '../../cli/output/format.ts';"],
     ['src/presentation/format.ts', "import type { CliEnv } from '../cli/context.ts';"],
     ['src/cli/main.ts', "import { x } from '../manager/manager.ts';"],

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { toDefinition } from '../../../src/stacks/compose/definition.ts';
-import { keepFormerValues } from '../../../src/stacks/plan/former-values.ts';
+import { keepFormerValues } from '../../../src/compat/stacks/former-values.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 const db = (mount: string): string => `services: {db: {image: d, volumes: [${mount}]}}\n`;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
-import { omitNewerSettings } from '../../../src/stacks/plan/older-clusters.ts';
+import { omitNewerSettings } from '../../../src/compat/stacks/older-clusters.ts';
 import { ManagedCli } from '../../support/fixtures/managed-cli.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 

@@ -23,7 +23,7 @@ import { withApi } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
 import { formatTable, printError, printLine, printList, printWarnings } from '../../output/format.ts';
 import { checkRepositoryFlags, withCatalogue } from './catalogue.ts';
-import { asConfigRevision, copyToConfig } from './config-revisions.ts';
+import { asConfigRevision, copyToConfig } from '../../../compat/cli/config-revisions.ts';
 import {
   type Installation,
   type Release,

@@ -4,7 +4,7 @@ import { readPackage } from '../../../stacks/compose/package/package.ts';
 import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
 import type { ApiConnection } from '../../context.ts';
 import { storesStacks } from '../stack/managers.ts';
-import { listConfigRevisions, readConfigRevision } from './config-revisions.ts';
+import { listConfigRevisions, readConfigRevision } from '../../../compat/cli/config-revisions.ts';
 import { type Installation, type Release, type Revision } from '../../../stacks/compose/package/release.ts';
 
 /** The installed packages by the name of their stack. */

@@ -56,7 +56,7 @@ export async function applyStack(
   if (options.atomic || options.digest !== undefined)
     await requireStacks(api, options.atomic ? '--atomic' : '--plan', signal);
   else if (!(await storesStacks(api, signal)))
-    return await (await import('./older-clusters/deploy.ts')).deployCallByCall(cli, api, plan, options);
+    return await (await import('../../../compat/cli/deploy.ts')).deployCallByCall(cli, api, plan, options);
   const existing = await api.call('service.list', { stack: plan.name }, { signal });
   const target = await targetOf(cli, api, plan, existing, options);
   return await applyTarget(cli, api, target, { services: plan.services, existing }, options);

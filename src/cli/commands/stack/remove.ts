@@ -11,7 +11,7 @@ import { appliedLines } from '../../../presentation/stack-changes.ts';
 import { POLL_MS } from '../../wait.ts';
 import { noStack } from './lookup.ts';
 import { storesStacks } from './managers.ts';
-import { removeCallByCall } from './older-clusters/remove.ts';
+import { removeCallByCall } from '../../../compat/cli/remove.ts';
 
 export function registerStackRemove(parent: SwarmdCommand, run: Run): void {
   const command = parent

@@ -1,8 +1,8 @@
 /** Reads the files of `--options`, and keeps the installed values that 0.1.0 read differently from them (ADR 49). */
 import { ok, refuse, type Result } from '../../../base/result.ts';
-import { keptWarning } from '../../plan/former-values.ts';
+import { keptWarning } from '../../../compat/stacks/former-values.ts';
 import { parseEnvFile } from '../env-file.ts';
-import { formerAssignments } from '../former/variables.ts';
+import { formerAssignments } from '../../../compat/compose/variables.ts';
 import type { Lookup } from '../substitute.ts';
 import type { VariablesFile } from '../variables.ts';
 import type { OptionValues } from './package.ts';

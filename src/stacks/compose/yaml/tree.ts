@@ -28,7 +28,7 @@ export interface ScalarNode {
   readonly tag: string;
   /** The file has a relative path here, which was made absolute (rebase.ts). */
   readonly wasRelative?: true;
-  /** What 0.1.0 read here, if that was something else (former/values.ts). */
+  /** What 0.1.0 read here, if that was something else (compat/compose/values.ts). */
   readonly former?: YamlNode;
 }
 

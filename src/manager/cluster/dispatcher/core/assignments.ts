@@ -7,7 +7,7 @@
  * - A network is assigned to exactly the nodes attached to it.
  */
 import { endpointNames } from '../../../../model/network/endpoint-names.ts';
-import { containersOn, withPeers } from '../../../../model/network/peers.ts';
+import { containersOn } from '../../../../model/network/peers.ts';
 import { registryOf } from '../../../../model/image-reference.ts';
 import { containersOf } from '../../../../model/pod.ts';
 import { recordPorts } from '../../../../model/network/port-addresses.ts';
@@ -49,7 +49,7 @@ import { managerNodes } from './manager-nodes.ts';
 import type { TaskWithVolumes } from '../../../../model/placement/local-volumes.ts';
 import { existingVolumes } from '../../../state/volume-index.ts';
 
-type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
+export type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
 /** Whether the task can be sent to its node: it is assigned, and the node is attached to all its networks. */
 export function isDispatchable(view: StateView, task: Task): boolean {
@@ -192,27 +192,8 @@ export function peerOf(node: ClusterNode | null): PeerRecord | null {
   };
 }
 
-function peersOf(view: StateView, id: NetworkId): PeerRecord[] {
+export function peersOf(view: StateView, id: NetworkId): PeerRecord[] {
   return [...attachedNodes(view, id)].flatMap((nodeId) => peerOf(view.get('node', nodeId) ?? null) ?? []);
-}
-
-/** Converts a message for an older worker, which has no `peer` items and expects peers inside each network. */
-export function withPeersInside(
-  view: StateView,
-  nodeId: NodeId,
-  message: AssignmentMessage,
-): AssignmentMessage {
-  // Preserve the identity of shared lists, so that they are encoded only once.
-  if (![...message.put, ...message.remove].some(({ kind }) => kind === 'peer' || kind === 'network'))
-    return message;
-  const put = message.put
-    .filter(({ kind }) => kind !== 'peer')
-    .map((item) =>
-      item.kind === 'network'
-        ? { ...item, value: withPeers(item.value, peersOf(view, item.id), nodeId) }
-        : item,
-    );
-  return { ...message, put, remove: message.remove.filter(({ kind }) => kind !== 'peer') };
 }
 
 /** A network as `node` sees it, or null when the node is not attached to it. */

@@ -4,13 +4,11 @@
  * one. A cluster without policies sends none.
  */
 import type { Service, Task } from '../../../../model/objects.ts';
-import type { AssignmentItem, SessionMessage } from '../../../../model/session/messages.ts';
+import type { AssignmentItem } from '../../../../model/session/messages.ts';
 import { holdsPlace } from '../../../../model/task-state.ts';
 import { peerServices } from '../../../../model/network/network-policy.ts';
 import type { Change } from '../../../state/actions.ts';
 import type { Follower, StateView } from '../../../state/view.ts';
-
-type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
 /** Counts, by the name of a service, the policies that it has or is a peer in. */
 class PolicyIndex implements Follower {
@@ -72,12 +70,4 @@ export function changedMembers(view: StateView, changes: readonly Change[]): Tas
     const service = view.byName('service', name);
     return service === undefined ? [] : [...view.tasksOfService(service.id)].filter(holdsPlace);
   });
-}
-
-/** Converts a message for an older worker, which refuses a set with a kind that it does not know. */
-export function withoutMembers(message: AssignmentMessage): AssignmentMessage {
-  const isKnown = ({ kind }: { readonly kind: string }): boolean => kind !== 'member';
-  // Preserve the identity of shared lists, so that they are encoded only once.
-  if (message.put.every(isKnown) && message.remove.every(isKnown)) return message;
-  return { ...message, put: message.put.filter(isKnown), remove: message.remove.filter(isKnown) };
 }

@@ -1,22 +1,22 @@
-/** Selects the versions of secrets and configs that a stack is deployed with; see stack/file-versions.ts. */
-import { SwarmdError } from '../../../../base/errors.ts';
-import type { SecretSpec } from '../../../../model/spec.ts';
-import type { FormerPayload, StackDefinition } from '../../../../model/stack/definition.ts';
-import type { ExistingObjects } from '../../../../stacks/plan/diff.ts';
+/** Selects the versions of secrets and configs that a stack is deployed with; see stacks/plan/file-versions.ts. */
+import { SwarmdError } from '../../base/errors.ts';
+import type { SecretSpec } from '../../model/spec.ts';
+import type { FormerPayload, StackDefinition } from '../../model/stack/definition.ts';
+import type { ExistingObjects } from '../../stacks/plan/diff.ts';
 import {
   chooseVersions as choose,
   type FileKind,
   type FileObject,
   unusedFiles,
-} from '../../../../stacks/plan/file-versions.ts';
+} from '../../stacks/plan/file-versions.ts';
 import {
   formerPayloadsIn,
   keepFormerPayloads,
   keepFormerValues,
   type KeptValues,
-} from '../../../../stacks/plan/former-values.ts';
-import type { ApiConnection } from '../../../context.ts';
-import { retryOnConflict } from '../../../../presentation/conflict-retry.ts';
+} from '../stacks/former-values.ts';
+import type { ApiConnection } from '../../cli/context.ts';
+import { retryOnConflict } from '../../presentation/conflict-retry.ts';
 
 /** A secret, config or network of the cluster. */
 export interface StackObject {
@@ -68,7 +68,7 @@ export async function chooseVersions(
   return { plan: chosen.definition, superseded, problems: chosen.problems };
 }
 
-/** Keeps the values and payloads that 0.1.0 deployed from the same files; see stack/former-values.ts. */
+/** Keeps the values and payloads that 0.1.0 deployed from the same files; see compat/stacks/former-values.ts. */
 export async function withFormerValues(
   api: ApiConnection,
   requested: StackDefinition,

@@ -1,11 +1,12 @@
 /** Derives a cluster's findings from the full objects, for the JSON routes below `/api/`. */
 import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
+import type { Severity } from '../../model/summary/api.ts';
 import type { ClusterLists } from '../../model/summary/lists.ts';
 import { nodeProblems } from '../../model/summary/node.ts';
 import { serviceHealth, type ServiceHealth } from '../../model/summary/service-health.ts';
 import { worstOf } from '../../model/summary/severity.ts';
-import { findingOf, grouped, managerFindings } from '../shared/findings.ts';
-import type { Finding, Subject, Severity } from '../views.ts';
+import { findingOf, grouped, managerFindings } from '../../dashboard/shared/findings.ts';
+import type { Finding, Subject } from '../../dashboard/views.ts';
 import { humanDuration } from '../../presentation/format.ts';
 
 /** The health of every service. */

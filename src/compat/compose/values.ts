@@ -1,19 +1,28 @@
 /**
  * Finds the values of a service that 0.1.0 read differently from the same files, so that a deployed service can keep
- * them (stack/former-values.ts, ADR 49).
+ * them (compat/stacks/former-values.ts, ADR 49).
  */
 import { Buffer } from 'node:buffer';
-import { podContainers } from '../../../model/pod.ts';
-import type { ContainerSpec, ServiceSpec } from '../../../model/spec.ts';
-import type { FormerPayload, FormerValue } from '../../../model/stack/definition.ts';
-import type { Declared, LoadContext } from '../load-context.ts';
-import { absolutePath } from '../paths.ts';
-import { listedFiles } from '../service/environment.ts';
-import { podKeys } from '../service/keys.ts';
-import { splitShellWords } from '../service/shell-words.ts';
-import { parseVolumeShort } from '../service/volume-syntax.ts';
-import { get, isNull, itemsOf, nullableMap, optional, scalarText, text, textList } from '../yaml/reader.ts';
-import { mapChildren, type MappingNode, type YamlNode } from '../yaml/tree.ts';
+import { podContainers } from '../../model/pod.ts';
+import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
+import type { FormerPayload, FormerValue } from '../../model/stack/definition.ts';
+import type { Declared, LoadContext } from '../../stacks/compose/load-context.ts';
+import { absolutePath } from '../../stacks/compose/paths.ts';
+import { listedFiles } from '../../stacks/compose/service/environment.ts';
+import { podKeys } from '../../stacks/compose/service/keys.ts';
+import { splitShellWords } from '../../stacks/compose/service/shell-words.ts';
+import { parseVolumeShort } from '../../stacks/compose/service/volume-syntax.ts';
+import {
+  get,
+  isNull,
+  itemsOf,
+  nullableMap,
+  optional,
+  scalarText,
+  text,
+  textList,
+} from '../../stacks/compose/yaml/reader.ts';
+import { mapChildren, type MappingNode, type YamlNode } from '../../stacks/compose/yaml/tree.ts';
 import { formerAssignments } from './variables.ts';
 
 type Difference = Omit<FormerValue, 'service' | 'container'>;

@@ -7,7 +7,7 @@
 import { mapContainers, podContainers } from '../../model/pod.ts';
 import type { ContainerSpec, SecretSpec, ServiceSpec } from '../../model/spec.ts';
 import type { FormerPayload, FormerValue, StackDefinition } from '../../model/stack/definition.ts';
-import { type FileKind, type FileObject, FileVersions } from './file-versions.ts';
+import { type FileKind, type FileObject, FileVersions } from '../../stacks/plan/file-versions.ts';
 
 export interface KeptValues {
   readonly definition: StackDefinition;

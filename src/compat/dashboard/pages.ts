@@ -1,8 +1,21 @@
 /** Converts API objects to the dashboard's page data. */
+import type {
+  ActionOffer,
+  Fact,
+  NodePage,
+  NodeRow,
+  NodeVerdict,
+  Overview,
+  ServicePage,
+  ServiceRow,
+  StackRow,
+  TaskRow,
+} from './views.ts';
 import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
 import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.ts';
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
+import type { Severity } from '../../model/summary/api.ts';
 import { isLive, isTerminalState } from '../../model/task-state.ts';
 import { autoscaleText } from '../../presentation/autoscale.ts';
 import { humanDuration, naturalCompare } from '../../presentation/format.ts';
@@ -17,21 +30,8 @@ import { changedAt, servicePortsText } from '../../model/summary/service.ts';
 import type { ServiceHealth } from '../../model/summary/service-health.ts';
 import { compareSeverities } from '../../model/summary/severity.ts';
 import { isListed, taskReason, taskSeverity } from '../../model/summary/task.ts';
-import { placementHelp } from '../shared/placement-help.ts';
-import type {
-  ActionOffer,
-  Fact,
-  NodePage,
-  NodeRow,
-  NodeVerdict,
-  Overview,
-  ServicePage,
-  ServiceRow,
-  StackRow,
-  Subject,
-  TaskRow,
-  Severity,
-} from '../views.ts';
+import { placementHelp } from '../../dashboard/shared/placement-help.ts';
+import type { Subject } from '../../dashboard/views.ts';
 import { formatBytes } from '../../model/quantities.ts';
 
 /** Limit on the ended tasks that a service's page shows. */

@@ -1,6 +1,10 @@
-/** Reads the body of a request to `/api/action/`. */
+/** Serves the requests to `/api/action/`. */
 import { SwarmdError } from '../../base/errors.ts';
-import { actionKinds, type ActionRequest } from '../views.ts';
+import { actionKinds } from './views.ts';
+import { ACTION_PREFIX } from '../../dashboard/server/guard.ts';
+import { applyAction, planAction } from '../../dashboard/shared/actions.ts';
+import type { ActionRequest, Plan } from '../../dashboard/views.ts';
+import type { ApiClient } from '../../model/api.ts';
 
 /** Parses an untrusted action request. Throws INVALID_ARGUMENT if it is malformed. */
 export function readAction(text: string): ActionRequest {
@@ -24,4 +28,18 @@ function parseJson(text: string): unknown {
   } catch {
     return null;
   }
+}
+
+/** Previews or applies an action. */
+export async function handleAction(
+  path: string,
+  body: string,
+  api: ApiClient,
+  signal: AbortSignal,
+): Promise<Plan | null> {
+  const action = readAction(body);
+  if (path === `${ACTION_PREFIX}plan`) return await planAction(api, action, signal);
+  if (path !== `${ACTION_PREFIX}apply`) throw new SwarmdError('NOT_FOUND', `the dashboard has no ${path}`);
+  await applyAction(api, action, signal);
+  return null;
 }

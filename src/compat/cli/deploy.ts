@@ -2,14 +2,14 @@
  * Deploys a stack call by call, for managers that do not store stacks yet: creates its secrets, configs and networks,
  * changes its services in batches, and prunes. It plans with the managers' own planner, but records no revision.
  */
-import { escapeValue } from '../../../../base/control-characters.ts';
-import { type ErrorCode, SwarmdError } from '../../../../base/errors.ts';
-import { toDefinition } from '../../../../stacks/compose/definition.ts';
-import type { StackPlan } from '../../../../stacks/compose/load-stack.ts';
-import type { DeployedService } from '../../../../model/api.ts';
-import type { Service } from '../../../../model/objects.ts';
-import type { ObjectChange } from '../../../../model/stack/api.ts';
-import type { StackDefinition } from '../../../../model/stack/definition.ts';
+import { escapeValue } from '../../base/control-characters.ts';
+import { type ErrorCode, SwarmdError } from '../../base/errors.ts';
+import { toDefinition } from '../../stacks/compose/definition.ts';
+import type { StackPlan } from '../../stacks/compose/load-stack.ts';
+import type { DeployedService } from '../../model/api.ts';
+import type { Service } from '../../model/objects.ts';
+import type { ObjectChange } from '../../model/stack/api.ts';
+import type { StackDefinition } from '../../model/stack/definition.ts';
 import {
   planPrerequisites,
   planServices,
@@ -17,21 +17,21 @@ import {
   type ServiceChange,
   servicesToPrune,
   undeployable,
-} from '../../../../stacks/plan/diff.ts';
-import { serviceFields } from '../../../../stacks/plan/fields.ts';
-import { omitNewerSettings } from '../../../../stacks/plan/older-clusters.ts';
-import type { IdsByName } from '../../../../stacks/plan/resolve.ts';
-import { CONFLICT_RETRIES_MAX } from '../../../../presentation/conflict-retry.ts';
-import { fetchIds, listConfigs } from '../../../connection/lookup.ts';
-import type { ApiConnection, CliEnv } from '../../../context.ts';
-import { warnOfRootProcesses } from '../../../flags/process.ts';
-import { printLine, printWarnings } from '../../../output/format.ts';
-import { appliedLines, dryRunLines } from '../../../../presentation/stack-changes.ts';
-import { warnOfLocalVolumes } from '../../../output/volume-warning.ts';
-import { registryAuthFor } from '../../../registry-auth.ts';
-import type { DeployOptions } from '../deploy-options.ts';
-import { clusterLevel } from '../managers.ts';
-import type { Deployed } from '../wait.ts';
+} from '../../stacks/plan/diff.ts';
+import { serviceFields } from '../../stacks/plan/fields.ts';
+import { omitNewerSettings } from '../stacks/older-clusters.ts';
+import type { IdsByName } from '../../stacks/plan/resolve.ts';
+import { CONFLICT_RETRIES_MAX } from '../../presentation/conflict-retry.ts';
+import { fetchIds, listConfigs } from '../../cli/connection/lookup.ts';
+import type { ApiConnection, CliEnv } from '../../cli/context.ts';
+import { warnOfRootProcesses } from '../../cli/flags/process.ts';
+import { printLine, printWarnings } from '../../cli/output/format.ts';
+import { appliedLines, dryRunLines } from '../../presentation/stack-changes.ts';
+import { warnOfLocalVolumes } from '../../cli/output/volume-warning.ts';
+import { registryAuthFor } from '../../cli/registry-auth.ts';
+import type { DeployOptions } from '../../cli/commands/stack/deploy-options.ts';
+import { clusterLevel } from '../../cli/commands/stack/managers.ts';
+import type { Deployed } from '../../cli/commands/stack/wait.ts';
 import { chooseVersions, withFormerValues, type StackObject } from './file-versions.ts';
 
 /** Size limit of one batch of service changes; a Raft entry can hold 1.5 times as much. */

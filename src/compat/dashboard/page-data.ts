@@ -1,12 +1,12 @@
 /** Reads the cluster through the API and builds the data of each dashboard page. */
 import type { Clock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
+import type { NodePage, Overview, Page, ServicePage } from './views.ts';
 import type { ApiClient } from '../../model/api.ts';
 import { withAutoscaling } from '../../presentation/autoscale.ts';
 import { ClusterCache } from './cluster-cache.ts';
 import { nodePageOf, overviewOf, servicePageOf } from './pages.ts';
-import { Reasons } from '../shared/reasons.ts';
-import type { NodePage, Overview, Page, ServicePage } from '../views.ts';
+import { Reasons, withReasons } from '../../dashboard/shared/reasons.ts';
 
 export class PageData {
   readonly #api: ApiClient;
@@ -36,7 +36,7 @@ export class PageData {
       if (now === seen) return null;
       const services = await withAutoscaling(this.#api, lists.services, signal);
       const page = overviewOf({ ...lists, services }, this.#clock.nowMs());
-      return { seen: now, page: await this.#reasons.add(page) };
+      return { seen: now, page: await explainOverview(page, this.#reasons) };
     }
     if (id === '') throw new SwarmdError('NOT_FOUND', `the dashboard has no ${path}`);
     const page = await (kind === 'service' ? this.#service(id, signal) : this.#node(id, signal));
@@ -63,4 +63,11 @@ export class PageData {
     ]);
     return nodePageOf(node, nodes, tasks, this.#clock.nowMs());
   }
+}
+
+/** Adds scheduling advice and the last output of failed tasks to the findings. */
+export async function explainOverview(page: Overview, reasons: Reasons): Promise<Overview> {
+  const unschedulable = page.services.filter((service) => service.isUnschedulable).map(({ id }) => id);
+  const found = await reasons.find(page.findings, new Set(unschedulable));
+  return { ...page, findings: withReasons(page.findings, found) };
 }

@@ -1,11 +1,11 @@
 /** Removes a stack call by call, for managers that do not store stacks yet. */
-import { sleep } from '../../../../base/clock.ts';
-import { SwarmdError } from '../../../../base/errors.ts';
-import { listConfigs } from '../../../connection/lookup.ts';
-import type { ApiConnection, CliEnv } from '../../../context.ts';
-import { printFailure } from '../../../output/errors.ts';
-import { printLine } from '../../../output/format.ts';
-import { hasTasks, noStack } from '../lookup.ts';
+import { sleep } from '../../base/clock.ts';
+import { SwarmdError } from '../../base/errors.ts';
+import { listConfigs } from '../../cli/connection/lookup.ts';
+import type { ApiConnection, CliEnv } from '../../cli/context.ts';
+import { printFailure } from '../../cli/output/errors.ts';
+import { printLine } from '../../cli/output/format.ts';
+import { hasTasks, noStack } from '../../cli/commands/stack/lookup.ts';
 
 /** Removes the services, then the secrets, configs and networks. False if something remains. Throws NOT_FOUND. */
 export async function removeCallByCall(cli: CliEnv, api: ApiConnection, stack: string): Promise<boolean> {

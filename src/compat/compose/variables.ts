@@ -1,7 +1,7 @@
 /** How 0.1.0 read `NAME=value` files. It identifies values that are already deployed (ADR 49). */
-import { decodeText } from '../../../base/text-file.ts';
-import { ENV_EXPANSION_MAX, parseRawLines, type Assignment } from '../env-file.ts';
-import { substitute, type Lookup } from '../substitute.ts';
+import { decodeText } from '../../base/text-file.ts';
+import { ENV_EXPANSION_MAX, parseRawLines, type Assignment } from '../../stacks/compose/env-file.ts';
+import { substitute, type Lookup } from '../../stacks/compose/substitute.ts';
 
 /** The lines of an `env_file`, a `label_file` or a file of options, taken literally; none if 0.1.0 rejected it. */
 export function formerAssignments(content: Uint8Array, known: Lookup): readonly Assignment[] {

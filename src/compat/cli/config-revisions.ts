@@ -5,21 +5,21 @@
  *
  * Invariant: a revision that is no copy is written before it is deployed, under a unique name, so only one concurrent writer succeeds.
  */
-import { deepEqual } from '../../../base/deep-equal.ts';
-import { SwarmdError } from '../../../base/errors.ts';
-import { isNewerDataError, rejectNewerFormat } from '../../../base/stored-format.ts';
-import { STACK_LABEL } from '../../../model/objects.ts';
-import { type Package, readPackage } from '../../../stacks/compose/package/package.ts';
-import { REVISIONS_MAX } from '../../../model/stack/limits.ts';
-import type { ApiConnection } from '../../context.ts';
-import { listConfigs } from '../../connection/lookup.ts';
-import { isRejection } from '../stack/older-clusters/deploy.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
+import { SwarmdError } from '../../base/errors.ts';
+import { isNewerDataError, rejectNewerFormat } from '../../base/stored-format.ts';
+import { STACK_LABEL } from '../../model/objects.ts';
+import { type Package, readPackage } from '../../stacks/compose/package/package.ts';
+import { REVISIONS_MAX } from '../../model/stack/limits.ts';
+import type { ApiConnection } from '../../cli/context.ts';
+import { listConfigs } from '../../cli/connection/lookup.ts';
+import { isRejection } from './deploy.ts';
 import {
   type Installation,
   type Release,
   type Revision,
   storedRelease,
-} from '../../../stacks/compose/package/release.ts';
+} from '../../stacks/compose/package/release.ts';
 
 const REVISION_FORMAT = 1;
 

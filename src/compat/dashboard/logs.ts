@@ -1,8 +1,8 @@
 /** Streams a service's logs to the browser as newline-delimited JSON. */
 import { stripVTControlCharacters } from 'node:util';
 import { toSwarmdError } from '../../base/errors.ts';
+import type { LogPiece } from './views.ts';
 import type { ApiClient, ServiceLogBatch } from '../../model/api.ts';
-import type { LogPiece } from '../views.ts';
 
 /** Initial lines per task. */
 const TAIL = 100;
