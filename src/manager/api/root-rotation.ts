@@ -1,4 +1,4 @@
-/** Rotates the cluster's root certificate. root-trust.ts describes what nodes trust meanwhile. */
+/** Rotates the cluster's root certificate. cluster/membership/root-trust.ts says what nodes trust meanwhile. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams, ApiResult } from '../../model/api.ts';
 import type { Cluster } from '../../model/objects.ts';
