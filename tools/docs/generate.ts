@@ -2,11 +2,13 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { commandReference, refusedFlags } from './commands.ts';
 import { ignoredComposeKeys } from './compose-keys.ts';
+import { decisionIndex } from './decisions.ts';
 import { metricReference } from './metrics.ts';
 import { permissionTable } from './permissions.ts';
 
 /** The generator of each page, by the page's path in the repository. */
 const generators: Readonly<Record<string, () => string>> = {
+  'docs/internals/adr/README.md': decisionIndex,
   'docs/operating/access/roles.md': permissionTable,
   'docs/reference/cli.md': refusedFlags,
   'docs/reference/container-settings.md': ignoredComposeKeys,
