@@ -193,7 +193,7 @@ const containers = condition(
 const arm64Libraries: Check = (machine) =>
   installAdvice(Object.entries(ARM64_LIBRARIES).filter(([path]) => !machine.hasFile(path)));
 
-/** The checks of each need, in order; docs/internals/testing.md describes them. */
+/** The checks of each need, in order. */
 const checks = {
   none: [],
   binary: [condition((machine) => machine.isGlibcLinux(), 'Linux with glibc, which the executable runs on')],
