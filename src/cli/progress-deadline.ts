@@ -6,10 +6,12 @@
  */
 import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
+import { isUpdating } from '../model/status/service-status.ts';
 import { compareTaskStates, hasEnded, hasFailed, isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/status/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
+import { isGlobal } from '../model/workload/service-mode.ts';
 
 /** Failures in one slot that end the wait. */
 export const SLOT_FAILURES_MAX = 5;
@@ -48,8 +50,7 @@ export class ProgressDeadline {
     }
     const own = tasks.filter((task) => isCurrent(service, task) && task.desiredState !== 'remove');
     const failing = this.#countFailures(service, own);
-    const { state } = service.updateStatus ?? {};
-    if (state !== 'updating' && state !== 'rollback_started') {
+    if (!isUpdating(service.updateStatus)) {
       const alive = new Set(own.filter((task) => !hasEnded(task)).map((task) => slotOf(service, task)));
       const abandoned = own.find(
         (task) => task.finished === true && isFailedOrLost(task) && !alive.has(slotOf(service, task)),
@@ -143,8 +144,8 @@ function isCurrent(service: ServiceView, task: Task): boolean {
   return isUpToDate(service, task) && task.jobIteration === service.jobIteration;
 }
 
-function slotOf({ spec: { mode } }: ServiceView, task: Task): string {
-  return mode.kind === 'global' || mode.kind === 'global-job' ? task.nodeId : String(task.slot);
+function slotOf(service: ServiceView, task: Task): string {
+  return isGlobal(service) ? task.nodeId : String(task.slot);
 }
 
 /** A job's other tasks may be waiting for a running one to finish. */

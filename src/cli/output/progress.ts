@@ -4,6 +4,13 @@
  */
 import type { ServiceView } from '../../model/api.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
+import {
+  type RolloutVerdict,
+  rolloutVerdict,
+  fillsSlot,
+  jobProgress,
+} from '../../model/status/rollout-verdict.ts';
+import { isUpdating } from '../../model/status/service-status.ts';
 import { splitUpdateWait } from '../../model/status/texts.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
 import { hasEnded, isActive, isTerminalState, taskStateRank } from '../../model/task-state.ts';
@@ -11,6 +18,7 @@ import { findCondition, type TaskReason, waitingFor } from '../../model/status/c
 import { serviceConditionsOf } from '../../model/status/service-conditions.ts';
 import { taskWarnings } from './rows.ts';
 import { awaitsPromotion, canaryCount, isCanary } from '../../model/canary/status.ts';
+import { isJob } from '../../model/workload/service-mode.ts';
 
 /** With more slots, only the overall line is shown. */
 export const SLOT_LINES_MAX = 20;
@@ -27,7 +35,7 @@ export function taskProblem(task: Task, message: string): Problem {
 }
 
 export interface ProgressView {
-  readonly state: 'progressing' | 'converged' | 'paused' | 'rolled-back' | 'rollback-paused';
+  readonly state: Exclude<RolloutVerdict['state'], 'updating' | 'rolling-back'>;
   readonly done: number;
   readonly desired: number;
   /** `overall progress: …`, then one line per slot. */
@@ -70,9 +78,7 @@ export function progressView(
   nodes: readonly ClusterNode[],
   nowMs: number,
 ): ProgressView {
-  const { kind } = service.spec.mode;
-  const isJob = kind === 'replicated-job' || kind === 'global-job';
-  const view = isJob ? jobView(service, tasks) : slotsView(service, tasks, nodes, nowMs);
+  const view = isJob(service.spec) ? jobView(service, tasks) : slotsView(service, tasks, nodes, nowMs);
   const { hold, wait } = service.dependencyStatus ?? {};
   if ((hold ?? wait) === undefined) return view;
   const waiting = [wait?.message ?? '', wait?.problem ?? ''].filter((line) => line !== '');
@@ -95,56 +101,29 @@ function slotsView(
       : globalSlots(tasks, nodes, service.runsOnce === true);
   const desired =
     mode.kind === 'replicated' ? slots.length : Math.max(slots.length, service.taskCounts.desired);
-  const done = slots.filter((slot) => slot.current !== undefined && isDone(service, slot.current)).length;
-  const surplus = tasks.filter((task) => task.desiredState === 'running' && !hasEnded(task)).length;
-  const settled = done === desired && surplus <= desired;
+  const done = slots.filter(
+    ({ current }) => current !== undefined && fillsSlot(service, current) && isUpToDate(service, current),
+  ).length;
+  const released = tasks.filter((task) => task.desiredState === 'running' && !hasEnded(task)).length;
+  const verdict = rolloutVerdict(service, { done, desired, hasSurplus: released > desired });
   const overall = `overall progress: ${done} out of ${desired} ${hasCanaries ? 'canaries' : 'tasks'}`;
   const lines = service.spec.selector === undefined ? [overall] : [];
   if (slots.length <= SLOT_LINES_MAX) {
     for (const slot of slots)
       lines.push(slotLine(slot, mode.kind === 'replicated' ? `${slot.name}/${desired}` : slot.name));
   }
-  const outcome = updateOutcome(service);
-  const state = outcome ?? (settled && !isUpdating(service) ? 'converged' : 'progressing');
+  const state =
+    verdict.state === 'updating' || verdict.state === 'rolling-back' ? 'progressing' : verdict.state;
   const conditions = serviceConditionsOf(service, tasks, nodes, nowMs);
   const blocked = conditions.filter(({ type }) => type === 'PortUnavailable');
   lines.push(...blocked.map(({ message }) => message));
   const [, wait] = splitUpdateWait(service.updateStatus?.message ?? '');
-  if (wait !== undefined && isUpdating(service)) lines.push(`waiting: ${wait}`);
+  if (wait !== undefined && isUpdating(service.updateStatus)) lines.push(`waiting: ${wait}`);
   const errors = [...slots.flatMap((slot) => slotErrors(service, slot)), ...blocked];
   const interruption = conditions.find((condition) => condition.type === 'UpdateInterrupted') ?? {
     message: '',
   };
   return { state, done, desired, lines, errors, interruption };
-}
-
-function isUpdating(service: ServiceView): boolean {
-  const state = service.updateStatus?.state;
-  return state === 'updating' || state === 'rollback_started';
-}
-
-function updateOutcome(service: ServiceView): ProgressView['state'] | null {
-  switch (service.updateStatus?.state) {
-    case 'paused':
-      return 'paused';
-    case 'rollback_paused':
-      return 'rollback-paused';
-    case 'rollback_completed':
-      return 'rolled-back';
-    default:
-      return null;
-  }
-}
-
-/**
- * Whether the task runs the current spec (ignoring placement). A task that completed and is not restarted, such as a
- * one-time migration, counts too.
- */
-function isDone(service: ServiceView, task: Task): boolean {
-  const isOver = task.status.state === 'complete' && task.finished === true;
-  if (!isOver && service.runsOnce === true) return false;
-  if (!isOver && (task.status.state !== 'running' || task.desiredState !== 'running')) return false;
-  return isUpToDate(service, task);
 }
 
 function newestFirst(a: Task, b: Task): number {
@@ -163,11 +142,8 @@ function slotOf(name: string, tasks: readonly Task[]): Slot {
 }
 
 function replicatedSlots(tasks: readonly Task[], replicas: number): Slot[] {
-  const bySlot = new Map<number, Task[]>();
-  for (const task of tasks) {
-    if (task.desiredState === 'remove') continue;
-    bySlot.set(task.slot, [...(bySlot.get(task.slot) ?? []), task]);
-  }
+  const kept = tasks.filter((task) => task.desiredState !== 'remove');
+  const bySlot = Map.groupBy(kept, (task) => task.slot);
   // Slots are usually 1..n, but the lowest may be gone for a moment while a removed one stops.
   const used = [...bySlot.keys()].filter((slot) => bySlot.get(slot)?.some(isActive)).sort((a, b) => a - b);
   const slots = used.slice(0, replicas);
@@ -176,12 +152,8 @@ function replicatedSlots(tasks: readonly Task[], replicas: number): Slot[] {
 }
 
 function globalSlots(tasks: readonly Task[], nodes: readonly ClusterNode[], runsOnce: boolean): Slot[] {
-  const byNode = new Map<string, Task[]>();
-  for (const task of tasks) {
-    if (task.nodeId !== '' && task.desiredState !== 'remove')
-      byNode.set(task.nodeId, [...(byNode.get(task.nodeId) ?? []), task]);
-  }
-  return [...byNode]
+  const kept = tasks.filter((task) => task.nodeId !== '' && task.desiredState !== 'remove');
+  return [...Map.groupBy(kept, (task) => task.nodeId)]
     .filter(([, own]) => own.some((task) => isActive(task) || (runsOnce && task.finished === true)))
     .map(([nodeId, own]) => {
       const hostname = nodes.find((node) => node.id === nodeId)?.description.hostname;
@@ -227,18 +199,10 @@ function errorOf(task: Task): Problem {
 }
 
 function jobView(service: ServiceView, tasks: readonly Task[]): ProgressView {
-  const { mode } = service.spec;
-  const own = tasks.filter(
-    (task) => task.jobIteration === service.jobIteration && task.desiredState !== 'remove',
-  );
-  const completed = own.filter((task) => task.status.state === 'complete');
-  const done =
-    mode.kind === 'replicated-job' ? new Set(completed.map(({ slot }) => slot)).size : completed.length;
-  const active = own.filter((task) => !hasEnded(task)).length;
-  const desired = mode.kind === 'replicated-job' ? mode.totalCompletions : service.taskCounts.desired;
+  const { own, done, desired, active, isComplete } = jobProgress(service, tasks);
   const failed = own.filter((task) => task.status.error !== '');
   return {
-    state: done >= desired && desired > 0 && active === 0 ? 'converged' : 'progressing',
+    state: isComplete ? 'converged' : 'progressing',
     done,
     desired,
     lines: [`job progress: ${done} out of ${desired} complete`, `active tasks: ${active}`],

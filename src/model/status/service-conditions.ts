@@ -12,6 +12,7 @@ import {
   waitingFor,
 } from './conditions.ts';
 import type { ClusterNode, Service, Task } from '../objects.ts';
+import { type RolloutVerdict, rolloutVerdict, jobProgress } from './rollout-verdict.ts';
 import { failedTaskIn, isPortWarning, isRouterPortWarning, READ_OUTPUT_HINT } from './texts.ts';
 import { isUpToDate } from '../task-currency.ts';
 import { foundNoNode, isDesired, isTerminalState, isUp, keepsRunning } from '../task-state.ts';
@@ -21,6 +22,7 @@ import { canaryHealth } from '../canary/conditions.ts';
 import { stableService } from '../canary/status.ts';
 import { isBelowPartition } from '../workload/identity.ts';
 import { pendingCause } from './task-origin.ts';
+import { isJob } from '../workload/service-mode.ts';
 
 /** Older failures do not affect a service's health. */
 export const FAILURE_WINDOW_MS = 10 * 60_000;
@@ -177,12 +179,13 @@ function health(evidence: Evidence): HealthCondition {
   if (pendingDelete) return { type: 'Terminating', reason: 'Removing', message: 'is being removed' };
   // What follows a task's end is up to its framework.
   if (launch?.outcome !== undefined) return { ...COMPLETE, message: `has ended: ${launch.outcome.state}` };
-  const isJob = spec.mode.kind === 'replicated-job' || spec.mode.kind === 'global-job';
-  const waiting = dependencyHealth(evidence.service, isJob);
-  if (isJob) return waiting ?? jobHealth(evidence);
+  const waiting = dependencyHealth(evidence.service, isJob(spec));
+  if (isJob(spec)) return waiting ?? jobHealth(evidence);
   if (waiting !== null && (holdsNewTasks(evidence.service) || waiting.reason === 'DependencyFailed'))
     return waiting;
-  return problemOf(evidence) ?? waiting ?? healthWithoutProblem(evidence);
+  const { running, desired } = evidence.service.taskCounts;
+  const rollout = rolloutVerdict(evidence.service, { done: running + evidence.done.length, desired });
+  return problemOf(evidence, rollout) ?? waiting ?? healthWithoutProblem(evidence, rollout);
 }
 
 const PAUSES = {
@@ -191,7 +194,7 @@ const PAUSES = {
     message: 'its update is paused',
     hint: 'fix the cause and update it again, or roll it back',
   },
-  rollback_paused: {
+  'rollback-paused': {
     reason: 'RollbackPaused',
     message: 'its rollback is paused',
     hint: 'the previous version fails too: update it to one that works',
@@ -199,12 +202,11 @@ const PAUSES = {
 } as const;
 
 /** What is wrong with a replicated or global service; null if nothing is. */
-function problemOf(evidence: Evidence): HealthCondition | null {
+function problemOf(evidence: Evidence, { state, isFilled }: RolloutVerdict): HealthCondition | null {
   const { service, recentFailures, unschedulable, abandoned, done, slow, unhealthy, nowMs } = evidence;
   const { running, desired } = service.taskCounts;
-  const { state } = service.updateStatus ?? {};
-  const pause = state === 'paused' || state === 'rollback_paused' ? PAUSES[state] : null;
-  const isShort = running + done.length < desired;
+  const pause = state === 'paused' || state === 'rollback-paused' ? PAUSES[state] : null;
+  const isShort = !isFilled;
   const hasCause = [recentFailures, unschedulable, abandoned, slow, evidence.repeatedErrors].some(
     (tasks) => tasks.length > 0,
   );
@@ -258,10 +260,10 @@ function hintOf({ abandoned, recentFailures }: Evidence): Pick<HealthCondition, 
   return recentFailures.length > 0 ? { hint: READ_OUTPUT_HINT } : {};
 }
 
-function healthWithoutProblem(evidence: Evidence): HealthCondition {
+function healthWithoutProblem(evidence: Evidence, { state, isFilled }: RolloutVerdict): HealthCondition {
   const { service, failed, recentFailures, done, nowMs } = evidence;
   const { running, desired } = service.taskCounts;
-  const { state, completedAt = 0 } = service.updateStatus ?? {};
+  const { completedAt = 0 } = service.updateStatus ?? {};
   // A trial may wait for a person, which matters more than failures that are over.
   const trial = state === 'updating' ? canaryHealth(service) : null;
   if (trial !== null) return trial;
@@ -269,15 +271,14 @@ function healthWithoutProblem(evidence: Evidence): HealthCondition {
     const message = `runs again; it failed ${recentFailures.length} times in the last 10 minutes`;
     return { type: 'Recovered', reason: 'RecentFailures', message, ...failureOf(failed[0]) };
   }
-  if (state === 'rollback_completed' && nowMs - completedAt < ROLLBACK_WINDOW_MS) {
+  if (state === 'rolled-back' && nowMs - completedAt < ROLLBACK_WINDOW_MS) {
     const message = 'was rolled back: it runs with the settings before its last update';
     return { type: 'Recovered', reason: 'RolledBack', message, ...failureOf(failed[0]) };
   }
   if (state === 'updating') return { type: 'Progressing', reason: 'Updating', message: 'is updating' };
-  if (state === 'rollback_started')
+  if (state === 'rolling-back')
     return { type: 'Progressing', reason: 'RollingBack', message: 'is rolling back' };
-  if (running + done.length < desired)
-    return { type: 'Progressing', reason: 'Starting', message: 'is starting' };
+  if (!isFilled) return { type: 'Progressing', reason: 'Starting', message: 'is starting' };
   if (service.runsOnce === true && running > 0)
     return { type: 'Progressing', reason: 'Completing', message: 'is running, and has yet to complete' };
   if (isAsleep(service.spec))
@@ -315,7 +316,9 @@ function jobHealth(evidence: Evidence): HealthCondition {
     return degraded('TaskFailed', 'failed, and is not started again', 'fix the cause and run it again');
   const isOver =
     lastRun?.endedAt !== undefined ||
-    (spec.mode.kind === 'replicated-job' && taskCounts.completed >= spec.mode.totalCompletions);
+    (spec.mode.kind === 'replicated-job'
+      ? taskCounts.completed >= spec.mode.totalCompletions
+      : jobProgress(service, evidence.tasks).isComplete);
   if (!isOver && unschedulable.length > 0)
     return degraded('Unschedulable', 'has tasks that cannot be scheduled');
   if (!isOver && evidence.slow.some(({ status }) => status.error !== ''))

@@ -17,6 +17,16 @@ export interface UpdateStatus {
   readonly slots?: number;
 }
 
+/** Whether an update or a rollback is in progress, and not paused. */
+export function isUpdating(status: UpdateStatus | undefined): boolean {
+  return status?.state === 'updating' || status?.state === 'rollback_started';
+}
+
+/** Whether an update or a rollback is paused. */
+export function isPaused(status: UpdateStatus | undefined): boolean {
+  return status?.state === 'paused' || status?.state === 'rollback_paused';
+}
+
 /** One run of a scheduled job. Times are the leader's, in wall-clock milliseconds. */
 export interface JobRun {
   /** When it was due; absent for a manual run. */

@@ -5,6 +5,7 @@ import { defaultServiceSpec } from '../../../src/model/defaults.ts';
 import type { ServiceView } from '../../../src/model/api.ts';
 import type { Task, UpdateStatus } from '../../../src/model/objects.ts';
 import type { ServiceMode } from '../../../src/model/spec.ts';
+import { serviceConditions } from '../../../src/model/status/service-conditions.ts';
 import type { TaskState } from '../../../src/model/task-state.ts';
 import { updateFailureText } from '../../../src/model/status/texts.ts';
 import { TestCli } from '../../support/cli.ts';
@@ -338,4 +339,24 @@ describe('waiting', () => {
       JSON.stringify(stdout.slice(0, 300)),
     );
   });
+});
+
+it('agrees with the conditions on when a global job is complete', () => {
+  const verdicts = (...states: TaskState[]): string[] => {
+    const api = new FakeApi();
+    // A task that waits to restart is not counted as desired.
+    const desired = states.filter((state) => state !== 'ready').length;
+    const completed = states.filter((state) => state === 'complete').length;
+    const taskCounts = { running: desired - completed, desired, completed };
+    const job = service(api, { kind: 'global-job' }, { jobIteration: 1, taskCounts });
+    for (const state of states) {
+      const desiredState = state === 'ready' ? 'ready' : 'complete';
+      api.addTask(job, { slot: 0, jobIteration: 1, desiredState, status: status(state) });
+    }
+    return [viewOf(job, api.tasks, api.nodes).state, serviceConditions(job, api.tasks, [], 0)[0].reason];
+  };
+  assert.deepEqual(verdicts(), ['progressing', 'Running']);
+  assert.deepEqual(verdicts('complete', 'running'), ['progressing', 'Running']);
+  assert.deepEqual(verdicts('complete', 'ready'), ['progressing', 'Running']);
+  assert.deepEqual(verdicts('complete', 'complete'), ['converged', 'Complete']);
 });

@@ -3,12 +3,19 @@
  * Invariants: only the services that the deployment changed or restarts count. One that waits, for a node or for a
  * dependency, fails only at the deadline, or when that dependency has failed.
  */
-import { isNodeUp, type Service, type Task } from '../../../model/objects.ts';
+import { isNodeUp, type Service, type Task, isRollback } from '../../../model/objects.ts';
+import {
+  type SlotTally,
+  type RolloutVerdict,
+  rolloutVerdict,
+  fillsSlot,
+} from '../../../model/status/rollout-verdict.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
 import { providerNames } from '../../../model/placement/sharing.ts';
 import type { AtomicDeployment } from '../../../model/stack/objects.ts';
 import { runSameTasks } from '../../../model/task-currency.ts';
-import { hasFailed, isActive, isUp } from '../../../model/task-state.ts';
+import { hasFailed, isActive, isUp, hasEnded } from '../../../model/task-state.ts';
 import { readinessOf } from '../../planning/dependencies/readiness.ts';
 import { owesRestart } from '../../planning/dependencies/restarts.ts';
 import { isDue } from '../../planning/orchestrator/deadline.ts';
@@ -39,9 +46,10 @@ export function atomicVerdict(
   const late: Service[] = [];
   for (const [service, since] of watchedServices(view, stack, atomic)) {
     const tasks = currentTasks(view, service);
-    const failure = failureOf(service, tasks, since);
+    const rollout = rolloutVerdict(service, tallySlots(view, service, tasks));
+    const failure = failureOf(service, rollout, tasks, since);
     if (failure !== null) return { kind: 'failed', message: `service ${service.spec.name}: ${failure}` };
-    if (!isReady(view, service, tasks, nowMs)) late.push(service);
+    if (!isReady(view, service, rollout, nowMs)) late.push(service);
     else wakeAt = Math.min(wakeAt, monitoredUntil(service, tasks, nowMs));
   }
   // After the loop, so that a dependency that is part of the deployment is named for its own failure.
@@ -77,8 +85,9 @@ function watchedServices(view: StateView, stack: string, atomic: AtomicDeploymen
   for (const [name, from] of since) {
     const service = view.byName('service', name);
     // An update that was paused before is not this deployment's to judge, and holds back a restart.
-    const { state = '', startedAt = from } = service?.updateStatus ?? {};
-    if (service !== undefined && !(state.endsWith('paused') && startedAt < from)) watched.set(service, from);
+    const { startedAt = from } = service?.updateStatus ?? {};
+    if (service !== undefined && !(isPaused(service.updateStatus) && startedAt < from))
+      watched.set(service, from);
   }
   return watched;
 }
@@ -98,12 +107,17 @@ function reasonOf(task: Task | undefined): string {
   return text === '' ? '' : `: ${text}`;
 }
 
-function failureOf(service: Service, all: readonly Task[], since: number): string | null {
+function failureOf(
+  service: Service,
+  { state }: RolloutVerdict,
+  all: readonly Task[],
+  since: number,
+): string | null {
   // A scheduled job has nothing to start until its next run.
   if (service.spec.schedule !== undefined) return null;
-  const { state, message, startedAt = 0 } = service.updateStatus ?? {};
+  const { message, startedAt = 0 } = service.updateStatus ?? {};
   if (state === 'paused') return `${message}${reasonOf(all.findLast(hasFailed))}`;
-  if (state?.startsWith('rollback') === true && startedAt >= since) return 'its update was rolled back';
+  if (isRollback(service.updateStatus) && startedAt >= since) return 'its update was rolled back';
   const ends = new Map<string, number>();
   for (const task of all) {
     if (task.specVersion !== service.specVersion || task.meta.createdAt < since) continue;
@@ -120,24 +134,24 @@ function failureOf(service: Service, all: readonly Task[], since: number): strin
 }
 
 /** Whether every slot has a task that is up, or that has completed for good. */
-function isReady(view: StateView, service: Service, tasks: readonly Task[], nowMs: number): boolean {
-  const { mode, schedule } = service.spec;
-  if (schedule !== undefined) return true;
+function isReady(view: StateView, service: Service, rollout: RolloutVerdict, nowMs: number): boolean {
+  if (service.spec.schedule !== undefined) return true;
   // A promotion may take days, and is not part of the deployment.
   if (awaitsPromotion(service)) return service.canaryStatus?.state === 'ready';
   if (owesRestart(view, service)) return false;
   if (runsOnce(view, service)) return readinessOf(view, service, 'completed', nowMs).state === 'ready';
-  const isDone = (task: Task): boolean =>
-    task.status.state === 'complete'
-      ? isJob(service.spec) || task.finished === true
-      : !isJob(service.spec) && isActive(task) && isUp(task);
-  const done = new Set(tasks.filter(isDone).map((task) => slotKey(service, task)));
-  if (mode.kind === 'replicated') return done.size >= mode.replicas;
-  if (mode.kind === 'replicated-job') return done.size >= mode.totalCompletions;
+  return rollout.isFilled;
+}
+
+function tallySlots(view: StateView, service: Service, tasks: readonly Task[]): SlotTally {
+  const { mode } = service.spec;
+  const healthy = tasks.filter((task) => fillsSlot(service, task) && (hasEnded(task) || isUp(task)));
+  const done = new Set(healthy.map((task) => slotKey(service, task)));
+  if (mode.kind === 'replicated') return { done: done.size, desired: mode.replicas };
+  if (mode.kind === 'replicated-job') return { done: done.size, desired: mode.totalCompletions };
   const verdictOf = nodeVerdict(view, service);
-  return [...view.all('node')].every(
-    (node) => !isNodeUp(node) || verdictOf(node) !== 'run' || done.has(node.id),
-  );
+  const nodes = [...view.all('node')].filter((node) => isNodeUp(node) && verdictOf(node) === 'run');
+  return { done: nodes.filter(({ id }) => done.has(id)).length, desired: nodes.length };
 }
 
 /** When the service's new tasks will have been up for its monitor time; Infinity if they have. */
