@@ -1,4 +1,4 @@
-/** How ids, durations and labels are written, and how names are ordered. */
+/** How ids, times and labels are written, and how names are ordered. */
 
 /** Characters of an id shown unless `--no-trunc`. */
 export const SHORT_ID_LENGTH = 12;
@@ -39,4 +39,18 @@ export function labelsText(labels: Readonly<Record<string, string>>): string {
   return Object.entries(labels)
     .map(([name, value]) => `${name}=${value}`)
     .join(',');
+}
+
+export function capitalized(text: string): string {
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
+}
+
+/** `2026-12-27T14:05:09.000`. */
+export function localTime(ms: number): string {
+  return new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, -1);
+}
+
+/** `2026-03-01 14:05:09`, in the client's zone. */
+export function localDateTime(ms: number): string {
+  return localTime(ms).slice(0, 19).replace('T', ' ');
 }

@@ -1,6 +1,7 @@
 /** The times of `--at`, `--since` and `--until`. */
 import { parseDurationMs } from '../../model/quantities.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
+import { localDateTime } from '../../presentation/format.ts';
 
 const DATE_AND_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)?)?$/i;
 
@@ -32,7 +33,6 @@ export function parseTime(command: SwarmdCommand, flag: string, text: string, no
 /** A time in the client's zone, in a form that {@link timeOf} reads: `2026-03-01 14:05:00 +01:00`. */
 export function localTimeText(atMs: number): string {
   const minutes = -new Date(atMs).getTimezoneOffset();
-  const local = new Date(atMs + minutes * 60_000).toISOString().slice(0, 19).replace('T', ' ');
   const offset = new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
-  return `${local} ${minutes < 0 ? '-' : '+'}${offset}`;
+  return `${localDateTime(atMs)} ${minutes < 0 ? '-' : '+'}${offset}`;
 }

@@ -1,5 +1,5 @@
 /** Converts objects to the rows of listings. */
-import { humanDuration, naturalCompare, shortId } from '../../presentation/format.ts';
+import { humanDuration, naturalCompare, shortId, capitalized } from '../../presentation/format.ts';
 import { replicasText } from '../../presentation/replicas.ts';
 import { hostAndPath } from '../../stacks/compose/export/routes.ts';
 import type { NodeView, ScaledView } from '../../model/api.ts';
@@ -53,10 +53,6 @@ export const nodeColumns: readonly Column[] = [
   ['MANAGER STATUS', 'ManagerStatus'],
   ['ENGINE VERSION', 'EngineVersion'],
 ];
-
-function titled(word: string): string {
-  return word.charAt(0).toUpperCase() + word.slice(1);
-}
 
 /** A service as a row of `service ls`. */
 export function serviceRow(service: ScaledView, nowMs: number): Row {
@@ -115,8 +111,8 @@ export function taskRows(
       Name: name === previous ? ` \\_ ${name}` : name,
       Image: workOf(task.spec),
       Node: options.raw ? task.nodeId : (hostname ?? task.nodeId),
-      DesiredState: titled(task.desiredState) + (task.canary === true ? ' (canary)' : ''),
-      CurrentState: `${titled(task.status.state)} ${humanDuration(options.nowMs - task.status.at)} ago`,
+      DesiredState: capitalized(task.desiredState) + (task.canary === true ? ' (canary)' : ''),
+      CurrentState: `${capitalized(task.status.state)} ${humanDuration(options.nowMs - task.status.at)} ago`,
       Error: taskError(task, options.full),
       Ports: taskPorts(task),
     };
@@ -173,8 +169,8 @@ export function nodeRow(node: NodeView, selfId: string): Row {
     ID: id,
     Self: id === selfId,
     Hostname: node.description.hostname,
-    Status: titled(node.status.state),
-    Availability: titled(node.spec.availability),
+    Status: capitalized(node.status.state),
+    Availability: capitalized(node.spec.availability),
     ManagerStatus:
       managerStatus === undefined
         ? unrecorded

@@ -13,6 +13,7 @@ import type {
 } from './views.ts';
 import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
 import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.ts';
+import { counted } from '../../model/history/event.ts';
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import type { Severity } from '../../model/summary/api.ts';
@@ -46,19 +47,15 @@ export function overviewOf(lists: ClusterLists, nowMs: number): Overview {
   const { nodes } = lists;
   return {
     size: [
-      countText(nodes.length, 'node'),
-      countText(services.length, 'service'),
-      `${countText(running, 'task')} running`,
+      counted(nodes.length, 'node'),
+      counted(services.length, 'service'),
+      `${counted(running, 'task')} running`,
     ].join(', '),
     findings: findingsOf(nodes, healths),
     nodes: nodes.map((node) => nodeRow(node, onNode.get(node.id) ?? [], nowMs)).toSorted(bySeverityAndName),
     stacks: stackRows(services),
     services: services.toSorted(bySeverityAndName),
   };
-}
-
-function countText(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 function bySeverityAndName(

@@ -1,8 +1,9 @@
 /** Assignments in the forms that older workers understand. */
-import { type AssignmentMessage, peersOf } from '../../manager/cluster/dispatcher/core/assignments.ts';
+import { peersOf } from '../../manager/cluster/dispatcher/core/assignments.ts';
 import type { StateView } from '../../manager/state/view.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { withPeers } from '../../model/network/peers.ts';
+import type { AssignmentMessage } from '../../model/session/messages.ts';
 
 /** Converts a message for an older worker, which has no `peer` items and expects peers inside each network. */
 export function withPeersInside(

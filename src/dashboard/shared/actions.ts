@@ -13,6 +13,7 @@ import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';
 import { retryOnConflict, requireSameSpec } from '../../presentation/conflict-retry.ts';
 import { forecastNotes } from '../../presentation/forecast.ts';
+import { capitalized } from '../../presentation/format.ts';
 import { limitsText } from '../../presentation/rollout.ts';
 import { serviceWorkOf } from '../../model/summary/texts.ts';
 import type { ActionRequest, Plan } from '../views.ts';
@@ -225,9 +226,7 @@ function effectsOf(forecast: Forecast, isMeant: (move: ForecastMove) => boolean)
     ...(moves.length === 0 ? ['No task changes its place.'] : []),
     ...moves.slice(0, MOVES).map(moveText),
     ...(more > 0 ? [`Besides these, ${more === 1 ? 'one task' : `${more} tasks`} would change.`] : []),
-    ...forecastNotes({ ...forecast, shortages }).map(
-      (note) => `${note.charAt(0).toUpperCase()}${note.slice(1)}.`,
-    ),
+    ...forecastNotes({ ...forecast, shortages }).map((note) => `${capitalized(note)}.`),
   ];
 }
 

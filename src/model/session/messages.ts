@@ -275,3 +275,5 @@ export interface JoinResponse {
   readonly raftId: number;
   readonly labels: Labels;
 }
+
+export type AssignmentMessage = Extract<SessionMessage, { readonly kind: 'assignments' }>;

@@ -22,13 +22,11 @@ import type {
   NetworkRecord,
   PeerRecord,
   ServiceRecord,
-  SessionMessage,
+  AssignmentMessage,
 } from '../../model/session/messages.ts';
 import type { MemberRecord } from '../../model/network/policy-members.ts';
 import type { Needs, RoutingState } from '../types.ts';
 import type { CertificateRecord, RoutedService, RouterRecord } from '../../model/routes/records.ts';
-
-export type AssignmentMessage = Extract<SessionMessage, { readonly kind: 'assignments' }>;
 
 /** Assigned objects by id. */
 export interface AssignmentTables {

@@ -15,16 +15,15 @@ import { NameTable } from '../../../src/dns/table.ts';
 import { routerLimits } from '../../../src/ingress/http/limits.ts';
 import { Upstreams } from '../../../src/ingress/http/tasks/upstreams.ts';
 import { IngressTable } from '../../../src/ingress/table.ts';
-import type { AssignmentItem, EndpointRecord } from '../../../src/model/session/messages.ts';
+import type {
+  AssignmentItem,
+  EndpointRecord,
+  AssignmentMessage,
+} from '../../../src/model/session/messages.ts';
 import { OverlayNetworks } from '../../../src/network/driver.ts';
 import type { CommandRunner } from '../../../src/network/kernel/commands.ts';
 import { iprouteView } from '../../../src/network/kernel/iproute/view.ts';
-import {
-  type AssignmentMessage,
-  noAssignments,
-  receive,
-  routingOf,
-} from '../../../src/worker/core/assignments.ts';
+import { noAssignments, receive, routingOf } from '../../../src/worker/core/assignments.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { endpoint, network, service } from '../fixtures/routing.ts';
 

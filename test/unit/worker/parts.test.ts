@@ -4,15 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
+import type { AssignmentMessage } from '../../../src/model/session/messages.ts';
 import { PartsWriter } from '../../../src/model/shared-parts.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { TaskStatus } from '../../../src/model/objects.ts';
-import {
-  type AssignmentMessage,
-  beginSession,
-  noAssignments,
-  receive,
-} from '../../../src/worker/core/assignments.ts';
+import { beginSession, noAssignments, receive } from '../../../src/worker/core/assignments.ts';
 import { afterCheck, healthPlan, type HealthPlan, initialHealth } from '../../../src/worker/core/health.ts';
 import { acknowledge, forget, nextReport, post } from '../../../src/worker/core/status-queue.ts';
 import { limitWrites } from '../../../src/worker/runtime/process/sandbox/cgroup.ts';

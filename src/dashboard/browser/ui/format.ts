@@ -1,4 +1,5 @@
 /** How numbers, sizes, sentences and times are written on every page. Times are local, on a 24-hour clock. */
+import { capitalized, localTime } from '../../../presentation/format.ts';
 
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
 
@@ -27,10 +28,6 @@ export function cpusText(nanoCpus: number): string {
   return `${count} ${count === '1' ? 'CPU' : 'CPUs'}`;
 }
 
-export function capitalized(text: string): string {
-  return `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
-}
-
 /** Capitalizes the first word, unless it may be a name, such as `shop_db` or `node-2`. */
 export function sentence(text: string): string {
   return /^[a-z]+ /.test(text) ? capitalized(text) : text;
@@ -57,11 +54,6 @@ export const dateTimeText: (ms: number) => string = timeFormat({ dateStyle: 'med
 /** `Sun, Dec 27, 14:05:09`, for a recent time. */
 export function momentText(ms: number): string {
   return `${dayText(ms)}, ${clockText(ms)}`;
-}
-
-/** `2026-12-27T14:05:09.000`. */
-export function localTime(ms: number): string {
-  return new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, -1);
 }
 
 /** The value of a `datetime-local` input. */

@@ -4,13 +4,11 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
 import type { NodeId } from '../../../model/ids.ts';
-import type { SessionMessage } from '../../../model/session/messages.ts';
+import type { SessionMessage, AssignmentMessage } from '../../../model/session/messages.ts';
 import { encodeOnce } from '../../../rpc/message-pack.ts';
 import type { RpcConnection, RpcStream, KeepaliveConnection } from '../../../rpc/types.ts';
 import { sharingParts } from './core/assignments.ts';
 import { Throttle } from './throttle.ts';
-
-type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
 export interface OpenSession {
   readonly id: string;

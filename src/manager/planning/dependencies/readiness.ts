@@ -1,6 +1,7 @@
 /** Decides whether one service, by its own tasks and update, meets the condition of a dependency. */
 import { UPDATE_START_DEADLINE_MS } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
 import { isGlobal, isJob } from '../../../model/workload/service-mode.ts';
 import type { DependencyCondition } from '../../../model/stack/dependencies.ts';
 import { findCondition } from '../../../model/status/conditions.ts';
@@ -49,7 +50,7 @@ export function readinessOf(
   // Tasks that have completed cannot fail any more, so there is nothing left to monitor.
   const mayBeOver = own.state === 'ready' && updateStatus.state !== 'rollback_started';
   if (mayBeOver && readinessOfTasks(view, service, 'completed', nowMs).state === 'ready') return own;
-  if (updateStatus.state === 'paused' || updateStatus.state === 'rollback_paused')
+  if (isPaused(updateStatus))
     return { state: 'failed', cause: 'cause' in own ? own.cause : updateStatus.message };
   return own.state === 'ready' ? UPDATING : own;
 }

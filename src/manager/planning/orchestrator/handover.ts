@@ -5,6 +5,7 @@
 import { LEVEL_0_3 } from '../../../base/feature-level.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { attachesAtCreate, writtenVolumes } from '../../../model/placement/local-volumes.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
 import {
   AWAITS_PLACE_MESSAGE,
   AWAITS_SUBNET_ERROR,
@@ -108,7 +109,7 @@ function meetsClaim(builder: PlanBuilder, view: StateView, service: Service, old
 /** Whether an update takes `rival` off the volumes of `task`, as when two services swap theirs. */
 function leavesVolumes(view: StateView, rival: Task, task: Task): boolean {
   const service = view.get('service', rival.serviceId);
-  if (service === undefined || service.updateStatus?.state.endsWith('paused') === true) return false;
+  if (service === undefined || isPaused(service.updateStatus)) return false;
   const wanted = new Set(writtenVolumes(task).map(({ name }) => name));
   const next = draftSuccessor(service, rival, rival.meta.createdAt);
   return !writtenVolumes(next).some(({ name }) => wanted.has(name));

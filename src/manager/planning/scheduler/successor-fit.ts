@@ -6,6 +6,7 @@ import { deepEqual } from '../../../base/deep-equal.ts';
 import type { ServiceId } from '../../../model/ids.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { constraintsHold } from '../../../model/placement/constraint.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { releasedTemplate } from '../../../model/status/dependency-status.ts';
 import { holdsPlace, isDesired, isLive } from '../../../model/task-state.ts';
@@ -157,7 +158,7 @@ function fitCheck(
 function givesUpPlace(view: StateView, task: Task): boolean {
   const [service, node] = [view.get('service', task.serviceId), view.get('node', task.nodeId)];
   if (service === undefined || node === undefined || service.specVersion === task.specVersion) return false;
-  if (service.updateStatus?.state.endsWith('paused') === true) return false;
+  if (isPaused(service.updateStatus)) return false;
   const next = draftSuccessor(service, task, task.meta.createdAt);
   return !constraintsHold(requiredOf(next), node) || !deepEqual(hostPortKeys(task), hostPortKeys(next));
 }

@@ -6,6 +6,7 @@
  */
 import type { ServiceId } from '../../../model/ids.ts';
 import type { Service, Task } from '../../../model/objects.ts';
+import { isPaused } from '../../../model/status/service-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { needsRunning, providerNames } from '../../../model/placement/sharing.ts';
 import { isDesired, isHeldBack, isLive, keepsRunning } from '../../../model/task-state.ts';
@@ -33,7 +34,7 @@ export function usableTask(sharer: Task, provider: Member): Task | undefined {
   const { current, service } = provider;
   if (current?.spec.runtime !== 'docker') return undefined;
   // A paused update keeps the old task, and never starts the new one.
-  if (isHeldBack(current) && service.updateStatus?.state.endsWith('paused') === true)
+  if (isHeldBack(current) && isPaused(service.updateStatus))
     return provider.tasks.find(keepsRunning) ?? current;
   if (isLive(current)) return current;
   return needsRunning(sharer.spec, service.spec.name) ? undefined : current;

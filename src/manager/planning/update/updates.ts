@@ -14,6 +14,7 @@
 import { isRollback, type Service, type Task, type UpdateStatus } from '../../../model/objects.ts';
 import { needsRunning } from '../../../model/placement/sharing.ts';
 import type { UpdateConfig } from '../../../model/spec.ts';
+import { isPaused, isUpdating } from '../../../model/status/service-status.ts';
 import { isGlobal } from '../../../model/workload/service-mode.ts';
 import { isActive } from '../../../model/task-state.ts';
 import { isDue, laterThan } from '../orchestrator/deadline.ts';
@@ -51,10 +52,6 @@ export function planUpdates(view: StateView, context: PlanContext): Plan {
   return finishPlan(builder);
 }
 
-function isInProgress(status: UpdateStatus): boolean {
-  return status.state === 'updating' || status.state === 'rollback_started';
-}
-
 /** The slots that the updater may change. A global service's slots count only on nodes where it should run. */
 function updatableSlots(view: StateView, service: Service): Slot[] {
   const slots = slotsOf(view, service).filter(isOccupied);
@@ -86,13 +83,13 @@ function isUniform(view: StateView, service: Service): boolean {
 
 function planService(builder: PlanBuilder, view: StateView, service: Service): void {
   const status = service.updateStatus;
-  if (status?.state === 'paused' || status?.state === 'rollback_paused') return;
-  if ((status === undefined || !isInProgress(status)) && isUniform(view, service)) return;
+  if (isPaused(status)) return;
+  if (!isUpdating(status) && isUniform(view, service)) return;
   const isDirty = dirtyCheck(view, service);
   const slots = updatableSlots(view, service);
   const dirty = slots.filter((slot) => isDirtySlot(slot, isDirty));
   // A completed update restarts only for slots that it never reached, such as on a node that was paused.
-  const isOver = status !== undefined && !isInProgress(status);
+  const isOver = status !== undefined && !isUpdating(status);
   const begins = isOver ? dirty.some((slot) => !wasTried(slot, isDirty)) : dirty.length > 0;
   const isHeld = service.dependencyStatus?.hold !== undefined;
   if (!isHeld && (begins || (status !== undefined && !isOver))) {
@@ -111,7 +108,7 @@ function wasTried(slot: Slot, isDirty: (task: Task) => boolean): boolean {
 
 /** The status to continue with: a new one, or the stored one with its slot count filled in. */
 function begin(builder: PlanBuilder, status: UpdateStatus | undefined, dirtySlots: number): UpdateStatus {
-  if (status !== undefined && isInProgress(status))
+  if (status !== undefined && isUpdating(status))
     return status.slots === undefined ? { ...status, slots: dirtySlots } : status;
   const again = isRollback(status);
   return {

@@ -7,8 +7,7 @@ import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NetworkId, NodeId, SecretId, TaskId } from '../../../../src/model/ids.ts';
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
-import type { AssignmentItem } from '../../../../src/model/session/messages.ts';
-import type { AssignmentMessage } from '../../../../src/worker/core/assignments.ts';
+import type { AssignmentItem, AssignmentMessage } from '../../../../src/model/session/messages.ts';
 import { aNetwork, aService, aTask, aTaskSpec } from '../../../support/fixtures/builders.ts';
 import { clusterOf, created, HEARTBEAT, Mirror, node, normal } from '../../../support/fixtures/dispatcher.ts';
 

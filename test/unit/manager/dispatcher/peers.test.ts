@@ -5,12 +5,8 @@ import fc from 'fast-check';
 import { DispatcherCore } from '../../../../src/manager/cluster/dispatcher/core/sessions.ts';
 import type { NetworkId } from '../../../../src/model/ids.ts';
 import type { ClusterNode } from '../../../../src/model/objects.ts';
-import {
-  type AssignmentMessage,
-  type Assignments,
-  noAssignments,
-  receive,
-} from '../../../../src/worker/core/assignments.ts';
+import type { AssignmentMessage } from '../../../../src/model/session/messages.ts';
+import { type Assignments, noAssignments, receive } from '../../../../src/worker/core/assignments.ts';
 import { aNetwork, aNode } from '../../../support/fixtures/builders.ts';
 import { makeStore } from '../../../support/fixtures/planner.ts';
 

@@ -9,15 +9,10 @@ import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NetworkId, NodeId } from '../../../../src/model/ids.ts';
 import { withPeers } from '../../../../src/model/network/peers.ts';
 import type { ClusterNode, Service, Tables, Task } from '../../../../src/model/objects.ts';
-import type { AssignmentItem } from '../../../../src/model/session/messages.ts';
+import type { AssignmentItem, AssignmentMessage } from '../../../../src/model/session/messages.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import { IngressTable } from '../../../../src/ingress/table.ts';
-import {
-  type AssignmentMessage,
-  noAssignments,
-  receive,
-  routingOf,
-} from '../../../../src/worker/core/assignments.ts';
+import { noAssignments, receive, routingOf } from '../../../../src/worker/core/assignments.ts';
 import {
   aCluster,
   aNetwork,

@@ -13,6 +13,7 @@ import { Card, Page } from '../../ui/layout.tsx';
 import { Empty, Loaded } from '../../ui/states.tsx';
 import { readPage, refreshPage, type Shown } from './audit-pages.ts';
 import { AuditRow } from './audit-record.tsx';
+import { localTime } from '../../../../presentation/format.ts';
 
 const PAGE_RECORDS = 50;
 const KINDS = [
@@ -36,9 +37,7 @@ function timeOf(text: string | null): number | undefined {
 }
 
 function localText(ms: number | undefined): string {
-  return ms === undefined
-    ? ''
-    : new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+  return ms === undefined ? '' : localTime(ms).slice(0, 16);
 }
 
 function filterOf(query: URLSearchParams): AuditFilter {

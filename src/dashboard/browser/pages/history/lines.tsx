@@ -1,16 +1,14 @@
 /** Lines of a timeline, newest first. The time of a line leads to that moment. */
 import { Fragment, type JSX } from 'preact';
 import type { Coverage } from '../../../../model/history/event-api.ts';
-import { type HistoryEvent, roughDuration } from '../../../../model/history/event.ts';
+import type { HistoryEvent } from '../../../../model/history/event.ts';
 import { href, hrefWith } from '../../app/location.ts';
 import { clockText, dayText } from '../../ui/format.ts';
 import { Notice } from '../../ui/states.tsx';
 import { Badge } from '../../ui/status.tsx';
 import type { Line } from './feeds.ts';
 import { FAILURE_ACTIONS, gapText } from './moments.ts';
-
-/** A line whose events span more than this says how long they took. */
-const NOTABLE_SPAN_MS = 10_000;
+import { spanText } from '../../../../presentation/timeline.ts';
 
 interface LinesProps {
   /** Oldest first. */
@@ -60,14 +58,14 @@ function Row({
   readonly isLater: boolean;
   readonly hasLink: boolean;
 }): JSX.Element {
-  const { fromMs, toMs, message, by, alert, count, event } = line;
+  const { fromMs, message, by, alert, count, event } = line;
   const isFailure = event !== undefined && FAILURE_ACTIONS.includes(event.action);
   const severity = alert === undefined ? (isFailure ? 'is-troubled' : '') : 'is-broken';
   const notes = [
     ...(event !== undefined && count > 1 ? [`${count} times`] : []),
     ...(by === undefined ? [] : [`by ${by}`]),
-    ...(toMs - fromMs > NOTABLE_SPAN_MS ? [`over ${roughDuration(toMs - fromMs)}`] : []),
-  ];
+    spanText(line),
+  ].filter((note) => note !== '');
   const link = hasLink && event !== undefined ? objectHref(event) : null;
   const chain = message.split(' → ').map((part, index) => (
     <>

@@ -5,9 +5,9 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { href } from '../../app/location.ts';
-import { localTime } from '../../ui/format.ts';
 import type { LogLine } from './log-buffer.ts';
 import { lineAtRow, rowOffsets, splitMatches } from './log-text.ts';
+import { localTime } from '../../../../presentation/format.ts';
 
 /** As in logs.css. */
 const ROW_PX = 20;

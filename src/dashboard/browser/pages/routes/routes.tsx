@@ -5,7 +5,7 @@ import { formatDuration } from '../../../../model/quantities.ts';
 import type { RouteView } from '../../../../model/routes/api.ts';
 import { routeDefaults } from '../../../../model/routes/route.ts';
 import { href, useAt, useNow } from '../../app/location.ts';
-import { bytesText, capitalized } from '../../ui/format.ts';
+import { bytesText } from '../../ui/format.ts';
 import { Card, type Fact, Facts, Page, Stat, Stats } from '../../ui/layout.tsx';
 import { Link } from '../../ui/links.tsx';
 import { Loaded, NotFound, Notice } from '../../ui/states.tsx';
@@ -15,6 +15,7 @@ import { RetryButton } from './certificates.tsx';
 import { certificateHealth, expiryOf, ISSUERS, routeHealth, routeProblems, siteOf } from './health.ts';
 import { RouteTable } from './route-table.tsx';
 import { useRoutes } from './use-routes.ts';
+import { capitalized } from '../../../../presentation/format.ts';
 
 export function RoutesPage(): JSX.Element {
   return (

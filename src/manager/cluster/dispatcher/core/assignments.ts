@@ -33,7 +33,7 @@ import type {
   NetworkRecord,
   PeerRecord,
   ServiceRecord,
-  SessionMessage,
+  AssignmentMessage,
 } from '../../../../model/session/messages.ts';
 import { PartsWriter } from '../../../../model/shared-parts.ts';
 import { hasSameTarget } from '../../../../model/variables/node-ports.ts';
@@ -48,8 +48,6 @@ import { withSelectorDraining } from '../../../state/selected-ports.ts';
 import { managerNodes } from './manager-nodes.ts';
 import type { TaskWithVolumes } from '../../../../model/placement/local-volumes.ts';
 import { existingVolumes } from '../../../state/volume-index.ts';
-
-export type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
 /** Whether the task can be sent to its node: it is assigned, and the node is attached to all its networks. */
 export function isDispatchable(view: StateView, task: Task): boolean {

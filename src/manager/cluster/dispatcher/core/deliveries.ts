@@ -6,7 +6,7 @@
  */
 import type { NodeId } from '../../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../../model/objects.ts';
-import type { SessionMessage } from '../../../../model/session/messages.ts';
+import type { AssignmentMessage } from '../../../../model/session/messages.ts';
 import type { Change } from '../../../state/actions.ts';
 import { ingressChoiceOf } from '../../../state/ingress-nodes.ts';
 import type { StateView } from '../../../state/view.ts';
@@ -19,8 +19,6 @@ import { convertedFor, hasOwnUpdates, type Session, takePending } from './sessio
 import { SharedRecords } from './shared-records.ts';
 import { Topics } from './topics.ts';
 import { type LeavingTask, Withdrawals } from './withdrawals.ts';
-
-type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
 /** The messages of one set, for one session. */
 export interface Delivery {

@@ -1,7 +1,5 @@
 /** Splits assignment sets into messages of bounded size. */
-import type { AssignmentItem, SessionMessage } from '../../../../model/session/messages.ts';
-
-type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
+import type { AssignmentItem, AssignmentMessage } from '../../../../model/session/messages.ts';
 
 /** The content of one message of an assignment set. */
 export type Part = Pick<AssignmentMessage, 'put' | 'remove'>;

@@ -2,14 +2,12 @@
 import { withPeersInside, withoutMembers } from '../../../../compat/dispatcher/assignments.ts';
 import type { Liveness } from '../../../../model/session/liveness.ts';
 import type { NodeId, TaskId } from '../../../../model/ids.ts';
-import type { AssignmentItem, SessionMessage } from '../../../../model/session/messages.ts';
+import type { AssignmentItem, AssignmentMessage } from '../../../../model/session/messages.ts';
 import type { StateView } from '../../../state/view.ts';
 import type { Part } from './parts.ts';
 import type { Silence } from './grace-period.ts';
 import { fileChanges, sentFiles, type SentFiles } from './assignments.ts';
 import { hasNewerMatching } from '../../../../model/routes/route.ts';
-
-type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
 const ownKinds = ['network', 'task', 'router', 'routedService', 'certificate'] as const;
 export type OwnKind = (typeof ownKinds)[number];

@@ -26,7 +26,7 @@ import {
   reconnectBoundMs,
   WELCOME_TIMEOUT_MS,
 } from '../../../../model/session/reconnect.ts';
-import type { SessionMessage } from '../../../../model/session/messages.ts';
+import type { AssignmentMessage } from '../../../../model/session/messages.ts';
 import type { Change } from '../../../state/actions.ts';
 import type { StateView } from '../../../state/view.ts';
 import {
@@ -52,8 +52,6 @@ import {
 import { sentFiles } from './assignments.ts';
 import { reportedLevel } from '../../../state/feature-levels.ts';
 import { HEARTBEAT_PERIODS_MAX, RESTART_PERIODS_MAX } from '../../../../model/session/lease.ts';
-
-type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
 export interface DispatcherCoreOptions {
   readonly heartbeatMs: number;

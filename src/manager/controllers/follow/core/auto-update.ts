@@ -12,6 +12,7 @@ import { registryOf, withoutDigest } from '../../../../model/image-reference.ts'
 import { clusterReference, shownName } from '../../../../model/images/reference.ts';
 import { type ClusterNode, type Service, STACK_LABEL } from '../../../../model/objects.ts';
 import { platformMatches } from '../../../../model/placement/platform.ts';
+import { isUpdating } from '../../../../model/status/service-status.ts';
 import { isJob } from '../../../../model/workload/service-mode.ts';
 import type { ServiceSpec } from '../../../../model/spec.ts';
 import { runsOnce } from '../../../state/dependency-index.ts';
@@ -68,7 +69,7 @@ export type AutoUpdateStep =
 /** Whether another update now would make an unproven version the target of a rollback, or interrupt a migration. */
 function isChanging(view: StateView, service: Service): boolean {
   const { id, spec, updateStatus } = service;
-  if (updateStatus?.state === 'updating' || updateStatus?.state === 'rollback_started') return true;
+  if (isUpdating(updateStatus)) return true;
   if (view.get('stack', spec.labels[STACK_LABEL] ?? '')?.atomic?.state === 'watching') return true;
   const completes = spec.schedule === undefined && (isJob(spec) || runsOnce(view, service));
   return completes && [...view.tasksOfService(id)].some(({ status }) => status.state === 'running');

@@ -1,6 +1,7 @@
 /** The events of services: changes of the spec, updates and rollbacks, and runs of jobs. */
 import { counted, type EventCause, roughDuration } from '../../../../model/history/event.ts';
 import type { Service, Task } from '../../../../model/objects.ts';
+import { isPaused } from '../../../../model/status/service-status.ts';
 import { isJob } from '../../../../model/workload/service-mode.ts';
 import { isTerminalState } from '../../../../model/task-state.ts';
 import { brief, deploymentCause, emit, type Entry, stackOf, type Subject } from './entry.ts';
@@ -104,7 +105,7 @@ function updateEvents(step: Step): void {
   if (isNew && !isRolledBack(step) && !isPromoted)
     emit(entry, subject, `${kind}-started`, `${name} ${kind} started`);
   if (!isNew && now.state === was.state) return;
-  if (now.state.endsWith('paused'))
+  if (isPaused(now))
     emit(entry, subject, `${kind}-paused`, `${name} ${kind} paused`, {
       cause: failureCause(step),
       alert: 'update-failed',

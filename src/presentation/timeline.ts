@@ -1,0 +1,10 @@
+/** The texts of a timeline. */
+import { roughDuration } from '../model/history/event.ts';
+
+/** A line whose events span more than this says how long they took. */
+const NOTABLE_SPAN_MS = 10_000;
+
+/** How long a line's events took; empty if that is not worth saying. */
+export function spanText({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): string {
+  return toMs - fromMs > NOTABLE_SPAN_MS ? `over ${roughDuration(toMs - fromMs)}` : '';
+}
