@@ -1,7 +1,7 @@
 /** Generates the OpenAPI document of swarmd's own API from the schemas that validate its parameters. */
 import { errorCodes } from '../base/errors.ts';
 import { methodShapes, type MethodShape, paramsSchema, specSchemas } from '../model/validation/api-schema.ts';
-import { type Operation, permissions } from '../model/access/permissions.ts';
+import { type Operation, contracts } from '../model/access/permissions.ts';
 import type { ApiMethod } from '../model/api.ts';
 import { type JsonSchema, jsonSchemaOf } from '../model/validation/schema.ts';
 import { watchParamsSchema } from '../model/validation/methods/summary.ts';
@@ -64,7 +64,7 @@ const securitySchemes: JsonSchema = {
 };
 
 function roleOf(name: Operation): JsonSchema {
-  return { 'x-least-role': permissions[name][0] };
+  return { 'x-least-role': contracts[name].role };
 }
 
 const errorSchema: JsonSchema = {

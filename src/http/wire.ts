@@ -1,5 +1,6 @@
 /** The HTTP encoding of swarmd's own API, shared by server and client. */
 import type { ErrorCode } from '../base/errors.ts';
+import { findContract, operationsWith } from '../model/access/permissions.ts';
 import { STACK_REQUEST_BYTES_MAX } from '../model/stack/limits.ts';
 
 /** Every method is `POST /swarmd/v1/<method>` with its parameters as a JSON object. */
@@ -11,16 +12,14 @@ export const SNAPSHOT_METHOD = 'cluster.snapshot';
 
 /** The status of a successful call. A framework's calls get 202, because their results come on its stream. */
 export function successStatus(method: string): 200 | 202 {
-  return /^framework\.(?:accept|decline|suppress|revive|kill|acknowledge|reconcile|teardown)$/.test(method)
-    ? 202
-    : 200;
+  return findContract(method)?.isDeferred === true ? 202 : 200;
 }
 
 /** The largest request body: the biggest config in base64, with headroom. */
 export const REQUEST_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The methods that carry a whole stack, and so have a higher limit. */
-export const STACK_METHODS: readonly string[] = ['stack.plan', 'stack.forecast', 'stack.apply'];
+export const STACK_METHODS: readonly string[] = operationsWith('carriesStack');
 
 export function requestBytesMax(method: string): number {
   return STACK_METHODS.includes(method) ? STACK_REQUEST_BYTES_MAX : REQUEST_BYTES_MAX;

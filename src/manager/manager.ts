@@ -11,6 +11,7 @@ import { STACKS_LEVEL } from '../base/feature-level.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
 import { type Caller, clusterCaller, OWN_CALLER } from '../model/access/caller.ts';
 import type { SnapshotInPieces } from '../model/api.ts';
+import { methodContracts } from '../model/api/contracts.ts';
 import { newId, type NodeId } from '../model/ids.ts';
 import { unknownMethodError } from '../model/unsupported.ts';
 import type { RaftNode } from '../raft/node.ts';
@@ -28,7 +29,7 @@ import {
 import { IdentityVerifier } from './access/identity-verifier.ts';
 import { bootstrap } from './cluster/membership/bootstrap.ts';
 import { PendingRemovals } from './calls/pending-removals.ts';
-import { isLarge, isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
+import { isLeaderMethod, runMethod, withKey } from './api/methods.ts';
 import type { DispatcherServer } from './cluster/dispatcher/server.ts';
 import { FrameworkStreams } from './controllers/frameworks/streams.ts';
 import { openHistory } from './records/history/assembly.ts';
@@ -270,8 +271,9 @@ export class Manager {
     // An idempotency key makes it safe to retry a change after a leader failure.
     const keyed = withKey(method, params, () => newId(this.#dependencies.random));
     const local = (): Promise<unknown> => this.#callLocal(caller, method, keyed, signal);
+    const { servedBy, isLarge = false } = methodContracts[method];
     // Below that level the leader may be too old for large calls.
-    const inPieces = isLarge(method) && clusterLevel(this.stateMachine.store) >= STACKS_LEVEL;
+    const inPieces = isLarge && clusterLevel(this.stateMachine.store) >= STACKS_LEVEL;
     const remote = (connection: RpcConnection): Promise<unknown> =>
       (inPieces
         ? callLarge(connection, { method, caller }, keyed, signal)
@@ -279,7 +281,7 @@ export class Manager {
       ).catch((error: unknown) => {
         throw translateLeaderError(error, method, keyed);
       });
-    return await this.#calls.atLeader(signal, { local, remote: isRead(method) ? local : remote });
+    return await this.#calls.atLeader(signal, { local, remote: servedBy === 'manager' ? local : remote });
   }
 
   /** Commits entries of this manager's daemon to the audit log. */

@@ -1,5 +1,4 @@
 /** The API methods that tell what uses a network, secret, config or volume, and that give up a volume's data. */
-import type { AtTime } from './history/at-time.ts';
 
 /** The most volumes in one result. */
 export const LISTED_VOLUMES_MAX = 5_000;
@@ -27,12 +26,4 @@ export interface VolumeView {
   /** The nodes that have it: all if it was asked for by name, otherwise the first few. */
   readonly nodeIds: readonly string[];
   readonly nodes: number;
-}
-
-export interface ResourceMethods {
-  /** Unused objects are omitted. */
-  'reference.list': { params: { kind: ReferenceKind } & AtTime; result: References[] };
-  /** Those that services mount come first. `total` counts those beyond the limit too. */
-  'volume.list': { params: { name: string | null }; result: { volumes: VolumeView[]; total: number } };
-  'volume.abandon': { params: { name: string; node: string | null; once?: string }; result: null };
 }

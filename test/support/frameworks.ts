@@ -5,13 +5,13 @@ import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../src/base/clock.ts';
 import type { SwarmdError } from '../../src/base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
-import { type LeaderMethod, runMethod } from '../../src/manager/api/methods.ts';
+import { runMethod } from '../../src/manager/api/methods.ts';
 import { ControlLoop } from '../../src/manager/planning/control-loop.ts';
 import { planners } from '../../src/manager/planning/forecast/planner-chain.ts';
 import { FrameworkLeader, type Subscription } from '../../src/manager/controllers/frameworks/leader.ts';
 import { subscribe } from '../../src/manager/controllers/frameworks/subscribe.ts';
 import { type Caller, LOCAL_ADMIN } from '../../src/model/access/caller.ts';
-import type { ApiResult } from '../../src/model/api.ts';
+import type { ApiResult, LeaderMethod } from '../../src/model/api.ts';
 import { defaultClusterSpec } from '../../src/model/defaults.ts';
 import type {
   FrameworkEvent,

@@ -1,19 +1,18 @@
 /**
  * Retries a write once if its outcome is unknown.
  *
- * Invariant: every write carries its own idempotency key, so the retry is applied only if the first attempt was not.
+ * Invariant: every such write carries its own idempotency key, so the retry is applied only if the first attempt was not.
  */
 import { type Clock, sleep } from '../../base/clock.ts';
 import { type ErrorCode, SwarmdError } from '../../base/errors.ts';
+import { findContract } from '../../model/access/permissions.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import type { ApiConnection } from '../context.ts';
 
 /** Delay before the retry; long enough for a leader election. */
 export const RETRY_WAIT_MS = 1_000;
 
-const CHANGES: ReadonlySet<string> = new Set(['create', 'update', 'rollback', 'remove', 'apply']);
-
-/** Wraps `api` to add an idempotency key to every write and to retry once after OUTCOME_UNKNOWN or NO_LEADER. */
+/** Wraps `api` to add an idempotency key to the writes that clients retry, and to retry once after OUTCOME_UNKNOWN or NO_LEADER. */
 export function retryChanges(
   api: ApiConnection,
   dependencies: { readonly clock: Clock; newKey(): string },
@@ -28,7 +27,8 @@ export function retryChanges(
       params: ApiParams<M>,
       options: { readonly signal: AbortSignal },
     ): Promise<ApiResult<M>> {
-      if (!isChange(method) || 'once' in params) return await api.call(method, params, options);
+      if (findContract(method)?.retriedBy !== 'client' || 'once' in params)
+        return await api.call(method, params, options);
       const keyed = { ...params, once: dependencies.newKey() };
       try {
         return await api.call(method, keyed, options);
@@ -44,10 +44,6 @@ export function retryChanges(
       }
     },
   };
-}
-
-function isChange(method: ApiMethod): boolean {
-  return CHANGES.has(method.split('.')[1] ?? '');
 }
 
 function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {

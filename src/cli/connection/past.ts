@@ -1,6 +1,6 @@
 /** `--at`: runs a command against the cluster as it was at one moment. */
 import { SwarmdError } from '../../base/errors.ts';
-import { pastMethods } from '../../model/history/past.ts';
+import { contracts } from '../../model/access/permissions.ts';
 import { unsupportedPart } from '../../model/unsupported.ts';
 import type { SwarmdCommand } from '../command.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
@@ -52,7 +52,7 @@ export function withApiAt<T>(
 
 function pastApi(api: ApiConnection, at: number): ApiConnection {
   const call: ApiConnection['call'] = (method, params, options) => {
-    if (pastMethods.some((name) => name === method)) return api.call(method, { ...params, at }, options);
+    if (contracts[method].readsPast === true) return api.call(method, { ...params, at }, options);
     // It only says which node the daemon is.
     if (method === 'info') return api.call(method, params, options);
     return Promise.reject(new SwarmdError('FAILED_PRECONDITION', `${method} is not recorded in the history`));

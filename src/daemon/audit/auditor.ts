@@ -9,7 +9,7 @@ import type { Logger } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
 import type { AccessObserver, Denial, EngineRequest, FailedAuthentication } from '../../http/access/gate.ts';
 import { type Caller, LOCAL_ADMIN } from '../../model/access/caller.ts';
-import { isOperation, permissions } from '../../model/access/permissions.ts';
+import { isOperation, contracts } from '../../model/access/permissions.ts';
 import {
   AUDIT_TEXT_MAX,
   type AuditEntry,
@@ -45,9 +45,6 @@ export interface AuditorDependencies {
   sink(): AuditSink | null;
 }
 
-/** Before these succeed, there may be no log to write to. */
-const ENTERING: ReadonlySet<string> = new Set(['node.init', 'node.join', 'node.unlock']);
-
 /** The ways to repair a node without a quorum: the unix socket, a legacy certificate, and the operator's own CA. */
 function isAdmittedByNode({ via, identityId }: Caller): boolean {
   return via === 'socket' || (via === 'certificate' && identityId === undefined);
@@ -76,8 +73,13 @@ export class Auditor implements AccessObserver {
     if (caller.via === 'cluster' || !isOperation(method)) return await run();
     const entry = (kind: 'change' | 'reveal', outcome: AuditEntry['outcome']): AuditEntry =>
       this.#entry(caller, { kind, operation: method, outcome }, callSubject(method, params));
-    if (method === 'image.push') await this.#record(caller, entry('change', 'allowed'));
-    if (method === 'node.leave') await this.#record(caller, entry('change', 'allowed'), LAST_WAIT_MS);
+    const { audit, effect } = contracts[method];
+    if (audit === 'before')
+      await this.#record(
+        caller,
+        entry('change', 'allowed'),
+        method === 'node.leave' ? LAST_WAIT_MS : undefined,
+      );
     const result = await run().catch((error: unknown) => {
       // The leader checks a credential again, and methods check unlock keys and sign-ins.
       if (error instanceof SwarmdError && error.code === 'UNAUTHENTICATED')
@@ -87,11 +89,10 @@ export class Auditor implements AccessObserver {
     if (method === 'node.leave') this.#forget();
     else if (method === 'node.init' && (params as { readonly force?: unknown }).force === true)
       await this.forcedNewCluster(caller);
-    else if (ENTERING.has(method))
-      await this.#outbox.offer(entry('change', 'succeeded'), this.#localWaitMs());
-    else if (permissions[method][1] === 'reveal') {
+    else if (audit === 'after') await this.#outbox.offer(entry('change', 'succeeded'), this.#localWaitMs());
+    else if (effect === 'reveal') {
       const read = entry('reveal', 'succeeded');
-      await (method === 'cluster.tokens'
+      await (audit === 'counted'
         ? this.#tokenReads.add(read, () => this.#record(caller, read))
         : this.#record(caller, read));
     }
@@ -112,7 +113,7 @@ export class Auditor implements AccessObserver {
   }
 
   async passing({ caller, operation, request }: EngineRequest): Promise<void> {
-    const [, kind] = permissions[operation];
+    const kind = contracts[operation].effect;
     if (kind === 'read') return;
     const subject = { objects: [], detail: clip(request, AUDIT_TEXT_MAX) };
     await this.#record(caller, this.#entry(caller, { kind, operation, outcome: 'allowed' }, subject));

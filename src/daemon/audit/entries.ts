@@ -4,6 +4,7 @@
  */
 import { isObject } from '../../base/is-object.ts';
 import { withoutUrlSecrets } from '../../manager/records/audit/difference.ts';
+import { findContract } from '../../model/access/permissions.ts';
 import { AUDIT_NAME_MAX, AUDIT_TEXT_MAX, type AuditEntry, clip } from '../../model/audit/record.ts';
 import { STACK_LABEL, type Task } from '../../model/objects.ts';
 import type { ChannelPurpose } from '../../model/task-io.ts';
@@ -78,7 +79,7 @@ export function callSubject(operation: string, params: unknown): Subject {
   };
   const stack =
     named ?? (spec?.labels as Readonly<Record<string, unknown>> | null | undefined)?.[STACK_LABEL];
-  const own = operation === 'cluster.certificate' ? 'certificate' : short(operation.split('.')[0] ?? '');
+  const own = findContract(operation)?.subject ?? 'object';
   // A list of a stack's objects names only the stack.
   const kind = targetOf({ ...(params as object), stack: null }) === '' ? 'stack' : own;
   return { objects: [{ kind, id: '', name }], ...(typeof stack === 'string' ? { stack: short(stack) } : {}) };

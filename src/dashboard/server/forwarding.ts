@@ -1,36 +1,17 @@
 /** Forwards the page's calls and streams to the daemon, with the access of the user who runs `swarmd dashboard`. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { StreamSource } from '../../http/streams/server.ts';
-import { isOperation, type Operation, permissions } from '../../model/access/permissions.ts';
+import { isOperation, contracts } from '../../model/access/permissions.ts';
 import type { ApiClient, ApiMethod, WatchingClient } from '../../model/api.ts';
 
 /**
- * What the pages do besides reading. The printed token reaches nothing else: no snapshot, join token, unlock key or
+ * Reads, and what else the pages do. The printed token reaches nothing else: no snapshot, join token, unlock key or
  * change of the cluster's membership.
  */
-export const FORWARDED_CHANGES: readonly Operation[] = [
-  'certificate.retry',
-  'config.create',
-  'config.remove',
-  'identity.create',
-  'identity.remove',
-  'network.remove',
-  'node.update',
-  'secret.create',
-  'secret.remove',
-  'service.promote',
-  'service.remove',
-  'service.rollback',
-  'service.run',
-  'service.update',
-  'source.sync',
-  'stack.apply',
-  'stack.remove',
-  'task.channel',
-];
-
 export function isForwarded(method: string): boolean {
-  return isOperation(method) && (permissions[method][1] === 'read' || FORWARDED_CHANGES.includes(method));
+  return (
+    isOperation(method) && (contracts[method].effect === 'read' || contracts[method].inDashboard === true)
+  );
 }
 
 /** The daemon validates the parameters. */

@@ -14,7 +14,7 @@ import { systemClock } from '../../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import { type Caller, anonymousCaller } from '../../model/access/caller.ts';
 import type { Credential } from '../../model/access/identity.ts';
-import { allowsAnonymous, type Operation, permissions } from '../../model/access/permissions.ts';
+import { allowsAnonymous, findContract } from '../../model/access/permissions.ts';
 import { unauthenticated } from '../../model/access/token.ts';
 import { SUBSCRIBE_METHOD } from '../../model/frameworks/api.ts';
 import { API_PREFIX, statusOfCode, WATCH_METHOD } from '../wire.ts';
@@ -259,7 +259,7 @@ function routeOf(request: FastifyRequest): Route {
   if (!url.startsWith(`${API_PREFIX}/`))
     return { url, method: null, isChange: request.method !== 'GET' && CHANGE_ROUTES.test(url) };
   const { method = url.slice(API_PREFIX.length + 1) } = request.params as { readonly method?: string };
-  const isChange = Object.hasOwn(permissions, method) && permissions[method as Operation][1] === 'change';
+  const isChange = findContract(method)?.effect === 'change';
   // A subscription lasts after its change, and must end with its caller's access.
   return { url, method, isChange: isChange && method !== SUBSCRIBE_METHOD };
 }

@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import type { FastifyInstance } from 'fastify';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Caller } from '../../model/access/caller.ts';
-import { denialOf, isOperation, type Operation } from '../../model/access/permissions.ts';
+import { denialOf, isOperation, type Operation, findContract } from '../../model/access/permissions.ts';
 import type { ApiEndpoint } from '../api-routes.ts';
 import { statusOfCode } from '../wire.ts';
 import { engineOperation, enginePath, METHOD_ROUTE, operationOf, UNKNOWN_ROUTE } from './operations.ts';
@@ -68,7 +68,8 @@ export class Gate {
       const route = routeOptions.url ?? UNKNOWN_ROUTE;
       const operation = operationOf({ method, url, params, route });
       if (route === METHOD_ROUTE || route === UNKNOWN_ROUTE) this.#admitNamed(this.#callerOf(raw), operation);
-      else if (operation.startsWith('engine.')) await this.admitToEngine(raw, operation as Operation);
+      else if (findContract(operation)?.subject === 'engine')
+        await this.admitToEngine(raw, operation as Operation);
       else this.admit(this.#callerOf(raw), operation);
     });
   }

@@ -8,6 +8,7 @@ import type { Action } from '../state/actions.ts';
 import { commitLatest } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import { findNetwork, findNode } from '../calls/lookup.ts';
+import type { Handlers } from './handler.ts';
 
 /** Limit on manual attachments per node. */
 const CONTAINERS_MAX = 1_000;
@@ -100,7 +101,7 @@ function dnsSettings(
   return { ...(names.length === 0 ? {} : { names }), ...(nameservers.length === 0 ? {} : { nameservers }) };
 }
 
-export async function disconnectContainer(
+async function disconnectContainer(
   context: ApiContext,
   params: ApiParams<'network.disconnect'>,
   signal: AbortSignal,
@@ -129,3 +130,8 @@ function disconnection(
 function withContainers(node: ClusterNode, containers: readonly AttachedContainer[]): Action {
   return { kind: 'update', table: 'node', object: { ...node, containers }, expect: node.meta.version };
 }
+
+export const containerHandlers = {
+  'network.connect': { run: connectContainer, visibility: 'closed' },
+  'network.disconnect': { run: disconnectContainer, visibility: 'closed' },
+} satisfies Handlers;

@@ -7,6 +7,7 @@ import { isObject } from '../../base/is-object.ts';
 import type { ApiParams, DeployedService } from '../../model/api.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { deployedServiceSchema } from '../../model/validation/rpc-schema.ts';
+import { nameOf, ownId } from '../access/visibility.ts';
 import type { Action } from '../state/actions.ts';
 import { commitLatest, rejectionError } from '../calls/commit.ts';
 import { credentialActions } from '../calls/credentials.ts';
@@ -14,10 +15,11 @@ import { requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
 import { findService } from '../calls/lookup.ts';
 import type { NodeApiContext } from '../calls/context.ts';
+import type { Handlers } from './handler.ts';
 import { newService, updatedService } from './services.ts';
 import { removal } from '../calls/service-specs.ts';
 
-export async function deployServices(
+async function deployServices(
   context: NodeApiContext,
   { services, remove }: ApiParams<'service.deploy'>,
   signal: AbortSignal,
@@ -85,3 +87,16 @@ function parseDeployedService(value: unknown, index: number): DeployedService {
   if (problem !== undefined) throw new SwarmdError('INVALID_ARGUMENT', `services[${index}] ${problem}`);
   return value as DeployedService;
 }
+
+export const deployHandlers = {
+  'service.deploy': {
+    run: deployServices,
+    visibility: {
+      params(scope, params) {
+        for (const service of params.services) scope.requireNotNeighbours('service', nameOf(service?.spec));
+        return { ...params, remove: params.remove.map((ref) => ownId(scope, 'service', String(ref))) };
+      },
+    },
+    repeated: null,
+  },
+} satisfies Handlers;

@@ -19,6 +19,7 @@ import { newId } from '../../model/ids.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import { findNode } from '../calls/lookup.ts';
 import type { NodeApiContext } from '../calls/context.ts';
+import type { Handlers } from './handler.ts';
 
 type Examined = Extract<NodeResult, { kind: 'examined' }>;
 type Call = (node: ClusterNode, method: string, params: unknown, timeoutMs: number) => Promise<unknown>;
@@ -34,7 +35,7 @@ const CLOCK_SAMPLES = 3;
 /** The latest run of each manager, by its store. A node has one probe device, so the next run waits for it. */
 const latestRuns = new WeakMap<object, Promise<unknown>>();
 
-export function examineCluster(
+function examineCluster(
   context: NodeApiContext,
   { nodes: refs }: { readonly nodes: readonly string[] },
   signal: AbortSignal,
@@ -184,3 +185,7 @@ function explicitMtu({ view }: NodeApiContext, { attachments }: ClusterNode): nu
     .map(({ networkId }) => Number(view.get('network', networkId)?.spec.driverOptions[MTU_OPTION]));
   return sizes.length > 0 && sizes.every((size) => size > 0) ? Math.max(...sizes) : null;
 }
+
+export const doctorHandlers = {
+  'cluster.doctor': { run: examineCluster, visibility: 'closed' },
+} satisfies Handlers;

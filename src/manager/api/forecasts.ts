@@ -3,6 +3,8 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from '../../model/forecast.ts';
 import type { ClusterNode } from '../../model/objects.ts';
+import { shownForecast } from '../access/shown.ts';
+import { own, ownService, ownTask } from '../access/visibility.ts';
 import { admit } from '../admission/admission.ts';
 import { explainService, explainTask } from '../planning/forecast/explain.ts';
 import { forecastChange, forecastNodes, type ForecastOutcome } from '../planning/forecast/forecast.ts';
@@ -10,16 +12,17 @@ import type { Action } from '../state/actions.ts';
 import { rejectionError } from '../calls/commit.ts';
 import { findNode, findService, findTask } from '../calls/lookup.ts';
 import type { NodeApiContext } from '../calls/context.ts';
+import type { Handlers } from './handler.ts';
 import { newService, updatedService } from './services.ts';
 
-export function explainServiceOf(
+function explainServiceOf(
   context: NodeApiContext,
   { ref }: ApiParams<'service.explain'>,
 ): ServiceExplanation {
   return explainService(context.view, findService(context.view, ref), context.nowMs());
 }
 
-export function explainTaskOf(
+function explainTaskOf(
   context: NodeApiContext,
   { ref }: ApiParams<'task.explain'>,
 ): TaskPlacementExplanation {
@@ -27,7 +30,7 @@ export function explainTaskOf(
 }
 
 /** Forecasts creating a service, or updating the one that `service` names. */
-export function forecastService(context: NodeApiContext, params: ApiParams<'service.forecast'>): Forecast {
+function forecastService(context: NodeApiContext, params: ApiParams<'service.forecast'>): Forecast {
   const actions = [serviceChange(context, params)];
   admit(context, actions);
   return unwrapForecast(forecastChange(context.view, actions, timeOf(context)));
@@ -43,7 +46,7 @@ function serviceChange(context: NodeApiContext, params: ApiParams<'service.forec
 }
 
 /** Forecasts losing and draining nodes. */
-export function forecastNodesOf(context: NodeApiContext, params: ApiParams<'node.forecast'>): Forecast {
+function forecastNodesOf(context: NodeApiContext, params: ApiParams<'node.forecast'>): Forecast {
   const lose = nodesOf(context, 'lose', params.lose);
   const drain = nodesOf(context, 'drain', params.drain);
   if (lose.length + drain.length === 0) {
@@ -68,3 +71,23 @@ function unwrapForecast(outcome: ForecastOutcome): Forecast {
   if (outcome.kind === 'refused') throw rejectionError(outcome.refusal);
   return outcome.forecast;
 }
+
+export const forecastHandlers = {
+  'node.forecast': { run: forecastNodesOf, visibility: 'closed' },
+  'service.explain': {
+    run: explainServiceOf,
+    visibility: {
+      params: own('service'),
+      result: (scope, result) =>
+        scope.messages({ serviceId: scope.view.byName('service', result.service)?.id ?? '' }, result),
+    },
+  },
+  'service.forecast': { run: forecastService, visibility: { params: ownService, result: shownForecast } },
+  'task.explain': {
+    run: explainTaskOf,
+    visibility: {
+      params: ownTask,
+      result: (scope, result) => scope.messages(scope.view.get('task', result.task.taskId) ?? {}, result),
+    },
+  },
+} satisfies Handlers;

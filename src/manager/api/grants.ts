@@ -24,6 +24,7 @@ import { commitPrepared } from '../controllers/stacks/methods.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { required } from '../calls/required.ts';
+import type { Handlers } from './handler.ts';
 
 function parseRequest({ stack, allows }: ApiParams<'grant.add'>): Grant[] {
   const problem = stackPatternProblem(stack);
@@ -141,8 +142,8 @@ function listGrants({ view, caller: { stacks } }: ApiContext): StackGrant[] {
   return [...view.all('grant')].filter(({ id }) => stacks?.some((own) => patternsOverlap(own, id)) ?? true);
 }
 
-export const grantMethods = {
-  'grant.add': addGrants,
-  'grant.list': listGrants,
-  'grant.remove': removeGrants,
-};
+export const grantHandlers = {
+  'grant.add': { run: addGrants, visibility: 'closed' },
+  'grant.list': { run: listGrants, visibility: 'self-filtered' },
+  'grant.remove': { run: removeGrants, visibility: 'closed', repeated: null },
+} satisfies Handlers;

@@ -16,6 +16,7 @@ import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { rootDigest } from '../../pki/join-token.ts';
 import { commit } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
+import type { Outcome } from '../state/actions.ts';
 import { clusterLevel, requireLevel } from '../state/feature-levels.ts';
 import {
   ALL_SERIALS,
@@ -28,17 +29,25 @@ import {
   roomForIdentity,
 } from '../access/identity-records.ts';
 import { theCluster } from '../calls/lookup.ts';
+import type { StateView } from '../state/view.ts';
+import type { Handlers } from './handler.ts';
 
 /** 100 years. */
 const TTL_MAX_MS = 36_500 * 86_400_000;
 
-export const identityMethods = {
-  'identity.create': createToken,
-  'identity.list': listIdentities,
-  'identity.remove': removeIdentities,
-  'identity.revoke-legacy': revokeLegacy,
-  'cluster.certificate': issueCertificate,
-};
+export const identityHandlers = {
+  'identity.create': {
+    run: createToken,
+    visibility: 'closed',
+    repeated(_view: StateView, { objectId }: Outcome): never {
+      throw lostTokenError(objectId);
+    },
+  },
+  'identity.list': { run: listIdentities, visibility: 'closed' },
+  'identity.remove': { run: removeIdentities, visibility: 'closed', repeated: null },
+  'identity.revoke-legacy': { run: revokeLegacy, visibility: 'closed' },
+  'cluster.certificate': { run: issueCertificate, visibility: 'closed' },
+} satisfies Handlers;
 
 async function createToken(
   context: ApiContext,
@@ -48,7 +57,6 @@ async function createToken(
   const { view } = context;
   const { name, ttlMs } = params;
   const nowMs = context.nowMs();
-  requireLevel(view, ACCESS_LEVEL, 'a token');
   checkName(name);
   checkTtl(ttlMs);
   const authority = checkedAuthority(params);
@@ -67,7 +75,7 @@ async function createToken(
 }
 
 /** The error for a repeated `identity.create`: only the hash is left of the token that the first call made. */
-export function lostTokenError(id: string): SwarmdError {
+function lostTokenError(id: string): SwarmdError {
   return new SwarmdError(
     'ALREADY_EXISTS',
     `an earlier attempt created this token, and it cannot be shown again; run "swarmd token rm ${id}" and create it again`,
@@ -172,7 +180,6 @@ async function revokeLegacy(
   signal: AbortSignal,
 ): Promise<null> {
   const { view, caller } = context;
-  requireLevel(view, ACCESS_LEVEL, 'revoking a certificate');
   const serial = params.serial.replaceAll(':', '').toLowerCase();
   const isAll = serial === ALL_SERIALS;
   if (!isAll && !/^[0-9a-f]{32}$/.test(serial))

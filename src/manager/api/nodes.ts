@@ -9,9 +9,12 @@ import { parseClusterSpec, parseNodeSpec } from '../../model/validation/objects.
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../pki/join-token.ts';
 import { nodeCertificateLifetimeMs } from '../../pki/certificate-authority.ts';
 import { createUnlockKey } from '../../pki/unlock-key.ts';
+import { shownNode } from '../access/shown.ts';
+import { listOf } from '../access/visibility.ts';
 import { nodeStopWarnings } from '../planning/forecast/stop-warnings.ts';
 import { removalWarnings } from '../planning/replacement/holds.ts';
 import { removeNodeVolumes } from '../planning/scheduler/volume-records.ts';
+import { summarizeCluster } from '../records/summary/summarize.ts';
 import type { Action } from '../state/actions.ts';
 import { levelOf } from '../state/feature-levels.ts';
 import { nodesToRenew } from '../cluster/membership/root-trust.ts';
@@ -25,6 +28,7 @@ import { dataLeftOn } from '../calls/views/volumes.ts';
 import type { NodeSpec } from '../../model/spec.ts';
 import { afterHeartbeatChange } from '../../model/session/lease.ts';
 import { required } from '../calls/required.ts';
+import type { Handlers } from './handler.ts';
 
 export function listNodes(context: NodeApiContext): NodeView[] {
   if (context.isPast) return [...context.view.all('node')];
@@ -171,7 +175,7 @@ export function inspectCluster(view: StateView): ClusterView {
   };
 }
 
-export async function updateCluster(
+async function updateCluster(
   context: ApiContext,
   params: ApiParams<'cluster.update'>,
   signal: AbortSignal,
@@ -200,7 +204,7 @@ export async function updateCluster(
   return inspectCluster(context.view);
 }
 
-export async function joinTokens(
+async function joinTokens(
   context: ApiContext,
   params: ApiParams<'cluster.tokens'>,
   signal: AbortSignal,
@@ -250,3 +254,18 @@ export async function unlockKey(
   }
   return { unlockKey: theCluster(context.view).unlockKey ?? null };
 }
+
+export const nodeHandlers = {
+  'cluster.inspect': { run: (context) => inspectCluster(context.view), visibility: 'public' },
+  'cluster.summary': { run: summarizeCluster, visibility: 'self-filtered' },
+  'cluster.update': { run: updateCluster, visibility: 'closed', repeated: 'cluster.inspect' },
+  'cluster.tokens': { run: joinTokens, visibility: 'closed' },
+  'cluster.unlock-key': { run: unlockKey, visibility: 'closed' },
+  'node.list': {
+    run: (context) => listNodes(context),
+    visibility: { result: listOf(() => true, shownNode) },
+  },
+  'node.inspect': { run: (context, { ref }) => inspectNode(context, ref), visibility: { result: shownNode } },
+  'node.update': { run: updateNode, visibility: 'closed', repeated: 'node.inspect' },
+  'node.remove': { run: removeNode, visibility: 'closed', repeated: null },
+} satisfies Handlers;

@@ -5,6 +5,8 @@ import { type NetworkId, newId } from '../../model/ids.ts';
 import { NEW_META } from '../../model/meta.ts';
 import { STACK_LABEL, type Network, type Service } from '../../model/objects.ts';
 import { parseNetworkSpec } from '../../model/validation/objects.ts';
+import { shownNetwork } from '../access/shown.ts';
+import { inScope, listOf, own, seen } from '../access/visibility.ts';
 import { creationRefusals } from '../planning/allocator/network-allocation.ts';
 import type { StateView } from '../state/view.ts';
 import { commit } from '../calls/commit.ts';
@@ -12,6 +14,8 @@ import type { ApiContext } from '../calls/context.ts';
 import { findNetwork, requireFreeName } from '../calls/lookup.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { required } from '../calls/required.ts';
+import type { Handlers } from './handler.ts';
+import { listReferences } from './references.ts';
 
 type Labelled = { readonly spec: { readonly labels: Readonly<Record<string, string>> } };
 
@@ -86,3 +90,23 @@ export function rejectIfInUse(
     { details: { services: names } },
   );
 }
+
+export const objectHandlers = {
+  'network.create': { run: createNetwork, visibility: { result: shownNetwork }, repeated: 'network.inspect' },
+  'network.list': {
+    run: (context, { stack }) => ofStack(context.view.all('network'), stack),
+    visibility: {
+      params: inScope,
+      result: listOf((scope, one) => scope.sees('network', one), shownNetwork),
+    },
+  },
+  'network.inspect': {
+    run: (context, { ref }) => findNetwork(context.view, ref),
+    visibility: { params: seen('network'), result: shownNetwork },
+  },
+  'network.remove': { run: removeNetwork, visibility: { params: own('network') }, repeated: null },
+  'reference.list': {
+    run: ({ view, caller }, { kind }) => listReferences(view, caller, kind),
+    visibility: 'self-filtered',
+  },
+} satisfies Handlers;

@@ -14,6 +14,8 @@ import type { Config, Secret, Service } from '../../model/objects.ts';
 import { noRoomText } from '../../model/status/texts.ts';
 import { parseConfigSpec, parseSecretSpec } from '../../model/validation/objects.ts';
 import { withheld } from '../../model/payloads.ts';
+import { shownPayload } from '../access/shown.ts';
+import { inScope, listOf, own, seen } from '../access/visibility.ts';
 import { retainPayload } from '../records/stacks/revisions.ts';
 import type { Action } from '../state/actions.ts';
 import { payloadsLength } from '../state/payload-length.ts';
@@ -21,7 +23,8 @@ import type { StateView } from '../state/view.ts';
 import { commit, outOfSequence } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import { findConfig, findSecret, requireFreeName } from '../calls/lookup.ts';
-import { rejectIfInUse } from './objects.ts';
+import type { Handlers } from './handler.ts';
+import { rejectIfInUse, ofStack } from './objects.ts';
 import { taskSpecsInUse } from '../../model/status/dependency-status.ts';
 import { routeFileIds } from '../../model/routes/files.ts';
 import { required } from '../calls/required.ts';
@@ -106,7 +109,7 @@ export function withoutData<T extends Secret | Config>(object: T): T {
   return { ...object, spec: withheld(object.spec) };
 }
 
-export const secretMethods = methodsOf<Secret>({
+const secretMethods = methodsOf<Secret>({
   table: 'secret',
   find: findSecret,
   parse: parseSecretSpec,
@@ -114,10 +117,54 @@ export const secretMethods = methodsOf<Secret>({
   shown: withoutData,
 });
 
-export const configMethods = methodsOf<Config>({
+const configMethods = methodsOf<Config>({
   table: 'config',
   find: findConfig,
   parse: parseConfigSpec,
   isUsed: ({ id }, service) => taskSpecsInUse(service).flatMap(configIdsOf).includes(id),
   shown: (config) => config,
 });
+
+export const payloadHandlers = {
+  'secret.create': {
+    run: secretMethods.create,
+    visibility: { result: shownPayload },
+    repeated: 'secret.inspect',
+  },
+  'secret.list': {
+    run: (context, { stack }) => ofStack(context.view.all('secret'), stack).map(withoutData),
+    visibility: { params: inScope, result: listOf((scope, one) => scope.sees('secret', one), shownPayload) },
+  },
+  'secret.inspect': {
+    run: (context, { ref }) => withoutData(findSecret(context.view, ref)),
+    visibility: { params: seen('secret'), result: shownPayload },
+  },
+  'secret.update': {
+    run: secretMethods.update,
+    visibility: { params: own('secret'), result: shownPayload },
+    repeated: 'secret.inspect',
+  },
+  'secret.remove': { run: secretMethods.remove, visibility: { params: own('secret') }, repeated: null },
+  'config.create': {
+    run: configMethods.create,
+    visibility: { result: shownPayload },
+    repeated: 'config.inspect',
+  },
+  'config.list': {
+    run: (context, { stack, data = true }) => {
+      const configs = ofStack(context.view.all('config'), stack);
+      return data ? configs : configs.map(withoutData);
+    },
+    visibility: { params: inScope, result: listOf((scope, one) => scope.sees('config', one), shownPayload) },
+  },
+  'config.inspect': {
+    run: (context, { ref }) => findConfig(context.view, ref),
+    visibility: { params: seen('config'), result: shownPayload },
+  },
+  'config.update': {
+    run: configMethods.update,
+    visibility: { params: own('config'), result: shownPayload },
+    repeated: 'config.inspect',
+  },
+  'config.remove': { run: configMethods.remove, visibility: { params: own('config') }, repeated: null },
+} satisfies Handlers;

@@ -1,6 +1,5 @@
 /** The API methods of quotas. */
 import { SwarmdError } from '../../base/errors.ts';
-import { ACCESS_LEVEL } from '../../base/feature-level.ts';
 import { stackPatternProblem } from '../../model/access/caller.ts';
 import {
   patternsOverlap,
@@ -14,8 +13,8 @@ import { NEW_META } from '../../model/meta.ts';
 import { commit, commitLatest } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
 import type { Action } from '../state/actions.ts';
-import { requireLevel } from '../state/feature-levels.ts';
 import { quotaUsage } from '../admission/quotas/usage.ts';
+import type { Handlers } from './handler.ts';
 
 async function setQuota(
   context: ApiContext,
@@ -23,7 +22,6 @@ async function setQuota(
   signal: AbortSignal,
 ): Promise<QuotaView> {
   const { view } = context;
-  requireLevel(view, ACCESS_LEVEL, 'a quota');
   const object = parseQuota(params);
   const build = (): Action[] => {
     const current = view.get('quota', object.id);
@@ -73,4 +71,8 @@ async function removeQuota(
   return null;
 }
 
-export const quotaMethods = { 'quota.set': setQuota, 'quota.list': listQuotas, 'quota.remove': removeQuota };
+export const quotaHandlers = {
+  'quota.set': { run: setQuota, visibility: 'closed' },
+  'quota.list': { run: listQuotas, visibility: 'self-filtered' },
+  'quota.remove': { run: removeQuota, visibility: 'closed', repeated: null },
+} satisfies Handlers;

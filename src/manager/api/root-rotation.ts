@@ -13,6 +13,7 @@ import { removeAllJoinTokens } from '../cluster/membership/join-tokens.ts';
 import type { Action } from '../state/actions.ts';
 import { commit, commitLatest } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
+import type { Handlers } from './handler.ts';
 import { inspectCluster } from './nodes.ts';
 import { theCluster } from '../calls/lookup.ts';
 
@@ -82,3 +83,7 @@ export async function finishRotation(context: ApiContext, signal: AbortSignal): 
   await commitLatest(context, build, signal);
   return true;
 }
+
+export const rootRotationHandlers = {
+  'cluster.rotate-root': { run: rotateRoot, visibility: 'closed', repeated: 'cluster.inspect' },
+} satisfies Handlers;

@@ -4,6 +4,8 @@ import { type Service, STACK_LABEL } from '../../model/objects.ts';
 import type { RouteView } from '../../model/routes/api.ts';
 import { type RouteConfig, routeKey } from '../../model/routes/route.ts';
 import { type RouterConfig, routerDefaults } from '../../model/routes/settings.ts';
+import { shownRoute } from '../access/shown.ts';
+import { inScope, listOf, ownService } from '../access/visibility.ts';
 import { findService } from '../calls/lookup.ts';
 import { endpointOf } from '../cluster/dispatcher/core/assignments.ts';
 import { routerConfigOf } from '../state/ingress-nodes.ts';
@@ -13,6 +15,7 @@ import { Serving, type ServingContext } from '../calls/views/routes.ts';
 import { isUnready } from '../../model/network/selected-endpoints.ts';
 import { selectionStatusOf } from '../calls/views/selectors.ts';
 import { taskCountsOf } from '../calls/views/services.ts';
+import type { Handlers } from './handler.ts';
 
 /** Of each route, so that the result does not grow with routes times nodes. */
 export const NODE_PROBLEMS_MAX = 10;
@@ -70,3 +73,13 @@ function urlOf({ scheme, host, path }: RouteConfig, router: RouterConfig): strin
   const port = router[`${scheme}Port`] ?? standard;
   return `${scheme}://${host}${port === standard ? '' : `:${port}`}${path}`;
 }
+
+export const routeHandlers = {
+  'route.list': {
+    run: listRoutes,
+    visibility: {
+      params: (scope, params) => ownService(scope, inScope(scope, params)),
+      result: listOf((scope, { stack }) => scope.seesStack(stack || undefined), shownRoute),
+    },
+  },
+} satisfies Handlers;

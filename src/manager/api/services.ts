@@ -10,6 +10,8 @@ import { parseServiceSpec } from '../../model/validation/service.ts';
 import { type TaskView, withConditions } from '../../model/status/conditions.ts';
 import { scalingConditions } from '../../model/status/service-conditions.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
+import { shownService, shownTask } from '../access/shown.ts';
+import { inScope, listOf, own, ownService, ownTask } from '../access/visibility.ts';
 import { isRunning, withRun } from '../planning/orchestrator/schedules.ts';
 import { withHolds } from '../planning/replacement/holds.ts';
 import { startRollback, startUpdate } from '../planning/update/start.ts';
@@ -36,6 +38,7 @@ import {
   resolveReferences,
 } from '../calls/service-specs.ts';
 import { type ReadContext, viewOf, nodesWithWarnings } from '../calls/views/services.ts';
+import type { Handlers } from './handler.ts';
 
 export async function createService(
   context: ApiContext,
@@ -115,7 +118,7 @@ export function updatedService(
   return startUpdate(current, spec, context.nowMs());
 }
 
-export async function rollbackService(
+async function rollbackService(
   context: ApiContext,
   params: ApiParams<'service.rollback'>,
   signal: AbortSignal,
@@ -128,7 +131,7 @@ export async function rollbackService(
   return await replace(context, current, next.value, signal);
 }
 
-export async function promoteService(
+async function promoteService(
   context: ApiContext,
   params: ApiParams<'service.promote'>,
   signal: AbortSignal,
@@ -203,7 +206,7 @@ export function inspectService(context: ReadContext, ref: string): ServiceView {
 }
 
 /** The leader's last measurement of each autoscaled service, by service id. */
-export function listAutoscaling(
+function listAutoscaling(
   view: StateView,
   measurements: Iterable<readonly [string, AutoscaleView]>,
 ): Record<string, AutoscaleView> {
@@ -280,3 +283,56 @@ function requireVersion(service: Service, version: number): void {
   if (service.meta.version === version) return;
   throw outOfSequence('service', service.spec.name, version, service.meta.version);
 }
+
+export const serviceHandlers = {
+  'service.create': { run: createService, visibility: { result: shownService }, repeated: 'service.inspect' },
+  'service.list': {
+    run: (context, { stack }) => listServices(context, stack),
+    visibility: { params: inScope, result: listOf((scope, service) => scope.owns(service), shownService) },
+  },
+  'service.inspect': {
+    run: (context, { ref }) => inspectService(context, ref),
+    visibility: { params: own('service'), result: shownService },
+  },
+  'service.autoscaling': {
+    run: ({ view, autoscaling }) => listAutoscaling(view, autoscaling()),
+    visibility: {
+      result: (scope, byId) =>
+        Object.fromEntries(
+          Object.entries(byId).filter(([id]) => scope.visible.get('service', id) !== undefined),
+        ),
+    },
+  },
+  'service.update': {
+    run: updateService,
+    visibility: { params: own('service'), result: shownService },
+    repeated: 'service.inspect',
+  },
+  'service.rollback': {
+    run: rollbackService,
+    visibility: { params: own('service'), result: shownService },
+    repeated: 'service.inspect',
+  },
+  'service.promote': {
+    run: promoteService,
+    visibility: { params: own('service'), result: shownService },
+    repeated: 'service.inspect',
+  },
+  'service.run': {
+    run: runService,
+    visibility: { params: own('service'), result: shownService },
+    repeated: 'service.inspect',
+  },
+  'service.remove': { run: removeService, visibility: { params: own('service') }, repeated: null },
+  'task.list': {
+    run: (context, params) => listTasks(context.view, params),
+    visibility: {
+      params: (scope, params) => ownService(scope, inScope(scope, params)),
+      result: listOf((scope, task) => scope.ownsTask(task), shownTask),
+    },
+  },
+  'task.inspect': {
+    run: (context, { ref }) => inspectTask(context.view, ref),
+    visibility: { params: ownTask, result: shownTask },
+  },
+} satisfies Handlers;

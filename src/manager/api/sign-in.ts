@@ -35,16 +35,17 @@ import {
   unsetProvider,
 } from '../access/oidc/settings.ts';
 import { openTicket, sealTicket, signInRefused, type Ticket } from '../access/oidc/ticket.ts';
+import type { Handlers } from './handler.ts';
 
-export const oidcMethods = {
-  'oidc.set': setProvider,
-  'oidc.inspect': inspectProvider,
-  'oidc.unset': unsetProvider,
-  'oidc.status': providerStatus,
-  'oidc.begin': beginSignIn,
-  'oidc.finish': finishSignIn,
-  'oidc.logout': signOut,
-};
+export const oidcHandlers = {
+  'oidc.set': { run: setProvider, visibility: 'closed' },
+  'oidc.inspect': { run: inspectProvider, visibility: 'closed' },
+  'oidc.unset': { run: unsetProvider, visibility: 'closed' },
+  'oidc.status': { run: providerStatus, visibility: 'public' },
+  'oidc.begin': { run: beginSignIn, visibility: 'public' },
+  'oidc.finish': { run: finishSignIn, visibility: 'public' },
+  'oidc.logout': { run: signOut, visibility: 'public' },
+} satisfies Handlers;
 
 /** Limit on the calls that wait for the provider. */
 export const PROVIDER_CALLS_MAX = 32;

@@ -3,10 +3,12 @@ import { errorMessage } from '../../base/errors.ts';
 import type { TaskStatsView } from '../../model/api.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
+import { serviceOrTaskId } from '../access/visibility.ts';
 import type { NodeApiContext } from '../calls/context.ts';
 import { findReachableTask, originOf, runningTasks } from '../calls/task-lookup.ts';
 import { findService } from '../calls/lookup.ts';
 import { requestStats } from '../calls/node-stats.ts';
+import type { Handlers } from './handler.ts';
 
 export async function taskStats(
   context: NodeApiContext,
@@ -48,3 +50,18 @@ function tasksOf({ view }: NodeApiContext, ref: string | null): readonly Task[] 
     return [findReachableTask(view, ref)];
   }
 }
+
+export const statsHandlers = {
+  'task.stats': {
+    run: taskStats,
+    visibility: {
+      params: (scope, { service: ref }) => ({
+        service: ref === null ? null : scope.find('service or task', ref, serviceOrTaskId),
+      }),
+      result: (scope, { tasks, missing }) => ({
+        tasks: tasks.filter(({ serviceId }) => scope.visible.get('service', serviceId) !== undefined),
+        missing,
+      }),
+    },
+  },
+} satisfies Handlers;

@@ -7,8 +7,10 @@ import { recordReleasedClaim } from '../planning/scheduler/volume-records.ts';
 import type { Action } from '../state/actions.ts';
 import { commitLatest } from '../calls/commit.ts';
 import type { ApiContext } from '../calls/context.ts';
+import type { Handlers } from './handler.ts';
+import { listVolumes } from './volume-list.ts';
 
-export async function abandonVolume(
+async function abandonVolume(
   context: ApiContext,
   { name, node }: ApiParams<'volume.abandon'>,
   signal: AbortSignal,
@@ -33,3 +35,11 @@ export async function abandonVolume(
   await commitLatest(context, build, signal);
   return null;
 }
+
+export const volumeHandlers = {
+  'volume.list': {
+    run: ({ view, caller }, { name }) => listVolumes(view, caller, name),
+    visibility: 'self-filtered',
+  },
+  'volume.abandon': { run: abandonVolume, visibility: 'closed', repeated: null },
+} satisfies Handlers;

@@ -27,17 +27,6 @@ export interface VolumeOrigin {
   readonly access: string;
 }
 
-export interface GrantMethods {
-  /** Returns the pattern's grants after the change. */
-  'grant.add': { params: { stack: string; allows: readonly string[] }; result: GrantResult };
-  /** Removes the given grants of the pattern; all of them if none is given. A repeated call returns null. */
-  'grant.remove': {
-    params: { stack: string; allows: readonly string[]; once?: string };
-    result: GrantResult | null;
-  };
-  'grant.list': { params: Record<string, never>; result: StackGrant[] };
-}
-
 export interface GrantResult {
   readonly allows: readonly string[];
   readonly warnings: readonly string[];

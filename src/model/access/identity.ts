@@ -1,7 +1,7 @@
 /** The credentials of the API's clients, and the methods that manage them. */
 import type { Meta } from '../meta.ts';
 import type { SignInOrigin } from './oidc.ts';
-import type { Authority, Caller, Role } from './caller.ts';
+import type { Authority, Role } from './caller.ts';
 
 /** The most records of all kinds that a cluster keeps. */
 export const IDENTITIES_MAX = 10_000;
@@ -49,19 +49,4 @@ export interface IdentityTerms {
   role: Role;
   stacks?: readonly string[];
   ttlMs?: number;
-}
-
-export interface IdentityMethods {
-  /** Served by the daemon itself. */
-  whoami: { params: Record<never, never>; result: Caller };
-  /** The token is returned only once. A repeated call fails with ALREADY_EXISTS and `details.lostIdentity`. */
-  'identity.create': {
-    params: IdentityTerms & { name: string; once?: string | null };
-    result: { token: string; identity: IdentityView };
-  };
-  'identity.list': { params: Record<never, never>; result: IdentityView[] };
-  /** `ref` is an id, or a name, which selects all identities that have it. */
-  'identity.remove': { params: { ref: string; force?: boolean; once?: string | null }; result: null };
-  /** Revokes a certificate by its serial number or, with `all`, every certificate that has no record. */
-  'identity.revoke-legacy': { params: { serial: string; force?: boolean }; result: null };
 }

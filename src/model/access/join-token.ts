@@ -39,17 +39,6 @@ export interface JoinTokenView extends Omit<NamedJoinToken, 'hash'> {
   readonly state: JoinTokenState;
 }
 
-export interface JoinTokenMethods {
-  /** Creates a join token. Only this response has the token itself. */
-  'join-token.issue': {
-    params: Pick<JoinTokenSpec, 'role'> & Partial<JoinTokenSpec>;
-    result: JoinTokenView & { readonly token: string };
-  };
-  'join-token.list': { params: Record<never, never>; result: JoinTokenView[] };
-  /** Nodes that joined with it stay. */
-  'join-token.revoke': { params: { name: string }; result: null };
-}
-
 export function joinTokenState(token: NamedJoinToken, nowMs: number): JoinTokenState {
   if (token.usesMax !== null && token.uses >= token.usesMax) return 'used up';
   return token.expiresAt !== null && token.expiresAt <= nowMs ? 'expired' : 'valid';

@@ -73,28 +73,6 @@ export interface SignedIn extends Authority {
   readonly expiresAt: number;
 }
 
-export interface OidcMethods {
-  /** An absent secret or CA is kept if the issuer and the client stay the same. */
-  'oidc.set': {
-    params: Pick<OidcSettings, 'issuer' | 'clientId' | 'groups'> & Partial<OidcSettings>;
-    result: OidcView & { readonly endedSignIns: number };
-  };
-  'oidc.inspect': { params: Record<never, never>; result: OidcView };
-  'oidc.unset': { params: Record<never, never>; result: { readonly endedSignIns: number } };
-  'oidc.status': { params: Record<never, never>; result: { readonly hasProvider: boolean } };
-  /**
-   * `redirectUri` is on loopback or, at a manager's dashboard port, the dashboard's own origin with
-   * {@link DASHBOARD_CALLBACK}. Without one, begins the device flow.
-   */
-  'oidc.begin': { params: { redirectUri: string | null }; result: SignInPrompt };
-  /** `query` is that of the redirect; null in the device flow. */
-  'oidc.finish': {
-    params: { ticket: string; query: string | null };
-    result: SignedIn | { readonly status: 'pending' } | { readonly status: 'slow-down' };
-  };
-  'oidc.logout': { params: Record<never, never>; result: null };
-}
-
 /** The highest role of the groups, with the stacks of all groups that have this role. Null if none has a role. */
 export function authorityOfGroups(
   mappings: readonly GroupMapping[],

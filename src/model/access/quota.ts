@@ -24,14 +24,6 @@ export interface QuotaView extends Quota {
   readonly servicesWithoutLimits: number;
 }
 
-export interface QuotaMethods {
-  /** Creates the quota, or replaces all its limits. */
-  'quota.set': { params: { pattern: string } & Partial<QuotaAmounts>; result: QuotaView };
-  /** A scoped caller gets the quotas that can apply to one of its stacks. */
-  'quota.list': { params: Record<string, never>; result: readonly QuotaView[] };
-  'quota.remove': { params: { pattern: string; once?: string }; result: null };
-}
-
 /** `3`, `0.5` or `64MiB`. */
 export function amountText(resource: QuotaResource, amount: number): string {
   if (resource === 'memoryBytes') return formatBytes(amount);

@@ -33,7 +33,3 @@ export interface AuditPage {
   /** The cursor of the log's end, from which to follow. */
   readonly end: string;
 }
-
-export interface AuditMethods {
-  'audit.list': { params: AuditQuery; result: AuditPage };
-}

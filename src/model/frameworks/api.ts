@@ -136,7 +136,7 @@ export interface StreamRef {
   readonly streamId: string;
 }
 
-interface Answer extends StreamRef {
+export interface Answer extends StreamRef {
   readonly offerIds: readonly string[];
   /** How long the unused resources are not offered to this framework again. Default: 5 s. At most 365 days. */
   readonly refuseMs?: number;
@@ -170,33 +170,4 @@ export interface RoleView {
   readonly weight: number;
   /** The names of the frameworks that subscribed with it. */
   readonly frameworks: readonly string[];
-}
-
-export interface FrameworkMethods {
-  /** Uses offers of one node and role, and declines what is left. A launch that fails comes back as a status. */
-  'framework.accept': { params: Answer & { readonly launches: readonly Launch[] }; result: null };
-  /** Offers that are no longer outstanding are ignored. */
-  'framework.decline': { params: Answer; result: null };
-  /** Stops offers until `framework.revive` or the next subscription. */
-  'framework.suppress': { params: StreamRef; result: null };
-  /** Resumes offers, and clears the filters of earlier answers. */
-  'framework.revive': { params: StreamRef; result: null };
-  /** Stops a task. An unknown name is reported `lost`. */
-  'framework.kill': { params: StreamRef & { readonly name: string }; result: null };
-  /** Unknown uuids are ignored. */
-  'framework.acknowledge': { params: StreamRef & { readonly uuids: readonly string[] }; result: null };
-  /** Sends the last status of each named task, without a uuid; `lost` for unknown ones. Without names: of all. */
-  'framework.reconcile': { params: StreamRef & { readonly names?: readonly string[] }; result: null };
-  /** Removes the framework and its tasks. */
-  'framework.teardown': { params: StreamRef; result: null };
-
-  'framework.list': { params: Record<never, never>; result: FrameworkView[] };
-  /** `ref` is an id, an id prefix or a name. */
-  'framework.inspect': { params: { readonly ref: string }; result: FrameworkView };
-  /** A teardown from outside, by the owner or an operator. */
-  'framework.remove': { params: { readonly ref: string; readonly once?: string }; result: null };
-  /** The roles that are in use or have a weight other than 1. */
-  'framework.roles': { params: Record<never, never>; result: RoleView[] };
-  /** Sets a role's weight, which is 1 by default. */
-  'framework.set-weight': { params: { readonly role: string; readonly weight: number }; result: null };
 }

@@ -85,8 +85,3 @@ export interface Timeline extends Coverage {
   /** Whether older lines were omitted. */
   readonly truncated: boolean;
 }
-
-export interface EventMethods {
-  'event.list': { params: EventListParams; result: EventListResult };
-  'event.timeline': { params: TimeRange & { readonly ref: string }; result: Timeline };
-}

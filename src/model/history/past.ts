@@ -1,24 +1,6 @@
 /** The API of the time machine: reads at a past time, and the difference between two times. */
 import type { FieldChange } from '../stack/api.ts';
 
-/** The methods that take the parameter `at`. */
-export const pastMethods = [
-  'cluster.inspect',
-  'cluster.summary',
-  'node.list',
-  'node.inspect',
-  'service.list',
-  'service.inspect',
-  'route.list',
-  'task.list',
-  'task.inspect',
-  'network.list',
-  'network.inspect',
-  'reference.list',
-  'stack.list',
-  'stack.inspect',
-] as const;
-
 /** An object that differs between two times. */
 export interface ChangedObject {
   readonly kind: 'cluster' | 'node' | 'network' | 'secret' | 'config' | 'service';
@@ -49,12 +31,4 @@ export interface ClusterDifference {
   readonly untilMs: number;
   readonly changes: readonly ChangedObject[];
   readonly tasks: readonly ChangedTasks[];
-}
-
-export interface PastMethods {
-  /** `untilMs` absent: now. */
-  'history.diff': {
-    params: { sinceMs: number; untilMs?: number; stack: string | null };
-    result: ClusterDifference;
-  };
 }

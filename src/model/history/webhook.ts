@@ -64,22 +64,3 @@ export interface WebhookView extends WebhookSettings {
   /** Alerts that wait for delivery. */
   readonly pending: number;
 }
-
-export interface WebhookMethods {
-  /** The only result that has the secret. Without `alerts` it gets every kind. */
-  'webhook.create': {
-    params: {
-      name: string;
-      url: string;
-      alerts?: readonly string[];
-      stacks?: readonly string[];
-      once?: string;
-    };
-    result: WebhookView & { readonly secret: string };
-  };
-  'webhook.list': { params: Record<string, never>; result: readonly WebhookView[] };
-  /** Drops the messages that wait. */
-  'webhook.remove': { params: { name: string; once?: string }; result: null };
-  /** One attempt to send a test message, from the leader. */
-  'webhook.test': { params: { name: string }; result: DeliveryAttempt };
-}

@@ -1,7 +1,6 @@
 /** The replicated record of a cluster image, and its API methods. */
 import type { NodeId } from '../ids.ts';
 import type { Meta } from '../meta.ts';
-import type { Placement } from '../spec.ts';
 
 /** An image that nodes keep and fetch from one another. */
 export interface ClusterImage {
@@ -30,19 +29,4 @@ export interface ImageView extends ClusterImage {
   readonly missingCopies: number;
   /** The services, and revisions (`STACK/NUMBER`), that need it. */
   readonly usedBy: readonly string[];
-}
-
-export interface ImageMethods {
-  /** Makes an image of this manager's engine a cluster image, and gives it its name there. */
-  'image.push': { params: { image: string }; result: ImageView };
-  'image.list': { params: Record<never, never>; result: ImageView[] };
-  /** `ref` is a name, a reference, or a digest or its prefix. */
-  'image.inspect': { params: { ref: string }; result: ImageView };
-  /** Returns the image with its digest, or unchanged if no registry applies or the lookup fails with `problem`. */
-  'image.lookup': {
-    params: { image: string };
-    result: { image: string; platforms?: Placement['platforms']; problem?: string };
-  };
-  /** Removes a name, and the image if it has no other and nothing needs it. Returns the image if it stays. */
-  'image.untag': { params: { ref: string }; result: ImageView | null };
 }

@@ -1,5 +1,4 @@
 /** The API method that lists routes. */
-import type { AtTime } from '../history/at-time.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import type { RouteConfig } from './route.ts';
 
@@ -40,9 +39,4 @@ export interface RouteView extends RouteConfig {
   readonly nodeProblems: readonly RouteNodeProblem[];
   /** Why no node serves it; absent if one does. */
   readonly problem?: string;
-}
-
-export interface RouteMethods {
-  /** Sorted by host, then path. `service` is a ref. */
-  'route.list': { params: { stack: string | null; service: string | null } & AtTime; result: RouteView[] };
 }

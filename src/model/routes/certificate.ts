@@ -68,9 +68,3 @@ export interface CertificateStatus {
   /** When a failed order is repeated. */
   readonly retryAt?: number;
 }
-
-export interface CertificateMethods {
-  /** The root of the cluster's CA for routes, as PEM. */
-  'certificate.root': { params: Record<string, never>; result: { certificatePem: string } };
-  'certificate.retry': { params: { host: string; once?: string }; result: null };
-}

@@ -139,8 +139,3 @@ export interface TrafficSamples extends SampleFrame {
   readonly p95Ms: Column;
   readonly p99Ms: Column;
 }
-
-export interface SampleMethods {
-  'samples.usage': { params: UsageParams; result: UsageSamples };
-  'samples.traffic': { params: TrafficParams; result: TrafficSamples };
-}

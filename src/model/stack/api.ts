@@ -1,9 +1,7 @@
 /** The API methods of stacks. */
-import type { Forecast } from '../forecast.ts';
-import type { AtTime } from '../history/at-time.ts';
 import type { SourceView } from '../follow/source.ts';
 import type { StackDefinition, StackObjectKind, StackPackage } from './definition.ts';
-import type { RevisionCause, Stack, StackRevision } from './objects.ts';
+import type { RevisionCause, Stack } from './objects.ts';
 
 /** The state to take a stack to. Exactly one of `definition` and `revision` is set. */
 export interface StackTarget {
@@ -67,34 +65,4 @@ export interface StackView extends Stack {
   /** The git repository that it follows. */
   readonly source?: SourceView;
   readonly package?: Pick<StackPackage, 'name' | 'version'>;
-}
-
-export interface StackMethods {
-  /** Compares the target with the cluster, and validates it as `stack.apply` would. Changes nothing. */
-  'stack.plan': { params: StackTarget; result: StackChanges };
-  /** Predicts where tasks would run after applying the target. Changes nothing. */
-  'stack.forecast': { params: StackTarget; result: Forecast };
-  /** Changes all objects or none, and records a revision if anything changed. The result has the new revision. */
-  'stack.apply': {
-    params: StackTarget & {
-      /** The digest of a plan: the call fails with CONFLICT if the plan is no longer the same. Null skips the check. */
-      digest: string | null;
-      /** The revision on which the change is based, 0 for none: the call fails with CONFLICT if the stack is at another. */
-      baseRevision?: number;
-      /** Rolls the stack back if a service fails, or is not up after this time. */
-      atomicTimeoutMs?: number;
-      note?: string;
-      /** `X-Registry-Auth` values by service name. */
-      registryAuth?: Readonly<Record<string, string>>;
-      once?: string;
-    };
-    result: StackChanges;
-  };
-  'stack.list': { params: AtTime; result: StackView[] };
-  'stack.inspect': { params: { stack: string } & AtTime; result: StackView };
-  /** Oldest first. */
-  'stack.history': { params: { stack: string }; result: RevisionSummary[] };
-  'stack.revision': { params: { stack: string; revision: number }; result: StackRevision };
-  /** Removes the stack's objects and revisions. Volumes stay, as does whatever another stack uses. */
-  'stack.remove': { params: { stack: string; once?: string }; result: StackChanges };
 }

@@ -2,7 +2,6 @@
  * Summaries: one small row for each node, service and task, and a stream of their changes. A client that shows a
  * whole cluster reads these instead of the objects, which are many times larger.
  */
-import type { AtTime } from '../history/at-time.ts';
 import type { NodeSpec, ServiceSpec } from '../spec.ts';
 import type { DesiredState, TaskState } from '../task-state.ts';
 
@@ -151,8 +150,4 @@ export const WATCHES_MAX = 512;
 /** A watch of tasks alone reports no topics: a page has several of those, and needs to hear of a topic once. */
 export function wantsTopics({ nodes, services, tasks }: SummarySelection): boolean {
   return nodes || services || !tasks;
-}
-
-export interface SummaryMethods {
-  'cluster.summary': { params: SummarySelection & AtTime; result: ClusterSummary };
 }

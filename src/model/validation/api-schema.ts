@@ -1,6 +1,6 @@
 /**
  * Every method of swarmd's own API, with its summary, parameters and result. This one table validates calls and generates
- * the OpenAPI document; the compiler checks it against the types in api.ts.
+ * the OpenAPI document; the compiler checks it against the contracts in model/api/.
  *
  * Parameters are checked one level deep. Each method validates its own specs and list items.
  */

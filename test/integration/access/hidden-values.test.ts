@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { API_PREFIX } from '../../../src/http/wire.ts';
 import { MASK } from '../../../src/model/access/masks.ts';
-import { isPermitted, permissions } from '../../../src/model/access/permissions.ts';
+import { isPermitted, contracts } from '../../../src/model/access/permissions.ts';
 import { sendSample } from '../../support/access/requests.ts';
 import { isRead, type Sample, samples } from '../../support/access/samples.ts';
 import { assertUnmarked, authorities, base64 } from '../../support/access/scene.ts';
@@ -213,8 +213,8 @@ for (const name of ['viewer', 'scoped-viewer'] as const) {
       assertUnmarked(text, [MARK, base64(marked('config'))], `${sample.path} ${JSON.stringify(sample.body)}`);
       if (status === 200) answered.add(sample.operation);
     }
-    const missed = Object.entries(permissions).filter(
-      ([one, [, effect]]) => effect === 'read' && isPermitted(authorities[name], one) && !answered.has(one),
+    const missed = Object.entries(contracts).filter(
+      ([one, { effect }]) => effect === 'read' && isPermitted(authorities[name], one) && !answered.has(one),
     );
     assert.deepEqual(missed, [], 'every read needs a sample that succeeds');
   });

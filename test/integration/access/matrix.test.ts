@@ -4,7 +4,7 @@ import { Agent } from 'node:https';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { API_PREFIX } from '../../../src/http/wire.ts';
-import { allowsAnonymous, isPermitted, permissions } from '../../../src/model/access/permissions.ts';
+import { allowsAnonymous, isPermitted, contracts } from '../../../src/model/access/permissions.ts';
 import { STACK_LABEL } from '../../../src/model/objects.ts';
 import type { Daemon } from '../../e2e/lib/daemon.ts';
 import {
@@ -100,7 +100,7 @@ const titleOf = ({ method, path }: Sample): string => `${method} ${path}`;
 test('every operation of the table has a sample', () => {
   assert.deepEqual(
     new Set(samples(own).map(({ operation }) => operation)),
-    new Set(Object.keys(permissions)),
+    new Set(Object.keys(contracts)),
   );
 });
 

@@ -4,7 +4,7 @@
  */
 import { routeOperations } from '../../../src/http/access/operations.ts';
 import { API_PREFIX } from '../../../src/http/wire.ts';
-import { isOperation, type Operation, permissions } from '../../../src/model/access/permissions.ts';
+import { isOperation, type Operation, contracts } from '../../../src/model/access/permissions.ts';
 import type { ApiMethod } from '../../../src/model/api.ts';
 import { methodShapes } from '../../../src/model/validation/api-schema.ts';
 import { markedService, markedStack } from './scene.ts';
@@ -247,5 +247,5 @@ export function samples(subject: Subject): Sample[] {
 }
 
 export function isRead({ operation }: Sample): boolean {
-  return permissions[operation][1] === 'read';
+  return contracts[operation].effect === 'read';
 }

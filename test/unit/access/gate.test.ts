@@ -15,9 +15,9 @@ import {
 } from '../../../src/http/access/operations.ts';
 import { addApiRoutes } from '../../../src/http/api-routes.ts';
 import { addDockerRoutes, addEngineRoute } from '../../../src/http/docker/router.ts';
-import { isClosed } from '../../../src/manager/access/visibility.ts';
+import { handlers, isLeaderMethod } from '../../../src/manager/api/methods.ts';
 import { LOCAL_ADMIN } from '../../../src/model/access/caller.ts';
-import { isPermitted, permissions } from '../../../src/model/access/permissions.ts';
+import { isPermitted, contracts } from '../../../src/model/access/permissions.ts';
 import type { ApiMethod } from '../../../src/model/api.ts';
 import { methodShapes } from '../../../src/model/validation/api-schema.ts';
 import {
@@ -55,23 +55,33 @@ describe('the table of permissions', () => {
   it('has an entry for every method, which agrees with its rule of visibility', () => {
     for (const method of Object.keys(methodShapes) as ApiMethod[]) {
       assert.ok(isPermitted(LOCAL_ADMIN, method), method);
-      assert.equal(isClosed(method), !isPermitted(authorities.deployer, method), method);
+      if (isLeaderMethod(method))
+        assert.equal(
+          handlers[method].visibility === 'closed',
+          !isPermitted(authorities.deployer, method),
+          method,
+        );
+      // The daemon's own methods have no handler that would filter them.
+      else
+        assert.equal(isPermitted(authorities.deployer, method), ['info', 'whoami'].includes(method), method);
     }
   });
 
   it('lets a viewer change nothing but its own session, and leaves secrets of the cluster to admins', () => {
-    const rows = Object.entries(permissions);
-    const ofViewers = rows.filter(([, [least, effect]]) => least === 'viewer' && effect !== 'read');
+    const rows = Object.entries(contracts);
+    const ofViewers = rows.filter(([, { role: least, effect }]) => least === 'viewer' && effect !== 'read');
     assert.deepEqual(
       ofViewers.map(([name]) => name),
       ['oidc.finish', 'oidc.logout'],
     );
-    const revealing = rows.filter(([, [least, effect]]) => effect === 'reveal' && least !== 'admin');
+    const revealing = rows.filter(([, { role: least, effect }]) => effect === 'reveal' && least !== 'admin');
     assert.deepEqual(
       revealing.map(([name]) => name),
       ['task.channel'],
     );
-    const ofOperators = rows.filter(([, [least, effect]]) => least === 'operator' && effect !== 'read');
+    const ofOperators = rows.filter(
+      ([, { role: least, effect }]) => least === 'operator' && effect !== 'read',
+    );
     assert.deepEqual(
       ofOperators.map(([name]) => name),
       ['node.update', 'volume.abandon', 'framework.set-weight'],

@@ -1,10 +1,9 @@
 /** Who may use a manager's dashboard port, where a sign-in may return, and what `swarmd dashboard` forwards. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FORWARDED_CHANGES } from '../../../src/dashboard/server/forwarding.ts';
 import { webRefusal } from '../../../src/http/web/front.ts';
 import { checkedRedirect } from '../../../src/manager/access/oidc/redirect.ts';
-import { isOperation, permissions } from '../../../src/model/access/permissions.ts';
+import { isOperation, contracts, operationsWith } from '../../../src/model/access/permissions.ts';
 import { readSources } from '../../../tools/imports/check.ts';
 
 const OWN = 'https://swarmd.example.com';
@@ -64,7 +63,7 @@ test('the command forwards the changes that pages make, and no others', () => {
   const named = code.match(/(?<=(?<!useMay\w*\()['"])[a-z-]+\.[a-z-]+(?=['"])/g);
   // Its pages need no sign-in.
   const changes = [...new Set([...named, ...built])].filter(
-    (name) => isOperation(name) && permissions[name][1] !== 'read' && !name.startsWith('oidc.'),
+    (name) => isOperation(name) && contracts[name].effect !== 'read' && !name.startsWith('oidc.'),
   );
-  assert.deepEqual(new Set(FORWARDED_CHANGES), new Set(changes));
+  assert.deepEqual(new Set(operationsWith('inDashboard')), new Set(changes));
 });

@@ -4,7 +4,6 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
-import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
 import { randomBase36 } from '../../../base/random.ts';
 import type { Identity } from '../../../model/access/identity.ts';
 import {
@@ -22,7 +21,6 @@ import { checkedAuthority, deletionOf, isExpired } from '../identity-records.ts'
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext, StackContext } from '../../calls/context.ts';
 import type { Action } from '../../state/actions.ts';
-import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { required } from '../../calls/required.ts';
 import { theCluster } from '../../calls/lookup.ts';
@@ -78,7 +76,6 @@ export async function setProvider(
   signal: AbortSignal,
 ): Promise<ApiResult<'oidc.set'>> {
   const { view } = context;
-  requireLevel(view, ACCESS_LEVEL, 'sign-in by OpenID Connect');
   const known = view.get('provider', PROVIDER_ID);
   const isSameClient = known?.issuer === params.issuer && known.clientId === params.clientId;
   const kept = isSameClient ? { clientSecret: known.clientSecret, caPem: known.caPem } : {};

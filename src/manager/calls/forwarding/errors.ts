@@ -45,7 +45,7 @@ function isSupportedLocally(method: ApiMethod, params: unknown): boolean {
       readonly services?: readonly { readonly spec?: unknown }[];
     };
     if (method === 'service.deploy') return services?.every((one) => parseServiceSpec(one.spec).ok) === true;
-    return !/^service\.(?:create|update)$/.test(method) || parseServiceSpec(spec).ok;
+    return (method !== 'service.create' && method !== 'service.update') || parseServiceSpec(spec).ok;
   } catch {
     return false;
   }

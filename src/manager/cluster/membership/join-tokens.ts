@@ -4,7 +4,6 @@
  */
 import { hash } from 'node:crypto';
 import { SwarmdError } from '../../../base/errors.ts';
-import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
 import { randomBase36 } from '../../../base/random.ts';
 import {
   JOIN_TOKENS_MAX,
@@ -21,7 +20,6 @@ import { createJoinSecret, formatJoinToken, type JoinToken, rootDigest } from '.
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext, StackContext } from '../../calls/context.ts';
 import type { Action } from '../../state/actions.ts';
-import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { required } from '../../calls/required.ts';
 import { theCluster } from '../../calls/lookup.ts';
@@ -32,11 +30,11 @@ export const JOIN_TOKENS_LOCK = ['join tokens'];
 /** Docker's clients match on this beginning. */
 const REFUSED = 'A valid join token is necessary to join this cluster';
 
-export const joinTokenMethods = {
-  'join-token.issue': issueJoinToken,
-  'join-token.list': listJoinTokens,
-  'join-token.revoke': revokeJoinToken,
-};
+export const joinTokenHandlers = {
+  'join-token.issue': { run: issueJoinToken, visibility: 'closed' },
+  'join-token.list': { run: listJoinTokens, visibility: 'closed' },
+  'join-token.revoke': { run: revokeJoinToken, visibility: 'closed' },
+} as const;
 
 export function hashOfJoinToken(token: JoinToken): string {
   return hash('sha256', formatJoinToken(token));
@@ -67,7 +65,6 @@ async function issueJoinToken(
 ): Promise<ApiResult<'join-token.issue'>> {
   const { view, random } = context;
   const { name, lifetimeMs, ...spec } = required(parseJoinTokenSpec(params));
-  requireLevel(view, ACCESS_LEVEL, 'creating a join token');
   return await context.withLocks(JOIN_TOKENS_LOCK, async () => {
     const nowMs = context.nowMs();
     const token = {

@@ -57,4 +57,7 @@ async function retryOrder(
   return null;
 }
 
-export const certificateMethods = { 'certificate.root': routeRoot, 'certificate.retry': retryOrder };
+export const certificateHandlers = {
+  'certificate.root': { run: routeRoot, visibility: 'public' },
+  'certificate.retry': { run: retryOrder, visibility: 'self-filtered', repeated: null },
+} as const;

@@ -32,7 +32,7 @@ import { commit } from '../../calls/commit.ts';
 import type { FollowContext } from '../../calls/context.ts';
 import { isEmptyAuth } from '../../calls/credentials.ts';
 import type { DeploymentRequest } from '../stacks/deployment.ts';
-import { deploy, forecastStack, parseTarget, planStack, requireStacksLevel } from '../stacks/methods.ts';
+import { deploy, forecastStack, parseTarget, planStack } from '../stacks/methods.ts';
 import { revisionsOf } from '../../records/stacks/revisions.ts';
 import { objectsOf } from '../../records/stacks/snapshot.ts';
 import type { StateView } from '../../state/view.ts';
@@ -67,7 +67,6 @@ export async function followSource(
   signal: AbortSignal,
 ): Promise<ApiResult<'source.follow'>> {
   const { view } = context;
-  requireStacksLevel(view);
   const spec = required(parseSourceSpec(given));
   if (!Object.values(registryAuth).every((auth) => typeof auth === 'string'))
     throw new SwarmdError(
@@ -100,7 +99,7 @@ export async function followSource(
     return specs.some(hasPriority) ? { ...planned, forecast: forecastStack(context, request) } : planned;
   }
   return await context.withLocks('all', async () => {
-    const changes = await deploy(context, parseTarget(view, request), null, signal);
+    const changes = await deploy(context, parseTarget(request), null, signal);
     // A client that goes away now must not leave the stack deployed but not followed.
     await store(
       context,
@@ -182,7 +181,7 @@ export async function syncSource(
   const { request, warnings } = await prepare(context, source, loaded, signal);
   try {
     return await locked('all', async () => {
-      const changes = await deploy(context, parseTarget(view, request), null, signal);
+      const changes = await deploy(context, parseTarget(request), null, signal);
       const all = [...warnings, ...changes.warnings];
       await store(context, appliedSource(context, source, loaded, all), signal);
       return ok({ commit: loaded.commit, changes: { ...changes, warnings: all } });

@@ -1,6 +1,5 @@
 /** The API methods of frameworks. The leader serves them all, because only it knows the streams and offers. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { SCHEDULING_LEVEL } from '../../../base/feature-level.ts';
 import { isInScope } from '../../../model/access/caller.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { FrameworkView, RoleView, StreamRef } from '../../../model/frameworks/api.ts';
@@ -10,7 +9,6 @@ import { NEW_META } from '../../../model/meta.ts';
 import { commit, commitLatest } from '../../calls/commit.ts';
 import { pick } from '../../calls/lookup.ts';
 import type { Action } from '../../state/actions.ts';
-import { requireLevel } from '../../state/feature-levels.ts';
 import { acceptOffers } from './accept.ts';
 import {
   invalid,
@@ -100,7 +98,6 @@ async function setWeight(
   requireRole(id);
   if (weight < ROLE_WEIGHT_MIN || weight > ROLE_WEIGHT_MAX)
     throw invalid(`a weight must be from ${ROLE_WEIGHT_MIN} to ${ROLE_WEIGHT_MAX}`);
-  requireLevel(view, SCHEDULING_LEVEL, 'the weight of a role');
   const build = (): Action[] => {
     const [table, object] = ['roleWeight', { id, meta: NEW_META, weight }] as const;
     const current = view.get(table, id);
@@ -116,36 +113,64 @@ async function setWeight(
   return null;
 }
 
-export const frameworkMethods = {
-  'framework.accept': acceptOffers,
-  'framework.decline': streamCall<ApiParams<'framework.decline'>>(({ broker, framework, now }, params) =>
-    broker.allocator.decline(
-      framework.id,
-      wordsOf('offerIds', params.offerIds),
-      now.monotonicMs,
-      refuseMsOf(params),
+export const frameworkHandlers = {
+  'framework.accept': { run: acceptOffers, visibility: 'self-filtered' },
+  'framework.decline': {
+    run: streamCall<ApiParams<'framework.decline'>>(({ broker, framework, now }, params) =>
+      broker.allocator.decline(
+        framework.id,
+        wordsOf('offerIds', params.offerIds),
+        now.monotonicMs,
+        refuseMsOf(params),
+      ),
     ),
-  ),
-  'framework.suppress': streamCall(({ broker, framework }) => broker.allocator.suppress(framework.id)),
-  'framework.revive': streamCall(({ broker, framework }) => broker.allocator.revive(framework.id)),
-  'framework.kill': killTask,
-  'framework.acknowledge': streamCall<ApiParams<'framework.acknowledge'>>(
-    ({ broker, session, now }, { uuids }) => broker.acknowledge(session, wordsOf('uuids', uuids), now),
-  ),
-  'framework.reconcile': streamCall<ApiParams<'framework.reconcile'>>(
-    ({ broker, framework }, { names = [] }) => broker.reconcile(framework.id, wordsOf('names', names)),
-  ),
-  'framework.teardown': (context: FrameworkContext, params: StreamRef, signal: AbortSignal): Promise<null> =>
-    onStream(context, params, ({ framework }) => remove(context, framework, signal)),
-  'framework.list': (context: FrameworkContext): FrameworkView[] =>
-    visible(context).map((framework) => viewOf(context, framework)),
-  'framework.inspect': (context: FrameworkContext, { ref }: ApiParams<'framework.inspect'>): FrameworkView =>
-    viewOf(context, find(context, ref)),
-  'framework.remove': (
-    context: FrameworkContext,
-    { ref }: ApiParams<'framework.remove'>,
-    signal: AbortSignal,
-  ): Promise<null> => remove(context, find(context, ref), signal),
-  'framework.roles': listRoles,
-  'framework.set-weight': setWeight,
-};
+    visibility: 'self-filtered',
+  },
+  'framework.suppress': {
+    run: streamCall(({ broker, framework }) => broker.allocator.suppress(framework.id)),
+    visibility: 'self-filtered',
+  },
+  'framework.revive': {
+    run: streamCall(({ broker, framework }) => broker.allocator.revive(framework.id)),
+    visibility: 'self-filtered',
+  },
+  'framework.kill': { run: killTask, visibility: 'self-filtered' },
+  'framework.acknowledge': {
+    run: streamCall<ApiParams<'framework.acknowledge'>>(({ broker, session, now }, { uuids }) =>
+      broker.acknowledge(session, wordsOf('uuids', uuids), now),
+    ),
+    visibility: 'self-filtered',
+  },
+  'framework.reconcile': {
+    run: streamCall<ApiParams<'framework.reconcile'>>(({ broker, framework }, { names = [] }) =>
+      broker.reconcile(framework.id, wordsOf('names', names)),
+    ),
+    visibility: 'self-filtered',
+  },
+  'framework.teardown': {
+    run: (context: FrameworkContext, params: StreamRef, signal: AbortSignal): Promise<null> =>
+      onStream(context, params, ({ framework }) => remove(context, framework, signal)),
+    visibility: 'self-filtered',
+  },
+  'framework.list': {
+    run: (context: FrameworkContext): FrameworkView[] =>
+      visible(context).map((framework) => viewOf(context, framework)),
+    visibility: 'self-filtered',
+  },
+  'framework.inspect': {
+    run: (context: FrameworkContext, { ref }: ApiParams<'framework.inspect'>): FrameworkView =>
+      viewOf(context, find(context, ref)),
+    visibility: 'self-filtered',
+  },
+  'framework.remove': {
+    run: (
+      context: FrameworkContext,
+      { ref }: ApiParams<'framework.remove'>,
+      signal: AbortSignal,
+    ): Promise<null> => remove(context, find(context, ref), signal),
+    visibility: 'self-filtered',
+    repeated: null,
+  },
+  'framework.roles': { run: listRoles, visibility: 'self-filtered' },
+  'framework.set-weight': { run: setWeight, visibility: 'closed' },
+} as const;

@@ -1,6 +1,5 @@
 /** The API methods that plan, apply and remove stacks. Callers of those that write hold the lock on everything. */
 import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
-import { STACKS_LEVEL } from '../../../base/feature-level.ts';
 import type { ApiParams } from '../../../model/api.ts';
 import type { Forecast } from '../../../model/forecast.ts';
 import type { StackChanges, StackTarget } from '../../../model/stack/api.ts';
@@ -11,7 +10,6 @@ import { rejectionError } from '../../calls/commit.ts';
 import type { StackContext } from '../../calls/context.ts';
 import { forecastChange } from '../../planning/forecast/forecast.ts';
 import type { Action } from '../../state/actions.ts';
-import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { type Deployment, type DeploymentRequest, prepareDeployment } from './deployment.ts';
 import { planRemoval } from './removal.ts';
@@ -26,16 +24,11 @@ const ATTEMPTS_MAX = 10;
 /** The errors of a commit whose objects were changed or deleted after it was prepared. */
 const RACES: ReadonlySet<ErrorCode> = new Set(['CONFLICT', 'NOT_FOUND']);
 
-export function requireStacksLevel(view: StateView): void {
-  requireLevel(view, STACKS_LEVEL, 'a stack with revisions');
-}
-
 function invalid(message: string): SwarmdError {
   return new SwarmdError('INVALID_ARGUMENT', message);
 }
 
-export function parseTarget<T extends StackTarget>(view: StateView, target: T): T {
-  requireStacksLevel(view);
+export function parseTarget<T extends StackTarget>(target: T): T {
   if ((target.definition === null) === (target.revision === null))
     throw invalid('give either the parameter definition or the parameter revision');
   if (target.definition === null) return target;
@@ -59,7 +52,7 @@ export function forecastStack(context: StackContext, target: StackTarget): Forec
 
 /** The deployment of a target, if the caller could apply it. */
 function admitted(context: StackContext, target: StackTarget): Deployment {
-  const request = parseTarget(context.view, target);
+  const request = parseTarget(target);
   admitPlanning(context.view, context.caller, request);
   const deployment = prepareDeployment(context, request);
   try {
@@ -92,7 +85,7 @@ export async function applyStack(
     throw invalid('parameter atomicTimeoutMs of stack.apply must be a whole number of 1 or more');
   if (!Object.values(registryAuth).every((auth) => typeof auth === 'string'))
     throw invalid('parameter registryAuth of stack.apply must map service names to strings');
-  const request = { ...parseTarget(context.view, params), ...delegationOf(context.caller) };
+  const request = { ...parseTarget(params), ...delegationOf(context.caller) };
   return await deploy(context, request, params.digest, signal);
 }
 
@@ -141,7 +134,6 @@ export async function removeStack(
   { stack }: ApiParams<'stack.remove'>,
   signal: AbortSignal,
 ): Promise<StackChanges> {
-  requireStacksLevel(context.view);
   findStack(context.view, stack);
   const prepare = (): Prepared => {
     const { actions, changes } = planRemoval(context.view, stack);

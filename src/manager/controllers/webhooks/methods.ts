@@ -1,7 +1,6 @@
 /** The API methods of webhooks. A URL is a credential for most receivers, so no result or error repeats it. */
 import { systemClock } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
-import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
 import { stackPatternProblem } from '../../../model/access/caller.ts';
 import { PATTERNS_MAX } from '../../../model/access/identity.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
@@ -17,7 +16,6 @@ import { checkFileObjectName } from '../../../model/validation/names.ts';
 import { commit } from '../../calls/commit.ts';
 import type { ApiContext } from '../../calls/context.ts';
 import type { Outcome } from '../../state/actions.ts';
-import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { newMessageId, newSecret, testMessage } from './message.ts';
 import { post } from './post.ts';
@@ -31,7 +29,6 @@ async function createWebhook(
   signal: AbortSignal,
 ): Promise<ApiResult<'webhook.create'>> {
   const { view, random } = context;
-  requireLevel(view, ACCESS_LEVEL, 'a webhook');
   const secret = newSecret(random);
   const object: Webhook = {
     ...parseSettings(params),
@@ -56,7 +53,7 @@ async function createWebhook(
 }
 
 /** The result of a `webhook.create` that is retried with its key. A later webhook of that name keeps its secret. */
-export function createdWebhook(view: StateView, { objectId, at }: Outcome): ApiResult<'webhook.create'> {
+function createdWebhook(view: StateView, { objectId, at }: Outcome): ApiResult<'webhook.create'> {
   const webhook = view.get('webhook', objectId);
   if (webhook?.meta.createdAt !== at)
     throw new SwarmdError('NOT_FOUND', `webhook ${objectId} was created, and has been removed since`);
@@ -132,9 +129,12 @@ async function testWebhook(
   return lastAttempt;
 }
 
-export const webhookMethods = {
-  'webhook.create': createWebhook,
-  'webhook.list': ({ view }: ApiContext): WebhookView[] => Array.from(view.all('webhook'), viewOf),
-  'webhook.remove': removeWebhook,
-  'webhook.test': testWebhook,
-};
+export const webhookHandlers = {
+  'webhook.create': { run: createWebhook, visibility: 'closed', repeated: createdWebhook },
+  'webhook.list': {
+    run: ({ view }: ApiContext): WebhookView[] => Array.from(view.all('webhook'), viewOf),
+    visibility: 'closed',
+  },
+  'webhook.remove': { run: removeWebhook, visibility: 'closed', repeated: null },
+  'webhook.test': { run: testWebhook, visibility: 'closed' },
+} as const;

@@ -1,6 +1,5 @@
 /** The API method `audit.list`. Any manager serves it from its own replica. */
 import { SwarmdError } from '../../../base/errors.ts';
-import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
 import { type Caller, includesRole, isInScope } from '../../../model/access/caller.ts';
 import {
   AUDIT_PAGE_MAX,
@@ -17,7 +16,6 @@ import {
 } from '../../../model/audit/record.ts';
 import type { TableName } from '../../../model/objects.ts';
 import type { ApiContext } from '../../calls/context.ts';
-import { requireLevel } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { auditIndexOf, compare, cursorOf, parseCursor, type Position, unpack } from './records.ts';
 import { retentionOf } from './retention.ts';
@@ -33,7 +31,6 @@ export async function listAudit(
   signal: AbortSignal,
 ): Promise<AuditPage> {
   const { view } = context;
-  requireLevel(view, ACCESS_LEVEL, 'the audit log');
   const after = validated(query);
   const { waitMs = 0, newestFirst = false } = query;
   const isAtEnd = compare(auditIndexOf(view).records.at(-1) ?? START, after ?? START) <= 0;

@@ -19,9 +19,16 @@ async function queryContext({ samples, view, caller, nowMs }: SampleContext): Pr
   return { store: samples.store, isStored: samples.isStored, view, caller, nowMs: nowMs() };
 }
 
-export const sampleMethods = {
-  'samples.usage': async (context: SampleContext, params: UsageParams): Promise<UsageSamples> =>
-    sharedUsageSamples(await queryContext(context), params),
-  'samples.traffic': async (context: SampleContext, params: TrafficParams): Promise<TrafficSamples> =>
-    trafficSamples(await queryContext(context), params),
-};
+export const sampleHandlers = {
+  // They also answer for objects that are no longer in the state.
+  'samples.usage': {
+    run: async (context: SampleContext, params: UsageParams): Promise<UsageSamples> =>
+      sharedUsageSamples(await queryContext(context), params),
+    visibility: 'self-filtered',
+  },
+  'samples.traffic': {
+    run: async (context: SampleContext, params: TrafficParams): Promise<TrafficSamples> =>
+      trafficSamples(await queryContext(context), params),
+    visibility: 'self-filtered',
+  },
+} as const;

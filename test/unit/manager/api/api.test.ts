@@ -1,16 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
-import {
-  isLeaderMethod,
-  type LeaderMethod,
-  leaderMethodNames,
-  runMethod,
-} from '../../../../src/manager/api/methods.ts';
+import { isLeaderMethod, leaderMethodNames, runMethod } from '../../../../src/manager/api/methods.ts';
 import { nearest } from '../../../../src/manager/calls/lookup.ts';
 import type { NodeApiContext } from '../../../../src/manager/calls/context.ts';
 import { type Action, BATCH_BYTES_MAX } from '../../../../src/manager/state/actions.ts';
-import type { ApiParams, ApiResult } from '../../../../src/model/api.ts';
+import type { ApiParams, ApiResult, LeaderMethod } from '../../../../src/model/api.ts';
 import {
   defaultAutoscaleConfig,
   defaultScheduleConfig,

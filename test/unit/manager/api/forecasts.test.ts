@@ -1,8 +1,8 @@
 /** The API's forecasts and explanations: validated as the change itself, and nothing is proposed. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type LeaderMethod, runMethod } from '../../../../src/manager/api/methods.ts';
-import type { ApiParams, ApiResult } from '../../../../src/model/api.ts';
+import { runMethod } from '../../../../src/manager/api/methods.ts';
+import type { ApiParams, ApiResult, LeaderMethod } from '../../../../src/model/api.ts';
 import { aNode, aServiceSpec } from '../../../support/fixtures/builders.ts';
 import { apiContext, MemoryLog } from '../../../support/fixtures/manager.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import { type LeaderMethod, runMethod } from '../../../../src/manager/api/methods.ts';
+import { runMethod } from '../../../../src/manager/api/methods.ts';
 import type { Action, Batch } from '../../../../src/manager/state/actions.ts';
 import {
   decodeBatch,
@@ -17,7 +17,7 @@ import {
   OUTCOMES_MAX,
 } from '../../../../src/manager/state/idempotency-keys.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
-import type { ApiParams, ApiResult } from '../../../../src/model/api.ts';
+import type { ApiParams, ApiResult, LeaderMethod } from '../../../../src/model/api.ts';
 import type { NetworkId } from '../../../../src/model/ids.ts';
 import type { Network } from '../../../../src/model/objects.ts';
 import { aServiceSpec } from '../../../support/fixtures/builders.ts';

@@ -9,7 +9,7 @@ import { isLeaderMethod } from '../../../../src/manager/api/methods.ts';
 import { BATCH_BYTES_MAX } from '../../../../src/manager/state/actions.ts';
 import { encodeBatch } from '../../../../src/manager/state/codec.ts';
 import { automaticRollback } from '../../../../src/manager/planning/update/start.ts';
-import { permissions } from '../../../../src/model/access/permissions.ts';
+import { contracts } from '../../../../src/model/access/permissions.ts';
 import { defaultContainerSpec } from '../../../../src/model/defaults.ts';
 import { tableNames } from '../../../../src/model/objects.ts';
 import { aServiceSpec, aTaskSpec } from '../../../support/fixtures/builders.ts';
@@ -304,8 +304,8 @@ it('every method leaves a record, and none has a secret that was sent or made', 
       ])
         assert.ok(value.length >= 12 && !text.includes(value), value);
       assert.doesNotMatch(text, /PRIVATE KEY/);
-      const changes = Object.entries(permissions).filter(
-        ([name, [, effect]]) => effect === 'change' && isLeaderMethod(name),
+      const changes = Object.entries(contracts).filter(
+        ([name, { effect }]) => effect === 'change' && isLeaderMethod(name),
       );
       assert.deepEqual(
         changes.map(([name]) => name).filter((name) => !called.has(name) && !ELSEWHERE.test(name)),

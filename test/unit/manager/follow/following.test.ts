@@ -4,7 +4,7 @@ import { describe, test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { ok, refuse } from '../../../../src/base/result.ts';
-import { type LeaderMethod, runMethod } from '../../../../src/manager/api/methods.ts';
+import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { unpack } from '../../../../src/manager/records/audit/records.ts';
 import {
   decideAutoUpdate,
@@ -16,6 +16,7 @@ import type { Repositories } from '../../../../src/manager/calls/repositories.ts
 import { registration } from '../../../../src/manager/controllers/images/records.ts';
 import { inspectStack, stackHistory } from '../../../../src/manager/controllers/stacks/views.ts';
 import { automaticRollback } from '../../../../src/manager/planning/update/start.ts';
+import type { LeaderMethod } from '../../../../src/model/api.ts';
 import type { NodeId, ServiceId } from '../../../../src/model/ids.ts';
 import type { ClusterNode, Service } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';

@@ -1,10 +1,10 @@
 /** Reads with `at`, and `history.diff`, as callers of each kind get them. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { type LeaderMethod, runMethod } from '../../../../src/manager/api/methods.ts';
+import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { type Caller, LOCAL_ADMIN } from '../../../../src/model/access/caller.ts';
-import type { ApiResult } from '../../../../src/model/api.ts';
-import { pastMethods } from '../../../../src/model/history/past.ts';
+import { operationsWith } from '../../../../src/model/access/permissions.ts';
+import type { ApiResult, LeaderMethod } from '../../../../src/model/api.ts';
 import type { SecretId } from '../../../../src/model/ids.ts';
 import { type Service, STACK_LABEL } from '../../../../src/model/objects.ts';
 import { methodShapes } from '../../../../src/model/validation/api-schema.ts';
@@ -74,7 +74,7 @@ test('the methods that the CLI sends `at` to are those that take it', () => {
   const taking = Object.entries(methodShapes).flatMap(([name, { parameters }]) =>
     'at' in parameters ? name : [],
   );
-  assert.deepEqual(taking.toSorted(), pastMethods.toSorted());
+  assert.deepEqual(taking.toSorted(), operationsWith('readsPast').toSorted());
 });
 
 test('a read with `at` has the objects of then', async () => {

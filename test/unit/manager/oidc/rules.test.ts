@@ -12,10 +12,10 @@ import {
 import { isComplete, personOf } from '../../../../src/manager/access/oidc/claims.ts';
 import { anonymousCaller } from '../../../../src/model/access/caller.ts';
 import { authorityOfGroups, coversAuthority } from '../../../../src/model/access/oidc.ts';
-import { isPermitted, permissions } from '../../../../src/model/access/permissions.ts';
+import { isPermitted, contracts } from '../../../../src/model/access/permissions.ts';
 
 it('an anonymous client may only sign in', () => {
-  const open = Object.keys(permissions).filter((name) => isPermitted(anonymousCaller(''), name));
+  const open = Object.keys(contracts).filter((name) => isPermitted(anonymousCaller(''), name));
   assert.deepEqual(open, ['oidc.status', 'oidc.begin', 'oidc.finish']);
 });
 

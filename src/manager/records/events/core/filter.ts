@@ -1,13 +1,13 @@
 /** Which events a caller may see, and which ones a filter selects. */
 import { type Authority, includesRole, isInScope } from '../../../../model/access/caller.ts';
-import { permissions } from '../../../../model/access/permissions.ts';
+import { contracts } from '../../../../model/access/permissions.ts';
 import type { EventFilter } from '../../../../model/history/event-api.ts';
 import type { HistoryEvent } from '../../../../model/history/event.ts';
 import type { Subject } from './entry.ts';
 
 /** A scoped caller sees the nodes and its own stacks. Secrets are seen by those who may list them. */
 export function isVisible(caller: Authority, { kind, stack }: Pick<Subject, 'kind' | 'stack'>): boolean {
-  if (kind === 'secret' && !includesRole(caller.role, permissions['secret.list'][0])) return false;
+  if (kind === 'secret' && !includesRole(caller.role, contracts['secret.list'].role)) return false;
   return kind === 'node' || isInScope(caller, stack);
 }
 

@@ -1,0 +1,25 @@
+/** The API methods of cluster images. */
+import { shownImage } from '../access/shown.ts';
+import { lookUpForCaller } from '../controllers/follow/image-lookup.ts';
+import { inspectImage, listImages } from '../controllers/images/records.ts';
+import { untagImage } from '../controllers/images/untag.ts';
+import type { Handlers } from './handler.ts';
+
+export const imageHandlers = {
+  'image.list': {
+    run: ({ view }) => listImages(view),
+    visibility: { result: (scope, images) => images.flatMap((image) => shownImage(scope, image) ?? []) },
+  },
+  'image.inspect': {
+    run: ({ view }, { ref }) => inspectImage(view, ref),
+    visibility: {
+      result(scope, image, { ref }) {
+        const shown = shownImage(scope, image);
+        if (shown === null) throw scope.denial('image', ref);
+        return shown;
+      },
+    },
+  },
+  'image.lookup': { run: lookUpForCaller, visibility: 'public' },
+  'image.untag': { run: untagImage, visibility: 'closed' },
+} satisfies Handlers;

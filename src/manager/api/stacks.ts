@@ -1,0 +1,100 @@
+/** The API methods of stacks and their repositories. */
+import type { StackTarget } from '../../model/stack/api.ts';
+import type { CallerScope } from '../access/caller-scope.ts';
+import { shownChanges, shownForecast, shownStack } from '../access/shown.ts';
+import { inScope, listOf, nameOf } from '../access/visibility.ts';
+import { followSource, syncSourceNow, unfollowSource } from '../controllers/follow/sources.ts';
+import { applyStack, forecastStack, planStack, removeStack } from '../controllers/stacks/methods.ts';
+import {
+  inspectRevision,
+  inspectStack,
+  listStacks,
+  repeatedResult,
+  stackHistory,
+  findStack,
+} from '../controllers/stacks/views.ts';
+import type { Handlers } from './handler.ts';
+
+/** Its NOT_FOUND suggests no neighbour. */
+function existingStack<P extends { readonly stack: string }>(scope: CallerScope, params: P): P {
+  scope.requireStack(params.stack);
+  if (scope.isScoped) findStack(scope.visible, params.stack);
+  return params;
+}
+
+/** A plan compares with the objects of the same names, so it would tell of a neighbour's. */
+function ownTarget<P extends StackTarget>(scope: CallerScope, params: P): P {
+  scope.requireStack(params.stack);
+  for (const table of ['service', 'network', 'secret', 'config'] as const) {
+    const specs: unknown = params.definition?.[`${table}s`];
+    if (Array.isArray(specs)) for (const spec of specs) scope.requireNotNeighbours(table, nameOf(spec));
+  }
+  // These are compared with the payloads too.
+  const guesses: unknown = params.definition?.formerPayloads;
+  for (const guess of Array.isArray(guesses) ? guesses : [])
+    scope.requireNotNeighbours(guess?.kind === 'config' ? 'config' : 'secret', nameOf(guess));
+  return params;
+}
+
+export const stackHandlers = {
+  'stack.plan': { run: planStack, visibility: { params: ownTarget, result: shownChanges } },
+  'stack.forecast': { run: forecastStack, visibility: { params: ownTarget, result: shownForecast } },
+  'stack.apply': {
+    run: applyStack,
+    visibility: { params: ownTarget, result: shownChanges },
+    repeated: repeatedResult,
+  },
+  'stack.list': {
+    run: ({ view }) => listStacks(view),
+    visibility: { result: listOf((scope, { id }) => scope.seesStack(id), shownStack) },
+  },
+  'stack.inspect': {
+    run: ({ view }, { stack }) => inspectStack(view, stack),
+    visibility: { params: existingStack, result: shownStack },
+  },
+  'stack.history': {
+    run: ({ view }, { stack }) => stackHistory(view, stack),
+    visibility: {
+      params: existingStack,
+      result: (scope, result, { stack }) => scope.messages({ stack }, result),
+    },
+  },
+  'stack.revision': {
+    run: ({ view }, { stack, revision }) => inspectRevision(view, stack, revision),
+    visibility: { params: existingStack },
+  },
+  'stack.remove': {
+    run: removeStack,
+    visibility: { params: existingStack, result: shownChanges },
+    repeated: repeatedResult,
+  },
+  'source.follow': {
+    run: followSource,
+    visibility: {
+      params(scope, params) {
+        scope.requireStack(params.stack);
+        // The manager sends this secret to the repository's host before anything is proposed.
+        const secret = scope.view.byName('secret', String(params.spec.credentials));
+        if (secret !== undefined && !scope.sees('secret', secret))
+          throw scope.denial('secret', secret.spec.name);
+        return params;
+      },
+      result: (scope, result) => ({
+        ...result,
+        changes: shownChanges(scope, result.changes),
+        ...(result.forecast && { forecast: shownForecast(scope, result.forecast) }),
+      }),
+    },
+  },
+  'source.sync': {
+    run: syncSourceNow,
+    visibility: {
+      params: inScope,
+      result: (scope, result) => ({
+        ...result,
+        changes: result.changes && shownChanges(scope, result.changes),
+      }),
+    },
+  },
+  'source.remove': { run: unfollowSource, visibility: { params: inScope }, repeated: null },
+} satisfies Handlers;

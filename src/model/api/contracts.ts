@@ -1,0 +1,24 @@
+/** The contracts of all API methods, by name. */
+import { accessContracts } from './access.ts';
+import { clusterContracts } from './cluster.ts';
+import { frameworkContracts } from './frameworks.ts';
+import { recordContracts } from './records.ts';
+import { resourceContracts } from './resources.ts';
+import { serviceContracts } from './services.ts';
+import { stackContracts } from './stacks.ts';
+
+export const methodContracts: typeof clusterContracts &
+  typeof accessContracts &
+  typeof serviceContracts &
+  typeof stackContracts &
+  typeof resourceContracts &
+  typeof recordContracts &
+  typeof frameworkContracts = {
+  ...clusterContracts,
+  ...accessContracts,
+  ...serviceContracts,
+  ...stackContracts,
+  ...resourceContracts,
+  ...recordContracts,
+  ...frameworkContracts,
+};

@@ -1,0 +1,119 @@
+/** The methods of what services use: networks, secrets, configs, volumes and images. */
+import type { Keyed } from './views.ts';
+import type { AtTime } from '../history/at-time.ts';
+import type { ImageView } from '../images/objects.ts';
+import type { Network, Secret, Config } from '../objects.ts';
+import type { ReferenceKind, References, VolumeView } from '../resource-api.ts';
+import type { NetworkSpec, SecretSpec, Labels, ConfigSpec, Placement } from '../spec.ts';
+import { about, onDaemon, onLeader, onManager } from './contract.ts';
+
+export const resourceContracts = {
+  ...about('network', {
+    'network.create': onLeader<{ spec: NetworkSpec } & Keyed, Network>('deployer', 'change', {
+      locks: 'all',
+      retriedBy: 'client',
+    }),
+    'network.list': onManager<{ stack: string | null } & AtTime, Network[]>('viewer', 'read', {
+      readsPast: true,
+    }),
+    'network.inspect': onManager<{ ref: string } & AtTime, Network>('viewer', 'read', { readsPast: true }),
+    'network.remove': onLeader<{ ref: string } & Keyed, null>('deployer', 'change', {
+      locks: 'all',
+      retriedBy: 'client',
+      inDashboard: true,
+    }),
+    /** Attaches a standalone container (by id) on `node` (a ref) to an attachable network. */
+    'network.connect': onLeader<
+      {
+        ref: string;
+        node: string;
+        container: string;
+        address: string | null;
+        names?: readonly string[];
+        nameservers?: readonly string[];
+      },
+      null
+    >('admin', 'change', { locks: 'containers' }),
+    'network.disconnect': onLeader<{ ref: string; node: string; container: string }, null>(
+      'admin',
+      'change',
+      { locks: 'containers' },
+    ),
+  }),
+
+  ...about('secret', {
+    'secret.create': onLeader<{ spec: SecretSpec } & Keyed, Secret>('deployer', 'change', {
+      locks: 'all',
+      retriedBy: 'client',
+      inDashboard: true,
+    }),
+    'secret.list': onManager<{ stack: string | null }, Secret[]>('deployer', 'read'),
+    'secret.inspect': onManager<{ ref: string }, Secret>('deployer', 'read'),
+    /** Updates the labels. The payload is immutable: `data` (base64), if given, must equal it. */
+    'secret.update': onLeader<
+      { ref: string; version: number; labels: Labels; data: string | null } & Keyed,
+      Secret
+    >('deployer', 'change', { locks: 'all', retriedBy: 'client' }),
+    'secret.remove': onLeader<{ ref: string } & Keyed, null>('deployer', 'change', {
+      locks: 'all',
+      retriedBy: 'client',
+      inDashboard: true,
+    }),
+  }),
+
+  ...about('config', {
+    'config.create': onLeader<{ spec: ConfigSpec } & Keyed, Config>('deployer', 'change', {
+      locks: 'all',
+      retriedBy: 'client',
+      inDashboard: true,
+    }),
+    /** `data: false` omits the payloads, which can total hundreds of megabytes. */
+    'config.list': onManager<{ stack: string | null; data?: boolean }, Config[]>('viewer', 'read'),
+    'config.inspect': onManager<{ ref: string }, Config>('viewer', 'read'),
+    /** Updates the labels. The payload is immutable: `data` (base64), if given, must equal it. */
+    'config.update': onLeader<
+      { ref: string; version: number; labels: Labels; data: string | null } & Keyed,
+      Config
+    >('deployer', 'change', { locks: 'all', retriedBy: 'client' }),
+    'config.remove': onLeader<{ ref: string } & Keyed, null>('deployer', 'change', {
+      locks: 'all',
+      retriedBy: 'client',
+      inDashboard: true,
+    }),
+  }),
+
+  ...about('reference', {
+    /** Unused objects are omitted. */
+    'reference.list': onManager<{ kind: ReferenceKind } & AtTime, References[]>('viewer', 'read', {
+      readsPast: true,
+    }),
+  }),
+
+  ...about('volume', {
+    /** Those that services mount come first. `total` counts those beyond the limit too. */
+    'volume.list': onManager<{ name: string | null }, { volumes: VolumeView[]; total: number }>(
+      'viewer',
+      'read',
+    ),
+    'volume.abandon': onLeader<{ name: string; node: string | null; once?: string }, null>(
+      'operator',
+      'change',
+      { locks: 'none', retriedBy: 'manager' },
+    ),
+  }),
+
+  ...about('image', {
+    /** Makes an image of this manager's engine a cluster image, and gives it its name there. */
+    'image.push': onDaemon<{ image: string }, ImageView>('admin', 'change', { audit: 'before' }),
+    'image.list': onManager<Record<never, never>, ImageView[]>('viewer', 'read'),
+    /** `ref` is a name, a reference, or a digest or its prefix. */
+    'image.inspect': onManager<{ ref: string }, ImageView>('viewer', 'read'),
+    /** Returns the image with its digest, or unchanged if no registry applies or the lookup fails with `problem`. */
+    'image.lookup': onLeader<
+      { image: string },
+      { image: string; platforms?: Placement['platforms']; problem?: string }
+    >('deployer', 'read'),
+    /** Removes a name, and the image if it has no other and nothing needs it. Returns the image if it stays. */
+    'image.untag': onLeader<{ ref: string }, ImageView | null>('admin', 'change', { locks: 'none' }),
+  }),
+};

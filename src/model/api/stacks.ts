@@ -1,0 +1,90 @@
+/** The methods of stacks and their repositories. */
+import { STACKS_LEVEL } from '../../base/feature-level.ts';
+import type { SourceResult } from '../follow/api.ts';
+import type { SourceSpec } from '../follow/source.ts';
+import type { Forecast } from '../forecast.ts';
+import type { AtTime } from '../history/at-time.ts';
+import type { StackChanges, StackTarget, StackView, RevisionSummary } from '../stack/api.ts';
+import type { StackRevision } from '../stack/objects.ts';
+import { about, onLeader, onManager } from './contract.ts';
+
+const REVISIONS = [STACKS_LEVEL, 'a stack with revisions'] as const;
+
+export const stackContracts = {
+  ...about('stack', {
+    /** Compares the target with the cluster, and validates it as `stack.apply` would. Changes nothing. */
+    'stack.plan': onManager<StackTarget, StackChanges>('deployer', 'read', {
+      level: REVISIONS,
+      carriesStack: true,
+    }),
+    /** Predicts where tasks would run after applying the target. Changes nothing. */
+    'stack.forecast': onManager<StackTarget, Forecast>('deployer', 'read', {
+      level: REVISIONS,
+      carriesStack: true,
+    }),
+    /** Changes all objects or none, and records a revision if anything changed. The result has the new revision. */
+    'stack.apply': onLeader<
+      StackTarget & {
+        /** The digest of a plan: the call fails with CONFLICT if the plan is no longer the same. Null skips the check. */
+        digest: string | null;
+        /** The revision on which the change is based, 0 for none: the call fails with CONFLICT if the stack is at another. */
+        baseRevision?: number;
+        /** Rolls the stack back if a service fails, or is not up after this time. */
+        atomicTimeoutMs?: number;
+        note?: string;
+        /** `X-Registry-Auth` values by service name. */
+        registryAuth?: Readonly<Record<string, string>>;
+        once?: string;
+      },
+      StackChanges
+    >('deployer', 'change', {
+      locks: 'all',
+      retriedBy: 'client',
+      level: REVISIONS,
+      isLarge: true,
+      carriesStack: true,
+      inDashboard: true,
+    }),
+    'stack.list': onManager<AtTime, StackView[]>('viewer', 'read', { readsPast: true }),
+    'stack.inspect': onManager<{ stack: string } & AtTime, StackView>('viewer', 'read', { readsPast: true }),
+    /** Oldest first. */
+    'stack.history': onManager<{ stack: string }, RevisionSummary[]>('viewer', 'read'),
+    'stack.revision': onManager<{ stack: string; revision: number }, StackRevision>('deployer', 'read'),
+    /** Removes the stack's objects and revisions. Volumes stay, as does whatever another stack uses. */
+    'stack.remove': onLeader<{ stack: string; once?: string }, StackChanges>('deployer', 'change', {
+      locks: 'all',
+      retriedBy: 'client',
+      level: REVISIONS,
+      isLarge: true,
+      inDashboard: true,
+    }),
+  }),
+
+  ...about('source', {
+    /** Deploys the latest commit, and from then on each new one. If that commit fails, nothing changes. */
+    'source.follow': onLeader<
+      {
+        stack: string;
+        spec: SourceSpec;
+        /** `X-Registry-Auth` values by registry. They are added to those of an earlier call. */
+        registryAuth?: Readonly<Record<string, string>>;
+        /** Only plans. */
+        dryRun: boolean;
+      },
+      /** `images` are the main containers', as the files name them. */
+      SourceResult & { readonly changes: StackChanges; readonly images: readonly string[] }
+    >('deployer', 'change', { locks: 'none', level: REVISIONS, isLarge: true }),
+    /** Polls now, and fails if the latest commit does. `force` deploys it even if it was applied, or history was rewritten. */
+    'source.sync': onLeader<{ stack: string; force: boolean }, SourceResult>('deployer', 'change', {
+      locks: 'none',
+      isLarge: true,
+      inDashboard: true,
+    }),
+    /** Leaves the stack as it is. */
+    'source.remove': onLeader<{ stack: string; once?: string }, null>('deployer', 'change', {
+      locks: 'all',
+      retriedBy: 'client',
+      isLarge: true,
+    }),
+  }),
+};
