@@ -12,7 +12,6 @@ import {
 } from '../../src/model/defaults.ts';
 import { newId, type ServiceId } from '../../src/model/ids.ts';
 import type { Service } from '../../src/model/objects.ts';
-import { SHRINK_AFTER_MS_MIN } from '../../src/model/validation/service-schema.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
 import type { StateView } from '../../src/manager/state/view.ts';
@@ -25,6 +24,7 @@ import {
 } from '../support/linearizability.ts';
 import { type Client, createAgain, createOnce } from './keyed-changes.ts';
 import type { ManagerHost, World } from './world/manager-host.ts';
+import { SHRINK_AFTER_MS_MIN } from '../../src/model/settings/limits.ts';
 
 type RegisterOperation = {
   -readonly [K in keyof Operation<RegisterInput, RegisterOutput>]: Operation<

@@ -6,7 +6,7 @@ import type { Artifact } from '../../model/spec.ts';
 import { UsageError } from '../command.ts';
 import { commaPairs, type FlagReader } from './values.ts';
 
-export function parseArtifact(flag: string, text: string): Artifact {
+function parseArtifact(flag: string, text: string): Artifact {
   if (!/^(?:source|target|sha256|unpack|executable)=/.test(text)) return { source: text };
   const pairs = commaPairs(flag, text);
   for (const key of pairs.keys()) {
@@ -25,18 +25,13 @@ export function parseArtifact(flag: string, text: string): Artifact {
   };
 }
 
-/** Applies `--artifacts-dir`; an empty value removes it. */
-export function artifactsDirectoryOf(flags: FlagReader, before?: string): string | undefined {
-  return (flags.text('artifacts-dir') ?? before) || undefined;
-}
-
-/** Applies `--artifact-add` and `--artifact-rm`; undefined if no artifact remains. */
+/** Applies `--artifact`, or `--artifact-add` and `--artifact-rm`; undefined if no artifact remains. */
 export function changedArtifacts(
   flags: FlagReader,
   before: readonly Artifact[] | undefined,
 ): readonly Artifact[] | undefined {
   const removed = new Set(flags.list('artifact-rm'));
-  const added = flags.list('artifact-add').map((text) => parseArtifact('artifact-add', text));
+  const added = flags.added('artifact', parseArtifact);
   const kept = (before ?? []).filter(({ source }) => !removed.has(source));
   const all = [...kept, ...added];
   return all.length === 0 ? undefined : all;

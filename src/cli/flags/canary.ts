@@ -1,23 +1,10 @@
 /** Parses `--update-canary`, `--canary-weight` and `--canary-analysis`. */
 import { type CanaryAnalysis, type CanaryConfig, defaultCanaryAnalysis } from '../../model/canary/config.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
-import { type SwarmdCommand, UsageError } from '../command.ts';
+import { UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
 
 const ANALYSIS = 'canary-analysis';
-
-export function addCanaryFlags(command: SwarmdCommand): void {
-  command
-    .value(
-      '--update-canary <count>',
-      'new tasks that an update starts beside the old ones before it waits for promotion: a number, all, or off',
-    )
-    .value('--canary-weight <percent>', 'share of the routed requests that canaries get: 0 to 100, or off')
-    .value(
-      `--${ANALYSIS} <options>`,
-      'promote or roll back by errors and latency: on, off, or period=5m,min-requests=100,error-margin=1%,latency-ratio=2',
-    );
-}
 
 /** Applies the flags to `current`. Undefined means no canaries. */
 export function canaryOf(flags: FlagReader, current: CanaryConfig | undefined): CanaryConfig | undefined {

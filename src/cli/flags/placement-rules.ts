@@ -12,14 +12,6 @@ import {
 import { UsageError } from '../command.ts';
 import { commaPairs, type FlagReader } from './values.ts';
 
-/** Repeatable flags, named as on `create`; `update` appends `-add` and `-rm`. */
-export const ruleLists: readonly (readonly [name: string, value: string, text: string])[] = [
-  ['any-of', 'expressions', "alternative: constraints joined by ' && '; one alternative must hold"],
-  ['toleration', 'taint', 'allow nodes with the taint KEY[=VALUE][:EFFECT][,exclusive]; * is any key'],
-  ['spread-limit', 'limit', 'hard spread: key=node.labels.KEY[,max-skew=1][,min-domains=N][,ignore-empty]'],
-  ['replica-limit', 'limit', 'most tasks for each value of a label: key=node.labels.KEY,max=N'],
-];
-
 function parseToleration(flag: string, text: string): Toleration {
   const [, key, value, written, exclusive] =
     /^([^=:,]+)(?:=([^:,]*))?(?::([^,]*))?(,exclusive)?$/.exec(text) ?? [];

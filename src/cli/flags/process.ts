@@ -1,14 +1,7 @@
-/** Flags and warnings for services of the process runtime. */
-import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
+/** Warnings for services of the process runtime. */
+import type { ServiceSpec } from '../../model/spec.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
-import type { FlagReader } from './values.ts';
 import { printError } from '../output/format.ts';
-
-/** `task` with `--api-access` applied. Off is stored as absent, so that it does not count as a change. */
-export function withApiAccess(flags: FlagReader, task: TaskSpec): TaskSpec {
-  const { apiAccess, ...rest } = task;
-  return (flags.bool('api-access') ?? apiAccess) === true ? { ...rest, apiAccess: true } : rest;
-}
 
 /** Warns about each of these services whose processes would run as root. */
 export async function warnOfRootProcesses(

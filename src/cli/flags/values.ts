@@ -1,5 +1,5 @@
 /** Parsers for the values of service flags. They throw a UsageError that names the flag. */
-import type { EndpointSpec, Mount, PortConfig } from '../../model/spec.ts';
+import type { Mount, PortConfig } from '../../model/spec.ts';
 import type { Result } from '../../base/result.ts';
 import { isPort, parseHostIp, parsePortShort, parseProtocol } from '../../stacks/compose/service/ports.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../../model/quantities.ts';
@@ -24,6 +24,16 @@ export class FlagReader {
   list(flag: string): readonly string[] {
     const value = this.#values[camelCase(flag)];
     return Array.isArray(value) ? (value as string[]) : [];
+  }
+
+  /** The items of a list flag, which is `--NAME` on `create` and `--NAME-add` on `update`. */
+  added<T>(name: string, parse: (flag: string, text: string) => T): T[] {
+    return [name, `${name}-add`].flatMap((flag) => this.list(flag).map((text) => parse(flag, text)));
+  }
+
+  /** Whether a list flag adds or removes anything. */
+  changes(name: string): boolean {
+    return [name, `${name}-add`, `${name}-rm`].some((flag) => this.list(flag).length > 0);
   }
 
   bool(flag: string): boolean | undefined {
@@ -308,10 +318,4 @@ export function parseGenericResource(flag: string, text: string): [string, numbe
   const match = /^([^=]+)=([0-9]+)$/.exec(text);
   if (match === null) throw new UsageError(`--${flag}: "${text}" is not KIND=COUNT, such as gpu=1`);
   return [match[1] ?? '', Number(match[2])];
-}
-
-/** Reads `--session-affinity`; empty if it is not set. */
-export function sessionAffinityOf(flags: FlagReader): Pick<EndpointSpec, 'sessionAffinity'> {
-  const sessionAffinity = flags.oneOf('session-affinity', ['none', 'client-ip']);
-  return sessionAffinity === undefined ? {} : { sessionAffinity };
 }

@@ -15,14 +15,21 @@ import type {
   Privileges,
   ResourceAmount,
   ResourceRequirements,
+  RestartPolicy,
   RuntimeKind,
+  UpdateConfig,
   SecretSpec,
   ServiceSpec,
   TaskSpec,
 } from '../../model/spec.ts';
 import { filePaths, lentMountNeeds, mountNeeds, podBorrowers } from './mounts.ts';
-import { classify, each, need, type Need, type Rules } from './needs.ts';
+import { classify, each, need, type Need, type Rules, settingRules } from './needs.ts';
 import { literalPath } from './patterns.ts';
+import { containerSettings } from '../../model/settings/container.ts';
+import { limitSettings, placementSettings } from '../../model/settings/placement.ts';
+import { endpointSettings, serviceSettings } from '../../model/settings/service.ts';
+import { restartSettings, taskSettings } from '../../model/settings/task.ts';
+import { updateSettings } from '../../model/settings/update.ts';
 
 /** Every container has these, so adding one back after `cap_drop: [ALL]` gains nothing. */
 const DEFAULT_CAPABILITIES = new Set(
@@ -60,41 +67,17 @@ const privilegeRules: Rules<Privileges, null> = {
   credentialSpec: () => [need('security-opt', 'credential-spec')],
 };
 
-const containerRules: Rules<ContainerSpec, Annotations> = {
-  image: 'safe',
-  command: 'safe',
-  args: 'safe',
-  clearArgs: 'safe',
-  pullPolicy: 'safe',
-  env: 'safe',
+const containerRules: Rules<ContainerSpec, Annotations> = settingRules(containerSettings, {
   labels: (labels) =>
     Object.keys(labels).flatMap((key) => when(RESERVED_LABEL.test(key), need('label', key))),
-  hostname: 'reference',
-  // Only the task's own /etc/hosts has it.
-  domainname: 'safe',
-  user: 'safe',
-  groups: 'safe',
-  dir: 'safe',
-  tty: 'safe',
-  openStdin: 'safe',
-  readOnly: 'safe',
-  init: 'safe',
-  stopSignal: 'safe',
-  stopGraceMs: 'safe',
-  healthCheck: 'safe',
-  hosts: 'safe',
-  dns: 'safe',
   mounts: (mounts, container, service) => {
     const context = { service, files: filePaths(container) };
     return each(mounts, (mount) => mountNeeds(mount, context));
   },
-  secrets: 'reference',
-  configs: 'reference',
   capabilityAdd: (names) =>
     names
       .map(capabilityName)
       .flatMap((name) => when(!DEFAULT_CAPABILITIES.has(name), need('capability', name))),
-  capabilityDrop: 'safe',
   sysctls: (sysctls) =>
     Object.keys(sysctls).flatMap((name) => when(!NAMESPACED_SYSCTL.test(name), need('sysctl', name))),
   ulimits: (limits) =>
@@ -103,9 +86,7 @@ const containerRules: Rules<ContainerSpec, Annotations> = {
     ),
   privileged: (isPrivileged) => when(isPrivileged, need('privileged')),
   privileges: (privileges) => classify(privilegeRules, privileges, null),
-  isolation: 'safe',
   oomScoreAdj: (score) => when(score < 0, need('priority')),
-  shmSizeBytes: 'safe',
   devices: (devices) => each(devices, ({ source }) => [need('device', literalPath(source))]),
   // The driver `cdi` hands out any device that the node describes.
   deviceRequests: (requests) =>
@@ -114,24 +95,12 @@ const containerRules: Rules<ContainerSpec, Annotations> = {
     ]),
   ipc: (mode) => when(!['none', 'private', 'shareable'].includes(mode), need('host-namespace', 'ipc')),
   pid: () => [need('host-namespace', 'pid')],
-  // They reach only the task's own address, or run inside it.
-  probes: 'safe',
   artifacts: (artifacts) => when(artifacts.length > 0, need('process')),
-  artifactsDirectory: 'safe',
-  expandVariables: 'safe',
-  hooks: 'safe',
-};
+});
 
-/** Quotas bound these. */
-const amountRules: Rules<ResourceAmount, null> = {
-  nanoCpus: 'safe',
-  memoryBytes: 'safe',
-  pids: 'safe',
-  swapBytes: 'safe',
-  swappiness: 'safe',
-  // The task gets only their names, in a variable.
-  generic: 'safe',
-};
+const amountRules: Rules<ResourceAmount, null> = settingRules(limitSettings, {});
+const restartRules: Rules<RestartPolicy, null> = settingRules(restartSettings, {});
+const updateRules: Rules<UpdateConfig, null> = settingRules(updateSettings, {});
 
 const amountNeeds = (amount: ResourceAmount): Need[] => classify(amountRules, amount, null);
 const resourceRules: Rules<ResourceRequirements, null> = { limits: amountNeeds, reservations: amountNeeds };
@@ -144,21 +113,10 @@ const podRules: Rules<PodContainer, Annotations> = {
   mayExit: 'safe',
 };
 
-const placementRules: Rules<Placement, null> = {
-  constraints: 'safe',
-  preferences: 'safe',
-  maxReplicasPerNode: 'safe',
-  platforms: 'safe',
-  affinities: 'reference',
-  strategy: 'safe',
-  preferredConstraints: 'safe',
-  volumeAffinity: 'safe',
-  anyOf: 'safe',
+const placementRules: Rules<Placement, null> = settingRules(placementSettings, {
   tolerations: (list) =>
     each(list, ({ key = '*', effect }) => when(effect !== 'prefer-no-schedule', need('toleration', key))),
-  spreadLimits: 'safe',
-  replicaLimits: 'safe',
-};
+});
 
 const attachmentRules: Rules<NetworkAttachmentConfig, null> = {
   target: 'reference',
@@ -173,7 +131,7 @@ const attachmentRules: Rules<NetworkAttachmentConfig, null> = {
 
 const runtimeNeeds: Readonly<Record<RuntimeKind, Need[]>> = { docker: [], process: [need('process')] };
 
-const taskRules: Rules<TaskSpec, Annotations> = {
+const taskRules: Rules<TaskSpec, Annotations> = settingRules(taskSettings, {
   runtime: (runtime) => runtimeNeeds[runtime],
   // Even `runc`: a node's default may be a sandbox.
   engineRuntime: (name) => [need('runtime', name)],
@@ -181,7 +139,7 @@ const taskRules: Rules<TaskSpec, Annotations> = {
   initContainers: (members, _task, service) => each(members, (one) => classify(podRules, one, service)),
   sidecars: (members, _task, service) => each(members, (one) => classify(podRules, one, service)),
   resources: (resources) => classify(resourceRules, resources, null),
-  restart: 'safe',
+  restart: (config) => classify(restartRules, config, null),
   placement: (placement) => classify(placementRules, placement, null),
   networks: (attachments) => each(attachments, (one) => classify(attachmentRules, one, null)),
   logDriver: ({ name, options }) =>
@@ -189,12 +147,8 @@ const taskRules: Rules<TaskSpec, Annotations> = {
       !LOCAL_LOG_DRIVERS.has(name) || !Object.keys(options).every((key) => LOCAL_LOG_OPTION.test(key)),
       need('log-driver', name === '' ? '*' : name),
     ),
-  forceUpdate: 'safe',
-  whenCutOff: 'safe',
   apiAccess: (hasAccess) => when(hasAccess, need('engine-socket')),
-  shares: 'reference',
-  discoveryVariables: 'safe',
-};
+});
 
 /** Whether a port is one of the nodes' own. */
 type IsReserved = (port: number) => boolean;
@@ -211,39 +165,18 @@ const portRules: Rules<PortConfig, IsReserved> = {
   dynamic: 'safe',
 };
 
-const endpointRules: Rules<EndpointSpec, IsReserved> = {
-  mode: 'safe',
+const endpointRules: Rules<EndpointSpec, IsReserved> = settingRules(endpointSettings, {
   ports: (ports, _endpoint, isReserved) => each(ports, (port) => classify(portRules, port, isReserved)),
-  sessionAffinity: 'safe',
-  exposed: 'safe',
-};
+});
 
-const serviceRules: Rules<ServiceSpec, IsReserved> = {
-  name: 'reference',
-  labels: 'reference',
-  // Docker's clients get only its zero values.
-  dockerEcho: 'safe',
+const serviceRules: Rules<ServiceSpec, IsReserved> = settingRules(serviceSettings, {
   task: (task, service) => classify(taskRules, task, service),
-  mode: 'safe',
-  update: 'safe',
-  rollback: 'safe',
-  canary: 'safe',
+  update: (config) => classify(updateRules, config, null),
+  rollback: (config) => classify(updateRules, config, null),
   endpoint: (endpoint, _service, isReserved) => classify(endpointRules, endpoint, isReserved),
-  rebalance: 'safe',
-  // Removing a grant turns it off.
-  autoUpdate: 'safe',
-  schedule: 'safe',
-  autoscale: 'safe',
-  dependsOn: 'reference',
-  routes: 'reference',
-  selector: 'safe',
-  identity: 'safe',
-  disruptionBudget: 'safe',
   // Even without preemption it goes before the tasks of other stacks, and does not yield to them.
   priority: (priority) => when(priority > 0, need('service-priority', String(priority))),
-  preemption: 'safe',
-  networkPolicy: 'safe',
-};
+});
 
 const driverNeeds: Readonly<Record<NetworkDriver, Need[]>> = {
   overlay: [],

@@ -1,5 +1,6 @@
 /** Settings that need a grant, and the tables that classify every field of a spec. */
 import type { Grant, GrantKind } from '../../model/access/grant.ts';
+import type { FieldsWith, Section, Table } from '../../model/settings/setting.ts';
 
 /** A setting that a non-admin may not use by default. */
 export interface Need {
@@ -26,6 +27,22 @@ export type Rules<T, Context> = {
     | 'reference'
     | ((value: NonNullable<T[K]>, whole: T, context: Context) => readonly Need[]);
 };
+
+/** The rules of a table of settings. Each section, and each setting of the class `grant`, must have a function. */
+export function settingRules<T, Context, Declared extends Table>(
+  table: Declared,
+  functions: NoInfer<{
+    readonly [K in keyof T & FieldsWith<Declared, Section | { access: 'grant' }>]: Exclude<
+      Rules<T, Context>[K],
+      string
+    >;
+  }>,
+): Rules<T, Context> {
+  const classes = Object.entries(table).flatMap(([field, setting]) =>
+    'fields' in setting || setting.access === 'grant' ? [] : [[field, setting.access] as const],
+  );
+  return { ...Object.fromEntries(classes), ...functions } as Rules<T, Context>;
+}
 
 /** The needs, with their settings below `path`. */
 export function below(path: string, needs: readonly Need[]): Need[] {

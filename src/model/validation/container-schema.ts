@@ -18,6 +18,8 @@ import type {
   Probes,
 } from '../spec.ts';
 import { integer, list, nonEmptyText, number, object, record, text, variants } from './schema.ts';
+import { containerSettings } from '../settings/container.ts';
+import { settingsSchema } from './settings-schema.ts';
 
 const PORT_MAX = 65_535;
 const ID_MAX = 2 ** 32 - 2;
@@ -164,51 +166,25 @@ const artifact = object<Artifact>({
   executable: z.boolean().optional(),
 });
 
-export const containerSchema = object<ContainerSpec>({
-  image: text.default(defaultContainerSpec.image),
-  command: texts.optional(),
-  args: texts.optional(),
-  clearArgs: z.boolean().optional(),
-  pullPolicy: text.optional(),
-  env: texts.default(defaultContainerSpec.env),
-  labels: labels.default(defaultContainerSpec.labels),
-  hostname: text.optional(),
-  domainname: nonEmptyText.optional(),
-  user: text.optional(),
-  groups: texts.optional(),
-  dir: text.optional(),
-  tty: z.boolean().optional(),
-  openStdin: z.boolean().optional(),
-  readOnly: z.boolean().optional(),
-  init: z.boolean().optional(),
-  stopSignal: text.optional(),
-  stopGraceMs: durationMs.default(defaultContainerSpec.stopGraceMs),
-  healthCheck: healthCheck.optional(),
-  hosts: texts.optional(),
-  dns: dns.optional(),
-  mounts: list(mount).default(defaultContainerSpec.mounts),
-  secrets: list(fileReference<SecretId>()).default(defaultContainerSpec.secrets),
-  configs: list(fileReference<ConfigId>()).default(defaultContainerSpec.configs),
-  capabilityAdd: texts.optional(),
-  capabilityDrop: texts.optional(),
-  sysctls: labels.optional(),
-  ulimits: list(ulimit).optional(),
-  privileged: z.boolean().optional(),
-  privileges: privileges.optional(),
-  isolation: z.enum(['default', 'process', 'hyperv']).optional(),
-  oomScoreAdj: integer(-1000, 1000).optional(),
-  shmSizeBytes: integer(0).optional(),
-  devices: list(device).optional(),
-  deviceRequests: list(deviceRequest).optional(),
-  ipc: z.enum(['none', 'private', 'shareable', 'host']).optional(),
-  pid: z.enum(['host']).optional(),
-  probes: object<Probes>({
-    startup: probe.optional(),
-    readiness: probe.optional(),
-    liveness: probe.optional(),
-  }).optional(),
-  artifacts: list(artifact).optional(),
-  artifactsDirectory: nonEmptyText.optional(),
-  expandVariables: z.boolean().optional(),
-  hooks: object<Hooks>({ postStart: hookAction.optional(), preStop: hookAction.optional() }).optional(),
-});
+export const containerSchema = settingsSchema<ContainerSpec, typeof containerSettings>(
+  containerSettings,
+  defaultContainerSpec,
+  {
+    healthCheck: healthCheck.optional(),
+    dns: dns.optional(),
+    mounts: list(mount).default(defaultContainerSpec.mounts),
+    secrets: list(fileReference<SecretId>()).default(defaultContainerSpec.secrets),
+    configs: list(fileReference<ConfigId>()).default(defaultContainerSpec.configs),
+    ulimits: list(ulimit).optional(),
+    privileges: privileges.optional(),
+    devices: list(device).optional(),
+    deviceRequests: list(deviceRequest).optional(),
+    probes: object<Probes>({
+      startup: probe.optional(),
+      readiness: probe.optional(),
+      liveness: probe.optional(),
+    }).optional(),
+    artifacts: list(artifact).optional(),
+    hooks: object<Hooks>({ postStart: hookAction.optional(), preStop: hookAction.optional() }).optional(),
+  },
+);

@@ -16,69 +16,29 @@ import {
   updateKeys,
   volumeOptionKeys,
 } from './service/keys.ts';
+import { allEntries } from '../../model/settings/entries.ts';
 
-/** For each mapping with extensions: its key table, its path below the service, and its extension keys. */
-const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
-  [
-    serviceKeys,
-    '',
-    [
-      'x-api-access',
-      'x-artifacts',
-      'x-artifacts-directory',
-      'x-init-containers',
-      'x-network-policy',
-      'x-probes',
-      'x-expose',
-      'x-routes',
-      'x-selector',
-      'x-sidecars',
-    ],
-  ],
-  [
-    deployKeys,
-    'deploy.',
-    [
-      'x-auto-update',
-      'x-autoscale',
-      'x-disruption-budget',
-      'x-gang',
-      'x-identity',
-      'x-indexed',
-      'x-preemption',
-      'x-priority',
-      'x-rebalance',
-      'x-schedule',
-      'x-session-affinity',
-      'x-volume-affinity',
-      'x-when-cut-off',
-      'x-max-concurrent',
-    ],
-  ],
-  [
-    placementKeys,
-    'deploy.placement.',
-    [
-      'x-affinities',
-      'x-any-of',
-      'x-preferred-constraints',
-      'x-replica-limits',
-      'x-spread-limits',
-      'x-strategy',
-      'x-tolerations',
-      'x-volume-affinity',
-    ],
-  ],
-  [restartKeys, 'deploy.restart_policy.', ['x-backoff']],
-  [rollbackKeys, 'deploy.rollback_config.', ['x-max-surge', 'x-max-unavailable']],
-  [
-    updateKeys,
-    'deploy.update_config.',
-    ['x-canary', 'x-canary-analysis', 'x-canary-weight', 'x-max-surge', 'x-max-unavailable'],
-  ],
+/** A mapping with extensions: its key table, its path below the service, and its extension keys. */
+type Place = readonly [KeyTable, string, readonly string[]];
+
+function declaredIn(table: KeyTable, path: string): Place {
+  const keys = allEntries.flatMap(({ key }) =>
+    key?.startsWith(`${path}x-`) ? [key.slice(path.length)] : [],
+  );
+  return [table, path, keys.filter((key) => !key.includes('.')).sort()];
+}
+
+/** Of several places of a key, a warning names the last. */
+const PLACES: readonly Place[] = [
+  declaredIn(serviceKeys, ''),
+  declaredIn(deployKeys, 'deploy.'),
+  [deployKeys, 'deploy.', ['x-volume-affinity']],
+  declaredIn(placementKeys, 'deploy.placement.'),
+  declaredIn(restartKeys, 'deploy.restart_policy.'),
+  declaredIn(rollbackKeys, 'deploy.rollback_config.'),
+  declaredIn(updateKeys, 'deploy.update_config.'),
   [volumeOptionKeys, 'volumes[].volume.', ['x-gid', 'x-memory', 'x-mode', 'x-scope', 'x-uid']],
   [portKeys, 'ports[].', ['x-dynamic', 'x-proxy-protocol']],
-  [serviceKeys, '', ['x-discovery-variables', 'x-expand-variables', 'x-hooks']],
   [fileReferenceKeys, 'secrets[].', ['x-variable']],
 ];
 

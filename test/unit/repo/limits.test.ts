@@ -76,12 +76,6 @@ import {
   ACCESS_LOG_OLD_FILES,
   ACCESS_LOG_TEXT_MAX,
 } from '../../../src/ingress/traffic/access-log.ts';
-import {
-  IDLE_AFTER_MS_MAX,
-  IDLE_AFTER_MS_MIN,
-  TRAFFIC_TARGET_MAX,
-  TRAFFIC_TARGET_MIN,
-} from '../../../src/model/validation/service-schema.ts';
 import { MEASURED_SERVICES_MAX } from '../../../src/manager/api/cluster-metrics.ts';
 import { FILE_BYTES_MAX } from '../../../src/daemon/follow/commit-files.ts';
 import { ANCESTOR_DEPTHS } from '../../../src/daemon/follow/git.ts';
@@ -211,6 +205,12 @@ import { TAINTS_MAX } from '../../../src/model/placement/taints.ts';
 import { PLACEMENT_LIMITS_MAX } from '../../../src/model/placement/spread.ts';
 import { GANG_SIZE_MAX } from '../../../src/model/workload/jobs.ts';
 import { RESTART_PERIODS_MAX, HEARTBEAT_PERIODS_MAX } from '../../../src/model/session/lease.ts';
+import {
+  IDLE_AFTER_MS_MAX,
+  IDLE_AFTER_MS_MIN,
+  TRAFFIC_TARGET_MAX,
+  TRAFFIC_TARGET_MIN,
+} from '../../../src/model/settings/limits.ts';
 
 const count = (value: number): string => value.toLocaleString('en-US');
 const size = (bytes: number): string =>

@@ -1,4 +1,4 @@
-/** The flags for variables from secrets and configs, `$(NAME)`, discovery variables and hooks. */
+/** The flags for variables from secrets and configs, and for hooks. */
 import { compact } from '../../../stacks/compose/yaml/reader.ts';
 import type { ConfigId, SecretId } from '../../../model/ids.ts';
 import type { FileReference, TaskSpec } from '../../../model/spec.ts';
@@ -7,10 +7,9 @@ import { UsageError } from '../../command.ts';
 import { hooksOf } from './probe.ts';
 import type { FlagReader } from '../values.ts';
 
-/** `task` with these flags of `create` or `update` applied. Off is stored as absent, so that it does not count as a change. */
+/** `task` with these flags of `create` or `update` applied. */
 export function withVariableFlags(flags: FlagReader, ids: IdsByName, task: TaskSpec): TaskSpec {
-  const { discoveryVariables, ...rest } = task;
-  const { expandVariables, hooks, ...container } = task.container;
+  const { hooks, ...container } = task.container;
   const secrets = addedVariables(flags, 'secret', ids.secrets);
   const configs = addedVariables(flags, 'config', ids.configs);
   const added = new Set([...secrets, ...configs].map(({ file }) => file.name));
@@ -24,16 +23,10 @@ export function withVariableFlags(flags: FlagReader, ids: IdsByName, task: TaskS
     return uses.filter(({ variable, file }) => variable !== true || !removed.has(file.name));
   };
   return {
-    ...rest,
-    ...compact({
-      discoveryVariables: (flags.bool('discovery-variables') ?? discoveryVariables) || undefined,
-    }),
+    ...task,
     container: {
       ...container,
-      ...compact({
-        expandVariables: (flags.bool('expand-variables') ?? expandVariables) || undefined,
-        hooks: hooksOf(flags, hooks),
-      }),
+      ...compact({ hooks: hooksOf(flags, hooks) }),
       // A plain value that is already there would win over the one that is added now.
       env: container.env.filter((entry) => plain.has(nameOf(entry)) || !added.has(nameOf(entry))),
       secrets: [...kept('secret', container.secrets), ...secrets],

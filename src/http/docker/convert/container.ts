@@ -13,6 +13,8 @@ import type {
   DockerSecretReference,
 } from '../schema.ts';
 import { compact, omitEmptyObject, omitZero, milliseconds, nanoseconds, omitEmptyList } from './values.ts';
+import { containerSettings } from '../../../model/settings/container.ts';
+import { keptSettings } from '../../../model/settings/kept.ts';
 
 export function containerToDocker(spec: ContainerSpec): DockerContainerSpec {
   const { stopGraceMs, dns } = spec;
@@ -93,17 +95,15 @@ export function containerFromDocker(
     (items) => omitEmptyList(items) !== undefined,
   );
   return compact<ContainerSpec>({
+    ...keptSettings('docker', containerSettings, stored),
     image: spec.Image ?? '',
     // Docker's API cannot tell a cleared entrypoint from none.
     command: omitEmptyList(spec.Command) ?? (stored?.command?.length === 0 ? [] : undefined),
     args: omitEmptyList(spec.Args),
     clearArgs: omitEmptyList(spec.Args) === undefined ? stored?.clearArgs : undefined,
-    pullPolicy: stored?.pullPolicy,
-    privileged: stored?.privileged,
     env: spec.Env ?? [],
     labels: spec.Labels ?? {},
     hostname: omitZero(spec.Hostname),
-    domainname: stored?.domainname,
     user: omitZero(spec.User),
     groups: omitEmptyList(spec.Groups),
     dir: omitZero(spec.Dir),
@@ -133,15 +133,6 @@ export function containerFromDocker(
     privileges: privilegesFromDocker(spec.Privileges),
     isolation: isolationFromDocker(omitZero(spec.Isolation)),
     oomScoreAdj: omitZero(spec.OomScoreAdj),
-    shmSizeBytes: stored?.shmSizeBytes,
-    devices: stored?.devices,
-    deviceRequests: stored?.deviceRequests,
-    ipc: stored?.ipc,
-    pid: stored?.pid,
-    probes: stored?.probes,
-    hooks: stored?.hooks,
-    expandVariables: stored?.expandVariables,
-    artifacts: stored?.artifacts,
   });
 }
 

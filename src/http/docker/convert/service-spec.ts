@@ -17,6 +17,9 @@ import {
 } from '../schema.ts';
 import { taskSpecFromDocker, taskSpecToDocker } from './task-spec.ts';
 import { compact, omitZero, milliseconds, nanoseconds, keepIfEquivalent, omitEmptyList } from './values.ts';
+import { updateSettings } from '../../../model/settings/update.ts';
+import { endpointSettings, serviceSettings } from '../../../model/settings/service.ts';
+import { keptSettings } from '../../../model/settings/kept.ts';
 
 type DockerMode = NonNullable<DockerServiceSpec['Mode']>;
 type DockerPort = NonNullable<DockerEndpointSpec['Ports']>[number];
@@ -56,31 +59,24 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
   const task = taskSpecFromDocker(spec.TaskTemplate ?? {}, spec.Networks, stored?.task);
   const mode = modeFromDocker(spec.Mode ?? {}, stored);
   return compact<ServiceSpec>({
+    ...keptSettings('docker', serviceSettings, stored),
     name: spec.Name ?? '',
     labels: spec.Labels ?? {},
     task,
     mode,
-    update: withLimits(updateFromDocker(spec.UpdateConfig), stored?.update),
-    rollback: withLimits(updateFromDocker(spec.RollbackConfig), stored?.rollback),
+    update: {
+      ...updateFromDocker(spec.UpdateConfig),
+      ...keptSettings('docker', updateSettings, stored?.update),
+    },
+    rollback: {
+      ...updateFromDocker(spec.RollbackConfig),
+      ...keptSettings('docker', updateSettings, stored?.rollback),
+    },
     endpoint: keepIfEquivalent(
       stored?.endpoint,
       endpointFromDocker(spec.EndpointSpec, stored?.endpoint),
       endpointToDocker,
     ),
-    canary: stored?.canary,
-    rebalance: stored?.rebalance,
-    identity: stored?.identity,
-    disruptionBudget: stored?.disruptionBudget,
-    priority: stored?.priority,
-    preemption: stored?.preemption,
-    autoUpdate: stored?.autoUpdate,
-    dependsOn: stored?.dependsOn,
-    routes: stored?.routes,
-    networkPolicy: stored?.networkPolicy,
-    selector: stored?.selector,
-    schedule: stored?.schedule,
-    autoscale: stored?.autoscale,
-    dockerEcho: undefined,
   });
 }
 
@@ -147,14 +143,6 @@ function updateToDocker(config: UpdateConfig, insertDefaults: boolean): DockerUp
   });
 }
 
-function withLimits(config: UpdateConfig, stored: UpdateConfig | undefined): UpdateConfig {
-  return compact<UpdateConfig>({
-    ...config,
-    maxSurge: stored?.maxSurge,
-    maxUnavailable: stored?.maxUnavailable,
-  });
-}
-
 const failureActions = ['pause', 'continue', 'rollback'] as const;
 const orders = ['stop-first', 'start-first'] as const;
 
@@ -200,10 +188,9 @@ function endpointFromDocker(
   stored: EndpointSpec | undefined,
 ): EndpointSpec {
   return compact<EndpointSpec>({
+    ...keptSettings('docker', endpointSettings, stored),
     mode: Mode === 'dnsrr' ? 'dnsrr' : 'vip',
     ports: Ports.map((port) => portFromDocker(port, stored)),
-    sessionAffinity: stored?.sessionAffinity,
-    exposed: stored?.exposed,
   });
 }
 

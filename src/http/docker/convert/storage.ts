@@ -16,7 +16,6 @@ export function withStoredStorage(spec: ContainerSpec, stored: ContainerSpec | u
   return {
     ...spec,
     mounts: spec.mounts.map((mount) => restoredMount(mount, stored.mounts)),
-    ...(stored.artifactsDirectory === undefined ? {} : { artifactsDirectory: stored.artifactsDirectory }),
   };
 }
 

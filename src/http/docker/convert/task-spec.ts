@@ -28,6 +28,9 @@ import {
   keepIfEquivalent,
   omitEmptyList,
 } from './values.ts';
+import { taskSettings, restartSettings } from '../../../model/settings/task.ts';
+import { placementSettings } from '../../../model/settings/placement.ts';
+import { keptSettings } from '../../../model/settings/kept.ts';
 
 type DockerLimits = NonNullable<DockerResources['Limits']>;
 type DockerReservations = NonNullable<DockerResources['Reservations']>;
@@ -70,17 +73,15 @@ export function taskSpecFromDocker(
   const resources = resourcesFromDocker(spec.Resources, stored?.resources);
   const placement = placementFromDocker(spec.Placement, stored?.placement);
   return compact<TaskSpec>({
+    ...keptSettings('docker', taskSettings, stored),
     runtime: stored?.runtime === 'process' && container.image === '' ? 'process' : 'docker',
-    engineRuntime: stored?.engineRuntime,
     container: keepIfEquivalent(stored?.container, container, containerToDocker),
-    initContainers: stored?.initContainers,
-    sidecars: stored?.sidecars,
     resources: keepIfEquivalent(stored?.resources, resources, resourcesToDocker),
     restart: keepIfEquivalent(
       stored?.restart,
       {
         ...restartFromDocker(spec.RestartPolicy),
-        ...(stored?.restart.backoff && { backoff: stored.restart.backoff }),
+        ...keptSettings('docker', restartSettings, stored?.restart),
       },
       restartToDocker,
     ),
@@ -93,9 +94,6 @@ export function taskSpecFromDocker(
         ? undefined
         : { name: log?.Name ?? '', options: log?.Options ?? {} },
     forceUpdate: spec.ForceUpdate ?? 0,
-    whenCutOff: stored?.whenCutOff,
-    shares: stored?.shares,
-    discoveryVariables: stored?.discoveryVariables,
     apiAccess: container.image === '' ? stored?.apiAccess : undefined,
   });
 }
@@ -229,6 +227,7 @@ function placementToDocker(placement: Placement): DockerPlacement {
 
 function placementFromDocker(placement: DockerPlacement = {}, stored: Placement | undefined): Placement {
   return compact<Placement>({
+    ...keptSettings('docker', placementSettings, stored),
     constraints: placement.Constraints ?? [],
     // Docker ignores preferences other than spread.
     preferences: (placement.Preferences ?? []).flatMap(({ Spread }) =>
@@ -239,14 +238,6 @@ function placementFromDocker(placement: DockerPlacement = {}, stored: Placement 
       os: OS,
       architecture: Architecture,
     })),
-    affinities: stored?.affinities,
-    volumeAffinity: stored?.volumeAffinity,
-    strategy: stored?.strategy,
-    preferredConstraints: stored?.preferredConstraints,
-    anyOf: stored?.anyOf,
-    tolerations: stored?.tolerations,
-    spreadLimits: stored?.spreadLimits,
-    replicaLimits: stored?.replicaLimits,
   });
 }
 

@@ -1,11 +1,10 @@
 /** The schemas of the settings in `model/workload/`. */
 import * as z from 'zod';
 import type { NetworkPolicy, PolicyPeer, PolicyPort, PolicyRule } from '../../network/network-policy.ts';
-import type { DisruptionBudget, IdentityConfig, RestartBackoff, TaskCount } from '../../workload/rollout.ts';
 import type { ExposedPort, Selector, SelectorPort } from '../../network/selector.ts';
 import type { ReplicaLimit, SpreadLimit } from '../../placement/spread.ts';
 import type { Taint, Toleration } from '../../placement/taints.ts';
-import { integer, list, nonEmptyText, number, object, record, text } from '../schema.ts';
+import { integer, list, nonEmptyText, object, record, text } from '../schema.ts';
 
 const port = integer(1, 65_535);
 const protocol = z.enum(['tcp', 'udp', 'sctp']).default('tcp');
@@ -48,27 +47,6 @@ export const networkPolicySchema = object<NetworkPolicy>({
   ingress: list(policyRule).optional(),
   egress: list(policyRule).optional(),
   optional: z.boolean().optional(),
-});
-
-const percentage = text.regex(/^\d{1,4}(\.\d{1,4})?%$/, 'must be a whole number or a percentage such as 25%');
-export const taskCountSchema = z.union([integer(0), percentage]) as z.ZodType<TaskCount>;
-
-export const identitySchema = object<IdentityConfig>({
-  start: z.enum(['ordered', 'parallel']).default('ordered'),
-  firstOrdinal: integer(0).optional(),
-  partition: integer(0).optional(),
-});
-
-export const disruptionBudgetSchema = object<DisruptionBudget>({
-  minAvailable: taskCountSchema.optional(),
-  maxUnavailable: taskCountSchema.optional(),
-  group: nonEmptyText.optional(),
-});
-
-export const backoffSchema = object<RestartBackoff>({
-  factor: number(1, 1_000),
-  maxDelayMs: number(0),
-  resetAfterMs: number(0).optional(),
 });
 
 const effect = z.enum(['no-schedule', 'prefer-no-schedule', 'no-execute']);

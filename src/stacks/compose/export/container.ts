@@ -1,5 +1,4 @@
 /** Writes a container spec as the keys of a compose service. */
-import { defaultContainerSpec } from '../../../model/defaults.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import type {
   Artifact,
@@ -17,28 +16,26 @@ import { isNamedVolume } from '../../../model/workload/volumes.ts';
 import { splitVariable } from '../../plan/fields.ts';
 import type { Declarations } from './declarations.ts';
 import { bytes, duration, type Keys, section, some, unless, without } from './values.ts';
+import { ordered, plainContainerKeys } from './settings.ts';
+
+const KEY_ORDER = `
+  image pull_policy entrypoint command environment labels hostname x-domainname user group_add working_dir
+  tty stdin_open read_only init stop_signal stop_grace_period healthcheck extra_hosts dns dns_search
+  dns_opt volumes secrets configs cap_add cap_drop sysctls ulimits privileged security_opt credential_spec
+  isolation oom_score_adj shm_size devices ipc pid x-expand-variables x-hooks x-probes x-artifacts
+  x-artifacts-directory`;
 
 /** All keys but those of {@link deviceRequests}, whose place differs between services and the containers of pods. */
 export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys {
   const { probes, privileges } = spec;
-  return {
+  return ordered(KEY_ORDER, {
+    ...plainContainerKeys(spec),
     image: unless(spec.image, ''),
     pull_policy: spec.pullPolicy,
     entrypoint: spec.command,
     command: some(spec.args) ?? (spec.clearArgs === true ? [] : undefined),
     environment: section(Object.fromEntries(spec.env.map(splitVariable))),
     labels: without(spec.labels, STACK_LABEL),
-    hostname: spec.hostname,
-    'x-domainname': spec.domainname,
-    user: spec.user,
-    group_add: spec.groups,
-    working_dir: spec.dir,
-    tty: spec.tty,
-    stdin_open: spec.openStdin,
-    read_only: spec.readOnly,
-    init: spec.init,
-    stop_signal: spec.stopSignal,
-    stop_grace_period: duration(unless(spec.stopGraceMs, defaultContainerSpec.stopGraceMs)),
     healthcheck: spec.healthCheck && healthKeys(spec.healthCheck),
     extra_hosts: spec.hosts?.flatMap(hostEntries),
     dns: some(spec.dns?.nameservers),
@@ -49,7 +46,6 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
     configs: some(spec.configs.map((use) => fileEntry(use, declared.config(use.name)))),
     cap_add: some(spec.capabilityAdd),
     cap_drop: some(spec.capabilityDrop),
-    sysctls: spec.sysctls,
     ulimits:
       spec.ulimits &&
       Object.fromEntries(
@@ -58,13 +54,9 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
     privileged: spec.privileged,
     security_opt: privileges && some(securityOptions(privileges)),
     credential_spec: credentialKeys(privileges?.credentialSpec, declared),
-    isolation: spec.isolation,
-    oom_score_adj: spec.oomScoreAdj,
-    shm_size: bytes(spec.shmSizeBytes),
     devices: some(deviceEntries(spec)),
     ipc: spec.ipc,
     pid: spec.pid,
-    'x-expand-variables': spec.expandVariables,
     'x-hooks':
       spec.hooks &&
       (section({ post_start: hookKeys(spec.hooks.postStart), pre_stop: hookKeys(spec.hooks.preStop) }) ?? {}),
@@ -72,8 +64,7 @@ export function containerKeys(spec: ContainerSpec, declared: Declarations): Keys
       probes &&
       Object.fromEntries(Object.entries(probes).map(([kind, probe]) => [kind, probeKeys(probe as Probe)])),
     'x-artifacts': spec.artifacts?.map((artifact) => artifactKeys(artifact, declared)),
-    'x-artifacts-directory': spec.artifactsDirectory,
-  };
+  });
 }
 
 function hostEntries(line: string): string[] {

@@ -12,6 +12,7 @@ import { policyKeys } from './network-policy.ts';
 import { routeEntry } from './routes.ts';
 import { bytes, cpus, type Keys, section, some, unless } from './values.ts';
 import { selectorKeys } from './selector.ts';
+import { plainKeys } from './settings.ts';
 
 /** How the services of a stack relate. Both sets hold full names. */
 export interface Relations {
@@ -49,8 +50,7 @@ export function serviceKeys(spec: ServiceSpec, declared: Declarations, relations
       (section({ driver: unless(logDriver.name, ''), options: section(logDriver.options) }) ?? {}),
     ...swapKeys(task.resources.limits),
     deploy: deployKeys(spec, relations.providers.has(spec.name)),
-    'x-api-access': task.apiAccess,
-    'x-discovery-variables': task.discoveryVariables,
+    ...plainKeys(spec, ''),
     'x-init-containers': podKeys(task.initContainers, declared),
     'x-sidecars': podKeys(task.sidecars, declared),
   });

@@ -27,13 +27,14 @@ import {
   itemsOf,
   text,
   textList,
-  textMap,
   textOrList,
   warn,
   wrongKind,
 } from '../yaml/reader.ts';
 import { fileReferenceKeys, healthKeys, ulimitKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+import { containerEntries } from '../../../model/settings/entries.ts';
+import { readSettings } from './settings.ts';
 
 /** Mode of a secret or config file when none is given. */
 const FILE_MODE = 0o444;
@@ -46,8 +47,9 @@ export function readContainer(
   declared: Declared,
 ): ContainerSpec {
   const entrypoint = optional(service, path, 'entrypoint', command);
+  const plain = readSettings(containerEntries, defaultContainerSpec, service, path, context.warnings);
   return {
-    ...defaultContainerSpec,
+    ...plain,
     image: readImage(service, path, runtime),
     env: readEnvironment(service, path, context),
     labels: { ...readLabels(service, path, context), [STACK_LABEL]: context.stack },
@@ -59,27 +61,15 @@ export function readContainer(
     ...compact({
       command: runtime === 'docker' ? entrypoint : nonEmpty(entrypoint),
       args: nonEmpty(optional(service, path, 'command', command)),
-      hostname: optional(service, path, 'hostname', text),
-      domainname: optional(service, path, 'x-domainname', text),
-      user: optional(service, path, 'user', text),
-      groups: optional(service, path, 'group_add', textList),
-      dir: readDirectory(service, path, runtime, context),
-      stopSignal: optional(service, path, 'stop_signal', text),
-      stopGraceMs: optional(service, path, 'stop_grace_period', durationMs),
+      // A process's working directory is a host path, so it is resolved; a container's is inside the container.
+      dir: plain.dir !== undefined && runtime === 'process' ? absolutePath(context, plain.dir) : plain.dir,
       healthCheck: optional(service, path, 'healthcheck', (node, at) => readHealthCheck(node, at, context)),
       hosts: optional(service, path, 'extra_hosts', readHosts),
       dns: readDns(service, path),
-      sysctls: optional(service, path, 'sysctls', textMap),
       ulimits: optional(service, path, 'ulimits', (node, at) => readUlimits(node, at, context)),
-      tty: optional(service, path, 'tty', bool),
-      openStdin: optional(service, path, 'stdin_open', bool),
-      readOnly: optional(service, path, 'read_only', bool),
-      init: optional(service, path, 'init', bool),
       probes: readProbes(service, path, context),
       hooks: readHooks(service, path, context),
-      expandVariables: optional(service, path, 'x-expand-variables', bool) || undefined,
       artifacts: readArtifacts(service, path, context, declared),
-      artifactsDirectory: optional(service, path, 'x-artifacts-directory', text),
     }),
   };
 }
@@ -114,17 +104,6 @@ function readImage(service: MappingNode, path: string, runtime: RuntimeKind): st
   if (problem !== null)
     throw composeError(node.mark, `${path}.image: invalid image reference "${image}": ${problem}`);
   return image;
-}
-
-/** A process's working directory is a host path, so it is resolved; a container's is inside the container. */
-function readDirectory(
-  service: MappingNode,
-  path: string,
-  runtime: RuntimeKind,
-  context: LoadContext,
-): string | undefined {
-  const directory = optional(service, path, 'working_dir', text);
-  return directory !== undefined && runtime === 'process' ? absolutePath(context, directory) : directory;
 }
 
 function readHealthCheck(node: YamlNode, path: string, context: LoadContext): HealthCheck {

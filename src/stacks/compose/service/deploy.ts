@@ -1,27 +1,11 @@
 /** Reads a service's `deploy` section and the older service-level keys with the same meaning. */
-import type { Result } from '../../../base/result.ts';
-import {
-  defaultAutoscaleConfig,
-  defaultPlacement,
-  defaultRebalanceConfig,
-  defaultScheduleConfig,
-  defaultRestartPolicy,
-  defaultUpdateConfig,
-} from '../../../model/defaults.ts';
 import type {
   AffinityTerm,
-  AutoscaleConfig,
-  EndpointSpec,
   Placement,
-  RebalanceConfig,
-  ScheduleConfig,
   ResourceAmount,
   ResourceRequirements,
   RestartPolicy,
   ServiceMode,
-  TaskSpec,
-  UpdateConfig,
-  UseTarget,
 } from '../../../model/spec.ts';
 import { parseConstraint, spreadKeyProblem } from '../../../model/placement/constraint.ts';
 import { composeError } from '../compose-error.ts';
@@ -32,8 +16,6 @@ import {
   checkKeys,
   choice,
   compact,
-  decimal,
-  durationMs,
   get,
   integer,
   mapping,
@@ -44,16 +26,12 @@ import {
   warn,
   wrongKind,
 } from '../yaml/reader.ts';
-import { parseBytes, parseNanoCpus, parseUtilizationTarget } from '../../../model/quantities.ts';
 import { readSwap } from './engine.ts';
 import {
   deployKeys,
   limitsKeys,
   affinityKeys,
-  autoscaleKeys,
   placementKeys,
-  rebalanceKeys,
-  scheduleKeys,
   reservationsKeys,
   resourcesKeys,
   restartKeys,
@@ -61,8 +39,13 @@ import {
   updateKeys,
 } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
-import { readBackoff, taskCount } from './rollout.ts';
 import { readPlacementRules } from './placement/rules.ts';
+
+const PLAIN_SECTIONS = {
+  restart_policy: restartKeys,
+  update_config: updateKeys,
+  rollback_config: rollbackKeys,
+};
 
 /** The deploy mapping of a service (empty when absent), its keys checked. */
 export function deploySection(service: MappingNode, path: string, context: LoadContext): MappingNode {
@@ -70,6 +53,10 @@ export function deploySection(service: MappingNode, path: string, context: LoadC
   if (node === undefined) return { kind: 'mapping', entries: new Map(), mark: service.mark, tag: '' };
   const deploy = mapping(node.value, `${path}.deploy`);
   checkKeys(deploy, `${path}.deploy`, deployKeys, context.warnings);
+  for (const [key, table] of Object.entries(PLAIN_SECTIONS))
+    optional(deploy, `${path}.deploy`, key, (one, at) =>
+      checkKeys(mapping(one, at), at, table, context.warnings),
+    );
   return deploy;
 }
 
@@ -118,161 +105,15 @@ export function readMode(
   );
 }
 
-export function readEndpointMode(deploy: MappingNode, path: string): EndpointSpec['mode'] {
-  return optional(deploy, `${path}.deploy`, 'endpoint_mode', choice(['vip', 'dnsrr'])) ?? 'vip';
-}
-
-/** `deploy.x-session-affinity`; absent means that any task may get any connection. */
-export function readSessionAffinity(deploy: MappingNode, path: string): EndpointSpec['sessionAffinity'] {
-  return optional(deploy, `${path}.deploy`, 'x-session-affinity', choice(['none', 'client-ip']));
-}
-
-/** `update_config` or `rollback_config`. */
-export function readUpdateConfig(
-  deploy: MappingNode,
-  path: string,
-  key: 'update_config' | 'rollback_config',
-  context: LoadContext,
-): UpdateConfig {
-  const at = `${path}.deploy.${key}`;
-  const node = get(deploy, key);
-  if (node === undefined) return defaultUpdateConfig;
-  const config = mapping(node, at);
-  checkKeys(config, at, key === 'update_config' ? updateKeys : rollbackKeys, context.warnings);
-  const actions: readonly UpdateConfig['failureAction'][] =
-    key === 'update_config' ? ['pause', 'continue', 'rollback'] : ['pause', 'continue'];
-  return {
-    ...defaultUpdateConfig,
-    ...compact({
-      parallelism: optional(config, at, 'parallelism', integer(0)),
-      delayMs: optional(config, at, 'delay', durationMs),
-      failureAction: optional(config, at, 'failure_action', choice(actions)),
-      monitorMs: optional(config, at, 'monitor', durationMs),
-      maxFailureRatio: optional(config, at, 'max_failure_ratio', ratio),
-      order: optional(config, at, 'order', choice(['stop-first', 'start-first'])),
-      maxSurge: optional(config, at, 'x-max-surge', taskCount),
-      maxUnavailable: optional(config, at, 'x-max-unavailable', taskCount),
-    }),
-  };
-}
-
-/** `deploy.x-rebalance`; absent means no rebalancing. */
-export function readRebalance(
-  deploy: MappingNode,
-  path: string,
-  context: LoadContext,
-): RebalanceConfig | undefined {
-  const at = `${path}.deploy.x-rebalance`;
-  const node = get(deploy, 'x-rebalance');
-  if (node === undefined) return undefined;
-  const config = mapping(node, at);
-  checkKeys(config, at, rebalanceKeys, context.warnings);
-  return {
-    ...defaultRebalanceConfig,
-    ...compact({
-      maxMoves: optional(config, at, 'max_moves', integer(1)),
-      margin: optional(config, at, 'margin', integer(2)),
-      cooldownMs: optional(config, at, 'cooldown', durationMs),
-    }),
-  };
-}
-
-/** `deploy.x-schedule`: a cron expression, or a mapping with one. Absent: a job runs at every update. */
-export function readSchedule(
-  deploy: MappingNode,
-  path: string,
-  context: LoadContext,
-): ScheduleConfig | undefined {
-  const at = `${path}.deploy.x-schedule`;
-  const node = get(deploy, 'x-schedule');
-  if (node === undefined) return undefined;
-  if (node.kind === 'scalar') return { ...defaultScheduleConfig, cron: text(node, at) };
-  const config = mapping(node, at);
-  checkKeys(config, at, scheduleKeys, context.warnings);
-  const cron = optional(config, at, 'cron', text);
-  if (cron === undefined) throw composeError(config.mark, `${at} needs a cron expression: cron: "0 3 * * *"`);
-  return {
-    ...defaultScheduleConfig,
-    cron,
-    ...compact({
-      timeZone: optional(config, at, 'time_zone', text),
-      whenRunning: optional(config, at, 'when_running', choice(['forbid', 'replace'])),
-      startDeadlineMs: optional(config, at, 'start_deadline', durationMs),
-      suspended: optional(config, at, 'suspended', bool),
-    }),
-  };
-}
-
-/** `deploy.x-autoscale`; absent means no autoscaling. */
-export function readAutoscale(
-  deploy: MappingNode,
-  path: string,
-  context: LoadContext,
-): AutoscaleConfig | undefined {
-  const at = `${path}.deploy.x-autoscale`;
-  const node = get(deploy, 'x-autoscale');
-  if (node === undefined) return undefined;
-  const config = mapping(node, at);
-  checkKeys(config, at, autoscaleKeys, context.warnings);
-  const max = optional(config, at, 'max', integer(1));
-  if (max === undefined)
-    throw composeError(config.mark, `${at} needs the maximum number of tasks, such as max: 10`);
-  return {
-    ...defaultAutoscaleConfig,
-    max,
-    ...compact({
-      min: optional(config, at, 'min', integer(0)),
-      cpu: optional(config, at, 'cpu', useTarget(parseNanoCpus)),
-      memory: optional(config, at, 'memory', useTarget(parseBytes)),
-      rps: optional(config, at, 'rps', decimal),
-      concurrency: optional(config, at, 'concurrency', decimal),
-      idleAfterMs: optional(config, at, 'idle_after', durationMs),
-      growMax: optional(config, at, 'grow_max', integer(1)),
-      shrinkMax: optional(config, at, 'shrink_max', integer(1)),
-      shrinkAfterMs: optional(config, at, 'shrink_after', durationMs),
-    }),
-  };
-}
-
-function useTarget(parseAmount: (text: string) => Result<number>) {
-  return (node: YamlNode, path: string): UseTarget => {
-    const target = parseUtilizationTarget(text(node, path), parseAmount);
-    if (target.ok) return target.value;
-    throw composeError(node.mark, `${path}: ${target.reason}`);
-  };
-}
-
-function ratio(node: YamlNode, path: string): number {
-  const value = decimal(node, path);
-  if (value < 0 || value > 1)
-    throw composeError(node.mark, `${path} must be between 0 and 1, but is ${value}`);
-  return value;
-}
-
-/** `deploy.restart_policy`, or `restart` where there is none. */
-export function readRestartPolicy(
+/** `restart`, which counts only without a `deploy.restart_policy`. */
+export function readRestart(
   service: MappingNode,
   deploy: MappingNode,
   path: string,
-  context: LoadContext,
-): RestartPolicy {
-  const at = `${path}.deploy.restart_policy`;
-  const node = get(deploy, 'restart_policy');
-  if (node === undefined) {
-    return { ...defaultRestartPolicy, ...(optional(service, path, 'restart', readRestartWord) ?? {}) };
-  }
-  const policy = mapping(node, at);
-  checkKeys(policy, at, restartKeys, context.warnings);
-  return {
-    ...defaultRestartPolicy,
-    ...compact({
-      condition: optional(policy, at, 'condition', choice(['none', 'on-failure', 'any'])),
-      delayMs: optional(policy, at, 'delay', durationMs),
-      maxAttempts: optional(policy, at, 'max_attempts', integer(0)),
-      windowMs: optional(policy, at, 'window', durationMs),
-      backoff: readBackoff(policy, at, context),
-    }),
-  };
+): Partial<RestartPolicy> | undefined {
+  return get(deploy, 'restart_policy') === undefined
+    ? optional(service, path, 'restart', readRestartWord)
+    : undefined;
 }
 
 function readRestartWord(node: YamlNode, path: string): Partial<RestartPolicy> {
@@ -358,10 +199,9 @@ function readGenericResources(node: YamlNode, path: string): Record<string, numb
   return counts;
 }
 
-const readVolumeAffinity = choice(['preferred', 'required']);
-
 /** `deploy.placement`, and `platform` as a requirement on the node. */
 export function readPlacement(
+  plain: Placement,
   service: MappingNode,
   deploy: MappingNode,
   path: string,
@@ -371,21 +211,19 @@ export function readPlacement(
   const placement = mapping(get(deploy, 'placement') ?? emptyOf(deploy), at);
   checkKeys(placement, at, placementKeys, context.warnings);
   return {
-    ...defaultPlacement,
+    ...plain,
     ...compact({
       constraints: optional(placement, at, 'constraints', readConstraints),
       preferences: optional(placement, at, 'preferences', (node, path) =>
         readPreferences(node, path, context),
       ),
       preferredConstraints: optional(placement, at, 'x-preferred-constraints', readConstraints),
-      strategy: optional(placement, at, 'x-strategy', choice(['spread', 'binpack', 'least-used'])),
       volumeAffinity:
-        optional(placement, at, 'x-volume-affinity', readVolumeAffinity) ??
-        optional(deploy, `${path}.deploy`, 'x-volume-affinity', readVolumeAffinity),
+        plain.volumeAffinity ??
+        optional(deploy, `${path}.deploy`, 'x-volume-affinity', choice(['preferred', 'required'])),
       affinities: optional(placement, at, 'x-affinities', (node, path) =>
         readAffinities(node, path, context),
       ),
-      maxReplicasPerNode: optional(placement, at, 'max_replicas_per_node', integer(0)),
       platforms: optional(service, path, 'platform', readPlatform),
       anyOf: optional(placement, at, 'x-any-of', (node, path) =>
         itemsOf(node, path).map((one) => readConstraints(...one)),
@@ -393,11 +231,6 @@ export function readPlacement(
     }),
     ...readPlacementRules(placement, at, context.warnings),
   };
-}
-
-/** `deploy.x-when-cut-off`: what a node that is partitioned from all managers does with the tasks. */
-export function readWhenCutOff(deploy: MappingNode, path: string): TaskSpec['whenCutOff'] {
-  return optional(deploy, `${path}.deploy`, 'x-when-cut-off', choice(['keep', 'stop']));
 }
 
 /** A service of this stack is referenced by its key, any other by its full name. */

@@ -15,7 +15,6 @@ import { absolutePath } from '../paths.ts';
 import {
   bytes,
   checkKeys,
-  choice,
   compact,
   get,
   integer,
@@ -44,12 +43,8 @@ export function readEngineSettings(
     ...readReservedDevices(deploy, path, context),
     ...readGpus(service, path, context),
   ];
-  const shmSizeBytes = optional(service, path, 'shm_size', bytes);
   return compact({
     privileges: readPrivileges(service, path, context, declared),
-    isolation: optional(service, path, 'isolation', choice(['default', 'process', 'hyperv'])),
-    oomScoreAdj: optional(service, path, 'oom_score_adj', integer(-1_000)),
-    shmSizeBytes: shmSizeBytes === 0 ? undefined : shmSizeBytes,
     devices: devices.length === 0 ? undefined : devices,
     deviceRequests: all.length === 0 ? undefined : all,
     ipc: readNamespace(service, path, 'ipc', ['none', 'private', 'shareable', 'host'], context),

@@ -185,30 +185,6 @@ export const updateKeys: KeyTable = {
 /** The same keys in a table of their own, because only `update_config` has canaries. */
 export const rollbackKeys: KeyTable = { ...updateKeys };
 
-/** Keys of the extension `deploy.x-rebalance`. */
-export const rebalanceKeys: KeyTable = { known: ['max_moves', 'margin', 'cooldown'] };
-
-/** Keys of the extension `deploy.x-schedule`. */
-export const scheduleKeys: KeyTable = {
-  known: ['cron', 'time_zone', 'when_running', 'start_deadline', 'suspended'],
-};
-
-/** Keys of the extension `deploy.x-autoscale`. */
-export const autoscaleKeys: KeyTable = {
-  known: [
-    'min',
-    'max',
-    'cpu',
-    'memory',
-    'rps',
-    'concurrency',
-    'grow_max',
-    'shrink_max',
-    'shrink_after',
-    'idle_after',
-  ],
-};
-
 export const restartKeys: KeyTable = { known: ['condition', 'delay', 'max_attempts', 'window'] };
 
 export const resourcesKeys: KeyTable = { known: ['limits', 'reservations'] };

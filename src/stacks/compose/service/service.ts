@@ -1,6 +1,6 @@
 /** Converts one compose service to a service spec. Networks are referenced by name until resolved. */
 import { initialReplicas } from '../../../model/autoscale.ts';
-import { defaultServiceSpec, defaultTaskSpec } from '../../../model/defaults.ts';
+import { defaultServiceSpec } from '../../../model/defaults.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../../model/objects.ts';
 import { isLoopback } from '../../../model/network/port-addresses.ts';
 import type { EndpointSpec, PortConfig, ServiceSpec, TaskSpec } from '../../../model/spec.ts';
@@ -33,24 +33,10 @@ import {
   wrongKind,
 } from '../yaml/reader.ts';
 import { readContainer, warnOfProcessLimits } from './container.ts';
-import {
-  readSessionAffinity,
-  deploySection,
-  readEndpointMode,
-  readAutoscale,
-  readMode,
-  readPlacement,
-  readRebalance,
-  readSchedule,
-  readResources,
-  readRestartPolicy,
-  readUpdateConfig,
-  readWhenCutOff,
-} from './deploy.ts';
+import { deploySection, readMode, readPlacement, readResources, readRestart } from './deploy.ts';
 import { readEngineSettings, runtimeOf } from './engine.ts';
 import { loggingKeys, portKeys, serviceKeys } from './keys.ts';
 import { portsOnNode, readNetworkMode, readServiceNetworks, withNamesOnly } from './networks.ts';
-import { readAutoUpdate } from './auto-update.ts';
 import { readPod } from './pod.ts';
 import { readNetworkPolicy } from './network-policy.ts';
 import { readRoutes } from './routes.ts';
@@ -58,7 +44,8 @@ import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 import { withoutSharedModes } from './sharing.ts';
 import { readCanary } from './canary.ts';
 import { readExposed, readSelector } from './selector.ts';
-import { readDisruptionBudget, readIdentity, readPriority } from './rollout.ts';
+import { serviceEntries } from '../../../model/settings/entries.ts';
+import { readSettings } from './settings.ts';
 
 export function readService(
   name: string,
@@ -75,7 +62,12 @@ export function readService(
   if (runtime === 'process') warnOfProcessLimits(service, path, context);
   const deploy = deploySection(service, path, context);
   const image = runtime === 'docker' ? optional(service, path, 'image', text) : undefined;
-  const mode = readEndpointMode(deploy, path);
+  const plain = readSettings(serviceEntries, defaultServiceSpec, service, path, context.warnings);
+  if (plain.autoUpdate !== undefined && (image === undefined || image.includes('@')))
+    throw composeError(
+      (get(deploy, 'x-auto-update') ?? deploy).mark,
+      `${path}.deploy.x-auto-update needs an \`image\` with a tag to follow, and without a digest`,
+    );
   const onNode = readNetworkMode(service, path, runtime, context);
   // A process uses its node's network unless it lists networks.
   const isListed = get(service, 'networks') !== undefined;
@@ -86,9 +78,9 @@ export function readService(
   const networks =
     onNode === null ? listed : isListed ? withNamesOnly(onNode, listed, service, path) : onNode;
   const nodeNetwork = onNode?.[0]?.target;
-  const ports = readPorts(service, path, mode, context);
+  const ports = readPorts(service, path, plain.endpoint.mode, context);
   const task: TaskSpec = {
-    ...defaultTaskSpec,
+    ...plain.task,
     ...runtimes,
     container: {
       ...readContainer(service, path, runtime, context, declared),
@@ -96,19 +88,16 @@ export function readService(
     },
     ...readPod(service, path, runtime, context, declared),
     resources: readResources(service, deploy, path, context),
-    restart: readRestartPolicy(service, deploy, path, context),
-    placement: readPlacement(service, deploy, path, context),
+    restart: { ...plain.task.restart, ...readRestart(service, deploy, path) },
+    placement: readPlacement(plain.task.placement, service, deploy, path, context),
     networks,
     ...compact({
-      discoveryVariables: optional(service, path, 'x-discovery-variables', bool) || undefined,
-      apiAccess: optional(service, path, 'x-api-access', bool) || undefined,
-      whenCutOff: readWhenCutOff(deploy, path),
       logDriver: optional(service, path, 'logging', (node, at) => readLogging(node, at, context)),
     }),
   };
-  const autoscale = readAutoscale(deploy, path, context);
+  const preemption = optional(deploy, `${path}.deploy`, 'x-preemption', choice(['lower', 'never']));
   return {
-    ...defaultServiceSpec,
+    ...plain,
     name: `${context.stack}_${name}`,
     labels: {
       ...(optional(deploy, `${path}.deploy`, 'labels', textMap) ?? {}),
@@ -116,26 +105,18 @@ export function readService(
       [STACK_LABEL]: context.stack,
     },
     task,
-    mode: readMode(service, deploy, path, selector === undefined ? initialReplicas(autoscale) : 0),
-    update: readUpdateConfig(deploy, path, 'update_config', context),
-    rollback: readUpdateConfig(deploy, path, 'rollback_config', context),
+    mode: readMode(service, deploy, path, selector === undefined ? initialReplicas(plain.autoscale) : 0),
     endpoint: {
-      mode,
+      ...plain.endpoint,
       ports: nodeNetwork === undefined ? ports : portsOnNode(ports, nodeNetwork, service, path, context),
-      ...compact({ sessionAffinity: readSessionAffinity(deploy, path), exposed: readExposed(service, path) }),
+      ...compact({ exposed: readExposed(service, path) }),
     },
     ...compact({
-      autoUpdate: readAutoUpdate(deploy, path, image, context),
       canary: readCanary(deploy, path, context),
-      identity: readIdentity(deploy, path, context),
-      disruptionBudget: readDisruptionBudget(deploy, path, context),
-      ...readPriority(deploy, path),
-      rebalance: readRebalance(deploy, path, context),
+      preemption: preemption === 'never' ? preemption : undefined,
       selector,
       networkPolicy: readNetworkPolicy(service, path, context),
       routes: readRoutes(service, path, context, declared),
-      schedule: readSchedule(deploy, path, context),
-      autoscale,
     }),
   };
 }

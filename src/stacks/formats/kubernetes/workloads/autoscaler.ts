@@ -4,15 +4,15 @@ import { limitOf, type ScaledResource, targetAmount } from '../../../../model/au
 import { defaultAutoscaleConfig } from '../../../../model/defaults.ts';
 import type { AutoscaleConfig, ResourceRequirements, UseTarget } from '../../../../model/spec.ts';
 import { TARGET_OF_LIMIT_PERCENT_MAX } from '../../../../model/validation/autoscale.ts';
-import {
-  SHRINK_AFTER_MS_MAX,
-  SHRINK_AFTER_MS_MIN,
-  TARGET_PERCENT_MAX,
-} from '../../../../model/validation/service-schema.ts';
 import type { Field } from '../../field.ts';
 import { idOf } from '../manifests.ts';
 import type { Manifest, Workload } from '../objects.ts';
 import { readQuantity, readSeconds } from '../quantities.ts';
+import {
+  SHRINK_AFTER_MS_MAX,
+  SHRINK_AFTER_MS_MIN,
+  TARGET_PERCENT_MAX,
+} from '../../../../model/settings/limits.ts';
 
 type Targets = Pick<AutoscaleConfig, ScaledResource>;
 
