@@ -1,17 +1,10 @@
 /** Formats the settings of a task's main container for `service inspect --pretty`. */
 import { maskUrl } from '../model/access/masks.ts';
-import type { ContainerSpec, Mount, HealthCheck, HookAction, Labels, Probe } from '../model/spec.ts';
+import type { ContainerSpec, Mount, HealthCheck, HookAction, Probe } from '../model/spec.ts';
 import { formatBytes, formatDuration } from '../model/quantities.ts';
-
-/** A label and its value; one that is absent or empty is not shown. */
-export type Line = readonly [label: string, value: string | number | undefined];
-
-/** `a=b, c=d` */
-export function pairsText(pairs: Labels = {}): string {
-  return Object.entries(pairs)
-    .map(([key, value]) => `${key}=${value}`)
-    .join(', ');
-}
+import { containerEntries } from '../model/settings/entries.ts';
+import { containerSettings } from '../model/settings/container.ts';
+import { type Line, line, pairsText, withPlainLines } from './setting-lines.ts';
 
 /** `name (detail, detail)`, without the details that are absent. */
 export function withDetails(name: string, details: readonly (string | false | undefined)[]): string {
@@ -73,38 +66,52 @@ export function mountDetails({ readOnly, volume = {} }: Mount): (string | false)
   ];
 }
 
+/** A service shows these two beside its runtime. */
+const ownEntries = containerEntries.filter(
+  ({ path }) => path[0] !== 'privileged' && path[0] !== 'pullPolicy',
+);
+
 export function containerLines(container: ContainerSpec): Line[] {
   const { mounts, probes, dns } = container;
-  return [
-    ['Environment:', container.env.join(' ')],
-    ['Expand variables:', container.expandVariables === true ? 'true' : ''],
-    ['User:', container.user],
-    ['Groups:', container.groups?.join(', ')],
-    ['Directory:', container.dir],
-    ['Hostname:', container.hostname],
-    ['Domain name:', container.domainname],
-    ['Init:', container.init?.toString()],
-    ['Read-only root:', container.readOnly === true ? 'true' : ''],
-    ['Container labels:', pairsText(container.labels)],
-    [
-      'Mounts:',
+  return withPlainLines(ownEntries, container, [
+    line(containerSettings.env, container.env.join(' ')),
+    line(containerSettings.expandVariables, container.expandVariables === true ? 'true' : ''),
+    line(containerSettings.user, container.user),
+    line(containerSettings.groups, container.groups?.join(', ')),
+    line(containerSettings.dir, container.dir),
+    line(containerSettings.hostname, container.hostname),
+    line(containerSettings.domainname, container.domainname),
+    line(containerSettings.init, container.init?.toString()),
+    line(containerSettings.readOnly, container.readOnly === true ? 'true' : ''),
+    line(containerSettings.labels, pairsText(container.labels)),
+    line(
+      containerSettings.mounts,
       mounts.map((m) => withDetails(`${m.type} ${m.source ?? ''}:${m.target}`, mountDetails(m))).join(', '),
-    ],
-    ['Secrets:', filesText(container.secrets)],
-    ['Configs:', filesText(container.configs)],
-    ['Artifacts:', container.artifacts?.map(({ source }) => maskUrl(source)).join(', ')],
-    ['Artifacts directory:', container.artifactsDirectory],
-    ['Capabilities added:', container.capabilityAdd?.join(', ')],
-    ['Capabilities dropped:', container.capabilityDrop?.join(', ')],
-    ['Sysctls:', pairsText(container.sysctls)],
-    ['Ulimits:', container.ulimits?.map(({ name, soft, hard }) => `${name}=${soft}:${hard}`).join(', ')],
-    ['Hosts:', container.hosts?.join(', ')],
-    ['DNS servers:', dns?.nameservers.join(', ')],
-    ['Health check:', healthText(container.healthCheck)],
-    ['Post-start hook:', container.hooks?.postStart && actionText(container.hooks.postStart)],
-    ['Pre-stop hook:', container.hooks?.preStop && actionText(container.hooks.preStop)],
-    ['Startup probe:', probeText(probes?.startup)],
-    ['Readiness probe:', probeText(probes?.readiness)],
-    ['Liveness probe:', probeText(probes?.liveness)],
-  ];
+    ),
+    line(containerSettings.secrets, filesText(container.secrets)),
+    line(containerSettings.configs, filesText(container.configs)),
+    line(containerSettings.artifacts, container.artifacts?.map(({ source }) => maskUrl(source)).join(', ')),
+    line(containerSettings.artifactsDirectory, container.artifactsDirectory),
+    line(containerSettings.capabilityAdd, container.capabilityAdd?.join(', ')),
+    line(containerSettings.capabilityDrop, container.capabilityDrop?.join(', ')),
+    line(containerSettings.sysctls, pairsText(container.sysctls)),
+    line(
+      containerSettings.ulimits,
+      container.ulimits?.map(({ name, soft, hard }) => `${name}=${soft}:${hard}`).join(', '),
+    ),
+    line(containerSettings.hosts, container.hosts?.join(', ')),
+    line(containerSettings.dns.parts.nameservers, dns?.nameservers.join(', ')),
+    line(containerSettings.healthCheck, healthText(container.healthCheck)),
+    line(
+      containerSettings.hooks.parts.postStart,
+      container.hooks?.postStart && actionText(container.hooks.postStart),
+    ),
+    line(
+      containerSettings.hooks.parts.preStop,
+      container.hooks?.preStop && actionText(container.hooks.preStop),
+    ),
+    line(containerSettings.probes.parts.startup, probeText(probes?.startup)),
+    line(containerSettings.probes.parts.readiness, probeText(probes?.readiness)),
+    line(containerSettings.probes.parts.liveness, probeText(probes?.liveness)),
+  ]);
 }

@@ -2,17 +2,22 @@
 import { alternativesText } from '../model/placement/requirements.ts';
 import type { Placement } from '../model/spec.ts';
 import { tolerationText } from '../model/placement/taints.ts';
+import { placementSettings } from '../model/settings/placement.ts';
+import { type Line, line } from './setting-lines.ts';
 
-export function placementRuleLines(placement: Placement): [label: string, value: string][] {
+export function placementRuleLines(placement: Placement): Line[] {
   const { anyOf = [], tolerations = [], spreadLimits = [], replicaLimits = [] } = placement;
   const spreads = spreadLimits.map(
     ({ key, maxSkew, minDomains, ignoreEmpty }) =>
       `${key} (skew ${maxSkew}${minDomains === undefined ? '' : `, at least ${minDomains} values`}${ignoreEmpty === true ? ', among values in use' : ''})`,
   );
   return [
-    ['Any of:', alternativesText(anyOf)],
-    ['Tolerations:', tolerations.map(tolerationText).join(', ')],
-    ['Spread limits:', spreads.join(', ')],
-    ['Replica limits:', replicaLimits.map(({ key, max }) => `${max} per ${key}`).join(', ')],
+    line(placementSettings.anyOf, alternativesText(anyOf)),
+    line(placementSettings.tolerations, tolerations.map(tolerationText).join(', ')),
+    line(placementSettings.spreadLimits, spreads.join(', ')),
+    line(
+      placementSettings.replicaLimits,
+      replicaLimits.map(({ key, max }) => `${max} per ${key}`).join(', '),
+    ),
   ];
 }

@@ -5,20 +5,13 @@ import type { NetworkPolicy, PolicyRule } from '../model/network/network-policy.
 import { NO_RULE, policyRuleText } from '../model/network/policy-syntax.ts';
 import type { NodeView, ScaledView } from '../model/api.ts';
 import type { Network } from '../model/objects.ts';
-import type {
-  PodContainer,
-  ResourceAmount,
-  ServiceMode,
-  TaskSpec,
-  ServiceSpec,
-  UpdateConfig,
-} from '../model/spec.ts';
+import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, ServiceSpec } from '../model/spec.ts';
 import type { StackView } from '../model/stack/api.ts';
 import { hostAndPort } from '../model/network/port-addresses.ts';
 import { formatBytes, formatDuration } from '../model/quantities.ts';
 import { autoUpdateFacts } from './auto-update.ts';
 import { autoscaleFacts } from './autoscale.ts';
-import { containerLines, type Line, pairsText, withDetails } from './pretty-container.ts';
+import { containerLines, withDetails } from './pretty-container.ts';
 import { workOf } from '../model/summary/texts.ts';
 import { scheduleFacts } from './schedule.ts';
 import { sourceFacts } from './source.ts';
@@ -27,6 +20,12 @@ import { selectorFacts } from './selector.ts';
 import { limitsText, rolloutFacts } from './rollout.ts';
 import { placementRuleLines } from './pretty-placement.ts';
 import { taintText } from '../model/placement/taints.ts';
+import { serviceEntries } from '../model/settings/entries.ts';
+import { containerSettings } from '../model/settings/container.ts';
+import { serviceSettings, endpointSettings } from '../model/settings/service.ts';
+import { resourceSettings, placementSettings } from '../model/settings/placement.ts';
+import { taskSettings } from '../model/settings/task.ts';
+import { type Line, line, pairsText, withPlainLines } from './setting-lines.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */
@@ -45,16 +44,15 @@ function render(lines: NonEmptyLines): string {
     .join('');
 }
 
-function updateLines(title: string, config: UpdateConfig, spec: ServiceSpec): Lines {
+function updateLine(kind: 'update' | 'rollback', spec: ServiceSpec): Line {
+  const config = spec[kind];
   const order = limitsText(spec, config) === undefined ? `, ${config.order}` : '';
   const parallelism = config.parallelism === 0 ? 'all at once' : `${config.parallelism} at a time`;
   const delay = config.delayMs === 0 ? '' : `, ${formatDuration(config.delayMs)} between`;
-  return [
-    [
-      title,
-      `${limitsText(spec, config) ?? parallelism}${delay}${order}, monitor ${formatDuration(config.monitorMs)}, on failure ${config.failureAction} (ratio ${config.maxFailureRatio})`,
-    ],
-  ];
+  return line(
+    serviceSettings[kind],
+    `${limitsText(spec, config) ?? parallelism}${delay}${order}, monitor ${formatDuration(config.monitorMs)}, on failure ${config.failureAction} (ratio ${config.maxFailureRatio})`,
+  );
 }
 
 const podText = ({ name, container, sidecar, mayExit }: PodContainer): string =>
@@ -112,11 +110,11 @@ export function serviceLines(
   const { limits, reservations } = task.resources;
   const { placement } = task;
   const ofTasks = (...lines: Line[]): Line[] => (spec.selector === undefined ? lines : []);
-  return nonEmpty([
+  const lines: Lines = [
     ['ID:', service.id],
-    ['Name:', spec.name],
-    ['Labels:', pairsText(spec.labels)],
-    ['Mode:', spec.selector === undefined ? modeText(mode) : 'selector'],
+    line(serviceSettings.name, spec.name),
+    line(serviceSettings.labels, pairsText(spec.labels)),
+    line(serviceSettings.mode, spec.selector === undefined ? modeText(mode) : 'selector'),
     [
       'Tasks:',
       selection ? `${selection.ready} of ${selection.selected} ready` : `${running} of ${desired} running`,
@@ -129,17 +127,17 @@ export function serviceLines(
     ['Last update:', service.updateStatus?.message || service.updateStatus?.state],
     ['Update started:', timeText(service.updateStatus?.startedAt)],
     ['Update completed:', timeText(service.updateStatus?.completedAt)],
-    ...ofTasks(['Runtime:', task.engineRuntime ?? task.runtime]),
-    ['Privileged:', container.privileged === true ? 'yes' : undefined],
-    ['Pull policy:', container.pullPolicy],
-    ['Init containers:', task.initContainers?.map(podText).join(', ')],
-    ['Sidecars:', task.sidecars?.map(podText).join(', ')],
-    [
-      'Shares:',
+    ...ofTasks(line(taskSettings.runtime, task.engineRuntime ?? task.runtime)),
+    line(containerSettings.privileged, container.privileged === true ? 'yes' : undefined),
+    line(containerSettings.pullPolicy, container.pullPolicy),
+    line(taskSettings.initContainers, task.initContainers?.map(podText).join(', ')),
+    line(taskSettings.sidecars, task.sidecars?.map(podText).join(', ')),
+    line(
+      taskSettings.shares,
       task.shares
         ?.map((one) => `${one.kind} of ${one.service}${one.readOnly === true ? ' (read-only)' : ''}`)
         .join(', '),
-    ],
+    ),
     [
       'Runs:',
       [
@@ -149,29 +147,32 @@ export function serviceLines(
     ],
     ['Entrypoint:', task.runtime === 'docker' ? container.command?.join(' ') : ''],
     ['Image digest:', container.image.split('@')[1]],
-    ['Discovery variables:', task.discoveryVariables === true ? 'true' : ''],
-    ['API access:', task.apiAccess === true ? 'true' : ''],
+    line(taskSettings.discoveryVariables, task.discoveryVariables === true ? 'true' : ''),
+    line(taskSettings.apiAccess, task.apiAccess === true ? 'true' : ''),
     ...ofTasks(...containerLines(container)),
-    ['Networks:', networksText(task, networks)],
-    [
-      'Log driver:',
+    line(taskSettings.networks, networksText(task, networks)),
+    line(
+      taskSettings.logDriver,
       task.logDriver && withDetails(task.logDriver.name || 'default', [pairsText(task.logDriver.options)]),
-    ],
-    ['Limits:', amounts(limits)],
-    ['Reserved:', amounts(reservations)],
-    ['Placement:', placement.constraints.join(', ')],
-    ['Preferences:', placement.preferences.map(({ spread }) => `spread=${spread}`).join(', ')],
-    ['Max per node:', placement.maxReplicasPerNode || ''],
+    ),
+    line(resourceSettings.limits, amounts(limits)),
+    line(resourceSettings.reservations, amounts(reservations)),
+    line(placementSettings.constraints, placement.constraints.join(', ')),
+    line(
+      placementSettings.preferences,
+      placement.preferences.map(({ spread }) => `spread=${spread}`).join(', '),
+    ),
+    line(placementSettings.maxReplicasPerNode, placement.maxReplicasPerNode || ''),
     ...placementRuleLines(placement),
     ...ofTasks(
-      ['Restart:', `${task.restart.condition}, after ${formatDuration(task.restart.delayMs)}`],
+      line(taskSettings.restart, `${task.restart.condition}, after ${formatDuration(task.restart.delayMs)}`),
       ...rolloutFacts(spec),
-      ...updateLines('Update config:', spec.update, spec),
-      ...updateLines('Rollback config:', spec.rollback, spec),
+      updateLine('update', spec),
+      updateLine('rollback', spec),
     ),
-    ['Endpoint mode:', spec.endpoint.mode],
-    [
-      'Ports:',
+    line(endpointSettings.mode, spec.endpoint.mode),
+    line(
+      endpointSettings.ports,
       service.endpoint.ports
         .flatMap((p) =>
           (p.hostIps?.map((ip) => hostAndPort(ip, p.publishedPort)) ?? [p.publishedPort]).map(
@@ -180,9 +181,12 @@ export function serviceLines(
           ),
         )
         .join(', '),
-    ],
-    ...(spec.routes ?? []).map((route): Line => ['Route:', routeText(route)]),
+    ),
+    ...(spec.routes ?? []).map((route): Line => line(serviceSettings.routes, routeText(route))),
     ...policyLines(spec.networkPolicy ?? {}),
+  ];
+  return nonEmpty([
+    ...(spec.selector === undefined ? withPlainLines(serviceEntries, spec, lines) : lines),
     ['Created:', new Date(service.meta.createdAt).toISOString()],
   ]);
 }
@@ -257,8 +261,10 @@ export function nodeLines(node: NodeView): NonEmptyLines {
 }
 
 function policyLines({ ingress, egress, optional }: NetworkPolicy): Line[] {
-  const lines = (label: string, rules: readonly PolicyRule[] | undefined): Line[] =>
-    (rules?.length === 0 ? [NO_RULE] : (rules ?? []).map(policyRuleText)).map((text) => [label, text]);
-  const note: Line[] = optional === true ? [['Network policy:', 'optional']] : [];
-  return [...lines('Allow from:', ingress), ...lines('Allow to:', egress), ...note];
+  const lines = (part: 'ingress' | 'egress', rules: readonly PolicyRule[] | undefined): Line[] =>
+    (rules?.length === 0 ? [NO_RULE] : (rules ?? []).map(policyRuleText)).map((text) =>
+      line(serviceSettings.networkPolicy.parts[part], text),
+    );
+  const note: Line[] = optional === true ? [line(serviceSettings.networkPolicy, 'optional')] : [];
+  return [...lines('ingress', ingress), ...lines('egress', egress), ...note];
 }

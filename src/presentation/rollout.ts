@@ -3,7 +3,9 @@ import { formatDuration } from '../model/quantities.ts';
 import type { ServiceSpec, UpdateConfig } from '../model/spec.ts';
 import { BACKOFF_RESET_MS, hasLimits } from '../model/workload/rollout-limits.ts';
 import type { DisruptionBudget, IdentityConfig } from '../model/workload/rollout.ts';
-import type { Line } from './pretty-container.ts';
+import { restartSettings } from '../model/settings/task.ts';
+import { serviceSettings } from '../model/settings/service.ts';
+import { type Line, line } from './setting-lines.ts';
 
 /** The pace of an update that has limits; undefined for any other. */
 export function limitsText(spec: ServiceSpec, config: UpdateConfig): string | undefined {
@@ -22,14 +24,17 @@ export function rolloutFacts({
   const { backoff } = task.restart;
   const resetAfter = formatDuration(backoff?.resetAfterMs ?? BACKOFF_RESET_MS);
   return [
-    [
-      'Restart backoff:',
+    line(
+      restartSettings.backoff,
       backoff &&
         `factor ${backoff.factor}, up to ${formatDuration(backoff.maxDelayMs)}, reset after ${resetAfter}`,
-    ],
-    ['Identity:', identity && identityText(identity)],
-    ['Disruption budget:', disruptionBudget && budgetText(disruptionBudget)],
-    ['Priority:', preemption === 'never' ? `${priority ?? 0}, never preempts` : priority?.toString()],
+    ),
+    line(serviceSettings.identity, identity && identityText(identity)),
+    line(serviceSettings.disruptionBudget, disruptionBudget && budgetText(disruptionBudget)),
+    line(
+      serviceSettings.priority,
+      preemption === 'never' ? `${priority ?? 0}, never preempts` : priority?.toString(),
+    ),
   ];
 }
 

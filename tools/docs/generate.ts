@@ -5,6 +5,7 @@ import { ignoredComposeKeys } from './compose-keys.ts';
 import { decisionIndex } from './decisions.ts';
 import { metricReference } from './metrics.ts';
 import { permissionTable } from './permissions.ts';
+import { settingReference } from './settings.ts';
 
 /** The generator of each page, by the page's path in the repository. */
 const generators: Readonly<Record<string, () => string>> = {
@@ -14,6 +15,7 @@ const generators: Readonly<Record<string, () => string>> = {
   'docs/reference/container-settings.md': ignoredComposeKeys,
   'docs/reference/metrics.md': metricReference,
   'docs/reference/commands.md': commandReference,
+  'docs/reference/settings.md': settingReference,
 };
 
 /** A generated part; the groups are its two marker lines. */

@@ -41,7 +41,7 @@ export function settingRules<T, Context, Declared extends Table>(
   const classes = Object.entries(table).flatMap(([field, setting]) =>
     'fields' in setting || setting.access === 'grant' ? [] : [[field, setting.access] as const],
   );
-  return { ...Object.fromEntries(classes), ...functions } as Rules<T, Context>;
+  return { ...Object.fromEntries(classes), ...functions } as unknown as Rules<T, Context>;
 }
 
 /** The needs, with their settings below `path`. */

@@ -16,6 +16,8 @@ import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { mapRouteFiles } from '../../model/routes/files.ts';
 import { required } from './required.ts';
+import { keptSettings } from '../../model/settings/kept.ts';
+import { serviceSettings } from '../../model/settings/service.ts';
 
 /** Resolves the names of pushed images for clients that do not know them, such as Docker's. */
 export function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
@@ -28,8 +30,8 @@ export function withPushedImages(view: StateView, spec: ServiceSpec, current?: S
 /** An older client sends no routes and no policy, which must neither close a site nor open a service. Empty ones remove them. */
 export function withKeptSettings(requested: ServiceSpec, current: ServiceSpec): ServiceSpec {
   if (!isObject(requested)) return requested;
-  const { routes = current.routes, networkPolicy = current.networkPolicy } = requested;
-  return { ...requested, ...(routes && { routes }), ...(networkPolicy && { networkPolicy }) };
+  const kept = Object.entries(keptSettings('older', serviceSettings, current));
+  return { ...requested, ...Object.fromEntries(kept.filter(([field]) => requested[field] === undefined)) };
 }
 
 /** Validates a spec, and resolves the images, networks and files that it names. */

@@ -1,24 +1,14 @@
 /** The uses of existing object kinds that need a higher feature level. Released entries never change. */
 import {
   LEVEL_0_3,
-  HOST_IPS_LEVEL,
-  DEPENDENCIES_LEVEL,
-  SHARING_LEVEL,
-  CONTAINER_SETTINGS_LEVEL,
-  CLUSTER_IMAGES_LEVEL,
   TASK_ORIGIN_LEVEL,
   ROUTES_LEVEL,
   WORKLOADS_LEVEL,
   SCHEDULING_LEVEL,
 } from '../../base/feature-level.ts';
-import { usesTraffic } from '../../model/autoscale.ts';
-import { clusterDigestsOf } from '../../model/images/reference.ts';
 import type { Service } from '../../model/objects.ts';
-import { isBound } from '../../model/network/port-addresses.ts';
-import { newerTaskSettings } from '../../model/placement/worker-requirements.ts';
-import { isNewerTemplate, managerSettings, workerSettings } from '../../model/workload/level.ts';
+import { serviceUses, type Use, isNewerTemplate } from '../../model/settings/levels.ts';
 import type { Action } from './actions.ts';
-import { isGang, isIndexed } from '../../model/workload/jobs.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
 export interface Feature {
@@ -28,7 +18,7 @@ export interface Feature {
   isUsedBy(action: Action): boolean;
 }
 
-function serviceFeature(name: string, level: number, isUsed: (spec: Service['spec']) => boolean): Feature {
+function serviceFeature({ name, level, isUsed }: Use<Service['spec']>): Feature {
   return {
     name,
     level,
@@ -37,34 +27,7 @@ function serviceFeature(name: string, level: number, isUsed: (spec: Service['spe
 }
 
 export const features: readonly Feature[] = [
-  serviceFeature('API access for process tasks', 2, ({ task }) => task.apiAccess !== undefined),
-  serviceFeature('a port on one address', HOST_IPS_LEVEL, ({ endpoint }) => endpoint.ports.some(isBound)),
-  serviceFeature(
-    'a dependency between services',
-    DEPENDENCIES_LEVEL,
-    ({ dependsOn }) => dependsOn !== undefined,
-  ),
-  serviceFeature('a route', ROUTES_LEVEL, ({ routes }) => routes !== undefined),
-  serviceFeature(
-    'scaling by traffic',
-    ROUTES_LEVEL,
-    ({ autoscale }) => usesTraffic(autoscale) || autoscale?.idleAfterMs !== undefined,
-  ),
-  serviceFeature('a priority', SCHEDULING_LEVEL, (spec) => (spec.priority ?? spec.preemption) !== undefined),
-  serviceFeature('an indexed job', SCHEDULING_LEVEL, isIndexed),
-  serviceFeature('a gang', SCHEDULING_LEVEL, isGang),
-  serviceFeature('a canary', ROUTES_LEVEL, ({ canary }) => canary !== undefined),
-  serviceFeature('automatic image updates', 3, ({ autoUpdate }) => autoUpdate !== undefined),
-  serviceFeature('sharing with another service', SHARING_LEVEL, ({ task }) => task.shares !== undefined),
-  serviceFeature('a cluster image', CLUSTER_IMAGES_LEVEL, ({ task }) => clusterDigestsOf(task).length > 0),
-  serviceFeature('volume affinity', 2, ({ task }) => task.placement.volumeAffinity !== undefined),
-  ...newerTaskSettings.map(([name, isUsed]) =>
-    serviceFeature(name, CONTAINER_SETTINGS_LEVEL, ({ task }) => isUsed(task)),
-  ),
-  ...Object.entries(managerSettings).map(([name, isUsed]) => serviceFeature(name, WORKLOADS_LEVEL, isUsed)),
-  ...Object.entries(workerSettings).map(([name, isUsed]) =>
-    serviceFeature(name, WORKLOADS_LEVEL, ({ task }) => isUsed(task)),
-  ),
+  ...serviceUses.map(serviceFeature),
   {
     name: "a network's own subnet size",
     level: WORKLOADS_LEVEL,

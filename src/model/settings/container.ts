@@ -1,4 +1,5 @@
 /** The settings of a container: the main one, an init container or a sidecar. */
+import { CONTAINER_SETTINGS_LEVEL, WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import type { ContainerSpec } from '../spec.ts';
 import { flag, type Settings } from './setting.ts';
 import {
@@ -8,7 +9,6 @@ import {
   duration,
   integer,
   nonEmptyText,
-  target,
   text,
   textList,
   textMap,
@@ -36,7 +36,7 @@ export const containerSettings = {
     value: boolean,
     key: 'command',
     irregular: ['key'],
-    since: { level: 3, name: "clearing the image's command", workers: true },
+    since: { level: CONTAINER_SETTINGS_LEVEL, name: "clearing the image's command", workers: true },
     access: 'safe',
   },
   pullPolicy: {
@@ -50,7 +50,7 @@ export const containerSettings = {
     irregular: ['key'],
     off: 'default',
     line: { label: 'Pull policy', group: 'Image' },
-    since: { level: 3, name: 'a pull policy', workers: true },
+    since: { level: CONTAINER_SETTINGS_LEVEL, name: 'a pull policy', workers: true },
     access: 'safe',
   },
   env: {
@@ -100,7 +100,7 @@ export const containerSettings = {
     key: 'x-domainname',
     off: '',
     line: { label: 'Domain name', group: 'Network' },
-    since: { level: 6, name: 'a domain name', workers: true },
+    since: { level: WORKLOADS_LEVEL, name: 'a domain name', workers: true },
     access: 'safe',
   },
   user: {
@@ -300,7 +300,7 @@ export const containerSettings = {
     irregular: ['key'],
     absent: false,
     line: { label: 'Privileged', group: 'Container' },
-    since: { level: 3, name: 'a privileged container', workers: true },
+    since: { level: CONTAINER_SETTINGS_LEVEL, name: 'a privileged container', workers: true },
     access: 'grant',
   },
   privileges: {
@@ -401,7 +401,7 @@ export const containerSettings = {
     key: 'x-artifacts-directory',
     off: '',
     line: { label: 'Artifacts directory', group: 'Files and storage' },
-    since: { level: 6, name: 'artifacts in a container', workers: true },
+    since: { level: WORKLOADS_LEVEL, name: 'artifacts in a container', workers: true },
     access: 'safe',
   },
   expandVariables: {
@@ -410,12 +410,12 @@ export const containerSettings = {
     key: 'x-expand-variables',
     absent: false,
     line: { label: 'Expand variables', group: 'Container' },
-    since: { level: 6, name: 'expanding variables', workers: true },
+    since: { level: WORKLOADS_LEVEL, name: 'expanding variables', workers: true },
     access: 'safe',
   },
   hooks: {
     key: 'x-hooks',
-    since: { level: 6, name: 'a start or stop hook', workers: true },
+    since: { level: WORKLOADS_LEVEL, name: 'a start or stop hook', workers: true },
     access: 'safe',
     parts: {
       postStart: {

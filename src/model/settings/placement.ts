@@ -1,4 +1,5 @@
 /** The settings that choose the node of a task, and its resources there. */
+import { WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import type { Placement, ResourceAmount, ResourceRequirements } from '../spec.ts';
 import { flag, type Settings } from './setting.ts';
 import { bytes, choice, cpus, integer, textList } from './values.ts';
@@ -98,7 +99,7 @@ export const placementSettings = {
     ),
     key: 'deploy.placement.x-any-of',
     line: { label: 'Any of', group: 'Placement' },
-    since: { level: 6, name: 'alternative constraints' },
+    since: { level: WORKLOADS_LEVEL, name: 'alternative constraints' },
     access: 'safe',
   },
   tolerations: {
@@ -110,7 +111,7 @@ export const placementSettings = {
     ),
     key: 'deploy.placement.x-tolerations',
     line: { label: 'Tolerations', group: 'Placement' },
-    since: { level: 6, name: 'a toleration' },
+    since: { level: WORKLOADS_LEVEL, name: 'a toleration' },
     access: 'grant',
   },
   spreadLimits: {
@@ -122,7 +123,7 @@ export const placementSettings = {
     ),
     key: 'deploy.placement.x-spread-limits',
     line: { label: 'Spread limits', group: 'Placement' },
-    since: { level: 6, name: 'a hard spread' },
+    since: { level: WORKLOADS_LEVEL, name: 'a hard spread' },
     access: 'safe',
   },
   replicaLimits: {
@@ -134,7 +135,7 @@ export const placementSettings = {
     ),
     key: 'deploy.placement.x-replica-limits',
     line: { label: 'Replica limits', group: 'Placement' },
-    since: { level: 6, name: 'a replica limit by attribute' },
+    since: { level: WORKLOADS_LEVEL, name: 'a replica limit by attribute' },
     access: 'safe',
   },
 } satisfies Settings<Placement>;

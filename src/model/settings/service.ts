@@ -1,4 +1,10 @@
 /** The settings of a service. This is the root of the tables. */
+import {
+  DEPENDENCIES_LEVEL,
+  ROUTES_LEVEL,
+  SCHEDULING_LEVEL,
+  WORKLOADS_LEVEL,
+} from '../../base/feature-level.ts';
 import type { AutoscaleConfig, EndpointSpec, RebalanceConfig, ScheduleConfig, ServiceSpec } from '../spec.ts';
 import { defaultAutoscaleConfig, defaultRebalanceConfig, defaultScheduleConfig } from '../defaults.ts';
 import {
@@ -68,7 +74,7 @@ export const endpointSettings = {
   exposed: {
     flag: { name: 'expose' },
     key: 'x-expose',
-    since: { level: 6, name: 'an exposed port' },
+    since: { level: WORKLOADS_LEVEL, name: 'an exposed port' },
     access: 'safe',
   },
 } satisfies Settings<EndpointSpec>;
@@ -103,7 +109,7 @@ export const serviceSettings = {
           'give each task of a replicated job its index, from 0, in JOB_COMPLETION_INDEX',
         ),
         key: 'deploy.x-indexed',
-        since: { level: 7, name: 'an indexed job' },
+        since: { level: SCHEDULING_LEVEL, name: 'an indexed job' },
       },
       gang: {
         flag: flag(
@@ -112,7 +118,7 @@ export const serviceSettings = {
           'start all tasks of a replicated job together or none, and restart them together',
         ),
         key: 'deploy.x-gang',
-        since: { level: 7, name: 'a gang' },
+        since: { level: SCHEDULING_LEVEL, name: 'a gang' },
       },
     },
   },
@@ -134,7 +140,7 @@ export const serviceSettings = {
       'new tasks that an update starts beside the old ones before it waits for promotion: a number, all, or off',
     ),
     key: 'deploy.update_config.x-canary',
-    since: { level: 5, name: 'a canary' },
+    since: { level: ROUTES_LEVEL, name: 'a canary' },
     access: 'safe',
     parts: {
       replicas: { key: 'deploy.update_config.x-canary', flag: { name: 'update-canary' } },
@@ -248,7 +254,7 @@ export const serviceSettings = {
   },
   dependsOn: {
     key: 'depends_on',
-    since: { level: 3, name: 'a dependency between services' },
+    since: { level: DEPENDENCIES_LEVEL, name: 'a dependency between services' },
     access: 'reference',
   },
   // An older client must not close a site.
@@ -256,7 +262,7 @@ export const serviceSettings = {
     flag: { name: 'route' },
     key: 'x-routes',
     line: { label: 'Route', group: 'Network' },
-    since: { level: 5, name: 'a route' },
+    since: { level: ROUTES_LEVEL, name: 'a route' },
     keptIfAbsent: true,
     access: 'reference',
   },
@@ -265,7 +271,7 @@ export const serviceSettings = {
   selector: {
     flag: { name: 'selector' },
     key: 'x-selector',
-    since: { level: 6, name: 'a selector' },
+    since: { level: WORKLOADS_LEVEL, name: 'a selector' },
     access: 'safe',
     parts: {
       ports: { flag: { name: 'port-map' }, key: 'x-selector.ports' },
@@ -295,7 +301,7 @@ export const serviceSettings = {
     ),
     key: 'deploy.x-identity',
     line: { label: 'Identity', group: 'Updates and restarts' },
-    since: { level: 6, name: 'stable identity' },
+    since: { level: WORKLOADS_LEVEL, name: 'stable identity' },
     access: 'safe',
   },
   disruptionBudget: {
@@ -319,7 +325,7 @@ export const serviceSettings = {
     ),
     key: 'deploy.x-disruption-budget',
     line: { label: 'Disruption budget', group: 'Updates and restarts' },
-    since: { level: 6, name: 'a disruption budget' },
+    since: { level: WORKLOADS_LEVEL, name: 'a disruption budget' },
     access: 'safe',
   },
   priority: {
@@ -332,7 +338,7 @@ export const serviceSettings = {
     key: 'deploy.x-priority',
     absent: 0,
     line: { label: 'Priority', group: 'Container' },
-    since: { level: 7, name: 'a priority' },
+    since: { level: SCHEDULING_LEVEL, name: 'a priority' },
     access: 'grant',
   },
   preemption: {
@@ -344,14 +350,14 @@ export const serviceSettings = {
     ),
     key: 'deploy.x-preemption',
     irregular: ['flag', 'key'],
-    since: { level: 7, name: 'a priority' },
+    since: { level: SCHEDULING_LEVEL, name: 'a priority' },
     access: 'safe',
   },
   // An older client must not open a service.
   networkPolicy: {
     key: 'x-network-policy',
     line: { label: 'Network policy', group: 'Network policy' },
-    since: { level: 6, name: 'a network policy' },
+    since: { level: WORKLOADS_LEVEL, name: 'a network policy' },
     keptIfAbsent: true,
     access: 'safe',
     parts: {

@@ -1,4 +1,5 @@
 /** The settings of a task. */
+import { CONTAINER_SETTINGS_LEVEL, SHARING_LEVEL, WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import type { RestartPolicy, TaskSpec } from '../spec.ts';
 import { defaultRestartBackoff, type RestartBackoff } from '../workload/rollout.ts';
 import { containerSettings } from './container.ts';
@@ -57,7 +58,7 @@ export const restartSettings = {
     ),
     key: 'deploy.restart_policy.x-backoff',
     line: { label: 'Restart backoff', group: 'Updates and restarts' },
-    since: { level: 6, name: 'a growing restart delay' },
+    since: { level: WORKLOADS_LEVEL, name: 'a growing restart delay' },
     access: 'safe',
   },
 } satisfies Settings<RestartPolicy>;
@@ -76,7 +77,7 @@ export const taskSettings = {
     flag: { name: 'runtime' },
     key: 'runtime',
     irregular: ['flag', 'key'],
-    since: { level: 3, name: 'an engine runtime', workers: true },
+    since: { level: CONTAINER_SETTINGS_LEVEL, name: 'an engine runtime', workers: true },
     access: 'grant',
   },
   container: { fields: containerSettings },
@@ -132,7 +133,7 @@ export const taskSettings = {
   shares: {
     key: 'volumes_from',
     line: { label: 'Shares', group: 'Dependencies' },
-    since: { level: 3, name: 'sharing with another service' },
+    since: { level: SHARING_LEVEL, name: 'sharing with another service' },
     access: 'reference',
   },
   discoveryVariables: {
@@ -145,7 +146,7 @@ export const taskSettings = {
     key: 'x-discovery-variables',
     absent: false,
     line: { label: 'Discovery variables', group: 'Container' },
-    since: { level: 6, name: 'discovery variables', workers: true },
+    since: { level: WORKLOADS_LEVEL, name: 'discovery variables', workers: true },
     access: 'safe',
   },
 } satisfies Settings<TaskSpec>;

@@ -1,4 +1,5 @@
 /** The settings of updates and of rollbacks. */
+import { WORKLOADS_LEVEL } from '../../base/feature-level.ts';
 import type { UpdateConfig } from '../spec.ts';
 import { flag, type Settings } from './setting.ts';
 import { choice, duration, integer, ratio, taskCount } from './values.ts';
@@ -72,7 +73,7 @@ const settingsOf = (kind: 'update' | 'rollback') =>
       ),
       key: `deploy.${kind}_config.x-max-surge`,
       off: 'off',
-      since: { level: 6, name: 'a limit of surge or unavailability' },
+      since: { level: WORKLOADS_LEVEL, name: 'a limit of surge or unavailability' },
       access: 'safe',
     },
     maxUnavailable: {
@@ -84,7 +85,7 @@ const settingsOf = (kind: 'update' | 'rollback') =>
       ),
       key: `deploy.${kind}_config.x-max-unavailable`,
       off: 'off',
-      since: { level: 6, name: 'a limit of surge or unavailability' },
+      since: { level: WORKLOADS_LEVEL, name: 'a limit of surge or unavailability' },
       access: 'safe',
     },
   }) satisfies Settings<UpdateConfig>;

@@ -13,7 +13,7 @@ import {
 } from '../defaults.ts';
 import { dependencySchema } from './dependencies.ts';
 import { routeSchema } from './routes/schema.ts';
-import { integer, list, nonEmptyText, number, object, record, text, variants } from './schema.ts';
+import { integer, list, nonEmptyText, object, record, text, variants } from './schema.ts';
 import type { NetworkId } from '../ids.ts';
 import type {
   AffinityTerm,

@@ -17,12 +17,26 @@ import * as composeKeys from '../../../src/stacks/compose/service/keys.ts';
 import { TestCli } from '../../support/cli.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
 import { importFrom, type Release } from '../../support/release.ts';
+import { allEntries } from '../../../src/model/settings/entries.ts';
 
 /** Facts by the part of the interface that they describe. */
 export type Facts = Readonly<Record<string, readonly string[]>>;
 
 const program = createProgram({ cli: new TestCli().cliEnv(), exitCode: 0 });
-const current = { program, TestCli, client, dockerSchema, metricDefinitions, composeKeys };
+/** Releases up to 0.2.0 have a key table for each of these, such as `rebalanceKeys`. */
+const optionKeys = allEntries.flatMap(({ path, value }) =>
+  value?.kind === 'options'
+    ? [[`${path.at(-1)}Keys`, { known: Object.values(value.members).map(({ key }) => key) }] as const]
+    : [],
+);
+const current = {
+  program,
+  TestCli,
+  client,
+  dockerSchema,
+  metricDefinitions,
+  composeKeys: { ...composeKeys, ...Object.fromEntries(optionKeys) },
+};
 type Modules = typeof current;
 
 /** A release's CLI. 0.1.0 has `makeProgram`, and calls the `CliEnv` `outside`. */
@@ -52,7 +66,7 @@ export async function releasedInterface(tree: string, release: Release): Promise
     dockerSchema: await importFrom(tree, 'src/http/docker/schema.ts'),
     composeKeys: await importFrom(
       tree,
-      isFirst ? 'src/stacks/plan/service-keys.ts' : 'src/stacks/compose/service/keys.ts',
+      isFirst ? 'src/stack/service-keys.ts' : 'src/compose/service/keys.ts',
     ),
   });
 }
@@ -77,7 +91,7 @@ async function factsOf(tree: string, modules: Modules): Promise<Facts> {
     metrics: Object.entries(modules.metricDefinitions).map(
       ([name, { type, labels }]) => `${type} ${name}{${labels.join()}}`,
     ),
-    compose: [...composeFacts(modules.composeKeys), ...find(/(?<=')x-[a-z-]+(?=')/g)],
+    compose: [...composeFacts(modules.composeKeys), ...find(/(?<=['.])x-[a-z-]+(?=['`])/g)],
     'docker requests': Object.values<Decoder<unknown>>(modules.dockerSchema).flatMap((decoder) =>
       requestFacts(decoder.type, (value) => decoder.read(value, { struct: '', path: [] }), fieldNames),
     ),
@@ -120,8 +134,9 @@ export async function loadedFiles(tree: string, released: string): Promise<unkno
   type Module = Record<string, (...args: unknown[]) => Record<string, unknown>>;
   const { load } = await importFrom<Module>(tree, 'test/support/fixtures/stack-files.ts');
   const { translateText } = await importFrom<Module>(tree, 'test/support/fixtures/formats.ts');
-  const { readKubernetes } = await importFrom<Module>(tree, 'src/stacks/formats/kubernetes/front-end.ts');
-  const { readMarathon } = await importFrom<Module>(tree, 'src/stacks/formats/marathon/front-end.ts');
+  const formats = existsSync(join(tree, 'src/stacks')) ? 'src/stacks/formats' : 'src/formats';
+  const { readKubernetes } = await importFrom<Module>(tree, `${formats}/kubernetes/front-end.ts`);
+  const { readMarathon } = await importFrom<Module>(tree, `${formats}/marathon/front-end.ts`);
   const text = (path: string): string => readFileSync(join(released, 'test', path), 'utf8');
   return [
     load(text('support/fixtures/every-key.yml')),

@@ -150,7 +150,6 @@ import {
   PROVIDER_TIMEOUT_MS,
 } from '../../../src/manager/access/oidc/provider-fetch.ts';
 import { PROVIDER_CALLS_MAX } from '../../../src/manager/api/sign-in.ts';
-import { REPLICAS_MAX } from '../../../src/model/validation/service-schema.ts';
 import {
   backdateMs,
   nodeCertificateLifetimeMs,
@@ -206,6 +205,7 @@ import { PLACEMENT_LIMITS_MAX } from '../../../src/model/placement/spread.ts';
 import { GANG_SIZE_MAX } from '../../../src/model/workload/jobs.ts';
 import { RESTART_PERIODS_MAX, HEARTBEAT_PERIODS_MAX } from '../../../src/model/session/lease.ts';
 import {
+  REPLICAS_MAX,
   IDLE_AFTER_MS_MAX,
   IDLE_AFTER_MS_MIN,
   TRAFFIC_TARGET_MAX,

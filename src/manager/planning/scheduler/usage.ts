@@ -10,7 +10,7 @@ import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { containersOf } from '../../../model/pod.ts';
 import type { PlacementStrategy } from '../../../model/spec.ts';
 import { hasFailed, holdsPlace, isDesired } from '../../../model/task-state.ts';
-import { isNewerTemplate } from '../../../model/workload/level.ts';
+import { isNewerTemplate } from '../../../model/settings/levels.ts';
 import { isRequired } from '../../../model/network/network-policy.ts';
 import type { Taint } from '../../../model/placement/taints.ts';
 import type { Change } from '../../state/actions.ts';

@@ -12,7 +12,7 @@ import { isUpToDate } from '../../../../src/model/task-currency.ts';
 import { expandTemplate, taskTemplateData } from '../../../../src/model/task-template.ts';
 import { validateServiceSpec } from '../../../../src/model/validation/service.ts';
 import { withIndexVariable } from '../../../../src/model/workload/jobs.ts';
-import { workerSettings } from '../../../../src/model/workload/level.ts';
+import { workerUses } from '../../../../src/model/settings/levels.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import { makeNode, makeService, makeTaskSpec } from '../../../support/fixtures/planner.ts';
@@ -51,7 +51,7 @@ test('every index runs until it has succeeded, and a retry keeps its index', () 
   );
   for (const task of cluster.tasks()) {
     assert.ok(isUpToDate({ ...cluster.service(), specVersion: 9 }, task));
-    assert.ok(!Object.values(workerSettings).some((isUsed) => isUsed(task.spec)), 'needs no newer worker');
+    assert.ok(!workerUses.some(({ isUsed }) => isUsed(task.spec)), 'needs no newer worker');
   }
 });
 

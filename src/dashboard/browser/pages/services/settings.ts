@@ -1,68 +1,31 @@
 /** Sorts the lines of `service inspect --pretty` into groups. A line that no group lists is still shown. */
 import { spacedUnits } from '../../ui/format.ts';
+import { allEntries } from '../../../../model/settings/entries.ts';
+import { type DisplayGroup, displayGroups } from '../../../../model/settings/setting.ts';
 
 export type Setting = readonly [label: string, value: string];
 
-const GROUPS = {
-  General: ['ID', 'Mode', 'Created', 'Last update', 'Update started', 'Update completed'],
+/** The groups of the lines that describe a service's state. Those of settings are declared with them. */
+const STATE_GROUPS: Partial<Record<Group, readonly string[]>> = {
+  General: ['ID', 'Created', 'Last update', 'Update started', 'Update completed'],
   Selector: ['Selector', 'Stands for', 'Ordinal', 'Includes unready', 'Port map', 'Selected services'],
-  Image: ['Image digest', 'Runtime', 'Pull policy', 'Auto-update', 'Auto-updated', 'Not updated'],
+  Image: ['Image digest', 'Auto-update', 'Auto-updated', 'Not updated'],
   Schedule: ['Schedule', 'Last run', 'Skipped', 'Next run'],
-  Resources: ['Reserved', 'Limits', 'Ulimits'],
   Autoscaling: ['Autoscale', 'Scale to 0', 'Last scaled', 'Held back'],
-  Placement: [
-    'Placement',
-    'Preferences',
-    'Max per node',
-    'Any of',
-    'Tolerations',
-    'Spread limits',
-    'Replica limits',
-  ],
-  Network: [
-    'Ports',
-    'Exposed ports',
-    'Route',
-    'Endpoint mode',
-    'Hostname',
-    'Domain name',
-    'Hosts',
-    'DNS servers',
-  ],
-  'Network policy': ['Allow from', 'Allow to', 'Network policy'],
-  'Files and storage': ['Artifacts', 'Artifacts directory'],
-  Dependencies: ['Shares'],
-  'Health checks': ['Health check', 'Startup probe', 'Readiness probe', 'Liveness probe'],
-  'Updates and restarts': [
-    'Update config',
-    'Rollback config',
-    'Canaries',
-    'Canary analysis',
-    'Canary status',
-    'Restart',
-    'Restart backoff',
-    'Disruption budget',
-    'Identity',
-  ],
-  Container: [],
-} as const satisfies Record<string, readonly string[]>;
+  Network: ['Exposed ports'],
+  'Updates and restarts': ['Canaries', 'Canary analysis', 'Canary status'],
+};
 
-export type Group = keyof typeof GROUPS;
+export type Group = DisplayGroup;
+
+const declared = allEntries.flatMap(({ line }) => line ?? []);
 
 /** Shown in another form: as code, as links, in cards of their own, or masked. */
 const OMITTED: ReadonlySet<string> = new Set([
-  'Name',
   'Runs',
   'Entrypoint',
   'Tasks',
-  'Labels',
-  'Environment',
-  'Networks',
-  'Mounts',
-  'Secrets',
-  'Configs',
-  'Init containers',
-  'Sidecars',
+  ...declared.filter(({ group }) => group === undefined).map(({ label }) => label),
 ]);
 
 const SIZES: ReadonlySet<string> = new Set(['Reserved:', 'Limits:']);
@@ -81,10 +44,12 @@ export function settingsOf(lines: readonly (readonly [string, string | number | 
 
 /** Every group in order, also the empty ones. */
 export function groupSettings(settings: readonly Setting[]): [Group, Setting[]][] {
-  const groups = Object.entries(GROUPS) as [Group, readonly string[]][];
   const grouped = Map.groupBy(
     settings,
-    ([label]) => groups.find(([, labels]) => labels.includes(label))?.[0] ?? 'Container',
+    ([label]) =>
+      declared.find((line) => line.label === label)?.group ??
+      displayGroups.find((group) => STATE_GROUPS[group]?.includes(label)) ??
+      'Container',
   );
-  return groups.map(([group]) => [group, grouped.get(group) ?? []]);
+  return displayGroups.map((group) => [group, grouped.get(group) ?? []]);
 }

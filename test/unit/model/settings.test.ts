@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SwarmdCommand } from '../../../src/cli/command.ts';
+import { addServiceFlags } from '../../../src/cli/flags/service.ts';
+import { changeSpec } from '../../../src/cli/flags/service-change.ts';
+import { createSpec } from '../../../src/cli/flags/service-spec.ts';
+import { FlagReader } from '../../../src/cli/flags/values.ts';
+import { serviceSpecFromDocker, serviceSpecToDocker } from '../../../src/http/docker/convert/service-spec.ts';
+import { allEntries, type Entry, valueAt, withSetting } from '../../../src/model/settings/entries.ts';
+import { serviceUses, workerUses } from '../../../src/model/settings/levels.ts';
+import { duration, textList } from '../../../src/model/settings/values.ts';
+import type { ServiceSpec } from '../../../src/model/spec.ts';
+import { serviceSpecSchema } from '../../../src/model/validation/service-schema.ts';
+import { withPlainLines } from '../../../src/presentation/setting-lines.ts';
+import { toDefinition } from '../../../src/stacks/compose/definition.ts';
+import { exportStack } from '../../../src/stacks/compose/export/export-stack.ts';
+import { written } from '../../../src/stacks/compose/export/settings.ts';
+import { load } from '../../support/fixtures/stack-files.ts';
+
+const stack = load('services: {web: {image: "app:1"}}');
+const web = stack.services[0] as ServiceSpec;
+const surroundings = {
+  environment: () => undefined,
+  ids: { networks: new Map(), secrets: new Map(), configs: new Map() },
+};
+
+/** A value that is not the default; undefined unless the setting is a plain scalar. */
+function sampleOf({ value, path }: Entry): unknown {
+  if (value === undefined) return undefined;
+  if (value.kind === 'choice') return value.choices.findLast((one) => one !== valueAt(web, path));
+  if ('min' in value) return value.max ?? value.min + 7_000;
+  const samples: Record<string, unknown> = {
+    boolean: true,
+    text: 'never',
+    'non-empty text': 'name',
+    bytes: 2 ** 26,
+    cpus: 5e8,
+    ratio: 0.5,
+    'task count': '25%',
+  };
+  return samples[value.kind];
+}
+
+function flagsOf(mode: 'create' | 'update', argument: string): FlagReader {
+  const command = new SwarmdCommand(mode);
+  addServiceFlags(command, mode);
+  command.parseOptions([argument]);
+  return new FlagReader(command.opts());
+}
+
+for (const entry of allEntries) {
+  const { path, flag, key, value, since, irregular = [] } = entry;
+  const sample = sampleOf(entry);
+  if (value === undefined || sample === undefined || key === undefined || irregular.length === 2) continue;
+
+  test(`${path.join('.')} follows its declaration`, () => {
+    const spec = withSetting(web, entry, sample);
+    assert.equal(valueAt(serviceSpecSchema.parse(spec), path), sample, 'the schema');
+    if (flag !== undefined && !irregular.includes('flag')) {
+      const argument = `--${flag.name}${sample === true ? '' : `=${String(written(value, sample))}`}`;
+      assert.deepEqual(changeSpec({ ...surroundings, flags: flagsOf('update', argument), spec: web }), spec);
+      const input = { flags: flagsOf('create', argument), args: ['app:1'], name: 'web', envFileLines: [] };
+      assert.equal(valueAt(createSpec({ ...surroundings, ...input }), path), sample, 'create');
+    }
+    const { text } = exportStack({ ...toDefinition(stack), services: [spec] });
+    assert.deepEqual(load(text).services, [spec]);
+
+    // Without an image it stays a process, which API access requires.
+    const sent = serviceSpecToDocker(withSetting(spec, { path: ['task', 'container', 'image'] }, ''));
+    const stored = entry.docker ? web : spec;
+    assert.equal(valueAt(serviceSpecFromDocker(sent, stored), path), sample, "Docker's API");
+
+    const levels = serviceUses.filter(({ isUsed }) => isUsed(spec)).map(({ level }) => level);
+    assert.deepEqual(levels, since === undefined ? [] : [since.level]);
+    assert.equal(
+      workerUses.some(({ isUsed }) => isUsed(spec.task)),
+      since?.workers === true,
+    );
+  });
+}
+
+test('a plain setting that has no hand-written line gets one after the others', () => {
+  const entries: Entry[] = [
+    { path: ['waitMs'], value: duration(), line: { label: 'Wait' } },
+    { path: ['names'], value: textList, line: { label: 'Names' } },
+    { path: ['placed'], value: textList, line: { label: 'Placed' } },
+  ];
+  assert.deepEqual(
+    withPlainLines(entries, { waitMs: 5_000, names: ['a', 'b'], placed: ['c'] }, [['Placed:', 'by hand']]),
+    [
+      ['Placed:', 'by hand'],
+      ['Wait:', '5s'],
+      ['Names:', 'a, b'],
+    ],
+  );
+});
