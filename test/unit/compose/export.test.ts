@@ -12,6 +12,7 @@ import { pinServices } from '../../../src/registry/pin-images.ts';
 import { assertRoundTrip } from '../../support/export-round-trip.ts';
 import { aService } from '../../support/fixtures/builders.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
+import { allEntries } from '../../../src/model/settings/entries.ts';
 
 const full = load(readFileSync(new URL('../../support/fixtures/every-key.yml', import.meta.url), 'utf8'));
 const plain = load('services: {web: {image: "app:1"}}');
@@ -57,6 +58,10 @@ test('that file sets every field of a service spec, so a new field needs an expo
   };
   walkSchema(z.toJSONSchema(serviceSpecSchema, { io: 'input', unrepresentable: 'any' }), '');
   walkValue(full.services, '');
+  // model/settings.test.ts exports every plain scalar.
+  for (const { path, key, value, irregular } of allEntries)
+    if (key && value && !irregular && !['list', 'map', 'options', 'target'].includes(value.kind))
+      set.add(nameOf(path.at(-2) ?? '', path.at(-1) ?? ''));
   assert.ok(declared.size > 200, `${declared.size} fields`);
   // A deployment keeps the echo, and a seccomp profile is a warning.
   assert.deepEqual([...declared.difference(set)].sort(), ['.dockerEcho', 'seccomp.profile']);

@@ -18,7 +18,16 @@ import { written } from '../../../src/stacks/compose/export/settings.ts';
 import { load } from '../../support/fixtures/stack-files.ts';
 
 const stack = load('services: {web: {image: "app:1"}}');
-const web = stack.services[0] as ServiceSpec;
+/** The other keys, and the value, of the settings that validation does not accept on any service. */
+const special: Readonly<Record<string, { keys?: string; sample?: string }>> = {
+  working_dir: { sample: '/srv' },
+  pull_policy: { sample: 'never' },
+  'x-api-access': { keys: 'runtime: process, command: [/bin/app]' },
+  'x-artifacts-directory': {
+    keys: 'image: app, volumes: [{type: volume, source: files, target: /srv, volume: {x-scope: task}}]',
+    sample: '/srv',
+  },
+};
 const surroundings = {
   environment: () => undefined,
   ids: { networks: new Map(), secrets: new Map(), configs: new Map() },
@@ -27,11 +36,12 @@ const surroundings = {
 /** A value that is not the default; undefined unless the setting is a plain scalar. */
 function sampleOf({ value, path }: Entry): unknown {
   if (value === undefined) return undefined;
-  if (value.kind === 'choice') return value.choices.findLast((one) => one !== valueAt(web, path));
+  if (value.kind === 'choice')
+    return value.choices.findLast((one) => one !== valueAt(stack.services[0], path));
   if ('min' in value) return value.max ?? value.min + 7_000;
   const samples: Record<string, unknown> = {
     boolean: true,
-    text: 'never',
+    text: 'name',
     'non-empty text': 'name',
     bytes: 2 ** 26,
     cpus: 5e8,
@@ -50,10 +60,12 @@ function flagsOf(mode: 'create' | 'update', argument: string): FlagReader {
 
 for (const entry of allEntries) {
   const { path, flag, key, value, since, irregular = [] } = entry;
-  const sample = sampleOf(entry);
+  const sample = special[key ?? '']?.sample ?? sampleOf(entry);
   if (value === undefined || sample === undefined || key === undefined || irregular.length === 2) continue;
 
   test(`${path.join('.')} follows its declaration`, () => {
+    const base = load(`services: {web: {${special[key]?.keys ?? 'image: app'}}}`);
+    const web = base.services[0] as ServiceSpec;
     const spec = withSetting(web, entry, sample);
     assert.equal(valueAt(serviceSpecSchema.parse(spec), path), sample, 'the schema');
     if (flag !== undefined && !irregular.includes('flag')) {
@@ -62,18 +74,17 @@ for (const entry of allEntries) {
       const input = { flags: flagsOf('create', argument), args: ['app:1'], name: 'web', envFileLines: [] };
       assert.equal(valueAt(createSpec({ ...surroundings, ...input }), path), sample, 'create');
     }
-    const { text } = exportStack({ ...toDefinition(stack), services: [spec] });
+    const { text } = exportStack({ ...toDefinition(base), services: [spec] });
     assert.deepEqual(load(text).services, [spec]);
 
-    // Without an image it stays a process, which API access requires.
-    const sent = serviceSpecToDocker(withSetting(spec, { path: ['task', 'container', 'image'] }, ''));
+    const sent = serviceSpecToDocker(spec);
     const stored = entry.docker ? web : spec;
     assert.equal(valueAt(serviceSpecFromDocker(sent, stored), path), sample, "Docker's API");
 
-    const levels = serviceUses.filter(({ isUsed }) => isUsed(spec)).map(({ level }) => level);
+    const levels = serviceUses.filter(({ isUsed }) => isUsed(spec) && !isUsed(web)).map(({ level }) => level);
     assert.deepEqual(levels, since === undefined ? [] : [since.level]);
     assert.equal(
-      workerUses.some(({ isUsed }) => isUsed(spec.task)),
+      workerUses.some(({ isUsed }) => isUsed(spec.task) && !isUsed(web.task)),
       since?.workers === true,
     );
   });
