@@ -1,7 +1,7 @@
 /** How a manager serves an API method (ADR 92). A module lists its handlers below the functions that they run. */
 import type { ApiParams, ApiResult, LeaderMethod } from '../../model/api.ts';
 import type { Visibility } from '../access/visibility.ts';
-import type { NodeApiContext } from '../calls/context.ts';
+import type { MethodContext } from './context.ts';
 import type { Outcome } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -12,7 +12,7 @@ import type { StateView } from '../state/view.ts';
 export type Repeated = null | ((view: StateView, outcome: Outcome) => unknown) | LeaderMethod;
 
 export interface Handler<Params, Result> {
-  readonly run: (context: NodeApiContext, params: Params, signal: AbortSignal) => Promise<Result> | Result;
+  readonly run: (context: MethodContext, params: Params, signal: AbortSignal) => Promise<Result> | Result;
   readonly visibility: Visibility<Params, Result>;
   /** Every method that is retried states this. */
   readonly repeated?: Repeated;

@@ -24,7 +24,7 @@ import { deployHandlers } from './deploy.ts';
 import { doctorHandlers } from './doctor.ts';
 import { forecastHandlers } from './forecasts.ts';
 import { nodeHandlers } from './nodes.ts';
-import type { NodeApiContext } from '../calls/context.ts';
+import type { MethodContext } from './context.ts';
 import { objectHandlers } from './objects.ts';
 import { payloadHandlers } from './payloads.ts';
 import { rootRotationHandlers } from './root-rotation.ts';
@@ -83,7 +83,7 @@ export function withKey(name: LeaderMethod, params: unknown, newKey: () => strin
 
 /** Validates untrusted `params` and runs a method on this manager. */
 export async function runMethod(
-  context: NodeApiContext,
+  context: MethodContext,
   name: LeaderMethod,
   params: unknown,
   signal: AbortSignal,
@@ -102,7 +102,7 @@ export async function runMethod(
   });
 }
 
-type AnyMethod = (context: NodeApiContext, params: unknown, signal: AbortSignal) => unknown;
+type AnyMethod = (context: MethodContext, params: unknown, signal: AbortSignal) => unknown;
 
 /** The method, confined to what the caller may see. */
 function visibly(name: LeaderMethod): AnyMethod {
@@ -117,7 +117,7 @@ function visibly(name: LeaderMethod): AnyMethod {
 
 /** Wraps a call so that it applies at most once if it has an idempotency key. */
 function keyedRun(
-  context: NodeApiContext,
+  context: MethodContext,
   name: LeaderMethod,
   params: Readonly<Record<string, unknown>>,
   given: IdempotencyKey | null,
