@@ -29,6 +29,9 @@ export function replaceSlot(
   const old = slot.finished === null ? slot.active : [slot.finished];
   const isBeside = order === 'start-first' && old.every((task) => mayOverlap(view, service, task, 'update'));
   const isKept = !isBeside && old.some((task) => isAvailable(view, task));
+  // The slot may have a successor already, for a move from a lost engine. Two would wait for each other.
+  if (old.some((task) => servesWithoutRuntime(view, task)))
+    for (const task of old.filter(isHeldBack)) stopTask(builder, view, task, 'surplus');
   replaceTasks(builder, view, service, old, {
     cause: 'update',
     order: isKept ? 'place-first' : order,

@@ -240,3 +240,21 @@ it('a successor that was stopped before it had room is deleted after its update'
   cluster.advance(90_000);
   assert.deepEqual(states(), ['shutdown']);
 });
+
+it('an update goes on through a slot that was leaving a lost engine', () => {
+  const cluster = currentCluster(2);
+  changeNode(cluster, 'n2', { spec: { availability: 'pause' } });
+  cluster.create({ mode: replicated(2) });
+  cluster.settle();
+  changeNode(cluster, 'n2', { spec: { availability: 'active' } });
+  cluster.fate = () => 'hang';
+  cluster.updateImage('new');
+  cluster.settle();
+  const { description } = cluster.node('n1');
+  changeNode(cluster, 'n1', { description: { runtimes: [] } });
+  cluster.advance(5_000);
+  cluster.fate = ({ slot }) => (slot === 1 ? 'run' : 'hang');
+  cluster.advance(10_000);
+  changeNode(cluster, 'n1', { description });
+  finishOneByOne(cluster);
+});
