@@ -31,7 +31,7 @@ import { FrameworkLeader } from './controllers/frameworks/leader.ts';
 import { ImageKeeper } from './controllers/images/keeper.ts';
 import { finishRotation } from './api/root-rotation.ts';
 import { LevelRaiser } from './cluster/membership/feature-level-raiser.ts';
-import type { Proposer } from './state/actions.ts';
+import type { Proposer, Change } from './state/actions.ts';
 import { clusterLevel, reportedLevel } from './state/feature-levels.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 import { StackSupervisor } from './controllers/stacks/supervisor.ts';
@@ -73,6 +73,12 @@ export interface LeadershipDependencies {
   readonly repositories?: Repositories;
 }
 
+/** A part of the leader that runs from its construction to the end of the term. */
+interface Controller {
+  changed?(changes: readonly Change[]): void;
+  stop(): Promise<void>;
+}
+
 /** Delay before retrying a manager that could not be added. */
 const MEMBERSHIP_RETRY_MS = 1_000;
 /** Time for one manager to start and catch up before the next one is tried. */
@@ -89,17 +95,10 @@ export class Leadership {
   readonly term: number;
   readonly #dependencies: LeadershipDependencies;
   readonly #loop: ControlLoop;
-  readonly #supervisor: StackSupervisor;
-  readonly #following: Following;
-  readonly #checks: StateChecks;
-  readonly #raiser: LevelRaiser;
-  readonly #images: ImageKeeper;
-  readonly #certificates: CertificateKeeper;
-  readonly #audit: AuditPruner;
-  readonly #webhooks: WebhookSender;
+  /** They learn of changes in this order, after the dispatcher, and stop in reverse. */
+  readonly #controllers: readonly Controller[];
   readonly #abort = new AbortController();
   readonly #unsubscribe: () => void;
-  readonly #canaries: CanaryAnalyzer;
   readonly #reaping: Promise<void>;
   #adding: Promise<void> | null = null;
   /** The state changed while managers were being added. */
@@ -119,11 +118,9 @@ export class Leadership {
     const recording = recordingRollbacks({ view: store, proposer, random, nowMs: () => clock.nowMs() });
     const onPlanned = (index: number): void => this.frameworks.planned(index);
     this.#loop = new ControlLoop({ ...dependencies, proposer: recording, store, planners, onPlanned });
-    this.#audit = new AuditPruner({ view: store, proposer, clock });
     const connectionOf = (id: NodeId): RpcConnection | null => this.dispatcher.connectionOf(id);
     this.autoscaler = new Autoscaler({ ...dependencies, view: store, connectionOf });
     const sampler = new TrafficSampler({ ...dependencies, view: store, connectionOf });
-    this.#canaries = new CanaryAnalyzer({ ...dependencies, view: store, sampler });
     const withoutPlanning: StackContext['withoutPlanning'] = (run) => this.#loop.hold(run);
     this.stacks = {
       caller: OWN_CALLER,
@@ -135,42 +132,40 @@ export class Leadership {
       withoutPlanning,
     };
     this.frameworks = new FrameworkLeader(this.stacks, dependencies);
-    this.#supervisor = new StackSupervisor(this.stacks, dependencies);
     const { repositories } = dependencies;
-    this.#following = new Following({ ...this.stacks, connectionOf, repositories }, dependencies);
-    this.#images = new ImageKeeper({ ...dependencies, view: store, connectionOf });
-    const placeOrder = acmeOrdering(store, clock);
-    this.#certificates = new CertificateKeeper({ ...dependencies, view: store, placeOrder });
-    this.#webhooks = new WebhookSender(this.stacks, dependencies);
-    this.#raiser = new LevelRaiser(dependencies);
+    const raiser = new LevelRaiser(dependencies);
+    this.#controllers = [
+      new Following({ ...this.stacks, connectionOf, repositories }, dependencies),
+      new StackSupervisor(this.stacks, dependencies),
+      new AuditPruner({ view: store, proposer, clock }),
+      new CertificateKeeper({ ...dependencies, view: store, placeOrder: acmeOrdering(store, clock) }),
+      new ImageKeeper({ ...dependencies, view: store, connectionOf }),
+      new WebhookSender(this.stacks, dependencies),
+      new CanaryAnalyzer({ ...dependencies, view: store, sampler }),
+      this.autoscaler,
+      raiser,
+      new StateChecks({ ...dependencies, store }),
+      this.frameworks,
+    ];
     this.#reaping = reapIdentities(store, dependencies, this.#abort.signal);
     this.#unsubscribe = stateMachine.subscribe((changes) => {
       // A leader never installs a snapshot; if this manager does, its term has ended.
       if (changes !== null) {
         this.dispatcher.changed(changes);
-        this.autoscaler.changed(changes);
-        this.#canaries.changed(changes);
-        this.#images.changed(changes);
-        this.#certificates.changed(changes);
-        this.#audit.changed(changes);
-        this.#supervisor.changed(changes);
-        this.#following.changed(changes);
-        this.#webhooks.changed(changes);
-        this.frameworks.changed(changes);
+        for (const controller of this.#controllers) controller.changed?.(changes);
       }
       this.#loop.wake();
       if (changes?.some((change) => change.table === 'node') === true) {
         this.#addManagers();
         this.#finishRotation();
-        this.#raiser.wake();
+        raiser.wake();
       }
     });
     // A forced cluster must record its recovery before it releases a task.
     if (retirements(store, dependencies.raft.status().expelled).length === 0) this.#loop.start();
-    this.#checks = new StateChecks({ ...dependencies, store });
     this.#addManagers();
     this.#finishRotation();
-    this.#raiser.wake();
+    raiser.wake();
     dependencies.log.info('leading', { term });
   }
 
@@ -194,17 +189,7 @@ export class Leadership {
     this.#abort.abort(new Error('no longer the leader'));
     this.#retry?.cancel();
     this.#unsubscribe();
-    await this.frameworks.stop();
-    await this.#checks.stop();
-    await this.#raiser.stop();
-    await this.autoscaler.stop();
-    await this.#canaries.stop();
-    await this.#webhooks.stop();
-    await this.#images.stop();
-    await this.#certificates.stop();
-    await this.#audit.stop();
-    await this.#supervisor.stop();
-    await this.#following.stop();
+    for (const controller of this.#controllers.toReversed()) await controller.stop();
     await this.#loop.stop();
     this.#dependencies.stateMachine.store.forgetDerived();
     await this.dispatcher.stop();
