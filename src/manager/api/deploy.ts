@@ -17,7 +17,7 @@ import { findService } from '../calls/lookup.ts';
 import type { NodeApiContext } from '../calls/context.ts';
 import type { Handlers } from './handler.ts';
 import { newService, updatedService } from './services.ts';
-import { removal } from '../calls/service-specs.ts';
+import { removal, requestedSpec } from '../calls/service-specs.ts';
 
 async function deployServices(
   context: NodeApiContext,
@@ -53,14 +53,14 @@ function change(context: NodeApiContext, { spec, specVersion, registryAuth }: De
       `update out of sequence: another client changed service ${spec.name} at the same moment; inspect it and deploy again`,
     );
   }
+  const parsed = requestedSpec(
+    current === undefined ? spec : withUnknownSettings(spec, current.spec),
+    current?.spec,
+  );
   const object =
     current === undefined
-      ? newService(context, { spec })
-      : withUpdater(
-          current,
-          updatedService(context, current, withUnknownSettings(spec, current.spec), true),
-          context.caller,
-        );
+      ? newService(context, parsed)
+      : withUpdater(current, updatedService(context, current, parsed, true), context.caller);
   const action: Action =
     current === undefined
       ? { kind: 'create', table: 'service', object }

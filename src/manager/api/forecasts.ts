@@ -6,6 +6,7 @@ import type { ClusterNode } from '../../model/objects.ts';
 import { shownForecast } from '../access/shown.ts';
 import { own, ownService, ownTask } from '../access/visibility.ts';
 import { admit } from '../admission/admission.ts';
+import { requestedSpec } from '../calls/service-specs.ts';
 import { explainService, explainTask } from '../planning/forecast/explain.ts';
 import { forecastChange, forecastNodes, type ForecastOutcome } from '../planning/forecast/forecast.ts';
 import type { Action } from '../state/actions.ts';
@@ -38,10 +39,10 @@ function forecastService(context: NodeApiContext, params: ApiParams<'service.for
 
 function serviceChange(context: NodeApiContext, params: ApiParams<'service.forecast'>): Action {
   if (params.service === null) {
-    return { kind: 'create', table: 'service', object: newService(context, params) };
+    return { kind: 'create', table: 'service', object: newService(context, requestedSpec(params.spec)) };
   }
   const current = findService(context.view, params.service);
-  const object = updatedService(context, current, params.spec);
+  const object = updatedService(context, current, requestedSpec(params.spec, current.spec));
   return { kind: 'update', table: 'service', object, expect: current.meta.version };
 }
 

@@ -6,7 +6,6 @@ import { newId, type ServiceId } from '../../model/ids.ts';
 import { STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { hasEnded } from '../../model/task-state.ts';
-import { parseServiceSpec } from '../../model/validation/service.ts';
 import { type TaskView, withConditions } from '../../model/status/conditions.ts';
 import { scalingConditions } from '../../model/status/service-conditions.ts';
 import { withHeldUpdate } from '../../model/status/dependency-conditions.ts';
@@ -29,13 +28,12 @@ import { startPromotion } from '../planning/update/canary-changes.ts';
 import { Serving } from '../calls/views/routes.ts';
 import { isCanary } from '../../model/canary/status.ts';
 import { ordinalProblem } from '../../model/workload/identity.ts';
-import { required } from '../calls/required.ts';
 import {
   withPushedImages,
-  withKeptSettings,
   serviceOf,
   removal,
   resolveReferences,
+  requestedSpec,
 } from '../calls/service-specs.ts';
 import { type ReadContext, viewOf, nodesWithWarnings } from '../calls/views/services.ts';
 import type { Handlers } from './handler.ts';
@@ -46,7 +44,7 @@ export async function createService(
   signal: AbortSignal,
 ): Promise<ServiceView & Warned> {
   const { view } = context;
-  const service = newService(context, { spec: withPushedImages(view, params.spec) });
+  const service = newService(context, withPushedImages(view, requestedSpec(params.spec)));
   requireNoCycle(view, [service.spec]);
   const credentials = credentialActions(view, service, params.registryAuth ?? null);
   return await commitService(
@@ -57,13 +55,13 @@ export async function createService(
   );
 }
 
-/** Validates a spec and builds the service that `service.create` would store. */
+/** Checks a parsed spec against the cluster, and builds the service that `service.create` would store. */
 export function newService(
   context: Pick<ApiContext, 'view' | 'random' | 'nowMs'>,
-  params: Pick<ApiParams<'service.create'>, 'spec'>,
+  parsed: ServiceSpec,
 ): Service {
   const { view } = context;
-  const spec = resolveReferences(view, required(parseServiceSpec(params.spec)));
+  const spec = resolveReferences(view, parsed);
   requireFreeName(view, 'service', spec.name);
   requireFreePorts(view, spec, null);
   return serviceOf(newId<ServiceId>(context.random), spec, context.nowMs());
@@ -75,24 +73,25 @@ export async function updateService(
   signal: AbortSignal,
 ): Promise<ServiceView & Warned> {
   const current = findService(context.view, params.ref);
-  const next = updatedService(context, current, withPushedImages(context.view, params.spec, current.spec));
+  const spec = requestedSpec(params.spec, current.spec);
+  const next = updatedService(context, current, withPushedImages(context.view, spec, current.spec));
   requireVersion(current, params.version);
   const credentials = credentialActions(context.view, next, params.registryAuth ?? null);
   return await replace(context, current, next, signal, credentials);
 }
 
 /**
- * Validates a spec and builds the service that `service.update` would store. Does not check the version.
+ * Checks a parsed spec against the cluster, and builds the service that `service.update` would store.
+ * Does not check the version.
  * @param keepsReplicas keep the current replica count of an autoscaled service.
  */
 export function updatedService(
   context: Pick<ApiContext, 'view' | 'nowMs'>,
   current: Service,
-  requested: ServiceSpec,
+  parsed: ServiceSpec,
   keepsReplicas = false,
 ): Service {
   const { view } = context;
-  const parsed = required(parseServiceSpec(withKeptSettings(requested, current.spec)));
   const spec = resolveReferences(view, keepsReplicas ? keepScaledReplicas(parsed, current.spec) : parsed);
   if (spec.name !== current.spec.name) {
     throw new SwarmdError(

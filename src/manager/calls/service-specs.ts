@@ -8,7 +8,7 @@ import { withExactImages } from '../../model/images/resolve.ts';
 import { namesOnlyProblem } from '../../model/network/names-only.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, ServiceSpec } from '../../model/spec.ts';
-import { parseServiceSpec } from '../../model/validation/service.ts';
+import { parseServiceSpec, validateServiceSpec } from '../../model/validation/service.ts';
 import { ingressByNameText } from '../../model/status/texts.ts';
 import { holdStart } from '../planning/orchestrator/hold.ts';
 import { scheduled } from '../planning/orchestrator/schedules.ts';
@@ -19,16 +19,20 @@ import { required } from './required.ts';
 import { keptSettings } from '../../model/settings/kept.ts';
 import { serviceSettings } from '../../model/settings/service.ts';
 
-/** Resolves the names of pushed images for clients that do not know them, such as Docker's. */
+/** Parses the spec that a client sent for a new service, or for one that has the spec `current`. */
+export function requestedSpec(sent: ServiceSpec, current?: ServiceSpec): ServiceSpec {
+  return required(parseServiceSpec(current === undefined ? sent : withKeptSettings(sent, current)));
+}
+
+/** Resolves the names of pushed images in a parsed spec, for clients that do not know them, such as Docker's. */
 export function withPushedImages(view: StateView, spec: ServiceSpec, current?: ServiceSpec): ServiceSpec {
   if (view.count('image') === 0) return spec;
-  const parsed = required(parseServiceSpec(current === undefined ? spec : withKeptSettings(spec, current)));
-  // Parsing drops these when they are empty, and without them the current ones would be kept.
-  return { routes: [], networkPolicy: {}, ...withExactImages(parsed, [...view.all('image')], current) };
+  // Some rules across fields concern the image and the platforms.
+  return required(validateServiceSpec(withExactImages(spec, [...view.all('image')], current)));
 }
 
 /** An older client sends no routes and no policy, which must neither close a site nor open a service. Empty ones remove them. */
-export function withKeptSettings(requested: ServiceSpec, current: ServiceSpec): ServiceSpec {
+function withKeptSettings(requested: ServiceSpec, current: ServiceSpec): ServiceSpec {
   if (!isObject(requested)) return requested;
   const kept = Object.entries(keptSettings('older', serviceSettings, current));
   return { ...requested, ...Object.fromEntries(kept.filter(([field]) => requested[field] === undefined)) };
@@ -36,7 +40,7 @@ export function withKeptSettings(requested: ServiceSpec, current: ServiceSpec): 
 
 /** Validates a spec, and resolves the images, networks and files that it names. */
 export function resolvedSpec(view: StateView, spec: ServiceSpec): ServiceSpec {
-  return resolveReferences(view, required(parseServiceSpec(withPushedImages(view, spec))));
+  return resolveReferences(view, withPushedImages(view, requestedSpec(spec)));
 }
 
 /** A new service with a valid spec. */

@@ -12,15 +12,18 @@ import { apiContext, MemoryLog } from '../../../support/fixtures/manager.ts';
 import { RoutedCluster } from '../../../support/fixtures/routed-cluster.ts';
 import { target } from '../../../support/fixtures/stack-cluster.ts';
 import { aSpec } from '../../../support/fixtures/ways-out.ts';
-import { serviceOf } from '../../../../src/manager/calls/service-specs.ts';
+import { serviceOf, requestedSpec } from '../../../../src/manager/calls/service-specs.ts';
 
 test('an update without routes keeps them, and one with an empty list removes them', () => {
   const context = apiContext(new MemoryLog(), []);
   const spec = aServiceSpec('web');
   const routes = [{ scheme: 'https', host: 'a.test', path: '/', targetPort: 80 }] as const;
   const current = serviceOf('web' as ServiceId, { ...spec, routes }, 0);
-  assert.deepEqual(updatedService(context, current, spec).spec.routes, routes);
-  assert.equal('routes' in updatedService(context, current, { ...spec, routes: [] }).spec, false);
+  assert.deepEqual(updatedService(context, current, requestedSpec(spec, current.spec)).spec.routes, routes);
+  assert.equal(
+    'routes' in updatedService(context, current, requestedSpec({ ...spec, routes: [] }, current.spec)).spec,
+    false,
+  );
 });
 
 test('the same holds once the cluster has an image', async () => {
