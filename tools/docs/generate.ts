@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { commandReference, refusedFlags } from './commands.ts';
 import { ignoredComposeKeys } from './compose-keys.ts';
 import { decisionIndex } from './decisions.ts';
+import { limitTables } from './limits.ts';
 import { metricReference } from './metrics.ts';
 import { permissionTable } from './permissions.ts';
 import { settingReference } from './settings.ts';
@@ -13,6 +14,7 @@ const generators: Readonly<Record<string, () => string>> = {
   'docs/operating/access/roles.md': permissionTable,
   'docs/reference/cli.md': refusedFlags,
   'docs/reference/container-settings.md': ignoredComposeKeys,
+  'docs/reference/limits.md': limitTables,
   'docs/reference/metrics.md': metricReference,
   'docs/reference/commands.md': commandReference,
   'docs/reference/settings.md': settingReference,
