@@ -334,5 +334,3 @@ export type DockerNodeSpec = Decoded<typeof nodeSpec>;
 export type DockerPayloadSpec = Decoded<typeof payloadSpec>;
 export type DockerNetworkCreate = Decoded<typeof networkCreate>;
 export type DockerSwarmSpec = Decoded<typeof swarmSpec>;
-export type DockerInitRequest = Decoded<typeof initRequest>;
-export type DockerJoinRequest = Decoded<typeof joinRequest>;

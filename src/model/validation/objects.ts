@@ -80,11 +80,6 @@ export function parseNodeSpec(value: unknown): Parsed<NodeSpec> {
   return parseAndValidate(nodeSpecSchema, checkNodeSpec, value);
 }
 
-/** Validates a well-typed node spec. */
-export function validateNodeSpec(spec: NodeSpec): Result<NodeSpec> {
-  return validate(checkNodeSpec, spec);
-}
-
 export const networkSpecSchema = object<NetworkSpec>({
   name: text,
   labels: labels.default({}),
@@ -191,11 +186,6 @@ function checkNetworkSpec(spec: NetworkSpec, problems: Problems): void {
 /** Parses and validates untrusted input as a network spec. */
 export function parseNetworkSpec(value: unknown): Parsed<NetworkSpec> {
   return parseAndValidate(networkSpecSchema, checkNetworkSpec, value);
-}
-
-/** Validates a well-typed network spec. */
-export function validateNetworkSpec(spec: NetworkSpec): Result<NetworkSpec> {
-  return validate(checkNetworkSpec, spec);
 }
 
 export const clusterSpecSchema = object<ClusterSpec>({
@@ -307,17 +297,7 @@ export function parseSecretSpec(value: unknown): Parsed<SecretSpec> {
   return parseAndValidate(secretSpecSchema, checkSecretSpec, value);
 }
 
-/** Validates a well-typed secret spec. */
-export function validateSecretSpec(spec: SecretSpec): Result<SecretSpec> {
-  return validate(checkSecretSpec, spec);
-}
-
 /** Parses and validates untrusted input as a config spec. */
 export function parseConfigSpec(value: unknown): Parsed<ConfigSpec> {
   return parseAndValidate(configSpecSchema, checkConfigSpec, value);
-}
-
-/** Validates a well-typed config spec. */
-export function validateConfigSpec(spec: ConfigSpec): Result<ConfigSpec> {
-  return validate(checkConfigSpec, spec);
 }
