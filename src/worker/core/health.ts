@@ -1,57 +1,26 @@
 /**
- * Health checks of process tasks: when to run them, and how their results determine health.
+ * The health check of a process task, expressed as a readiness probe with a start period.
  *
  * Checks run one at a time. Failures during the start period do not count, and a success ends that period. After
  * `retries` consecutive failures the task is unhealthy.
  */
 import { ok, type Result, refuse } from '../../base/result.ts';
-import type { HealthCheck } from '../../model/spec.ts';
+import type { HealthCheck, Probe } from '../../model/spec.ts';
+import { initialProbes, probeHealth, type ProbesState } from './probes.ts';
 
-/** A health check with defaults applied. */
-export interface HealthPlan {
-  readonly command:
-    | { readonly kind: 'argv'; readonly argv: readonly string[] }
-    | { readonly kind: 'shell'; readonly line: string };
-  readonly intervalMs: number;
-  readonly timeoutMs: number;
-  readonly startPeriodMs: number;
-  readonly retries: number;
-}
-
-export const HEALTH_INTERVAL_MS = 30_000;
+const HEALTH_INTERVAL_MS = 30_000;
+const HEALTH_START_INTERVAL_MS = 5_000;
 export const HEALTH_TIMEOUT_MS = 30_000;
-export const HEALTH_RETRIES = 3;
+const HEALTH_RETRIES = 3;
 
-export interface HealthState {
-  readonly health: 'starting' | 'healthy' | 'unhealthy';
-  readonly startedAtMs: number;
-  /** Consecutive failures, excluding those in the start period. */
-  readonly failures: number;
-  /** When the next check begins. */
-  readonly nextAtMs: number;
-  /** One line of output of the last failed check. */
-  readonly output: string;
-}
-
-/** Applies defaults to a health check; null if it is disabled. Refuses a test of unknown form. */
-export function healthPlan(check: HealthCheck | undefined): Result<HealthPlan | null> {
+/** The command of a health check; null if it is disabled. Refuses a test of unknown form. */
+export function healthCommand(check: HealthCheck | undefined): Result<readonly string[] | null> {
   const [kind, ...rest] = check?.test ?? [];
-  if (check === undefined || kind === undefined || kind === 'NONE') return ok(null);
-  const times = {
-    intervalMs: positive(check.intervalMs, HEALTH_INTERVAL_MS),
-    timeoutMs: positive(check.timeoutMs, HEALTH_TIMEOUT_MS),
-    startPeriodMs: Math.max(0, check.startPeriodMs ?? 0),
-    retries: Math.floor(positive(check.retries, HEALTH_RETRIES)),
-  };
-  const first = rest[0];
-  if (kind === 'CMD' && first !== undefined) {
-    return ok({ command: { kind: 'argv', argv: rest }, ...times });
-  }
-  if (kind === 'CMD-SHELL' && first !== undefined && rest.length === 1) {
-    return ok({ command: { kind: 'shell', line: first }, ...times });
-  }
+  if (kind === undefined || kind === 'NONE') return ok(null);
+  if (kind === 'CMD' && rest.length > 0) return ok(rest);
+  if (kind === 'CMD-SHELL' && rest.length === 1) return ok(['/bin/sh', '-c', ...rest]);
   return refuse(
-    `invalid health check test ${JSON.stringify(check.test)}: must be NONE, CMD argv... or CMD-SHELL command`,
+    `invalid health check test ${JSON.stringify(check?.test)}: must be NONE, CMD argv... or CMD-SHELL command`,
   );
 }
 
@@ -59,39 +28,30 @@ function positive(value: number | undefined, fallback: number): number {
   return value === undefined || value <= 0 ? fallback : value;
 }
 
-/** The state before the first check of a task that started at `startedAtMs`. */
-export function initialHealth(plan: HealthPlan, startedAtMs: number, nowMs: number): HealthState {
-  return {
-    health: 'starting',
-    startedAtMs,
-    failures: 0,
-    nextAtMs: Math.max(nowMs, startedAtMs + Math.min(plan.intervalMs, firstCheckMs(plan))),
-    output: '',
+/** The state before the first check of a task that started at `startedAtMs`; null if there is nothing to check. */
+export function initialHealth(check: HealthCheck | undefined, startedAtMs: number): ProbesState | null {
+  const command = healthCommand(check);
+  if (check === undefined || !command.ok || command.value === null) return null;
+  const intervalMs = positive(check.intervalMs, HEALTH_INTERVAL_MS);
+  const periodMs = positive(check.startPeriodMs, 0);
+  // Checks are more frequent in the start period, so that a long interval does not delay readiness.
+  const startIntervalMs = positive(
+    check.startIntervalMs,
+    Math.min(intervalMs, HEALTH_START_INTERVAL_MS, periodMs),
+  );
+  const readiness: Probe = {
+    action: { kind: 'exec', command: command.value },
+    initialDelayMs: periodMs > 0 ? startIntervalMs : intervalMs,
+    intervalMs,
+    timeoutMs: positive(check.timeoutMs, HEALTH_TIMEOUT_MS),
+    failureThreshold: Math.floor(positive(check.retries, HEALTH_RETRIES)),
   };
+  const startPeriod = { endsAtMs: startedAtMs + periodMs, intervalMs: startIntervalMs };
+  return { ...initialProbes({ readiness }, startedAtMs), startPeriod };
 }
 
-/** Checks are more frequent in the start period, so that a long interval does not delay readiness. */
-function firstCheckMs(plan: HealthPlan): number {
-  return plan.startPeriodMs > 0 ? Math.min(plan.intervalMs, 5_000, plan.startPeriodMs) : plan.intervalMs;
-}
-
-/** The state after a check ended at `nowMs`. */
-export function afterCheck(
-  plan: HealthPlan,
-  state: HealthState,
-  result: { readonly passed: boolean; readonly output: string },
-  nowMs: number,
-): HealthState {
-  if (result.passed) {
-    return { ...state, health: 'healthy', failures: 0, nextAtMs: nowMs + plan.intervalMs, output: '' };
-  }
-  const inStartPeriod = state.health === 'starting' && nowMs < state.startedAtMs + plan.startPeriodMs;
-  const failures = inStartPeriod ? state.failures : state.failures + 1;
-  return {
-    ...state,
-    health: failures >= plan.retries ? 'unhealthy' : state.health,
-    failures,
-    nextAtMs: nowMs + (inStartPeriod ? firstCheckMs(plan) : plan.intervalMs),
-    output: result.output,
-  };
+/** Unlike a readiness probe, a health check that fails makes its task unhealthy. */
+export function checkedHealth(state: ProbesState): 'starting' | 'healthy' | 'unhealthy' {
+  const { health } = probeHealth(state);
+  return health === 'unready' ? 'unhealthy' : health;
 }

@@ -39,6 +39,8 @@ interface ProbeState {
 export interface ProbesState {
   readonly probes: Probes;
   readonly states: Readonly<Partial<Record<ProbeKind, ProbeState>>>;
+  /** Set for a health check, which is timed by Docker's rules. */
+  readonly startPeriod?: { readonly endsAtMs: number; readonly intervalMs: number };
 }
 
 /** A task's health according to its probes. */
@@ -90,8 +92,17 @@ export function afterProbe(
 ): ProbesState {
   const [probe, before] = [state.probes[kind], state.states[kind]];
   if (probe === undefined || before === undefined) return state;
-  const nextAtMs = Math.max(times.nowMs, times.startedAtMs + (probe.intervalMs ?? PROBE_INTERVAL_MS));
-  const isVoid = result.isOutage === true && (kind === 'liveness' || before.verdict === true);
+  const { startPeriod } = state;
+  const isExcused =
+    startPeriod !== undefined &&
+    !result.passed &&
+    before.verdict === null &&
+    times.nowMs < startPeriod.endsAtMs;
+  const intervalMs = isExcused ? startPeriod.intervalMs : (probe.intervalMs ?? PROBE_INTERVAL_MS);
+  // The interval of a probe begins with a run, that of a health check after it.
+  const fromMs = startPeriod === undefined ? times.startedAtMs : times.nowMs;
+  const nextAtMs = Math.max(times.nowMs, fromMs + intervalMs);
+  const isVoid = isExcused || (result.isOutage === true && (kind === 'liveness' || before.verdict === true));
   const next = { ...(isVoid ? before : withResult(probe, before, result)), nextAtMs };
   if (kind === 'startup' && next.verdict === true) {
     // The startup probe never runs again.

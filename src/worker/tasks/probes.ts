@@ -3,24 +3,18 @@
  *
  * Their state is kept in memory only. When a container stops running, or on `stop`, they are aborted.
  */
-import type { Clock, Timer } from '../../base/clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { HookAction, Probes, TaskSpec } from '../../model/spec.ts';
 import type { Observation } from '../core/local-task.ts';
 import { isSettled } from '../core/pod.ts';
 import { type ContainerHealth, namedContainers, runningNames, withHealth } from '../core/pod-checks.ts';
-import {
-  afterProbe,
-  dueProbes,
-  initialProbes,
-  probeHealth,
-  type ProbeKind,
-  type ProbesState,
-} from '../core/probes.ts';
+import { initialProbes, probeHealth } from '../core/probes.ts';
 import { runStartHook } from './hooks.ts';
 import { inContainer, type Probed, runProbe } from './probe-actions.ts';
 import type { Runtime, TaskAddress } from '../types.ts';
+import { ProbeScheduler } from './probe-scheduler.ts';
 
 export interface TaskProbesDependencies {
   readonly clock: Clock;
@@ -37,11 +31,11 @@ interface Watched {
   readonly name: string;
   readonly runtime: Probed;
   readonly abort: AbortController;
-  readonly running: Set<ProbeKind>;
-  /** Set until the start hook has passed; `failure` is empty while it runs. */
-  hook: { readonly failure: string } | null;
-  state: ProbesState;
-  timer: Timer | null;
+  readonly probes: Probes;
+  /** Null until the start hook has passed. */
+  scheduler: ProbeScheduler | null;
+  /** Why the start hook failed; empty unless it did. */
+  hookFailure: string;
 }
 
 /** Caches addresses, which do not change while a task runs, to avoid an engine call per probe. */
@@ -57,14 +51,16 @@ function cachingAddresses(runtime: Runtime): Probed {
   };
 }
 
-function healthOf({ name, hook, state }: Watched): ContainerHealth {
-  const base = { name, hasProbes: Object.keys(state.probes).length > 0 };
-  if (hook === null) return { ...base, ...probeHealth(state), isStarted: state.states.startup === undefined };
-  if (hook.failure === '') return { ...base, health: 'starting', reason: '', isStarted: false };
+function healthOf({ name, probes, scheduler, hookFailure }: Watched): ContainerHealth {
+  const base = { name, hasProbes: Object.keys(probes).length > 0 };
+  const state = scheduler?.state;
+  if (state !== undefined)
+    return { ...base, ...probeHealth(state), isStarted: state.states.startup === undefined };
+  if (hookFailure === '') return { ...base, health: 'starting', reason: '', isStarted: false };
   return {
     ...base,
     health: 'unhealthy',
-    reason: `post-start hook failed: ${hook.failure}`,
+    reason: `post-start hook failed: ${hookFailure}`,
     isStarted: false,
   };
 }
@@ -101,7 +97,7 @@ export class TaskProbes {
   }
 
   #begin(runtime: Runtime, taskId: TaskId, name: string): Watched | null {
-    const { clock, specOf, hasStarted } = this.#dependencies;
+    const { specOf, hasStarted } = this.#dependencies;
     const spec = this.#stopped ? undefined : specOf(taskId);
     const { probes = {}, hooks } = (spec && namedContainers(spec).get(name)) ?? {};
     const hook = hasStarted(taskId) ? undefined : hooks?.postStart;
@@ -111,66 +107,41 @@ export class TaskProbes {
       name,
       runtime: inContainer(cachingAddresses(runtime), name),
       abort: new AbortController(),
-      running: new Set(),
-      hook: hook === undefined ? null : { failure: '' },
-      state: initialProbes(probes, clock.nowMs()),
-      timer: null,
+      probes,
+      scheduler: null,
+      hookFailure: '',
     };
     this.#watched.getOrInsert(taskId, new Map()).set(name, watched);
     if (hook === undefined) this.#schedule(watched);
-    else void this.#runHook(watched, hook, probes);
+    else void this.#runHook(watched, hook);
     return watched;
   }
 
-  #end({ taskId, name, timer, abort }: Watched): void {
+  #end({ taskId, name, scheduler, abort }: Watched): void {
     const containers = this.#watched.get(taskId);
     containers?.delete(name);
     if (containers?.size === 0) this.#watched.delete(taskId);
-    timer?.cancel();
+    scheduler?.stop();
     abort.abort(new SwarmdError('CANCELLED', 'the task has ended'));
   }
 
-  async #runHook(watched: Watched, hook: HookAction, probes: Probes): Promise<void> {
+  async #runHook(watched: Watched, hook: HookAction): Promise<void> {
     const { clock, changed } = this.#dependencies;
     const { runtime, taskId, abort } = watched;
     const { passed, output } = await runStartHook(hook, { runtime, taskId, clock, signal: abort.signal });
     if (abort.signal.aborted) return;
-    watched.hook = passed ? null : { failure: output };
-    watched.state = initialProbes(probes, clock.nowMs());
     if (passed) this.#schedule(watched);
+    else watched.hookFailure = output;
     changed(taskId);
   }
 
-  /** Starts the probes that are due, and sets a timer for the next. Runs of one probe never overlap. */
   #schedule(watched: Watched): void {
-    const { clock } = this.#dependencies;
-    const nowMs = clock.nowMs();
-    const { due, nextAtMs } = dueProbes(watched.state, nowMs);
-    for (const kind of due) if (!watched.running.has(kind)) void this.#run(watched, kind);
-    watched.timer?.cancel();
-    watched.timer =
-      nextAtMs === null ? null : clock.setTimer(Math.max(1, nextAtMs - nowMs), () => this.#schedule(watched));
-  }
-
-  async #run(watched: Watched, kind: ProbeKind): Promise<void> {
-    const probe = watched.state.probes[kind];
-    if (probe === undefined) return;
     const { clock, changed } = this.#dependencies;
-    const { taskId, abort } = watched;
-    watched.running.add(kind);
-    const startedAtMs = clock.nowMs();
-    const result = await runProbe(watched.runtime, taskId, probe, clock, abort.signal);
-    watched.running.delete(kind);
-    if (abort.signal.aborted) return;
-    const before = healthOf(watched);
-    watched.state = afterProbe(watched.state, kind, result, { startedAtMs, nowMs: clock.nowMs() });
-    const after = healthOf(watched);
-    if (
-      after.health !== before.health ||
-      after.reason !== before.reason ||
-      after.isStarted !== before.isStarted
-    )
-      changed(taskId);
-    this.#schedule(watched);
+    const { runtime, taskId, probes } = watched;
+    watched.scheduler = new ProbeScheduler(initialProbes(probes, clock.nowMs()), {
+      clock,
+      run: (probe, signal) => runProbe(runtime, taskId, probe, clock, signal),
+      changed: () => changed(taskId),
+    });
   }
 }

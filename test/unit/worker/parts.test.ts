@@ -9,7 +9,7 @@ import { PartsWriter } from '../../../src/model/shared-parts.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { TaskStatus } from '../../../src/model/objects.ts';
 import { beginSession, noAssignments, receive } from '../../../src/worker/core/assignments.ts';
-import { afterCheck, healthPlan, type HealthPlan, initialHealth } from '../../../src/worker/core/health.ts';
+import { checkedHealth, healthCommand, initialHealth } from '../../../src/worker/core/health.ts';
 import { acknowledge, forget, nextReport, post } from '../../../src/worker/core/status-queue.ts';
 import { limitWrites } from '../../../src/worker/runtime/process/sandbox/cgroup.ts';
 import { signalName } from '../../../src/worker/runtime/signal-name.ts';
@@ -20,6 +20,7 @@ import { readLogSelection } from '../../../src/model/validation/task-io-schema.t
 import { parseSessionMessage } from '../../../src/worker/connection/session-message.ts';
 import { WorkerStore } from '../../../src/worker/store.ts';
 import { freshTaskId, makeTask } from '../../support/fixtures/worker.ts';
+import { afterProbe, dueProbes, type ProbesState } from '../../../src/worker/core/probes.ts';
 
 describe('assignments', () => {
   const set = (parts: Partial<AssignmentMessage>): AssignmentMessage => ({
@@ -107,44 +108,46 @@ test('the status queue keeps the latest status of a task until that one is ackno
 });
 
 describe('health checks', () => {
-  const plan: HealthPlan = {
-    command: { kind: 'shell', line: 'true' },
-    intervalMs: 100,
-    timeoutMs: 10,
-    startPeriodMs: 1_000,
-    retries: 2,
-  };
+  const check = { test: ['CMD-SHELL', 'true'], intervalMs: 100, startPeriodMs: 1_000, retries: 2 };
+  const afterCheck = (state: ProbesState, result: typeof failed, nowMs: number) =>
+    afterProbe(state, 'readiness', result, { startedAtMs: nowMs - 5, nowMs });
   const failed = { passed: false, output: 'no' };
 
   test('forms of a test', () => {
-    assert.deepEqual(healthPlan(undefined), { ok: true, value: null });
-    assert.deepEqual(healthPlan({ test: ['NONE'] }), { ok: true, value: null });
-    const shell = healthPlan({ test: ['CMD-SHELL', 'a b'] });
-    assert.ok(shell.ok);
-    assert.deepEqual(shell.value?.command, { kind: 'shell', line: 'a b' });
-    assert.deepEqual([shell.value?.intervalMs, shell.value?.retries], [30_000, 3]);
+    assert.deepEqual(healthCommand(undefined), { ok: true, value: null });
+    assert.deepEqual(healthCommand({ test: ['NONE'] }), { ok: true, value: null });
+    const shell = initialHealth({ test: ['CMD-SHELL', 'a b'] }, 0)?.probes.readiness;
+    assert.deepEqual(shell?.action, { kind: 'exec', command: ['/bin/sh', '-c', 'a b'] });
+    assert.deepEqual([shell?.intervalMs, shell?.failureThreshold], [30_000, 3]);
     for (const bad of [['CMD'], ['CMD-SHELL', 'a', 'b'], ['curl', 'x']])
-      assert.equal(healthPlan({ test: bad }).ok, false);
+      assert.equal(healthCommand({ test: bad }).ok, false);
   });
 
   test('failures in the start period do not count; consecutive ones after it do', () => {
-    let state = initialHealth(plan, 0, 0);
-    for (const at of [100, 500, 900]) state = afterCheck(plan, state, failed, at);
-    assert.deepEqual([state.health, state.failures], ['starting', 0]);
-    state = afterCheck(plan, state, failed, 1_000);
-    assert.equal(state.health, 'starting');
-    state = afterCheck(plan, state, failed, 1_100);
-    assert.equal(state.health, 'unhealthy');
+    let state = initialHealth(check, 0);
+    for (const at of [100, 500, 900]) state = afterCheck(state, failed, at);
+    assert.deepEqual([checkedHealth(state), state.states.readiness?.streak], ['starting', 0]);
+    state = afterCheck(state, failed, 1_000);
+    assert.equal(checkedHealth(state), 'starting');
+    state = afterCheck(state, failed, 1_100);
+    assert.equal(checkedHealth(state), 'unhealthy');
+  });
+
+  test('the start interval applies until the start period ends', () => {
+    const state = initialHealth({ ...check, startIntervalMs: 20 }, 0);
+    assert.equal(dueProbes(state, 0).nextAtMs, 20);
+    assert.equal(dueProbes(afterCheck(state, failed, 30), 30).nextAtMs, 50);
+    assert.equal(dueProbes(afterCheck(state, failed, 1_000), 1_000).nextAtMs, 1_100);
   });
 
   test('a success ends the start period and the count', () => {
-    let state = afterCheck(plan, initialHealth(plan, 0, 0), { passed: true, output: '' }, 100);
-    assert.deepEqual([state.health, state.nextAtMs], ['healthy', 200]);
-    state = afterCheck(plan, state, failed, 200);
-    state = afterCheck(plan, state, { passed: true, output: '' }, 300);
-    state = afterCheck(plan, state, failed, 400);
-    assert.equal(state.health, 'healthy');
-    assert.equal(afterCheck(plan, state, failed, 500).health, 'unhealthy');
+    let state = afterCheck(initialHealth(check, 0), { passed: true, output: '' }, 100);
+    assert.deepEqual([checkedHealth(state), dueProbes(state, 100).nextAtMs], ['healthy', 200]);
+    state = afterCheck(state, failed, 200);
+    state = afterCheck(state, { passed: true, output: '' }, 300);
+    state = afterCheck(state, failed, 400);
+    assert.equal(checkedHealth(state), 'healthy');
+    assert.equal(checkedHealth(afterCheck(state, failed, 500)), 'unhealthy');
   });
 });
 

@@ -24,7 +24,7 @@ import { isNamesOnly } from '../../../model/network/names-only.ts';
 import { parseResolvConf } from '../../../model/network/resolv-conf.ts';
 import type { Mount } from '../../../model/spec.ts';
 import { checkProcessSpec } from '../../../model/validation/process.ts';
-import { healthPlan } from '../../core/health.ts';
+import { healthCommand } from '../../core/health.ts';
 import { apiHostOf } from './sandbox/api-socket.ts';
 import { downloadsOf } from '../artifacts/downloads.ts';
 import { unpackArtifacts } from './artifacts.ts';
@@ -218,7 +218,7 @@ function refuseUnsupported(task: Task, isolate: boolean): void {
   const { container } = task.spec;
   const problems: string[] = [];
   checkProcessSpec(task.spec, 'the task', problems);
-  const plan = healthPlan(container.healthCheck);
+  const plan = healthCommand(container.healthCheck);
   const problem = problems[0] ?? (plan.ok ? undefined : plan.reason);
   if (problem !== undefined) throw new SwarmdError('INVALID_ARGUMENT', problem);
   if (isolate) return;

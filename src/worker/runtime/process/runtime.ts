@@ -14,7 +14,7 @@ import type { Random } from '../../../base/random.ts';
 import type { TaskId } from '../../../model/ids.ts';
 import type { NodeDescription, Task } from '../../../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
-import { healthPlan } from '../../core/health.ts';
+import { checkedHealth, initialHealth } from '../../core/health.ts';
 import { TaskApiSocket } from './sandbox/api-socket.ts';
 import { downloadsOf, fetchArtifacts, removeDownloads } from '../artifacts/downloads.ts';
 import { removeStrayVolumes, removeTaskVolumes, reportVolumes } from './volumes.ts';
@@ -33,7 +33,7 @@ import {
   taskDirectory,
   writeRecord,
 } from './task-directory.ts';
-import { HealthMonitor } from './health.ts';
+import { runHealthCheck } from './health.ts';
 import { wasInterrupted } from './interruption.ts';
 import { prepareLaunch, setupFailure } from './launch.ts';
 import { endOfLogs, readLogs } from './log-reader.ts';
@@ -49,6 +49,7 @@ import { canIsolate } from './sandbox/namespaces.ts';
 import { type OnProgress, SingleFlight } from '../single-flight.ts';
 import type { GraceOf, Runtime, RuntimeTaskState, TaskAddress, TaskPurpose, TaskSetup } from '../../types.ts';
 import type { WatchdogTargets } from '../../fence/types.ts';
+import { ProbeScheduler } from '../../tasks/probe-scheduler.ts';
 
 export interface ProcessRuntimeOptions {
   readonly dataDir: string;
@@ -82,7 +83,7 @@ const NOT_ISOLATED =
 /** The monitoring state of a running task. */
 interface Watch {
   readonly recorder: LogRecorder;
-  readonly health: HealthMonitor | null;
+  readonly health: ProbeScheduler | null;
   readonly api: TaskApiSocket;
   readonly run: ProcessRun;
   timer: Timer | null;
@@ -247,9 +248,8 @@ export class ProcessRuntime implements Runtime {
     const { clock, watchdog } = this.#dependencies;
     if ((await readExit(directory)) === null && isAlive(run)) {
       watchdog?.found(taskId, { kind: 'session', ...run, stopSignal: record.stopSignal });
-      const health = this.#closed
-        ? undefined
-        : this.#watch(taskId, directory, record, run).health?.state.health;
+      const checks = this.#closed ? null : this.#watch(taskId, directory, record, run).health;
+      const health = checks && checkedHealth(checks.state);
       const container = { containerId: taskId, pid: run.pid };
       return { ...base, ...note, phase: 'running', container, error: '', ...(health ? { health } : {}) };
     }
@@ -400,13 +400,16 @@ export class ProcessRuntime implements Runtime {
     const known = this.#watches.get(taskId);
     if (known !== undefined) return known;
     const { clock } = this.#dependencies;
-    const plan = healthPlan(record.healthCheck);
+    const state = initialHealth(record.healthCheck, run.startedAtMs);
     const changed = (): void => this.#emit(taskId);
     const task = { record, run, cgroups: this.#cgroups, clock };
     const health =
-      plan.ok && plan.value !== null
-        ? new HealthMonitor(plan.value, task, { clock, startedAtMs: run.startedAtMs, changed })
-        : null;
+      state &&
+      new ProbeScheduler(state, {
+        clock,
+        changed,
+        run: (probe, signal) => runHealthCheck(task, probe, signal),
+      });
     const bytesMax = record.logBytesMax ?? this.#options.logBytesMax;
     const recorder = new LogRecorder(directory, { clock, ...(bytesMax === undefined ? {} : { bytesMax }) });
     const api = new TaskApiSocket({ directory, record, run, socketPath: this.#socketPath });
