@@ -1,6 +1,6 @@
 /**
  * Lists the settings that differ between two specs, with their old and new values.
- * Invariant: no secret's payload is returned, nor a value that looks like a credential.
+ * Invariant: a `FieldChange` holds no secret's payload, nor a value that looks like a credential.
  */
 import { Buffer } from 'node:buffer';
 import { deepEqual } from '../../base/deep-equal.ts';
@@ -74,25 +74,39 @@ export function differences(a: unknown, b: unknown, path: readonly string[]): Fi
   if (deepEqual(a, b)) return [];
   // A route is one setting, as it is one flag.
   if (path.length === 2 && path[0] === 'routes') return [fieldChange(path, a, b)];
-  if (isObject(a) && isObject(b)) return memberDifferences(a as Members, b as Members, path);
-  const [left, right] = [membersOf(a, path.at(-1)), membersOf(b, path.at(-1))];
-  if (left === null || right === null) return [fieldChange(path, a, b)];
-  const inner = [...new Set([...left.keys(), ...right.keys()])].flatMap((key) =>
-    differences(left.get(key), right.get(key), [...path, key]),
+  const field = path.at(-1);
+  const inner = changedMembers(a, b, field).flatMap(({ key, old, next }) =>
+    differences(old, next, [...path, key]),
   );
-  // Otherwise the same items are in another order.
-  return inner.length > 0 ? inner : [{ path, old: [...left.keys()], new: [...right.keys()] }];
+  if (inner.length > 0 || (isObject(a) && isObject(b))) return inner;
+  const [left, right] = [membersOf(a, field), membersOf(b, field)];
+  if (left === null || right === null) return [fieldChange(path, a, b)];
+  // The same items are in another order.
+  return [{ path, old: [...left.keys()], new: [...right.keys()] }];
 }
 
-/** The usual case, without copies: every change of a service passes here for its audit record. */
-function memberDifferences(a: Members, b: Members, path: readonly string[]): FieldChange[] {
-  const changes: FieldChange[] = [];
+/** A value is undefined on the side that lacks the member. */
+interface MemberChange {
+  readonly key: string;
+  readonly old: unknown;
+  readonly next: unknown;
+}
+
+/** The members in which two values of `field` differ; none if either cannot have members. Nothing is masked. */
+export function changedMembers(a: unknown, b: unknown, field?: string): MemberChange[] {
+  const changes: MemberChange[] = [];
   const compare = (key: string, old: unknown, next: unknown): void => {
-    if (!deepEqual(old, next))
-      for (const change of differences(old, next, [...path, key])) changes.push(change);
+    if (!deepEqual(old, next)) changes.push({ key, old, next });
   };
-  for (const key of Object.keys(a)) compare(key, a[key], Object.hasOwn(b, key) ? b[key] : undefined);
-  for (const key of Object.keys(b)) if (!Object.hasOwn(a, key)) compare(key, undefined, b[key]);
+  // The usual case, without copies: every change of a service passes here for its audit record.
+  if (isObject(a) && isObject(b)) {
+    for (const key of Object.keys(a)) compare(key, a[key], Object.hasOwn(b, key) ? b[key] : undefined);
+    for (const key of Object.keys(b)) if (!Object.hasOwn(a, key)) compare(key, undefined, b[key]);
+    return changes;
+  }
+  const [left, right] = [membersOf(a, field), membersOf(b, field)];
+  if (left === null || right === null) return [];
+  for (const key of new Set([...left.keys(), ...right.keys()])) compare(key, left.get(key), right.get(key));
   return changes;
 }
 

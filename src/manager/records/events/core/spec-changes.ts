@@ -1,21 +1,15 @@
 /** Names what differs between two specs of a service. Of all values it shows only the image. */
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import { STACK_IMAGE_LABEL } from '../../../../model/objects.ts';
-import { routeKey } from '../../../../model/routes/route.ts';
-import type { Labels, ServiceSpec } from '../../../../model/spec.ts';
+import type { ServiceSpec } from '../../../../model/spec.ts';
+import { changedMembers } from '../../../../stacks/plan/fields.ts';
 
 /** The keys that were added (`+KEY`), removed (`-KEY`) or given another value, sorted by key. */
-export function changedKeys(before: Labels, after: Labels): string[] {
-  if (before === after) return [];
-  return [...new Set([...Object.keys(before), ...Object.keys(after)])].sort().flatMap((key) => {
-    if (!Object.hasOwn(before, key)) return `+${key}`;
-    if (!Object.hasOwn(after, key)) return `-${key}`;
-    return before[key] === after[key] ? [] : key;
-  });
-}
-
-function variablesOf({ task }: ServiceSpec): Labels {
-  return Object.fromEntries(task.container.env.map((line) => [line.split('=', 1)[0] ?? '', line]));
+export function changedKeys(before: object, after: object, field?: string): string[] {
+  if (deepEqual(before, after)) return [];
+  return changedMembers(before, after, field)
+    .sort((a, b) => (a.key < b.key ? -1 : 1))
+    .map(({ key, old, next }) => (old === undefined ? `+${key}` : next === undefined ? `-${key}` : key));
 }
 
 const ROUTES_SHOWN_MAX = 5;
@@ -23,10 +17,7 @@ const ROUTES_SHOWN_MAX = 5;
 /** `routes +shop.example.com/ -old.example.com/`; nothing if they are the same. */
 function routeChanges({ routes: before = [] }: ServiceSpec, { routes: after = [] }: ServiceSpec): string[] {
   if (deepEqual(before, after)) return [];
-  const [was, now] = [before, after].map((routes) =>
-    Object.fromEntries(routes.map((route) => [routeKey(route), JSON.stringify(route)])),
-  );
-  const keys = changedKeys(was ?? {}, now ?? {});
+  const keys = changedKeys(before, after, 'routes');
   const rest = keys.length > ROUTES_SHOWN_MAX ? [`and ${keys.length - ROUTES_SHOWN_MAX} more`] : [];
   return [['routes', ...keys.slice(0, ROUTES_SHOWN_MAX), ...rest].join(' ')];
 }
@@ -45,9 +36,10 @@ const FIELD_NAMES: Readonly<Record<string, string>> = {
 };
 
 function changedFields<T extends object>(before: T, after: T, skipped: readonly (keyof T)[]): string[] {
-  const fields = [...new Set([...Object.keys(before), ...Object.keys(after)])].sort() as (keyof T & string)[];
-  return fields
-    .filter((field) => !skipped.includes(field) && !deepEqual(before[field], after[field]))
+  return changedMembers(before, after)
+    .map(({ key }) => key)
+    .filter((field) => !skipped.includes(field as keyof T))
+    .sort()
     .map((field) => FIELD_NAMES[field] ?? field.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`));
 }
 
@@ -60,7 +52,7 @@ function imageText(image: string, other: string): string {
 /** What changed, apart from the replica count: `image web:2 (was web:1)`, `env +DEBUG PORT`, `mounts`. */
 export function specChanges(before: ServiceSpec, after: ServiceSpec): string[] {
   const [was, now] = [before.task.container, after.task.container];
-  const variables = deepEqual(was.env, now.env) ? [] : changedKeys(variablesOf(before), variablesOf(after));
+  const variables = changedKeys(was.env, now.env, 'env');
   const changes = [
     ...(was.image === now.image
       ? []
