@@ -11,6 +11,7 @@ import { composeError } from '../compose/compose-error.ts';
 import * as reader from '../compose/yaml/reader.ts';
 import type { MappingNode, Mark, YamlNode } from '../compose/yaml/tree.ts';
 import type { Report } from './report.ts';
+import { walkReadKeys } from '../compose/yaml/unread.ts';
 
 export class Field {
   readonly node: YamlNode;
@@ -151,22 +152,22 @@ export class Field {
   /** Warns of each key below this value that no reader asked for, unless it is null or empty. */
   warnOfUnread(): void {
     const { node, report } = this;
-    if (node.kind === 'scalar' || report.settled.has(node)) return;
-    if (node.kind === 'sequence') {
-      for (const item of this.items()) item.warnOfUnread();
-      return;
-    }
-    const asked = report.asked.get(node) ?? new Set();
-    for (const [key, { value, mark, replacesLine }] of node.entries) {
-      if (replacesLine !== undefined)
-        new Field(value, this.#pathOf(key), report, mark).warn(
-          `it is given twice, and replaces the value on line ${replacesLine}`,
-        );
-      if (isEmpty(value) || (value.kind === 'scalar' && asked.has(key))) continue;
-      const member = new Field(value, this.#pathOf(key), report, mark);
-      if (asked.has(key)) member.warnOfUnread();
-      else member.warn(`ignored: swarmd does not know this field.${didYouMean(key, [...asked])}`);
-    }
+    if (report.settled.has(node)) return;
+    walkReadKeys(node, this.path, {
+      isSettled: (item) => report.settled.has(item),
+      keysRead: (mapping) => report.asked.get(mapping) ?? new Set(),
+      needsReading: ({ value, mark, replacesLine }, path, wasRead) => {
+        if (replacesLine !== undefined)
+          new Field(value, path, report, mark).warn(
+            `it is given twice, and replaces the value on line ${replacesLine}`,
+          );
+        return !isEmpty(value) && !(wasRead && report.settled.has(value));
+      },
+      onUnread: ({ value, mark }, path, key, asked) =>
+        new Field(value, path, report, mark).warn(
+          `ignored: swarmd does not know this field.${didYouMean(key, [...asked])}`,
+        ),
+    });
   }
 
   #warning(message: string): reader.StackWarning {

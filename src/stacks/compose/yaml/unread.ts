@@ -60,23 +60,45 @@ function trackedValue(node: YamlNode): YamlNode {
 /** Warns about each key of a {@link tracked} tree that has a value, was not read, and has no warning yet. */
 export function warnOfUnread(root: MappingNode, warnings: Warnings): void {
   const explained = new Set(warnings.filter((one) => one.unsetVariable === undefined).map(({ key }) => key));
-  const visit = (node: YamlNode, path: string): void => {
-    if (node.kind === 'sequence') {
-      for (const [i, item] of node.items.entries())
-        if (item.kind !== 'scalar' && !containsError(item) && !explained.has(`${path}[${i}]`))
-          visit(item, `${path}[${i}]`);
-    }
-    if (node.kind !== 'mapping' || !(node.entries instanceof TrackedEntries)) return;
-    const { reads } = node.entries;
-    const keys = new Set(reads.keys);
-    node.entries.forEach(({ mark, value }, key) => {
-      const wasRead = reads.isWhole || keys.has(key);
-      if (wasRead ? value.kind === 'scalar' : key.startsWith('x-') || isNull(value)) return;
-      const at = path === '' ? key : `${path}.${key}`;
-      if (explained.has(at)) return;
-      if (wasRead) visit(value, at);
-      else warn(warnings, mark, at, 'ignored: it has no effect here');
-    });
-  };
-  visit(root, '');
+  walkReadKeys(root, '', {
+    isSettled: (item, path) => containsError(item) || explained.has(path),
+    keysRead: ({ entries }) =>
+      entries instanceof TrackedEntries
+        ? new Set(entries.reads.isWhole ? entries.keys() : entries.reads.keys)
+        : null,
+    needsReading: ({ value }, path) => !isNull(value) && !explained.has(path),
+    onUnread: ({ mark }, path, key) => {
+      if (!key.startsWith('x-')) warn(warnings, mark, path, 'ignored: it has no effect here');
+    },
+  });
+}
+
+/** What a file format knows about the reading of its tree. */
+interface Reading {
+  /** Whether an item of a list was dealt with as a whole. */
+  isSettled(item: YamlNode, path: string): boolean;
+  /** Null if the mapping is not to be examined. */
+  keysRead(node: MappingNode): ReadonlySet<string> | null;
+  /** Called once for each entry that is reached. */
+  needsReading(entry: MappingEntry, path: string, wasRead: boolean): boolean;
+  onUnread(entry: MappingEntry, path: string, key: string, read: ReadonlySet<string>): void;
+}
+
+/** Descends through the keys that were read, and reports the outermost ones that were not. */
+export function walkReadKeys(node: YamlNode, path: string, reading: Reading): void {
+  if (node.kind === 'scalar') return;
+  if (node.kind === 'sequence') {
+    for (const [i, item] of node.items.entries())
+      if (item.kind !== 'scalar' && !reading.isSettled(item, `${path}[${i}]`))
+        walkReadKeys(item, `${path}[${i}]`, reading);
+    return;
+  }
+  const read = reading.keysRead(node);
+  if (read === null) return;
+  node.entries.forEach((entry, key) => {
+    const at = path === '' ? key : `${path}.${key}`;
+    if (!reading.needsReading(entry, at, read.has(key))) return;
+    if (read.has(key)) walkReadKeys(entry.value, at, reading);
+    else reading.onUnread(entry, at, key, read);
+  });
 }
