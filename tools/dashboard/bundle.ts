@@ -32,13 +32,12 @@ function styleSheet(): string {
 export async function bundleLoader(): Promise<OutputChunk> {
   const directory = join(SOURCE, 'pages/deploy/loader');
   const replacements = new Map([
-    ['node:buffer', 'buffer.ts'],
-    ['node:crypto', 'crypto.ts'],
-    ['node:module', 'module.ts'],
-    ['node:path/posix', 'path.ts'],
+    ['node:buffer', join(directory, 'node/buffer.ts')],
+    ['node:crypto', join(directory, 'node/crypto.ts')],
+    ['node:module', join(directory, 'node/module.ts')],
+    ['node:path/posix', fileURLToPath(import.meta.resolve('path-browserify'))],
   ]);
-  const resolveId = (id: string): string | null =>
-    replacements.has(id) ? join(directory, 'node', replacements.get(id) ?? '') : null;
+  const resolveId = (id: string): string | null => replacements.get(id) ?? null;
   await using build = await rolldown({
     input: { loader: join(directory, 'worker.ts') },
     platform: 'browser',

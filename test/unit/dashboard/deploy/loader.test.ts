@@ -10,7 +10,7 @@ import {
   type Project,
 } from '../../../../src/dashboard/browser/pages/deploy/editor/draft.ts';
 import { createHash } from '../../../../src/dashboard/browser/pages/deploy/loader/node/crypto.ts';
-import * as path from '../../../../src/dashboard/browser/pages/deploy/loader/node/path.ts';
+import path from 'path-browserify';
 import { problemsIn } from '../../../../src/dashboard/browser/pages/deploy/loader/problems.ts';
 import { loadProject } from '../../../../src/dashboard/browser/pages/deploy/loader/project.ts';
 import { bundleLoader } from '../../../../tools/dashboard/bundle.ts';
