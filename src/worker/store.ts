@@ -11,8 +11,9 @@
  * - A file with a newer format is left untouched, and loading fails.
  */
 import { randomUUID } from 'node:crypto';
-import { mkdir, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { writeFileAtomically } from '../base/durable-files.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { isObject } from '../base/is-object.ts';
 import type { Logger } from '../base/log.ts';
@@ -65,28 +66,6 @@ export async function readManagers(dataDir: string): Promise<readonly ManagerPee
     .then((text): unknown => JSON.parse(text))
     .catch(() => null);
   return isManagerList(managers) ? managers : [];
-}
-
-/** Replaces a file atomically. Mode 0600 unless given. Calls for one path must not overlap. */
-export async function writeFileAtomically(
-  path: string,
-  content: string | Uint8Array,
-  mode = 0o600,
-): Promise<void> {
-  const temporary = `${path}.new`;
-  try {
-    const file = await open(temporary, 'w', mode);
-    try {
-      await file.writeFile(content);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await rename(temporary, path);
-  } catch (error) {
-    await rm(temporary, { force: true }).catch(() => {});
-    throw error;
-  }
 }
 
 /** The journal is merged into the snapshot once it is longer than both that and this, in characters. */

@@ -49,8 +49,8 @@ const CLI = ['cli/**', 'compat/cli/**'];
 /** Every part of src, general before specific. */
 export const importRules: readonly ImportRule[] = [
   { files: ['base/**'], mayImport: [], pure: true },
-  // The clock, random and log adapters, and the asynchronous queues and channels.
-  { files: ['base/{backoff,clock,random,log,bounded-queue,channel,fan-in,semaphore}.ts'], mayImport: [] },
+  // The clock, random, log and file adapters, and the asynchronous queues and channels.
+  { files: ['base/{backoff,clock,random,log,durable-files,channel,fan-in,semaphore}.ts'], mayImport: [] },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['registry/**'], mayImport: LEAVES },
@@ -66,6 +66,7 @@ export const importRules: readonly ImportRule[] = [
   },
   { files: ['manager/options.ts'], mayImport: [], mayImportTypes: [...LEAVES, 'raft/**', 'rpc/**'] },
   { files: ['manager/manager.ts'], mayImport: [...LEAVES, 'stacks/plan/**', 'raft/**', 'rpc/**', 'pki/**'] },
+  { files: ['manager/records/events/core/**'], mayImport: [...STATE, 'stacks/plan/fields.ts'], pure: true },
   // The cores that need only the state.
   {
     files: [
@@ -73,7 +74,6 @@ export const importRules: readonly ImportRule[] = [
       'manager/admission/**',
       'manager/planning/allocator/**',
       'manager/planning/scheduler/**',
-      'manager/records/events/core/**',
       'manager/records/samples/core/**',
       'manager/controllers/certificates/core/**',
       'manager/controllers/follow/core/**',
@@ -262,6 +262,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   '@codemirror/search': ['dashboard/browser/pages/deploy/**'],
   '@codemirror/state': ['dashboard/browser/pages/deploy/**'],
   '@codemirror/view': ['dashboard/browser/pages/deploy/**'],
+  '@noble/hashes': ['dashboard/browser/pages/deploy/loader/node/crypto.ts'],
   buffer: ['dashboard/browser/pages/deploy/loader/node/buffer.ts'],
   '@lezer/highlight': ['dashboard/browser/pages/deploy/**'],
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],

@@ -3,8 +3,9 @@
  * Invariants: it is written atomically, once the node is a member; only the owner can read the private key; a directory
  * without `identity.json` belongs to no cluster.
  */
-import { open, readFile, rename, rm } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { syncDirectory, writeFileAtomically } from '../../base/durable-files.ts';
 import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { rejectNewerFormat } from '../../base/stored-format.ts';
 import { dataDirError } from '../data-dir/errors.ts';
@@ -170,23 +171,7 @@ export async function removeManagerData(dataDir: string): Promise<void> {
 }
 
 async function writeDurably(path: string, text: string, mode: number): Promise<void> {
-  const temporary = `${path}.new`;
-  await rm(temporary, { force: true });
-  const file = await open(temporary, 'w', mode);
-  try {
-    await file.writeFile(text);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  await rename(temporary, path);
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r');
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
+  // A leftover temporary file would keep its mode.
+  await rm(`${path}.new`, { force: true });
+  await writeFileAtomically(path, text, mode);
 }

@@ -10,6 +10,7 @@
  */
 import { open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { syncDirectory } from '../../base/durable-files.ts';
 import { systemErrorCode } from '../../base/errors.ts';
 import { SEAL_BYTES, Sealer } from '../storage/encryption.ts';
 import { CHUNK_RECORD_BYTES_MAX, CRC_BYTES, encodeChunkRecord, isChunkIntact } from '../storage/records.ts';
@@ -115,15 +116,5 @@ export class SnapshotFiles implements SnapshotStates {
 
   #pathOf(id: number, isSealed: boolean): string {
     return join(this.#directory, `snapshot-${id}${isSealed ? '.sealed' : ''}`);
-  }
-}
-
-/** Makes new directory entries durable. */
-async function syncDirectory(directory: string): Promise<void> {
-  const handle = await open(directory, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
   }
 }

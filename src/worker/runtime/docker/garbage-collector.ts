@@ -5,13 +5,13 @@
  * ever removed. What a rollback would need counts as needed.
  */
 import { readFile } from 'node:fs/promises';
+import { writeFileAtomically } from '../../../base/durable-files.ts';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { NEEDS_NAMES_MAX } from '../../../model/session/needs.ts';
 import type { DockerEngine } from './engine.ts';
 import { statusOf } from './errors.ts';
 import type { Needs } from '../../types.ts';
-import { writeFileAtomically } from '../../store.ts';
 
 /** Retention periods after the last use; null means forever. */
 export interface KeepTimes {

@@ -17,10 +17,10 @@ import { type FSWatcher, watch } from 'node:fs';
 import { appendFile, open, readFile, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { writeFileAtomically } from '../../../base/durable-files.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { systemErrorCode } from '../../../base/errors.ts';
 import type { LogStream } from '../../../model/task-io.ts';
-import { writeFileAtomically } from '../../store.ts';
 
 export const logStreams: readonly LogStream[] = ['stdout', 'stderr'];
 

@@ -11,6 +11,7 @@
  */
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { writeFileAtomically } from '../../../base/durable-files.ts';
 import { systemErrorCode } from '../../../base/errors.ts';
 import { isId, type TaskId } from '../../../model/ids.ts';
 import type { PortMapping } from '../../../model/objects.ts';
@@ -19,7 +20,7 @@ import type { ProcessIdentity } from './shim.ts';
 import type { Sandbox } from './sandbox/namespaces.ts';
 import { holderOf, memberId } from '../../core/pod.ts';
 import type { PodShape, TaskNamespace } from '../../types.ts';
-import { decodeWorkerFile, encodeWorkerFile, writeFileAtomically } from '../../store.ts';
+import { decodeWorkerFile, encodeWorkerFile } from '../../store.ts';
 
 /** The content of task.json: everything needed to start the task. */
 export interface ProcessRecord {
