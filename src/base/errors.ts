@@ -79,3 +79,8 @@ export function systemErrorCode(error: unknown): string | undefined {
     return error.code;
   return undefined;
 }
+
+/** For `catch`: rethrows every error but that of a missing file. */
+export function ignoreMissing(error: unknown): undefined {
+  if (systemErrorCode(error) !== 'ENOENT') throw error;
+}

@@ -1,8 +1,9 @@
 /** Runs `swarmd doctor` and prints its report. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { counted } from '../base/counted.ts';
 import { escapeValue } from '../base/control-characters.ts';
-import { counted, listed } from '../host/doctor/core/checks.ts';
+import { listed } from '../host/doctor/core/checks.ts';
 import type { Finding } from '../host/doctor/core/findings.ts';
 import { diagnose, type LocalHost, type Report } from '../host/doctor/diagnose.ts';
 import { DEFAULT_DATA_DIR } from '../host/install/paths.ts';

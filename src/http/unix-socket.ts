@@ -1,7 +1,7 @@
 /** Checks the daemon's socket file. A stale socket is replaced; a live one never is. */
 import { lstat, unlink } from 'node:fs/promises';
 import { createConnection } from 'node:net';
-import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { errorMessage, ignoreMissing, SwarmdError, systemErrorCode } from '../base/errors.ts';
 
 /** Longest path a unix socket may have on Linux, bytes. */
 const SOCKET_PATH_BYTES_MAX = 107;
@@ -51,8 +51,4 @@ export async function removeStaleSocket(path: string): Promise<void> {
       { details: failure === null ? {} : { failure } },
     );
   }
-}
-
-function ignoreMissing(error: unknown): void {
-  if (systemErrorCode(error) !== 'ENOENT') throw error;
 }

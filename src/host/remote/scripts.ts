@@ -1,8 +1,9 @@
 /** The POSIX shell scripts that inspect a host and install swarmd on it. Every value in them is quoted. */
 import { dirname } from 'node:path/posix';
+import { shellQuote } from '../../base/shell-word.ts';
 import { CONFIG_FILE, INSTALLED_BINARY, UNIT_NAME } from '../install/paths.ts';
 import type { Binary } from './binary.ts';
-import { shellQuote, SYSTEM_PATH } from './text.ts';
+import { SYSTEM_PATH } from './text.ts';
 
 const BIN = dirname(INSTALLED_BINARY);
 const STAGE = '.swarmd-upload.';

@@ -1,11 +1,6 @@
 /** Text that crosses into a shell or comes back from a host. */
 import { stripVTControlCharacters } from 'node:util';
 
-/** `text` as one word of a POSIX shell. */
-export function shellQuote(text: string): string {
-  return `'${text.replaceAll("'", `'\\''`)}'`;
-}
-
 /** `text` without escape sequences and control characters, except newlines: safe to print on a terminal. */
 export function printable(text: string): string {
   return stripVTControlCharacters(text).replace(/[^\P{Cc}\n]/gu, (found) => (found === '\t' ? ' ' : ''));

@@ -4,9 +4,10 @@
  */
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import type { Duplex } from 'node:stream';
+import { shellQuote } from '../../base/shell-word.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { type Exit, type Launcher, Session } from './session.ts';
-import { shellQuote, SYSTEM_PATH } from './text.ts';
+import { SYSTEM_PATH } from './text.ts';
 import {
   ERROR_HEADER,
   HTTP2_OPTIONS,

@@ -10,7 +10,7 @@
 import { appendFileSync } from 'node:fs';
 import { appendFile, rename, stat } from 'node:fs/promises';
 import type { Clock } from '../../base/clock.ts';
-import { errorMessage, systemErrorCode } from '../../base/errors.ts';
+import { errorMessage, ignoreMissing } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { AccessEntry } from './traffic.ts';
 
@@ -81,7 +81,7 @@ export class AccessLog {
     this.#isFlushPlanned = false;
     if (text === '') return;
     try {
-      const size = (await stat(this.#path).catch(unlessMissing))?.size ?? 0;
+      const size = (await stat(this.#path).catch(ignoreMissing))?.size ?? 0;
       if (size > 0 && size + text.length > this.#fileBytes) await this.#rotate();
       await appendFile(this.#path, text, FILE_OPTIONS);
       this.#isFailing = false;
@@ -95,13 +95,9 @@ export class AccessLog {
   async #rotate(): Promise<void> {
     for (let age = ACCESS_LOG_OLD_FILES; age > 0; age--) {
       const newer = age === 1 ? this.#path : `${this.#path}.${age - 1}`;
-      await rename(newer, `${this.#path}.${age}`).catch(unlessMissing);
+      await rename(newer, `${this.#path}.${age}`).catch(ignoreMissing);
     }
   }
-}
-
-function unlessMissing(error: unknown): undefined {
-  if (systemErrorCode(error) !== 'ENOENT') throw error;
 }
 
 const UNPRINTABLE = /[\u007f-\uffff]/g;

@@ -1,4 +1,5 @@
 /** The indexes with which one proposal is judged. Most are built on first use, in one pass over a table. */
+import { binarySearch } from '../../base/order.ts';
 import { matchesPattern } from '../../model/access/caller.ts';
 import { covers, type Grant, parseGrant } from '../../model/access/grant.ts';
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
@@ -50,13 +51,7 @@ function byVolume<T extends { readonly volume: string }>(items: readonly T[]): (
 
 /** How many of the sorted texts are not greater than `text`. */
 function countUpTo(sorted: readonly string[], text: string): number {
-  let [low, high] = [0, sorted.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((sorted[middle] ?? '') <= text) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(sorted, (one) => one > text);
 }
 
 export class ProposedState {

@@ -1,4 +1,5 @@
 /** Finds hidden values in text and replaces them. The cost of a search grows with the text, not with the values. */
+import { binarySearch } from '../../base/order.ts';
 
 /** Stands for a hidden value. The cluster accepts no spec that has it. */
 export const MASK = '<hidden by swarmd>';
@@ -71,13 +72,7 @@ function matchLength({ forms }: ValueIndex, text: string, at: number, mayBeCut: 
 
 /** The first form in the range whose character at `place` is at least `code`. */
 function lowerBound(forms: readonly string[], from: number, to: number, place: number, code: number): number {
-  let [low, high] = [from, to];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((forms[middle] ?? '').charCodeAt(place) >= code) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return binarySearch(forms, (form) => form.charCodeAt(place) >= code, from, to);
 }
 
 function wordsAround(text: string, start: number, end: number): string {

@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { shellQuote } from '../../../src/base/shell-word.ts';
 import { withSettings } from '../../../src/host/remote/config-text.ts';
 import { parseSshAddress } from '../../../src/host/remote/ssh-address.ts';
 import { sshLauncher, sshSettingsOf } from '../../../src/host/remote/ssh.ts';
-import { printable, shellQuote } from '../../../src/host/remote/text.ts';
+import { printable } from '../../../src/host/remote/text.ts';
 
 test('an address has an optional user, port and socket', () => {
   const parts = (url: string): unknown[] => Object.values(parseSshAddress(url)).slice(1);

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
+import { shellQuote } from '../../../src/base/shell-word.ts';
 import { connectApi } from '../../../src/http/client.ts';
-import { shellQuote } from '../../../src/host/remote/text.ts';
 import { Tunnel } from '../../../src/host/remote/tunnel.ts';
 import { swarmdCommand } from '../../support/swarmd-command.ts';
 

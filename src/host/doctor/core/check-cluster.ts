@@ -1,4 +1,5 @@
 /** Combines the results of all nodes into findings on hosts, node states, versions, clocks and node pairs. */
+import { counted } from '../../../base/counted.ts';
 import { shellWord } from '../../../base/shell-word.ts';
 import type { NodeView } from '../../../model/api.ts';
 import { DATA_PATH_PORT } from '../../../model/defaults.ts';
@@ -8,7 +9,7 @@ import {
   type NodeExamination,
   type NodeResult,
 } from '../../../model/doctor.ts';
-import { check, counted, listed } from './checks.ts';
+import { check, listed } from './checks.ts';
 import { type Finding, finding, merged } from './findings.ts';
 import { checkPairs, type Site } from './check-pairs.ts';
 

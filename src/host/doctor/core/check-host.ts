@@ -1,7 +1,8 @@
 /** Evaluates the facts of a host. Every check id appears at least once in the result. */
+import { counted } from '../../../base/counted.ts';
 import { shellWord } from '../../../base/shell-word.ts';
 import type { Check } from '../../../model/doctor.ts';
-import { check, counted } from './checks.ts';
+import { check } from './checks.ts';
 import type { CertificateFacts, DiskFacts, HostFacts, KernelFeature } from './host-facts.ts';
 import { checkFirewall } from './check-firewall.ts';
 

@@ -1,4 +1,5 @@
 /** Evaluates the measurements between pairs of nodes: ports, the overlay and the path MTU. */
+import { counted } from '../../../base/counted.ts';
 import { shellWord } from '../../../base/shell-word.ts';
 import { MTU_OPTION } from '../../../model/defaults.ts';
 import {
@@ -9,7 +10,7 @@ import {
   WIREGUARD_PORT,
 } from '../../../model/doctor.ts';
 import { VXLAN_OVERHEAD_BYTES } from '../../../network/plan/types.ts';
-import { check, counted, listed } from './checks.ts';
+import { check, listed } from './checks.ts';
 import { blame, type Finding, finding } from './findings.ts';
 import {
   allowCommand,

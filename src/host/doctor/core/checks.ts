@@ -13,8 +13,3 @@ export function listed(names: readonly string[]): string {
   const rest = names.length - NAMES_LISTED;
   return `${names.slice(0, NAMES_LISTED).join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
 }
-
-/** `1 pair`, `2 pairs`. */
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
-}

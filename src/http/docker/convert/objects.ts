@@ -1,4 +1,5 @@
 /** Converts services, nodes, networks, secrets and configs to Docker's response format. */
+import { compareTexts } from '../../../base/order.ts';
 import type { NodeView, ServiceView } from '../../../model/api.ts';
 import type { Config, Meta, Network, Secret, Service, UpdateStatus } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -259,8 +260,4 @@ export function payloadToDocker(object: Secret | Config): object {
       ...(spec.templating === undefined ? {} : { Templating: { Name: spec.templating } }),
     },
   };
-}
-
-function compareTexts(a: string, b: string): number {
-  return a < b ? -1 : Number(a > b);
 }

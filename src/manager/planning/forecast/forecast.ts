@@ -3,6 +3,7 @@
  * after.
  * The store is rolled back afterwards, and nothing is proposed.
  */
+import { compareTexts } from '../../../base/order.ts';
 import type { Random } from '../../../base/random.ts';
 import type { Forecast, ForecastMove, ForecastShortage } from '../../../model/forecast.ts';
 import type { NodeId } from '../../../model/ids.ts';
@@ -167,7 +168,7 @@ function compare(
     moves.push(withPreemption(move, preemptors.get(key)));
   }
   return moves.toSorted(
-    (a, b) => compareText(a.service, b.service) || slotOf(a) - slotOf(b) || compareText(a.name, b.name),
+    (a, b) => compareTexts(a.service, b.service) || slotOf(a) - slotOf(b) || compareTexts(a.name, b.name),
   );
 }
 
@@ -179,10 +180,6 @@ function withPreemption(move: ForecastMove, by: Preemptor | undefined): Forecast
 
 function slotOf(move: ForecastMove): number {
   return Number(/\.(\d+)(?: \(canary\))?$/.exec(move.name)?.[1] ?? 0);
-}
-
-function compareText(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }
 
 function moveOf(view: StateView, old: Placement | undefined, place: Placement): ForecastMove | null {
@@ -208,7 +205,7 @@ function removalReason(view: StateView, old: Placement): string {
 function shortagesOf(view: StateView): ForecastShortage[] {
   return [...view.all('service')]
     .flatMap((service) => shortageOf(view, service))
-    .toSorted((a, b) => compareText(a.service, b.service));
+    .toSorted((a, b) => compareTexts(a.service, b.service));
 }
 
 function shortageOf(view: StateView, service: Service): ForecastShortage[] {

@@ -4,6 +4,7 @@
  * It keeps a copy of each node's sort key and updates lazily: `classes()` brings it up to date, and it then stays
  * unchanged until the next `classes()` or `forget`, whatever is placed meanwhile.
  */
+import { binarySearch } from '../../../base/order.ts';
 import type { ResourceClaim } from '../../../model/placement/resource-claims.ts';
 import type { PlacementStrategy } from '../../../model/spec.ts';
 import { compareIds, loadScore, type NodeInfo, reservationScore } from './node-info.ts';
@@ -37,14 +38,7 @@ function compare(a: Entry, b: Entry): number {
 
 /** Binary search for the insertion index of `entry`. */
 function insertionIndex(entries: readonly Entry[], entry: Entry): number {
-  let low = 0;
-  let high = entries.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (compare(entries[middle] as Entry, entry) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(entries, (one) => compare(one, entry) >= 0);
 }
 
 function blockOf(entries: Entry[]): Block {

@@ -5,6 +5,7 @@
  * - Aliases share nodes, and the expanded size is limited to prevent a "billion laughs" attack.
  */
 import * as yaml from 'js-yaml';
+import { binarySearch } from '../../../base/order.ts';
 import { withLineFeeds } from '../../../base/text-file.ts';
 import { composeError } from '../compose-error.ts';
 import { withStrictLayout } from './lenient.ts';
@@ -217,14 +218,8 @@ function lineStartsOf(text: string): number[] {
 }
 
 function markAt(composer: Composer, offset: number): Mark {
-  let low = 0;
-  let high = composer.lineStarts.length - 1;
-  while (low < high) {
-    const middle = (low + high + 1) >> 1;
-    if ((composer.lineStarts[middle] as number) <= offset) low = middle;
-    else high = middle - 1;
-  }
-  return { file: composer.file, line: low + 1, column: offset - (composer.lineStarts[low] as number) + 1 };
+  const line = binarySearch(composer.lineStarts, (start) => start > offset, 1);
+  return { file: composer.file, line, column: offset - (composer.lineStarts[line - 1] as number) + 1 };
 }
 
 function composeNode(composer: Composer): YamlNode {

@@ -17,6 +17,7 @@ import { type FSWatcher, watch } from 'node:fs';
 import { appendFile, open, readFile, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { binarySearch } from '../../../base/order.ts';
 import { writeFileAtomically } from '../../../base/durable-files.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { systemErrorCode } from '../../../base/errors.ts';
@@ -55,14 +56,7 @@ export function parseCheckpoints(text: string): Checkpoint[] {
 
 /** The index of the first checkpoint whose offset is past `position`. */
 function checkpointAfter(checkpoints: readonly Checkpoint[], position: number): number {
-  let low = 0;
-  let high = checkpoints.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((checkpoints[middle] as Checkpoint).offset > position) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return binarySearch(checkpoints, ({ offset }) => offset > position);
 }
 
 /** When the byte at `position` was written; `fallbackMs` if no checkpoint covers it. */

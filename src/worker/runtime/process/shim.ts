@@ -11,8 +11,9 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
+import { shellQuote } from '../../../base/shell-word.ts';
 import { systemErrorCode } from '../../../base/errors.ts';
-import { quoted, setupScript, type Sandbox, unshareCommand } from './sandbox/namespaces.ts';
+import { setupScript, type Sandbox, unshareCommand } from './sandbox/namespaces.ts';
 
 /** Waits for a line on stdin, so that the task's limits can be set before it runs. */
 const AWAIT_RELEASE = 'read -r go || exit 125; unset go; exec "$@"';
@@ -40,7 +41,7 @@ export function supervised(argv: readonly string[], sandbox: Sandbox | null, dir
   if (sandbox === null) return ['/bin/sh', '-c', TRAPS + SUPERVISE, 'swarmd-task', ...argv];
   // Setup errors go to descriptor 5, which the daemon reads when it sees exit code 125. The `cd` is needed because a
   // new mount may cover the working directory.
-  const setup = `(\n${setupScript(sandbox)}) 2>&5 && cd ${quoted(directory)} 2>&5 || { echo 125 >&3; exit 125; }\n`;
+  const setup = `(\n${setupScript(sandbox)}) 2>&5 && cd ${shellQuote(directory)} 2>&5 || { echo 125 >&3; exit 125; }\n`;
   return [...unshareCommand(sandbox, TRAPS + setup + SUPERVISE), ...argv];
 }
 

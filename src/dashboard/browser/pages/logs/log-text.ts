@@ -1,4 +1,5 @@
 /** Log lines as text: their times, their matches, and the rows that they take. */
+import { binarySearch } from '../../../../base/order.ts';
 import { searchPattern } from '../../../../model/log-filter.ts';
 import type { LogLine } from './log-buffer.ts';
 
@@ -25,13 +26,7 @@ export function rowOffsets(lines: readonly LogLine[], columns: number, indent: n
 
 /** The index of the line that has a row, or of the nearest one. */
 export function lineAtRow(offsets: Uint32Array, row: number): number {
-  let [low, high] = [0, offsets.length - 2];
-  while (low < high) {
-    const middle = Math.ceil((low + high) / 2);
-    if ((offsets[middle] ?? 0) <= row) low = middle;
-    else high = middle - 1;
-  }
-  return low;
+  return binarySearch(offsets, (offset) => offset > row, 1, offsets.length - 1) - 1;
 }
 
 /** A line of the downloaded file. */

@@ -6,6 +6,7 @@
  * - Publishing costs as much as the record has scopes. Only `release` visits subscribers, and only of changed topics.
  * - Subscribers that see a record alike get the identical item, which can be encoded once.
  */
+import { binarySearch } from '../../../../base/order.ts';
 import { deepEqual } from '../../../../base/deep-equal.ts';
 import type { NodeId } from '../../../../model/ids.ts';
 import type { AssignmentItem, AssignmentKind } from '../../../../model/session/messages.ts';
@@ -249,13 +250,7 @@ export class Topics {
 
 /** The index of the first change after `version`, by bisection. */
 function firstAfter(log: Topic['log'], version: number): number {
-  let [low, high] = [0, log.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((log[middle]?.version ?? 0) <= version) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(log, (entry) => entry.version > version);
 }
 
 /** Whether only the record's other scopes have changed, which their own logs report. */

@@ -1,5 +1,6 @@
 /** The values of many series at one time: rows of numbers, sorted by the keys of their series. NaN is unknown. */
 import { hash } from 'node:crypto';
+import { binarySearch } from '../../../../base/order.ts';
 
 export interface Table {
   readonly keys: Float64Array;
@@ -88,13 +89,7 @@ export function eachRow(
 }
 
 function lowerBound(keys: Float64Array, key: number, from: number): number {
-  let [low, high] = [from, keys.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((keys[middle] as number) < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(keys, (one) => one >= key, from);
 }
 
 /** A table, and the number of samples that it stands for. */

@@ -5,8 +5,9 @@
  * each is bind-mounted back at its usual path. This does not stop root, who can unmount it.
  */
 import { dirname, join, relative } from 'node:path';
+import { shellQuote } from '../../../../base/shell-word.ts';
 import type { ProcessRecord } from '../task-directory.ts';
-import { quoted, type Sandbox, type TaskMount } from './namespaces.ts';
+import type { Sandbox, TaskMount } from './namespaces.ts';
 
 /** Name of the socket in the directory of a task with API access. */
 export const TASK_SOCKET = 'api.sock';
@@ -27,7 +28,7 @@ export function needsSocketMask(record: ProcessRecord, directory: string, socket
 
 /** The shell command that masks the socket. The kernel drops the mount when a new daemon replaces the socket. */
 export function maskSocket(socketPath: string): string {
-  return `[ ! -S ${quoted(socketPath)} ] || mount --bind /dev/null ${quoted(socketPath)}`;
+  return `[ ! -S ${shellQuote(socketPath)} ] || mount --bind /dev/null ${shellQuote(socketPath)}`;
 }
 
 function dataDirOf(taskDirectory: string): string {
@@ -59,22 +60,22 @@ export function withHiddenFiles(
   const isLinked = record.apiAccess === true && isWithin(dataDir, socketPath);
   const prelude = [
     'umask 022',
-    ...masks.map(({ path, fd }) => `exec ${fd}<${quoted(path)}`),
+    ...masks.map(({ path, fd }) => `exec ${fd}<${shellQuote(path)}`),
     ...masks.flatMap(({ path, own, fd }) => [
       // Without a tmpfs, the secrets are in the data directory, which is already masked.
       ...(path !== dataDir && isWithin(dataDir, path)
         ? []
-        : [`mount -t tmpfs -o mode=755 tmpfs ${quoted(path)}`]),
-      `mkdir -p ${quoted(own)}`,
-      `mount --no-canonicalize --bind ${quoted(`/proc/self/fd/${fd}/${relative(path, own)}`)} ${quoted(own)}`,
+        : [`mount -t tmpfs -o mode=755 tmpfs ${shellQuote(path)}`]),
+      `mkdir -p ${shellQuote(own)}`,
+      `mount --no-canonicalize --bind ${shellQuote(`/proc/self/fd/${fd}/${relative(path, own)}`)} ${shellQuote(own)}`,
     ]),
     ...(isLinked
       ? [
-          `mkdir -p ${quoted(dirname(socketPath))}`,
-          `ln -s ${quoted(join(directory, TASK_SOCKET))} ${quoted(socketPath)}`,
+          `mkdir -p ${shellQuote(dirname(socketPath))}`,
+          `ln -s ${shellQuote(join(directory, TASK_SOCKET))} ${shellQuote(socketPath)}`,
         ]
       : []),
-    `mount -o remount,bind,ro ${quoted(dataDir)}`,
+    `mount -o remount,bind,ro ${shellQuote(dataDir)}`,
     ...(needsSocketMask(record, directory, socketPath) ? [maskSocket(socketPath)] : []),
   ];
   return { ...sandbox, prelude, mounts: sandbox.mounts.map((mount) => beneath(masks, mount)) };

@@ -9,6 +9,7 @@
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
+import { shellQuote } from '../../../../base/shell-word.ts';
 
 /** A mount over an existing path of the node. */
 export interface TaskMount {
@@ -50,11 +51,6 @@ export async function canIsolate(): Promise<boolean> {
   );
 }
 
-/** Quotes a string as one shell word. */
-export function quoted(text: string): string {
-  return `'${text.replaceAll("'", `'\\''`)}'`;
-}
-
 /** The command that runs the shell script `inner` in new namespaces. Append the script's arguments to it. */
 export function unshareCommand(sandbox: Sandbox, inner: string): string[] {
   return [
@@ -88,7 +84,7 @@ export function setupScript({ mounts, hostname, writableOnly, prelude = [] }: Sa
     ...(isReadOnly ? [READ_ONLY] : []),
     ...prelude,
     ...[...kept, ...mounts].flatMap((mount) => mountSteps(mount, isReadOnly)),
-    ...(hostname === undefined ? [] : [`echo ${quoted(hostname)} >/proc/sys/kernel/hostname`]),
+    ...(hostname === undefined ? [] : [`echo ${shellQuote(hostname)} >/proc/sys/kernel/hostname`]),
   ];
   return TOOLS_PATH + steps.map((step) => `{ ${step}; } || exit 125\n`).join('');
 }
@@ -97,14 +93,14 @@ function mountSteps(
   { source, target, readOnly, recursive, options }: TaskMount,
   isRootReadOnly: boolean,
 ): string[] {
-  const at = quoted(target);
+  const at = shellQuote(target);
   if (source === undefined) {
     const settings = [options ?? '', readOnly ? 'ro' : ''].filter((option) => option !== '').join(',');
-    return [`mount -t tmpfs ${settings === '' ? '' : `-o ${quoted(settings)} `}tmpfs ${at}`];
+    return [`mount -t tmpfs ${settings === '' ? '' : `-o ${shellQuote(settings)} `}tmpfs ${at}`];
   }
   // Pass a descriptor's path verbatim: resolved, it would name the mask over the directory.
   const verbatim = source.startsWith('/proc/self/fd/') ? '--no-canonicalize ' : '';
-  const bind = `mount ${verbatim}${recursive ? '--rbind' : '--bind'} ${quoted(source)} ${at}`;
+  const bind = `mount ${verbatim}${recursive ? '--rbind' : '--bind'} ${shellQuote(source)} ${at}`;
   // A bind mount inherits the read-only flag of its source.
   const mode = readOnly ? 'ro' : isRootReadOnly ? 'rw' : null;
   return mode === null ? [bind] : [bind, `mount -o remount,bind,${mode} ${at}`];
@@ -153,7 +149,7 @@ export function enterCommand(
   argv: readonly string[],
 ): string[] {
   // Ignore errors: if a cgroup is gone, so is the task, and nsenter fails next.
-  const joins = groupFiles.map((file) => `echo 0 >${quoted(file)} 2>/dev/null; `).join('');
-  const enter = `exec ${NSENTER} --target ${pid} --all -- /bin/sh -c 'cd "$0" && exec "$@"' ${quoted(directory)} "$@"`;
+  const joins = groupFiles.map((file) => `echo 0 >${shellQuote(file)} 2>/dev/null; `).join('');
+  const enter = `exec ${NSENTER} --target ${pid} --all -- /bin/sh -c 'cd "$0" && exec "$@"' ${shellQuote(directory)} "$@"`;
   return ['/bin/sh', '-c', joins + enter, 'swarmd-exec', ...argv];
 }
