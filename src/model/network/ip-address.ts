@@ -21,12 +21,14 @@ export interface IpPrefix {
 const OCTET = '(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])';
 const DOTTED_DECIMAL = new RegExp(`^${OCTET}\\.${OCTET}\\.${OCTET}\\.${OCTET}$`);
 
+/** The four octets of an address in dotted decimal; none if it is malformed. */
+export function ipv4Octets(text: string): number[] {
+  return DOTTED_DECIMAL.exec(text)?.slice(1).map(Number) ?? [];
+}
+
 function parseIpv4(text: string): bigint | null {
-  const match = DOTTED_DECIMAL.exec(text);
-  if (match === null) return null;
-  let value = 0;
-  for (let group = 1; group <= 4; group++) value = value * 256 + Number(match[group]);
-  return BigInt(value);
+  const octets = ipv4Octets(text);
+  return octets.length === 0 ? null : BigInt(octets.reduce((value, octet) => value * 256 + octet));
 }
 
 /** The 16-bit groups of one side of `::`; the last may be dotted IPv4. */

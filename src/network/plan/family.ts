@@ -1,6 +1,6 @@
 /** Projects networks onto one address family, and derives device names and addresses from them. */
 import { createHash } from 'node:crypto';
-import { formatIpAddress, parseIpAddress } from '../../model/network/ip-address.ts';
+import { formatIpAddress, ipv4Octets, parseIpAddress } from '../../model/network/ip-address.ts';
 import type { NetworkAttachment } from '../../model/objects.ts';
 import type { AssignedNetwork } from '../../model/session/messages.ts';
 import { Memo } from './memo.ts';
@@ -49,7 +49,7 @@ export function gatewayMac(address: string): string {
 }
 
 function macOf(prefix: string, address: string): string {
-  const octets = address.split('.').map((octet) => Number(octet).toString(16).padStart(2, '0'));
+  const octets = ipv4Octets(address).map((octet) => octet.toString(16).padStart(2, '0'));
   return `${prefix}:${octets.join(':')}`;
 }
 

@@ -11,6 +11,7 @@ import { DATA_PATH_PORT } from '../../model/defaults.ts';
 import { WIREGUARD_PORT } from '../../model/doctor.ts';
 import type { AssignedNetwork } from '../../model/session/messages.ts';
 import { bareAddress, bridgeName, gatewayMac } from './family.ts';
+import { ipv4Octets } from '../../model/network/ip-address.ts';
 
 /** The path to one peer, either plain VXLAN or through WireGuard. All networks of that kind share it. */
 export interface OverlayPath {
@@ -123,7 +124,7 @@ export function silenceWarnings(paths: readonly OverlayPath[], silence: Silence)
 export function arpProbe(ownGateway: string, peerGateway: string): Buffer {
   const packet = Buffer.alloc(ARP_BYTES);
   packet.write(`${ARP_HEADER}0001${gatewayMac(ownGateway).replaceAll(':', '')}`, 'hex');
-  packet.set(peerGateway.split('.').map(Number), 24);
+  packet.set(ipv4Octets(peerGateway), 24);
   return packet;
 }
 

@@ -2,7 +2,7 @@
  * IPv4 arithmetic on plain numbers: CIDR blocks, overlap, and finding a free block in a pool.
  * Invariants: an address is in 0 .. 2^32-1; a block's `first` has no host bits set.
  */
-import { parseIpAddress, parseIpPrefix } from '../../../model/network/ip-address.ts';
+import { formatIpAddress, parseIpAddress, parseIpPrefix } from '../../../model/network/ip-address.ts';
 import { ok, refuse, type Result } from '../../../base/result.ts';
 
 /** A CIDR block. */
@@ -22,7 +22,7 @@ export function lastAddress(block: Ipv4Block): number {
 
 /** Formats an address in dotted decimal. */
 export function formatIpv4(address: number): string {
-  return [24, 16, 8, 0].map((shift) => (address >>> shift) & 255).join('.');
+  return formatIpAddress({ version: 4, value: BigInt(address) });
 }
 
 /** Formats a block in CIDR notation. */
