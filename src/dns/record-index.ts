@@ -18,9 +18,7 @@ export class RecordIndex<Value> {
 
   add(value: Value): void {
     for (const key of this.#keysOf(value)) {
-      const known = this.#values.get(key);
-      if (known === undefined) this.#values.set(key, new Set([value]));
-      else known.add(value);
+      this.#values.getOrInsertComputed(key, () => new Set()).add(value);
     }
   }
 

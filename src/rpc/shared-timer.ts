@@ -8,11 +8,8 @@ const shared = new WeakMap<Clock, Map<number, SharedTimer>>();
 
 /** The one timer for this clock and interval. */
 export function sharedTimerOf(clock: Clock, intervalMs: number): SharedTimer {
-  let ofClock = shared.get(clock);
-  if (ofClock === undefined) shared.set(clock, (ofClock = new Map()));
-  let ticks = ofClock.get(intervalMs);
-  if (ticks === undefined) ofClock.set(intervalMs, (ticks = new SharedTimer(clock, intervalMs)));
-  return ticks;
+  const ofClock = shared.getOrInsertComputed(clock, () => new Map());
+  return ofClock.getOrInsertComputed(intervalMs, () => new SharedTimer(clock, intervalMs));
 }
 
 /** Calls each subscriber in turn every `intervalMs`. */

@@ -332,9 +332,7 @@ export class OperationRunner {
 
   #semaphore(kind: RuntimeKind, operation: Operation): Semaphore {
     const key = `${kind}/${operation}`;
-    const semaphore = this.#semaphores.get(key) ?? new Semaphore(operationConcurrencyMax[operation]);
-    this.#semaphores.set(key, semaphore);
-    return semaphore;
+    return this.#semaphores.getOrInsertComputed(key, () => new Semaphore(operationConcurrencyMax[operation]));
   }
 }
 

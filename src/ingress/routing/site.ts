@@ -17,8 +17,7 @@ class Tree<T> {
       this.values.push(value);
       return;
     }
-    const child = this.children.get(first) ?? new Tree<T>();
-    this.children.set(first, child);
+    const child = this.children.getOrInsertComputed(first, () => new Tree<T>());
     child.add(rest, value);
   }
 

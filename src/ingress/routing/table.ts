@@ -103,8 +103,7 @@ export class RouteTable {
   }
 
   #add(route: GuardedRoute): void {
-    const site = this.#sites.get(route.record.host) ?? new Site<GuardedRoute>();
-    this.#sites.set(route.record.host, site);
+    const site = this.#sites.getOrInsertComputed(route.record.host, () => new Site<GuardedRoute>());
     site.add(route);
   }
 

@@ -27,9 +27,7 @@ export function byNode(actions: readonly Action[]): Action[] {
       ordered.push(action);
       continue;
     }
-    const group = places.get(place);
-    if (group === undefined) places.set(place, [action]);
-    else group.push(action);
+    places.getOrInsert(place, []).push(action);
   }
   flush();
   return ordered;

@@ -7,11 +7,8 @@ export class Memo<Source extends object, Value> {
   readonly #values = new WeakMap<Source, Map<string, Value>>();
 
   of(source: Source, key: string, compute: () => Value): Value {
-    let values = this.#values.get(source);
-    if (values === undefined) this.#values.set(source, (values = new Map()));
-    let value = values.get(key);
-    if (value === undefined) values.set(key, (value = compute()));
-    return value;
+    const values = this.#values.getOrInsertComputed(source, () => new Map());
+    return values.getOrInsertComputed(key, () => compute());
   }
 }
 

@@ -54,8 +54,7 @@ export function overlayPaths(networks: Iterable<AssignedNetwork>): OverlayPath[]
       if (down === true || gateway === '' || !isIPv4(address) || (encrypted && wireguardKey === undefined))
         continue;
       const key = `${nodeId}${encrypted ? ' encrypted' : ''}`;
-      const path = paths.get(key) ?? { key, nodeId, address, encrypted, networks: [] };
-      paths.set(key, path);
+      const path = paths.getOrInsertComputed(key, () => ({ key, nodeId, address, encrypted, networks: [] }));
       if (path.networks.length === NETWORKS_PER_PATH) continue;
       path.networks.push({
         bridge: bridgeName(network),

@@ -226,8 +226,9 @@ export class NodeImages {
     if (connection.peer === null) throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed');
     if (!isDigest(image) || !isDigest(blob)) throw new SwarmdError('INVALID_ARGUMENT', 'invalid digest');
     const request = { digest: image, reader: connection.peer.nodeId };
-    const admitted = this.#admitted.get(connection) ?? this.#call(LOCATE_METHOD, request, signal);
-    this.#admitted.set(connection, admitted);
+    const admitted = this.#admitted.getOrInsertComputed(connection, () =>
+      this.#call(LOCATE_METHOD, request, signal),
+    );
     await admitted;
     try {
       await sendBlob(this.#store, { image, blob }, stream);

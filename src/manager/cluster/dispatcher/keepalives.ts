@@ -77,9 +77,7 @@ export class KeepaliveResponder {
 
   #postpone(expected: Expected, rounds: number): void {
     expected.round += rounds;
-    const others = this.#byRound.get(expected.round);
-    if (others === undefined) this.#byRound.set(expected.round, new Set([expected]));
-    else others.add(expected);
+    this.#byRound.getOrInsertComputed(expected.round, () => new Set()).add(expected);
   }
 
   #arm(heartbeatMs: number): void {

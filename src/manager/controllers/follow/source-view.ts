@@ -12,9 +12,7 @@ const digests = new WeakMap<StoredRevision, string>();
 export function revisionDigest(view: StateView, stack: string, number: number): string {
   const revision = revisionOf(view, stack, number);
   if (revision === undefined) return '';
-  const digest = digests.get(revision) ?? deployedDigest(definitionOf(view, revision));
-  digests.set(revision, digest);
-  return digest;
+  return digests.getOrInsertComputed(revision, () => deployedDigest(definitionOf(view, revision)));
 }
 
 /** The member `source` of a stack's view. `drifted` are the services that differ from its revision. */

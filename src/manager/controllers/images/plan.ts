@@ -33,8 +33,7 @@ const digestsBySpec = new WeakMap<TaskSpec, readonly string[]>();
 export function imageUsers(view: StateView): Map<string, Set<string>> {
   const users = new Map<string, Set<string>>();
   const add = (spec: TaskSpec, user: string): void => {
-    const digests = digestsBySpec.get(spec) ?? clusterDigestsOf(spec);
-    digestsBySpec.set(spec, digests);
+    const digests = digestsBySpec.getOrInsertComputed(spec, () => clusterDigestsOf(spec));
     for (const digest of digests) users.set(digest, (users.get(digest) ?? new Set<string>()).add(user));
   };
   for (const service of view.all('service')) {

@@ -99,8 +99,7 @@ function waitFor(survey: Survey, dependency: ServiceDependency): DependencyWait 
 }
 
 function memoizedReadiness(survey: Survey, service: Service, condition: DependencyCondition): Readiness {
-  const known = survey.readiness.get(service) ?? {};
-  survey.readiness.set(service, known);
+  const known = survey.readiness.getOrInsertComputed(service, () => ({}));
   known[condition] ??= readinessOf(survey.view, service, condition, survey.builder.context.nowMs);
   return known[condition];
 }

@@ -17,8 +17,9 @@ const taskDigests = new WeakMap<TaskSpec, string>();
 function digestOf(service: Service): string {
   // Dependants restart after the promotion, not for canaries.
   const { id, spec, jobIteration, dependencyStatus } = stableService(service);
-  const task = taskDigests.get(spec.task) ?? hash('sha256', canonicalText({ ...spec.task, placement: null }));
-  taskDigests.set(spec.task, task);
+  const task = taskDigests.getOrInsertComputed(spec.task, () =>
+    hash('sha256', canonicalText({ ...spec.task, placement: null })),
+  );
   const run = spec.schedule === undefined ? jobIteration : undefined;
   const parts = [id, task, taskEndpoint(spec.endpoint, spec.task), run, dependencyStatus?.restartVersion];
   return hash('sha256', parts.join('\n')).slice(0, 16);

@@ -128,11 +128,14 @@ export class NodeOrder {
 
   /** Marks a node as new or changed. */
   markDirty(info: NodeInfo): void {
-    let entry = this.#entries.get(info);
-    if (entry === undefined) {
-      entry = { info, className: '', first: 0, second: 0, isDirty: false, block: null };
-      this.#entries.set(info, entry);
-    }
+    const entry = this.#entries.getOrInsertComputed(info, () => ({
+      info,
+      className: '',
+      first: 0,
+      second: 0,
+      isDirty: false,
+      block: null,
+    }));
     if (!entry.isDirty) this.#dirty.push(entry);
     entry.isDirty = true;
   }

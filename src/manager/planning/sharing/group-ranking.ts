@@ -65,8 +65,7 @@ export class GroupRanking {
     const { serviceId, spec } = task;
     const preferences = candidates.flatMap((one) => one.pipeline.unmet ?? []);
     const unmet = (info: NodeInfo): number => preferences.reduce((sum, count) => sum + count(info), 0);
-    const replaced = this.#replaced.get(serviceId) ?? replacedTasks(view, serviceId);
-    this.#replaced.set(serviceId, replaced);
+    const replaced = this.#replaced.getOrInsertComputed(serviceId, () => replacedTasks(view, serviceId));
     const group = {
       serviceId,
       version: versionKey(task),

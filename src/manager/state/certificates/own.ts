@@ -18,11 +18,8 @@ function textOf({ spec }: Secret): string {
 
 /** `key` is `chain` if one secret holds both. */
 export function readSecrets(chain: Secret, key: Secret): Result<KeyedChain> {
-  const byKey = parsed.get(chain) ?? new WeakMap<Secret, Result<KeyedChain>>();
-  parsed.set(chain, byKey);
-  const result = byKey.get(key) ?? readKeyedChain(textOf(chain), textOf(key));
-  byKey.set(key, result);
-  return result;
+  const byKey = parsed.getOrInsertComputed(chain, () => new WeakMap<Secret, Result<KeyedChain>>());
+  return byKey.getOrInsertComputed(key, () => readKeyedChain(textOf(chain), textOf(key)));
 }
 
 /** The certificate for `host` in the secrets of `source`, or why they cannot be used. An expired one is not refused. */

@@ -116,9 +116,7 @@ export function parseForwardingEntries(output: string): ReadonlyMap<string, read
     const [device, mac, peer] = [text(entry['ifname']), text(entry['mac']), text(entry['dst'])];
     const isLearned = !['static', 'permanent'].includes(text(entry['state']));
     if (device === '' || mac === '' || peer === '' || isLearned) continue;
-    const entries = byDevice.get(device);
-    if (entries === undefined) byDevice.set(device, [{ mac, peer }]);
-    else entries.push({ mac, peer });
+    byDevice.getOrInsert(device, []).push({ mac, peer });
   }
   return byDevice;
 }

@@ -165,11 +165,7 @@ class BatchEncoder {
 
   /** Records a failure and returns null if the device does not exist. */
   #indexOf(device: string): number | null {
-    let index = this.#indexes.get(device);
-    if (index === undefined) {
-      index = interfaceIndex(this.#socket, device);
-      this.#indexes.set(device, index);
-    }
+    const index = this.#indexes.getOrInsertComputed(device, () => interfaceIndex(this.#socket, device));
     if (index === null) this.failures.push({ code: 'ENODEV', message: `cannot find device "${device}"` });
     return index;
   }

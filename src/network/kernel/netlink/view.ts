@@ -151,9 +151,7 @@ function readLinks(socket: NetlinkSocket): KernelLinks {
     const entry = forwardingEntry(body);
     if (entry === null) continue;
     const device = body.readInt32LE(4);
-    const entries = forwarding.get(device);
-    if (entries === undefined) forwarding.set(device, [entry]);
-    else entries.push(entry);
+    forwarding.getOrInsert(device, []).push(entry);
   }
   const devices: ObservedDevice[] = [];
   const bridges = new Map<string, string>();

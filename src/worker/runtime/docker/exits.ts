@@ -129,8 +129,7 @@ export class DockerExits {
   }
 
   #exitOf(taskId: string): Exit {
-    const exit = this.#exits.get(taskId) ?? { signals: new Set() };
-    this.#exits.set(taskId, exit);
+    const exit = this.#exits.getOrInsertComputed(taskId, () => ({ signals: new Set() }));
     const [oldest = ''] = this.#exits.keys();
     if (this.#exits.size > CONTAINERS_MAX) this.#exits.delete(oldest);
     return exit;

@@ -178,9 +178,7 @@ async function readSessions(): Promise<SessionTable> {
     const stat = Number.isInteger(pid) ? readStat(pid) : null;
     if (++scanned % SCAN_BATCH === 0) await new Promise((resolve) => setImmediate(resolve));
     if (stat === null || stat.state === 'Z' || stat.state === 'X') continue;
-    const members = sessions.get(stat.session);
-    if (members === undefined) sessions.set(stat.session, [stat]);
-    else members.push(stat);
+    sessions.getOrInsert(stat.session, []).push(stat);
   }
   return sessions;
 }

@@ -36,8 +36,7 @@ export class HostClaims {
       if (claims?.size === 0) this.#hosts.delete(host);
     }
     for (const route of current) {
-      const claims = this.#hosts.get(route.host) ?? new Map<ServiceId, HostClaim>();
-      this.#hosts.set(route.host, claims);
+      const claims = this.#hosts.getOrInsertComputed(route.host, () => new Map<ServiceId, HostClaim>());
       // A route that names a source decides over one that leaves it to the default.
       if (claims.get(serviceId)?.route.certificate === undefined) claims.set(serviceId, { serviceId, route });
     }

@@ -13,7 +13,6 @@ import { type Amount, covers, dominantShare, minus, NOTHING, plus, same } from '
 import { Deadlines } from './deadlines.ts';
 import {
   type Account,
-  entryOf,
   type FrameworkEntry,
   type NodeEntry,
   type Offer,
@@ -106,11 +105,14 @@ export class OfferAllocator {
 
   /** Adds or updates a node that can take tasks. `free` is what no task reserves; offers are not subtracted from it. */
   setNode(id: string, total: Amount, free: Amount): void {
-    let node = this.#nodes.get(id);
-    if (node === undefined) {
-      node = { id, total: NOTHING, free: NOTHING, promised: NOTHING, offers: new Set(), refusals: new Map() };
-      this.#nodes.set(id, node);
-    }
+    const node = this.#nodes.getOrInsertComputed(id, () => ({
+      id,
+      total: NOTHING,
+      free: NOTHING,
+      promised: NOTHING,
+      offers: new Set(),
+      refusals: new Map(),
+    }));
     if (!same(node.total, total)) this.#total = plus(minus(this.#total, node.total), total);
     node.total = total;
     // An overcommitted node reports negative amounts.
@@ -467,7 +469,7 @@ export class OfferAllocator {
   }
 
   #framework(id: string): FrameworkEntry {
-    return entryOf(this.#frameworks, id, () => ({
+    return this.#frameworks.getOrInsertComputed(id, () => ({
       roles: [],
       connected: false,
       suppressed: false,
@@ -479,7 +481,7 @@ export class OfferAllocator {
   }
 
   #account(frameworkId: string, role: string): Account {
-    return entryOf(this.#framework(frameworkId).accounts, role, () => ({
+    return this.#framework(frameworkId).accounts.getOrInsertComputed(role, () => ({
       name: frameworkId,
       role: this.#role(role),
       held: NOTHING,
@@ -490,6 +492,6 @@ export class OfferAllocator {
   }
 
   #role(name: string): Role {
-    return entryOf(this.#roles, name, () => ({ name, weight: 1, held: NOTHING, offersMade: 0 }));
+    return this.#roles.getOrInsertComputed(name, () => ({ name, weight: 1, held: NOTHING, offersMade: 0 }));
   }
 }

@@ -66,9 +66,3 @@ export function sumOf(offers: readonly Outstanding[]): Amount {
 export function offerable(node: NodeEntry): Amount {
   return minus(node.free, minus(node.promised, sumOf([...node.offers])));
 }
-
-export function entryOf<Value>(map: Map<string, Value>, key: string, create: () => NoInfer<Value>): Value {
-  const value = map.get(key) ?? create();
-  map.set(key, value);
-  return value;
-}
