@@ -1,4 +1,5 @@
 /** Converts API objects to the dashboard's page data. */
+import { counted } from '../../base/counted.ts';
 import type {
   ActionOffer,
   Fact,
@@ -13,7 +14,6 @@ import type {
 } from './views.ts';
 import type { NodeView, ScaledView, ServiceView } from '../../model/api.ts';
 import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.ts';
-import { counted } from '../../model/history/event.ts';
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import type { Severity } from '../../model/summary/api.ts';

@@ -2,12 +2,12 @@
  * Dashboard actions. Each is previewed first, then applied exactly as previewed.
  * If the service changed in between, the action is rejected instead of overwriting that change.
  */
+import { counted } from '../../base/counted.ts';
 import { assertNever } from '../../base/assert.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient, Keyed, ServiceView } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { awaitsPromotion, canariesText, canaryCount } from '../../model/canary/status.ts';
-import { counted } from '../../model/history/event.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';

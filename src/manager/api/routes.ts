@@ -1,4 +1,5 @@
 /** The API method `route.list`. */
+import { compareTexts } from '../../base/order.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { type Service, STACK_LABEL } from '../../model/objects.ts';
 import type { RouteView } from '../../model/routes/api.ts';
@@ -33,11 +34,10 @@ export function listRoutes(
   return services
     .filter(({ spec }) => stack === null || spec.labels[STACK_LABEL] === stack)
     .flatMap((service) => viewsOf(view, serving, service))
-    .sort((a, b) => compare(a.host, b.host) || compare(a.path, b.path) || compare(a.service, b.service));
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : Number(a > b);
+    .sort(
+      (a, b) =>
+        compareTexts(a.host, b.host) || compareTexts(a.path, b.path) || compareTexts(a.service, b.service),
+    );
 }
 
 function viewsOf(view: StateView, serving: Serving, service: Service): RouteView[] {

@@ -1,4 +1,5 @@
 /** Collects the resource usage of running tasks from their nodes. */
+import { compareTexts } from '../../base/order.ts';
 import { errorMessage } from '../../base/errors.ts';
 import type { TaskStatsView } from '../../model/api.ts';
 import type { NodeId } from '../../model/ids.ts';
@@ -34,12 +35,11 @@ export async function taskStats(
       }
     }),
   );
-  tasks.sort((a, b) => order(a.serviceName, b.serviceName) || a.slot - b.slot || order(a.taskId, b.taskId));
+  tasks.sort(
+    (a, b) =>
+      compareTexts(a.serviceName, b.serviceName) || a.slot - b.slot || compareTexts(a.taskId, b.taskId),
+  );
   return { tasks, missing };
-}
-
-function order(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }
 
 function tasksOf({ view }: NodeApiContext, ref: string | null): readonly Task[] {

@@ -1,7 +1,7 @@
 /** The list of the search's combobox. The focus stays in the field, whose keys move the selection. */
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import { counted } from '../../../model/history/event.ts';
+import { counted } from '../../../base/counted.ts';
 import { href } from '../app/location.ts';
 import { Empty } from '../ui/states.tsx';
 import { Status } from '../ui/status.tsx';

@@ -1,4 +1,5 @@
 /** The API method `audit.list`. Any manager serves it from its own replica. */
+import { binarySearch } from '../../../base/order.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { type Caller, includesRole, isInScope } from '../../../model/access/caller.ts';
 import {
@@ -74,8 +75,8 @@ function pageOf({ view, caller, nowMs }: ApiContext, query: AuditQuery, after: P
   const expiredMs = nowMs() - retentionOf(view).maxAgeMs;
   const step = newestFirst ? -1 : 1;
   let at = newestFirst
-    ? firstWhere(all, (one) => after !== null && compare(one, after) >= 0) - 1
-    : firstWhere(all, (one) => compare(one, after ?? START) > 0);
+    ? binarySearch(all, (one) => after !== null && compare(one, after) >= 0) - 1
+    : binarySearch(all, (one) => compare(one, after ?? START) > 0);
   const records: AuditRecord[] = [];
   let last = after ?? START;
   for (let scanned = 0; records.length < limit && scanned < SCAN_LENGTH_MAX; at += step) {
@@ -88,17 +89,6 @@ function pageOf({ view, caller, nowMs }: ApiContext, query: AuditQuery, after: P
     if (mayRead(caller, record) && matches(record, query)) records.push(record);
   }
   return { records, cursor: cursorOf(last), more: all[at] !== undefined, end: cursorOf(all.at(-1) ?? START) };
-}
-
-/** Binary search: the first index from which `holds` is true. */
-function firstWhere(all: readonly Position[], holds: (one: Position) => boolean): number {
-  let [low, high] = [0, all.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (holds(all[middle] as Position)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }
 
 export function mayReadStored(caller: Caller, stored: StoredAuditRecord): boolean {

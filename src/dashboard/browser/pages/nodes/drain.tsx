@@ -1,8 +1,8 @@
 /** Draining, pausing and activating a node, and the progress of a drain. */
 import type { JSX } from 'preact';
 import { useRef } from 'preact/hooks';
+import { counted } from '../../../../base/counted.ts';
 import type { Forecast, ForecastMove } from '../../../../model/forecast.ts';
-import { counted } from '../../../../model/history/event.ts';
 import { drainHoldsOf } from '../../../../model/status/conditions.ts';
 import type { NodeSummary } from '../../../../model/summary/api.ts';
 import { ownForecast, setAvailability } from '../../../shared/actions.ts';

@@ -1,7 +1,7 @@
 /** One card of the map. It has content only while it is near the viewport, and renders only when it changed. */
 import { Component, type JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { counted } from '../../../../model/history/event.ts';
+import { counted } from '../../../../base/counted.ts';
 import { href } from '../../app/location.ts';
 import { Link } from '../../ui/links.tsx';
 import { Badge, Status } from '../../ui/status.tsx';

@@ -1,7 +1,7 @@
 /** All nodes, as a map or a table. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { counted } from '../../../../model/history/event.ts';
+import { counted } from '../../../../base/counted.ts';
 import type { NodeSummary } from '../../../../model/summary/api.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { useParameter } from '../../app/location.ts';

@@ -1,7 +1,7 @@
 /** The first page: how the cluster is, what is wrong, and what is changing. It needs no task and no full object. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { counted } from '../../../../model/history/event.ts';
+import { counted } from '../../../../base/counted.ts';
 import { type Cluster, useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';
 import { Command } from '../../ui/command.tsx';

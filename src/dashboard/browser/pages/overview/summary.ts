@@ -1,5 +1,5 @@
 /** What the overview derives from the summaries. */
-import { counted } from '../../../../model/history/event.ts';
+import { counted } from '../../../../base/counted.ts';
 import { exitIn } from '../../../../model/status/texts.ts';
 import type { NodeSummary, ServiceSummary, Severity } from '../../../../model/summary/api.ts';
 import { managerFindings } from '../../../shared/findings.ts';

@@ -1,9 +1,9 @@
 /** The page of a service. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { counted } from '../../../../base/counted.ts';
 import { canaryFacts } from '../../../../presentation/canary.ts';
 import type { ServiceView } from '../../../../model/api.ts';
-import { counted } from '../../../../model/history/event.ts';
 import { exitIn } from '../../../../model/status/texts.ts';
 import type { ServiceSummary } from '../../../../model/summary/api.ts';
 import { useQuery } from '../../api/query.ts';

@@ -1,10 +1,10 @@
 /** The cards of a stack's page: its repository, its quotas and its other objects. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { counted } from '../../../../base/counted.ts';
 import { matchesPattern } from '../../../../model/access/caller.ts';
 import { amountText, quotaResources } from '../../../../model/access/quota.ts';
 import { problemLines, refText, shortCommit, type SourceView } from '../../../../model/follow/source.ts';
-import { counted } from '../../../../model/history/event.ts';
 import type { StackView } from '../../../../model/stack/api.ts';
 import { call } from '../../api/client.ts';
 import { useQuery, useTopic } from '../../api/query.ts';

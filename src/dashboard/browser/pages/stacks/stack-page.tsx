@@ -1,7 +1,7 @@
 /** The page of one stack. A stack that exists only as labels has one too. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { counted } from '../../../../model/history/event.ts';
+import { counted } from '../../../../base/counted.ts';
 import { useQuery, useTopic } from '../../api/query.ts';
 import { useCluster } from '../../app/cluster.ts';
 import { href, useAt } from '../../app/location.ts';

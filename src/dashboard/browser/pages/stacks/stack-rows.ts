@@ -1,6 +1,7 @@
 /** What the list and the page of stacks say about one. */
+import { counted } from '../../../../base/counted.ts';
 import type { SourceView } from '../../../../model/follow/source.ts';
-import { counted, type HistoryEvent } from '../../../../model/history/event.ts';
+import type { HistoryEvent } from '../../../../model/history/event.ts';
 import type { StackView } from '../../../../model/stack/api.ts';
 import type { ServiceSummary, Severity } from '../../../../model/summary/api.ts';
 import { worstOf } from '../../../../model/summary/severity.ts';

@@ -1,5 +1,6 @@
 /** The events of the certificates of routes. They belong to the service that has the route. */
-import { counted, roughDuration } from '../../../../model/history/event.ts';
+import { counted } from '../../../../base/counted.ts';
+import { roughDuration } from '../../../../model/history/event.ts';
 import type { HostCertificate } from '../../../../model/routes/certificate.ts';
 import { emit, type Entry, stackOf, type Subject } from './entry.ts';
 

@@ -1,5 +1,6 @@
 /** The events of services: changes of the spec, updates and rollbacks, and runs of jobs. */
-import { counted, type EventCause, roughDuration } from '../../../../model/history/event.ts';
+import { counted } from '../../../../base/counted.ts';
+import { type EventCause, roughDuration } from '../../../../model/history/event.ts';
 import type { Service, Task } from '../../../../model/objects.ts';
 import { isPaused } from '../../../../model/status/service-status.ts';
 import { isJob } from '../../../../model/workload/service-mode.ts';

@@ -1,6 +1,7 @@
 /** Why a task was created, and why it is stopped. */
+import { counted } from '../../../../base/counted.ts';
 import { TASK_ORIGIN_LEVEL } from '../../../../base/feature-level.ts';
-import { counted, type EventCause } from '../../../../model/history/event.ts';
+import type { EventCause } from '../../../../model/history/event.ts';
 import { isRollback, type Service, type Task, type TaskStatus } from '../../../../model/objects.ts';
 import { constraintsHold } from '../../../../model/placement/constraint.ts';
 import { isGlobal, isJob } from '../../../../model/workload/service-mode.ts';

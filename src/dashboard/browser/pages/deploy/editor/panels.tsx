@@ -2,7 +2,7 @@
 import { X } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { counted } from '../../../../../model/history/event.ts';
+import { counted } from '../../../../../base/counted.ts';
 import { Field } from '../../../ui/form.tsx';
 import { bytesText } from '../../../ui/format.ts';
 import { Card } from '../../../ui/layout.tsx';

@@ -1,7 +1,7 @@
 /** Where the tasks of a deployment would run. */
 import type { JSX } from 'preact';
+import { counted } from '../../../../../base/counted.ts';
 import type { ForecastMove } from '../../../../../model/forecast.ts';
-import { counted } from '../../../../../model/history/event.ts';
 import type { ObjectChange, StackTarget } from '../../../../../model/stack/api.ts';
 import { call } from '../../../api/client.ts';
 import { useRead } from '../../../api/query.ts';

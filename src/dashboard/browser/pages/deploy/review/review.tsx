@@ -5,10 +5,10 @@
 import { Download } from 'lucide-preact';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { counted } from '../../../../../base/counted.ts';
 import { type SwarmdError, toSwarmdError } from '../../../../../base/errors.ts';
 import { hasChanges } from '../../../../../presentation/stack-changes.ts';
 import type { StackSource } from '../../../../../stacks/compose/load-stack.ts';
-import { counted } from '../../../../../model/history/event.ts';
 import type { StackChanges, StackTarget } from '../../../../../model/stack/api.ts';
 import { call } from '../../../api/client.ts';
 import { useRead } from '../../../api/query.ts';
