@@ -20,7 +20,6 @@ import { localSocketOf } from '../daemon/data-dir.ts';
 import { selectionOf } from '../connection/host.ts';
 import { forEachRef } from '../connection/lookup.ts';
 import { type Column, printError, printInspect, printLine, printList } from '../output/format.ts';
-import { printFailure } from '../output/errors.ts';
 import { naturalCompare } from '../../presentation/format.ts';
 
 const columns: readonly Column[] = [
@@ -127,12 +126,12 @@ export async function inspect(
 ): Promise<number> {
   const found: object[] = [];
   const exitCode = await forEachRef(
+    cli,
     names.length === 0 ? [nameInEffect(cli, command)] : names,
     async (name) => {
       const { token, ...shown } = contextNamed(cli, command, name);
       found.push(token === undefined ? shown : { ...shown, hasToken: true });
     },
-    (error) => printFailure(cli, error),
   );
   printInspect(cli, found, command.opts<{ format?: string }>().format);
   return exitCode;
@@ -153,7 +152,7 @@ export function remove(cli: CliEnv, command: SwarmdCommand, names: readonly stri
     writeContexts(cli, { current: isCurrent ? DEFAULT_CONTEXT : store.current, contexts });
     printLine(cli, name);
   };
-  return forEachRef(names, removeOne, (error) => printFailure(cli, error));
+  return forEachRef(cli, names, removeOne);
 }
 
 function contextNamed(cli: CliEnv, command: SwarmdCommand, name: string): NamedContext {

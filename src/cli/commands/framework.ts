@@ -4,7 +4,6 @@ import type { FrameworkView } from '../../model/frameworks/api.ts';
 import { type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef } from '../connection/lookup.ts';
-import { printFailure } from '../output/errors.ts';
 import {
   type Column,
   type ListOptions,
@@ -71,10 +70,10 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
     withApi(self, cli, async (api) => {
       const found: FrameworkView[] = [];
       const exitCode = await forEachRef(
+        cli,
         refs,
         async (ref) =>
           void found.push(await api.call('framework.inspect', { ref }, { signal: cli.interrupt })),
-        (error) => printFailure(cli, error),
       );
       printInspect(cli, found, self.opts<ListOptions>().format);
       return exitCode;
@@ -90,14 +89,10 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     .argument('<framework...>', 'names or ids');
   withConnectionFlags(command).run(run, (refs, self) =>
     withApi(self, cli, (api) =>
-      forEachRef(
-        refs,
-        async (ref) => {
-          await api.call('framework.remove', { ref }, { signal: cli.interrupt });
-          printLine(cli, ref);
-        },
-        (error) => printFailure(cli, error),
-      ),
+      forEachRef(cli, refs, async (ref) => {
+        await api.call('framework.remove', { ref }, { signal: cli.interrupt });
+        printLine(cli, ref);
+      }),
     ),
   );
 }

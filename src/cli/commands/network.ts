@@ -16,7 +16,6 @@ import { endpointOf, withApi, withConnectionFlags } from '../connection/host.ts'
 import { forEachRef, withNearestName } from '../connection/lookup.ts';
 import { taskName } from '../output/rows.ts';
 import { printInspect, printLine, printList, type Column } from '../output/format.ts';
-import { printFailure } from '../output/errors.ts';
 import { withListFlags } from './service/list.ts';
 
 const columns: readonly Column[] = [
@@ -151,14 +150,10 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
     withApi(self, cli, async (api) => {
       const { format, verbose } = self.opts<{ format?: string; verbose?: boolean }>();
       const found: unknown[] = [];
-      const exitCode = await forEachRef(
-        refs,
-        async (ref) => {
-          const network = await inspectNetwork(cli, api, ref);
-          found.push(verbose === true ? { ...network, services: await usersOf(cli, api, network) } : network);
-        },
-        (error) => printFailure(cli, error),
-      );
+      const exitCode = await forEachRef(cli, refs, async (ref) => {
+        const network = await inspectNetwork(cli, api, ref);
+        found.push(verbose === true ? { ...network, services: await usersOf(cli, api, network) } : network);
+      });
       printInspect(cli, found, format);
       return exitCode;
     }),
@@ -213,21 +208,17 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     .flag('-f, --force', 'ignore networks that do not exist');
   withConnectionFlags(command).run(run, (refs, self) =>
     withApi(self, cli, (api) =>
-      forEachRef(
-        refs,
-        async (ref) => {
-          try {
-            const { id } = await inspectNetwork(cli, api, ref);
-            await api.call('network.remove', { ref: id }, { signal: cli.interrupt });
-          } catch (error) {
-            const isGone = error instanceof SwarmdError && error.code === 'NOT_FOUND';
-            if (!isGone || self.opts<{ force?: boolean }>().force !== true) throw error;
-            return;
-          }
-          printLine(cli, ref);
-        },
-        (error) => printFailure(cli, error),
-      ),
+      forEachRef(cli, refs, async (ref) => {
+        try {
+          const { id } = await inspectNetwork(cli, api, ref);
+          await api.call('network.remove', { ref: id }, { signal: cli.interrupt });
+        } catch (error) {
+          const isGone = error instanceof SwarmdError && error.code === 'NOT_FOUND';
+          if (!isGone || self.opts<{ force?: boolean }>().force !== true) throw error;
+          return;
+        }
+        printLine(cli, ref);
+      }),
     ),
   );
 }

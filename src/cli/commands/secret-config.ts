@@ -13,7 +13,6 @@ import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts'
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef, listConfigs } from '../connection/lookup.ts';
 import { printInspect, printLine, printList, type Column } from '../output/format.ts';
-import { printFailure } from '../output/errors.ts';
 import { fileProblem } from './stack/compose-files.ts';
 import { withListFlags } from './service/list.ts';
 import { humanDuration, labelsText, naturalCompare } from '../../presentation/format.ts';
@@ -140,18 +139,14 @@ function registerInspect(parent: SwarmdCommand, run: Run, kind: Kind): void {
     withApi(self, cli, async (api) => {
       const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
       const found: (Secret | Config)[] = [];
-      const exitCode = await forEachRef(
-        refs,
-        async (ref) => {
-          const options = { signal: cli.interrupt };
-          const object =
-            kind === 'secret'
-              ? await api.call('secret.inspect', { ref }, options)
-              : await api.call('config.inspect', { ref }, options);
-          found.push(kind === 'secret' ? withoutData(object as Secret) : object);
-        },
-        (error) => printFailure(cli, error),
-      );
+      const exitCode = await forEachRef(cli, refs, async (ref) => {
+        const options = { signal: cli.interrupt };
+        const object =
+          kind === 'secret'
+            ? await api.call('secret.inspect', { ref }, options)
+            : await api.call('config.inspect', { ref }, options);
+        found.push(kind === 'secret' ? withoutData(object as Secret) : object);
+      });
       if (pretty === true) for (const object of found) cli.terminal.stdout.write(prettyFile(object, kind));
       else printInspect(cli, found, format);
       return exitCode;
@@ -189,16 +184,12 @@ function registerRemove(parent: SwarmdCommand, run: Run, kind: Kind): void {
     .argument(`<${kind}...>`, 'names or ids');
   withConnectionFlags(command).run(run, (refs, self) =>
     withApi(self, cli, (api) =>
-      forEachRef(
-        refs,
-        async (ref) => {
-          const options = { signal: cli.interrupt };
-          if (kind === 'secret') await api.call('secret.remove', { ref }, options);
-          else await api.call('config.remove', { ref }, options);
-          printLine(cli, ref);
-        },
-        (error) => printFailure(cli, error),
-      ),
+      forEachRef(cli, refs, async (ref) => {
+        const options = { signal: cli.interrupt };
+        if (kind === 'secret') await api.call('secret.remove', { ref }, options);
+        else await api.call('config.remove', { ref }, options);
+        printLine(cli, ref);
+      }),
     ),
   );
 }

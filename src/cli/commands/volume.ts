@@ -2,7 +2,6 @@
 import { type Run, type SwarmdCommand } from '../command.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef } from '../connection/lookup.ts';
-import { printFailure } from '../output/errors.ts';
 import { printLine } from '../output/format.ts';
 
 export function registerVolume(program: SwarmdCommand, run: Run): void {
@@ -15,14 +14,10 @@ export function registerVolume(program: SwarmdCommand, run: Run): void {
   withConnectionFlags(command).run(run, (names, self) => {
     const { node = null } = self.opts<{ node?: string }>();
     return withApi(self, cli, (api) =>
-      forEachRef(
-        names,
-        async (name) => {
-          await api.call('volume.abandon', { name, node }, { signal: cli.interrupt });
-          printLine(cli, name);
-        },
-        (error) => printFailure(cli, error),
-      ),
+      forEachRef(cli, names, async (name) => {
+        await api.call('volume.abandon', { name, node }, { signal: cli.interrupt });
+        printLine(cli, name);
+      }),
     );
   });
 }

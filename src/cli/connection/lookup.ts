@@ -6,6 +6,7 @@ import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { Config, Network, Secret } from '../../model/objects.ts';
 import type { IdsByName } from '../../stacks/plan/resolve.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
+import { printFailure } from '../output/errors.ts';
 
 function byName<T extends { readonly id: string; readonly spec: { readonly name: string } }>(
   objects: readonly T[],
@@ -63,9 +64,9 @@ export async function fetchIds(
  * Calls `work` for each reference and continues after a failure, as `service rm a b c` does. Returns 1 if any failed.
  */
 export async function forEachRef(
+  cli: CliEnv,
   refs: readonly string[],
   work: (ref: string) => Promise<void>,
-  failed: (error: SwarmdError) => void,
 ): Promise<number> {
   let exitCode = 0;
   for (const ref of refs) {
@@ -73,7 +74,7 @@ export async function forEachRef(
       await work(ref);
     } catch (error) {
       if (!(error instanceof SwarmdError)) throw error;
-      failed(error);
+      printFailure(cli, error);
       exitCode = 1;
     }
   }

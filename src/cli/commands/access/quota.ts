@@ -11,7 +11,6 @@ import { type Run, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
 import { FlagReader } from '../../flags/values.ts';
-import { printFailure } from '../../output/errors.ts';
 import {
   type Column,
   type ListOptions,
@@ -88,14 +87,10 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     .argument('<pattern...>', 'their patterns');
   withConnectionFlags(command).run(run, (patterns, self) =>
     withApi(self, cli, (api) =>
-      forEachRef(
-        patterns,
-        async (pattern) => {
-          await api.call('quota.remove', { pattern }, { signal: cli.interrupt });
-          printLine(cli, pattern);
-        },
-        (error) => printFailure(cli, error),
-      ),
+      forEachRef(cli, patterns, async (pattern) => {
+        await api.call('quota.remove', { pattern }, { signal: cli.interrupt });
+        printLine(cli, pattern);
+      }),
     ),
   );
 }

@@ -11,7 +11,6 @@ import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import { withApi } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import { printFailure } from '../../output/errors.ts';
 import { type Column, type ListOptions, printError, printLine, printList } from '../../output/format.ts';
 import { grantText, termsOf } from './token-terms.ts';
 import { humanDuration, naturalCompare } from '../../../presentation/format.ts';
@@ -117,14 +116,10 @@ export function whoami(cli: CliEnv, command: SwarmdCommand): Promise<number> {
 export function remove(cli: CliEnv, command: SwarmdCommand, refs: readonly string[]): Promise<number> {
   const { force = false } = command.opts<{ force?: boolean }>();
   return withApi(command, cli, (api) =>
-    forEachRef(
-      refs,
-      async (ref) => {
-        await api.call('identity.remove', { ref, force }, { signal: cli.interrupt });
-        printLine(cli, ref);
-      },
-      (error) => printFailure(cli, error),
-    ),
+    forEachRef(cli, refs, async (ref) => {
+      await api.call('identity.remove', { ref, force }, { signal: cli.interrupt });
+      printLine(cli, ref);
+    }),
   );
 }
 
@@ -159,7 +154,7 @@ export function revokeCertificates(
         : api.call('identity.remove', { ...target, force }, options));
       printLine(cli, ref);
     };
-    return await forEachRef(refs, revoke, (error) => printFailure(cli, error));
+    return await forEachRef(cli, refs, revoke);
   });
 }
 

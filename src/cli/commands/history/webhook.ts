@@ -5,7 +5,6 @@ import { type Run, type SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
 import { FlagReader } from '../../flags/values.ts';
-import { printFailure } from '../../output/errors.ts';
 import {
   type Column,
   type ListOptions,
@@ -101,14 +100,10 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     .argument('<name...>', 'names');
   withConnectionFlags(command).run(run, (names, self) =>
     withApi(self, cli, (api) =>
-      forEachRef(
-        names,
-        async (name) => {
-          await api.call('webhook.remove', { name }, { signal: cli.interrupt });
-          printLine(cli, name);
-        },
-        (error) => printFailure(cli, error),
-      ),
+      forEachRef(cli, names, async (name) => {
+        await api.call('webhook.remove', { name }, { signal: cli.interrupt });
+        printLine(cli, name);
+      }),
     ),
   );
 }

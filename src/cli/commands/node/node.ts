@@ -11,7 +11,6 @@ import { withApiAt, withAtFlag } from '../../connection/past.ts';
 import { retryOnConflict } from '../../../presentation/conflict-retry.ts';
 import { forEachRef, inspectNode } from '../../connection/lookup.ts';
 import { printError, printInspect, printLine, printList, printWarnings } from '../../output/format.ts';
-import { printFailure } from '../../output/errors.ts';
 import { naturalCompare } from '../../../presentation/format.ts';
 import { prettyNode } from '../../../presentation/pretty.ts';
 import { nodeColumns, nodeRow } from '../../output/rows.ts';
@@ -80,10 +79,8 @@ function registerRole(parent: SwarmdCommand, run: Run, name: string, role: NodeS
   withConnectionFlags(command).run(run, (refs, self) => {
     const { cli } = run;
     return withApi(self, cli, (api) =>
-      forEachRef(
-        refs,
-        async (ref) => printLine(cli, await retryOnConflict(() => setRole(cli, api, ref, role))),
-        (error) => printFailure(cli, error),
+      forEachRef(cli, refs, async (ref) =>
+        printLine(cli, await retryOnConflict(() => setRole(cli, api, ref, role))),
       ),
     );
   });
@@ -177,13 +174,9 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
     withApiAt(self, run.cli, async (api, cli) => {
       const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
       const found: NodeView[] = [];
-      const exitCode = await forEachRef(
-        refs,
-        async (ref) => {
-          found.push(await inspectNode(cli, api, ref));
-        },
-        (error) => printFailure(cli, error),
-      );
+      const exitCode = await forEachRef(cli, refs, async (ref) => {
+        found.push(await inspectNode(cli, api, ref));
+      });
       if (pretty === true)
         for (const node of found)
           cli.terminal.stdout.write(prettyNode(node, await drainHolds(cli, api, node)));
@@ -296,25 +289,21 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     const { cli } = run;
     const force = self.opts<{ force?: boolean }>().force === true;
     return withApi(self, cli, (api) =>
-      forEachRef(
-        refs,
-        async (ref) => {
-          const node = await inspectNode(cli, api, ref);
-          const removed = await api.call('node.remove', { ref: node.id, force }, { signal: cli.interrupt });
-          printLine(cli, ref);
-          printWarnings(cli, removed?.warnings);
-          for (const { name, services, required } of removed?.volumes ?? []) {
-            const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
-            printError(
-              cli,
-              required === true
-                ? `warning: the data of volume ${name}${users} stays on ${node.description.hostname}, and tasks keep waiting for it: join that machine again or, ${abandonAdvice([name])}`
-                : `warning: abandoned volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
-            );
-          }
-        },
-        (error) => printFailure(cli, error),
-      ),
+      forEachRef(cli, refs, async (ref) => {
+        const node = await inspectNode(cli, api, ref);
+        const removed = await api.call('node.remove', { ref: node.id, force }, { signal: cli.interrupt });
+        printLine(cli, ref);
+        printWarnings(cli, removed?.warnings);
+        for (const { name, services, required } of removed?.volumes ?? []) {
+          const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
+          printError(
+            cli,
+            required === true
+              ? `warning: the data of volume ${name}${users} stays on ${node.description.hostname}, and tasks keep waiting for it: join that machine again or, ${abandonAdvice([name])}`
+              : `warning: abandoned volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
+          );
+        }
+      }),
     );
   });
 }

@@ -11,7 +11,6 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { withApiAt, withAtFlag } from '../../connection/past.ts';
 import { forEachRef, withNearestName } from '../../connection/lookup.ts';
 import { printError, printInspect, printLine, printList } from '../../output/format.ts';
-import { printFailure } from '../../output/errors.ts';
 import {
   autoscaleColumns,
   scheduleColumns,
@@ -128,18 +127,14 @@ export function registerServicePs(parent: SwarmdCommand, run: Run): void {
       const nodes = await api.call('node.list', {}, { signal });
       const tasks: Task[] = [];
       const notes: string[] = [];
-      const exitCode = await forEachRef(
-        refs,
-        async (ref) => {
-          const service = await viewService(cli, api, ref);
-          notes.push(...notesOf(service, cli.clock.nowMs()));
-          for (const owner of service.selection?.services ?? [service.id]) {
-            const own = await api.call('task.list', { service: owner, node: null, stack: null }, { signal });
-            tasks.push(...own.filter((task) => owner === service.id || selectsTask(service.spec, task)));
-          }
-        },
-        (error) => printFailure(cli, error),
-      );
+      const exitCode = await forEachRef(cli, refs, async (ref) => {
+        const service = await viewService(cli, api, ref);
+        notes.push(...notesOf(service, cli.clock.nowMs()));
+        for (const owner of service.selection?.services ?? [service.id]) {
+          const own = await api.call('task.list', { service: owner, node: null, stack: null }, { signal });
+          tasks.push(...own.filter((task) => owner === service.id || selectsTask(service.spec, task)));
+        }
+      });
       const options = self.opts<TaskFlags>();
       if (exitCode === 0 || tasks.length > 0) printTasks(cli, tasks, nodes, options);
       // Omit the notes from output meant for scripts.
@@ -203,13 +198,9 @@ export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
     withApiAt(self, run.cli, async (api, cli) => {
       const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
       const found: ScaledView[] = [];
-      const exitCode = await forEachRef(
-        refs,
-        async (ref) => {
-          found.push(await viewService(cli, api, ref));
-        },
-        (error) => printFailure(cli, error),
-      );
+      const exitCode = await forEachRef(cli, refs, async (ref) => {
+        found.push(await viewService(cli, api, ref));
+      });
       if (pretty === true) {
         const networks = await api.call('network.list', { stack: null }, { signal: cli.interrupt });
         for (const service of found)
@@ -228,15 +219,11 @@ export function registerServiceRemove(parent: SwarmdCommand, run: Run): void {
   withConnectionFlags(command).run(run, (refs, self) => {
     const { cli } = run;
     return withApi(self, cli, (api) =>
-      forEachRef(
-        refs,
-        async (ref) => {
-          const service = await inspectService(cli, api, ref);
-          await api.call('service.remove', { ref: service.id }, { signal: cli.interrupt });
-          printLine(cli, ref);
-        },
-        (error) => printFailure(cli, error),
-      ),
+      forEachRef(cli, refs, async (ref) => {
+        const service = await inspectService(cli, api, ref);
+        await api.call('service.remove', { ref: service.id }, { signal: cli.interrupt });
+        printLine(cli, ref);
+      }),
     );
   });
 }

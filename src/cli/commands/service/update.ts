@@ -13,7 +13,6 @@ import { retryOnConflict, requireSameSpec } from '../../../presentation/conflict
 import { fetchIds, forEachRef } from '../../connection/lookup.ts';
 import { printLine, printWarnings } from '../../output/format.ts';
 import { reportRoutes } from '../../output/routes.ts';
-import { printFailure } from '../../output/errors.ts';
 import { type ResolvedImage, resolveImage, withImage } from '../../image-digest.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
@@ -202,19 +201,14 @@ async function scale(cli: CliEnv, command: SwarmdCommand, args: readonly string[
   const timeoutMs = new FlagReader(command.opts()).durationMs('timeout') ?? null;
   return withApi(command, cli, async (api) => {
     const scaled: Service[] = [];
-    const failed = (error: SwarmdError): void => printFailure(cli, error);
-    let exitCode = await forEachRef(
-      [...wanted.keys()],
-      async (ref) => {
-        const replicas = wanted.get(ref) ?? 0;
-        try {
-          scaled.push(await retryOnConflict(() => scaleOne(cli, api, ref, replicas, dryRun === true)));
-        } catch (error) {
-          throw asTyped(error, `${ref}=${replicas}`);
-        }
-      },
-      failed,
-    );
+    let exitCode = await forEachRef(cli, [...wanted.keys()], async (ref) => {
+      const replicas = wanted.get(ref) ?? 0;
+      try {
+        scaled.push(await retryOnConflict(() => scaleOne(cli, api, ref, replicas, dryRun === true)));
+      } catch (error) {
+        throw asTyped(error, `${ref}=${replicas}`);
+      }
+    });
     if (detach === true || dryRun === true) return exitCode;
     for (const { id, spec, updateStatus: before } of scaled) {
       const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, before };

@@ -3,7 +3,6 @@ import type { StackView } from '../../../model/stack/api.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { forEachRef } from '../../connection/lookup.ts';
-import { printFailure } from '../../output/errors.ts';
 import { printInspect } from '../../output/format.ts';
 import { prettyStack } from '../../../presentation/pretty.ts';
 import { requireStacks } from './managers.ts';
@@ -21,13 +20,9 @@ export function registerStackInspect(parent: SwarmdCommand, run: Run): void {
       const signal = cli.interrupt;
       await requireStacks(api, 'stack inspect', signal);
       const found: StackView[] = [];
-      const exitCode = await forEachRef(
-        names,
-        async (stack) => {
-          found.push(await api.call('stack.inspect', { stack }, { signal }));
-        },
-        (error) => printFailure(cli, error),
-      );
+      const exitCode = await forEachRef(cli, names, async (stack) => {
+        found.push(await api.call('stack.inspect', { stack }, { signal }));
+      });
       if (pretty === true) cli.terminal.stdout.write(found.map(prettyStack).join('\n'));
       else printInspect(cli, found, format);
       return exitCode;
