@@ -8,7 +8,7 @@ import { ManualClock, type Clock } from '../../src/base/clock.ts';
 import { type LogFields, type Logger, silentLogger } from '../../src/base/log.ts';
 import { type Random, randomBelow, seededRandom } from '../../src/base/random.ts';
 import { RaftNode } from '../../src/raft/node.ts';
-import { MemoryDisk, MemoryStorage, type StorageStep } from '../../src/raft/storage/memory-storage.ts';
+import { MemoryDisk, MemoryStorage, type StorageStep } from '../support/fakes/memory-storage.ts';
 import type { RaftMember, RaftNodeOptions, RaftStatus, StateMachine } from '../../src/raft/types.ts';
 
 /** A state machine that remembers every command, and a digest of all of them in order. */

@@ -18,7 +18,7 @@ import { configChangeOf } from '../../src/raft/core/config-codec.ts';
 import type { Entry, HardState, Message, Snapshot } from '../../src/raft/core/types.ts';
 import { proposalLimits } from '../../src/raft/proposals.ts';
 import type { RaftStatus } from '../../src/raft/types.ts';
-import type { MemoryDisk } from '../../src/raft/storage/memory-storage.ts';
+import type { MemoryDisk } from '../support/fakes/memory-storage.ts';
 import { lastIndexOf } from './world/disk.ts';
 import type { ManagerHost } from './world/manager-host.ts';
 

@@ -98,10 +98,7 @@ function send(name: CallerName, sample: Omit<Sample, 'operation'>): Promise<Answ
 const titleOf = ({ method, path }: Sample): string => `${method} ${path}`;
 
 test('every operation of the table has a sample', () => {
-  assert.deepEqual(
-    new Set(samples(own).map(({ operation }) => operation)),
-    new Set(Object.keys(contracts)),
-  );
+  assert.deepEqual(new Set(samples(own).map(({ operation }) => operation)), new Set(Object.keys(contracts)));
 });
 
 for (const name of callerNames) {

@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import { encodeConfigChange } from '../../../src/raft/core/config-codec.ts';
 import type { ConfigChangeStep } from '../../../src/raft/core/membership.ts';
 import { EMPTY_BYTES, type Entry } from '../../../src/raft/core/types.ts';
-import { MemoryDisk } from '../../../src/raft/storage/memory-storage.ts';
+import { MemoryDisk } from '../../support/fakes/memory-storage.ts';
 import { SimCluster } from '../cluster.ts';
 import { bytes, entry, from, group, Network, voters } from '../network.ts';
 import { ask, committed, lapse, logOf, pending } from '../paper/scenes.ts';

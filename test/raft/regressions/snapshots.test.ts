@@ -14,7 +14,7 @@ import {
 } from '../../../src/raft/core/types.ts';
 import { LogWriter } from '../../../src/raft/storage/log-writer.ts';
 import { encodePeerAddresses } from '../../../src/raft/members.ts';
-import { MemoryDisk, MemoryStorage } from '../../../src/raft/storage/memory-storage.ts';
+import { MemoryDisk, MemoryStorage } from '../../support/fakes/memory-storage.ts';
 import { ListMachine, SimCluster } from '../cluster.ts';
 import { entry, from, group, Network, voters } from '../network.ts';
 import { ask, logOf } from '../paper/scenes.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../../src/raft/storage/keys.ts';
 import type { LogDatabase } from '../../../src/raft/storage/level-database.ts';
 import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
-import type { MemoryDisk } from '../../../src/raft/storage/memory-storage.ts';
+import type { MemoryDisk } from '../../support/fakes/memory-storage.ts';
 import {
   CRC_BYTES,
   encodeChunkRecord,

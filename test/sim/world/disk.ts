@@ -9,7 +9,7 @@
  */
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { Snapshot } from '../../../src/raft/core/types.ts';
-import { MemoryDisk, MemoryStorage, type StorageStep } from '../../../src/raft/storage/memory-storage.ts';
+import { MemoryDisk, MemoryStorage, type StorageStep } from '../../support/fakes/memory-storage.ts';
 import type { LogBatch, RaftStorage, StoredState } from '../../../src/raft/storage/interface.ts';
 import type { BrokenVariant } from '../broken.ts';
 import type { Dice } from '../draws.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import type { StorageStep } from '../../../src/raft/storage/memory-storage.ts';
+import type { StorageStep } from '../../support/fakes/memory-storage.ts';
 import type { ProposeOutcome } from '../../../src/raft/types.ts';
 import { SimCluster } from '../../raft/cluster.ts';
 

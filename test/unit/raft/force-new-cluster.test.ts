@@ -12,7 +12,7 @@ import {
   withBatch,
 } from '../../../src/raft/force-new-cluster.ts';
 import { decodePeerAddresses, encodePeerAddresses, MemberTable } from '../../../src/raft/members.ts';
-import type { StorageStep } from '../../../src/raft/storage/memory-storage.ts';
+import type { StorageStep } from '../../support/fakes/memory-storage.ts';
 import type { StoredState } from '../../../src/raft/storage/interface.ts';
 import { SimCluster } from '../../raft/cluster.ts';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { EMPTY_CONFIG, type Entry, type Snapshot } from '../../../src/raft/core/types.ts';
 import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
-import { MemoryDisk, MemoryStorage } from '../../../src/raft/storage/memory-storage.ts';
+import { MemoryDisk, MemoryStorage } from '../../support/fakes/memory-storage.ts';
 import {
   type RaftStorage,
   readSnapshotState,

@@ -4,8 +4,8 @@
  * A `MemoryDisk` outlives the storage opened on it, as a disk outlives a process. Each write first calls the disk's
  * `beforeStep` hook, where a test can simulate a crash (never settle) or a disk failure (throw).
  */
-import { SwarmdError } from '../../base/errors.ts';
-import type { Entry, HardState, Snapshot } from '../core/types.ts';
+import { SwarmdError } from '../../../src/base/errors.ts';
+import type { Entry, HardState, Snapshot } from '../../../src/raft/core/types.ts';
 import {
   chunkCount,
   chunkOf,
@@ -13,7 +13,7 @@ import {
   type RaftStorage,
   type SnapshotSize,
   type StoredState,
-} from './interface.ts';
+} from '../../../src/raft/storage/interface.ts';
 
 /** The step of a write that is about to become durable. */
 export type StorageStep =
