@@ -4,7 +4,6 @@
  * It keeps a copy of each node's sort key and updates lazily: `classes()` brings it up to date, and it then stays
  * unchanged until the next `classes()` or `forget`, whatever is placed meanwhile.
  */
-import { binarySearch } from '../../../base/order.ts';
 import type { ResourceClaim } from '../../../model/placement/resource-claims.ts';
 import type { PlacementStrategy } from '../../../model/spec.ts';
 import { compareIds, loadScore, type NodeInfo, reservationScore } from './node-info.ts';
@@ -38,7 +37,14 @@ function compare(a: Entry, b: Entry): number {
 
 /** Binary search for the insertion index of `entry`. */
 function insertionIndex(entries: readonly Entry[], entry: Entry): number {
-  return binarySearch(entries, (one) => compare(one, entry) >= 0);
+  let low = 0;
+  let high = entries.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (compare(entries[middle] as Entry, entry) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 function blockOf(entries: Entry[]): Block {
@@ -128,14 +134,11 @@ export class NodeOrder {
 
   /** Marks a node as new or changed. */
   markDirty(info: NodeInfo): void {
-    const entry = this.#entries.getOrInsertComputed(info, () => ({
-      info,
-      className: '',
-      first: 0,
-      second: 0,
-      isDirty: false,
-      block: null,
-    }));
+    let entry = this.#entries.get(info);
+    if (entry === undefined) {
+      entry = { info, className: '', first: 0, second: 0, isDirty: false, block: null };
+      this.#entries.set(info, entry);
+    }
     if (!entry.isDirty) this.#dirty.push(entry);
     entry.isDirty = true;
   }

@@ -249,9 +249,8 @@ function placePreassigned(draft: Draft, key: string, tasks: readonly Task[]): vo
 
 function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
   const first = group[0] as Task;
-  const replaced = draft.replaced.getOrInsertComputed(first.serviceId, () =>
-    replacedTasks(draft.view, first.serviceId),
-  );
+  const replaced = draft.replaced.get(first.serviceId) ?? replacedTasks(draft.view, first.serviceId);
+  draft.replaced.set(first.serviceId, replaced);
   const binding = volumeBinding(draft.view, first, draft.context);
   const waiting = new Set(awaitingPlaces(draft, group, replaced, binding));
   for (const task of waiting) setWaitingMessage(draft, task, AWAITS_PLACE_MESSAGE);
