@@ -40,7 +40,7 @@ import { endOfLogs, readLogs } from './log-reader.ts';
 import { LogRecorder } from './logs.ts';
 import { removeNamespace } from './sandbox/network.ts';
 import { PortRegistry } from './port-registry.ts';
-import { type PortRange, PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from './ports.ts';
+import { PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from './ports.ts';
 import { readRelocatedRecord } from './relocate.ts';
 import { killMembers, killSession, signalTask, STOP_POLL_MS, taskMembers } from './session.ts';
 import { isAlive } from './shim.ts';
@@ -58,7 +58,6 @@ export interface ProcessRuntimeOptions {
   readonly nodeId: string;
   /** The default PATH of tasks. */
   readonly path?: string;
-  readonly portRange?: PortRange;
   /** The daemon is a systemd service with a delegated cgroup, under which task cgroups are created. */
   readonly hasDelegatedCgroup?: boolean | undefined;
   readonly logBytesMax?: number;
@@ -114,7 +113,7 @@ export class ProcessRuntime implements Runtime {
     this.#root = join(options.dataDir, 'tasks');
     this.#socketPath = options.socketPath ?? join(options.dataDir, 'swarmd.sock');
     this.#cgroups = new TaskCgroups(hostCgroupLayout(options.hasDelegatedCgroup === true));
-    const range = options.portRange ?? { first: PROCESS_PORT_FIRST, last: PROCESS_PORT_LAST };
+    const range = { first: PROCESS_PORT_FIRST, last: PROCESS_PORT_LAST };
     this.#ports = new PortRegistry(range, dependencies.random);
   }
 
