@@ -84,7 +84,7 @@ async function factsOf(tree: string, modules: Modules): Promise<Facts> {
     .join('\n');
   const find = (pattern: RegExp): string[] => [...new Set(source.match(pattern))];
   const manifest = JSON.parse(readFileSync(join(tree, 'package.json'), 'utf8')) as Record<string, object>;
-  const fieldNames = find(/\b[A-Z]\w*(?=: )/g);
+  const fieldNames = find(/(?<!const )\b[A-Z]\w*(?=: )/g);
   return {
     commands: commandFacts(modules.program, 'swarmd'),
     environment: [...find(/\bSWARMD_[A-Z_]+/g), ...(await variablesRead(modules))],
