@@ -6,7 +6,7 @@
  * Needs only Node. Every run builds a new cluster; `--detail` adds each planner's share.
  */
 import { parseArgs } from 'node:util';
-import { seededRandom } from '../src/base/random.ts';
+import { seededRandom } from '../test/support/fakes/seeded-random.ts';
 import { planners } from '../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../src/manager/state/actions.ts';
 import { dirtySetOf } from '../src/manager/state/dirty-set.ts';

@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test';
 import { systemClock } from '../../src/base/clock.ts';
 import { SwarmdError } from '../../src/base/errors.ts';
 import { silentLogger } from '../../src/base/log.ts';
-import { seededRandom } from '../../src/base/random.ts';
+import { seededRandom } from '../support/fakes/seeded-random.ts';
 import type { Task } from '../../src/model/objects.ts';
 import { Agent } from '../../src/worker/agent.ts';
 import { type LocalTask, stuckWarning } from '../../src/worker/core/local-task.ts';

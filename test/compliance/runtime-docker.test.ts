@@ -7,7 +7,8 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, w
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { ManualClock, systemClock } from '../../src/base/clock.ts';
+import { systemClock } from '../../src/base/clock.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import type { ConfigId, SecretId } from '../../src/model/ids.ts';
 import type { Task } from '../../src/model/objects.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { systemClock } from '../../src/base/clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
-import { seededRandom } from '../../src/base/random.ts';
+import { seededRandom } from '../support/fakes/seeded-random.ts';
 import type { StateCheck } from '../../src/manager/state/actions.ts';
 import { encodeBatch } from '../../src/manager/state/codec.ts';
 import { openOnDisk } from '../../src/raft/open-on-disk.ts';

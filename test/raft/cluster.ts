@@ -4,9 +4,11 @@
  * All randomness comes from one seed. Protocol invariants are checked at every event; a violation is recorded in
  * `violations` and fails the run that checks them.
  */
-import { ManualClock, type Clock } from '../../src/base/clock.ts';
+import type { Clock } from '../../src/base/clock.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
 import { type LogFields, type Logger, silentLogger } from '../../src/base/log.ts';
-import { type Random, randomBelow, seededRandom } from '../../src/base/random.ts';
+import { type Random, randomBelow } from '../../src/base/random.ts';
+import { seededRandom } from '../support/fakes/seeded-random.ts';
 import { RaftNode } from '../../src/raft/node.ts';
 import { MemoryDisk, MemoryStorage, type StorageStep } from '../support/fakes/memory-storage.ts';
 import type { RaftMember, RaftNodeOptions, RaftStatus, StateMachine } from '../../src/raft/types.ts';

@@ -2,7 +2,7 @@
  * A scripted cluster: runs etcd's interaction scripts against the consensus core, and prints what they print.
  */
 import { assert, assertDefined } from '../../src/base/assert.ts';
-import { seededRandom } from '../../src/base/random.ts';
+import { seededRandom } from '../support/fakes/seeded-random.ts';
 import { type CoreConfig, coreDefaults } from '../../src/raft/core/config.ts';
 import { configChangeOf } from '../../src/raft/core/config-codec.ts';
 import { type ConfigChange, isVoter } from '../../src/raft/core/membership.ts';

@@ -3,7 +3,7 @@
  * what a core persists survives `restart`.
  */
 import { assert, assertDefined } from '../../src/base/assert.ts';
-import { seededRandom } from '../../src/base/random.ts';
+import { seededRandom } from '../support/fakes/seeded-random.ts';
 import { type CoreConfig, coreDefaults } from '../../src/raft/core/config.ts';
 import { configChangeOf } from '../../src/raft/core/config-codec.ts';
 import type { ConfigChange, ConfigChangeStep } from '../../src/raft/core/membership.ts';

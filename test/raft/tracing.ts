@@ -2,7 +2,8 @@
  * Records runs of consensus cores in the NDJSON format of etcd-raft's TLA+ trace specification: a random schedule of
  * ticks, reordered messages, proposals, restarts and membership changes, from one seed.
  */
-import { type Random, randomBelow, seededRandom } from '../../src/base/random.ts';
+import { type Random, randomBelow } from '../../src/base/random.ts';
+import { seededRandom } from '../support/fakes/seeded-random.ts';
 import { encodeConfigChange } from '../../src/raft/core/config-codec.ts';
 import type { ConfigChangeStep } from '../../src/raft/core/membership.ts';
 import type { TraceEvent } from '../../src/raft/core/trace.ts';

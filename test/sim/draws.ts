@@ -3,7 +3,8 @@
  *
  * Invariant: a run is a function of its seed, its number of events and its broken variant.
  */
-import { type Random, randomBelow, seededRandom } from '../../src/base/random.ts';
+import { type Random, randomBelow } from '../../src/base/random.ts';
+import { seededRandom } from '../support/fakes/seeded-random.ts';
 
 /** A seeded random source with convenience methods. */
 export class Dice {

@@ -5,7 +5,7 @@
  * - No web task of a release, not even a replacement, is scheduled before the migration of that release has completed.
  * - After healing, a service waits only for a dependency in trouble, and the planner has missed no change.
  */
-import { seededRandom } from '../../src/base/random.ts';
+import { seededRandom } from '../support/fakes/seeded-random.ts';
 import { planDependencies } from '../../src/manager/planning/dependencies/planner.ts';
 import type { Change } from '../../src/manager/state/actions.ts';
 import type { Store } from '../../src/manager/state/store.ts';

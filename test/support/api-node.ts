@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { silentLogger } from '../../src/base/log.ts';
-import { seededRandom } from '../../src/base/random.ts';
+import { seededRandom } from './fakes/seeded-random.ts';
 import type { Denial, EngineRequest } from '../../src/http/access/gate.ts';
 import { EventFeed } from '../../src/http/docker/event-feed.ts';
 import { HttpServer } from '../../src/http/server.ts';

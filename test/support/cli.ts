@@ -1,6 +1,6 @@
 /** Runs the command line in this process, against the fake API. */
 import { PassThrough, Readable } from 'node:stream';
-import { ManualClock } from '../../src/base/clock.ts';
+import { ManualClock } from './fakes/manual-clock.ts';
 import { main } from '../../src/cli/main.ts';
 import type { CliEnv, KeyboardInput } from '../../src/cli/context.ts';
 import { FakeApi } from './fakes/api.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ManualClock } from '../../src/base/clock.ts';
+import { ManualClock } from './fakes/manual-clock.ts';
 import type { SwarmdError } from '../../src/base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { runMethod } from '../../src/manager/api/methods.ts';

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { randomBelow, seededRandom } from '../../../src/base/random.ts';
+import { randomBelow } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import type { RaftCore } from '../../../src/raft/core/node.ts';
 import { EMPTY_BYTES, type Entry, type Message } from '../../../src/raft/core/types.ts';
 import { bytes, entry, from, group, Network, voters } from '../network.ts';

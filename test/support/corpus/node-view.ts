@@ -1,6 +1,6 @@
 /** Follows a connection through what one node makes of the dispatcher's records: its DNS table and its kernel rules. */
 import assert from 'node:assert/strict';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../fakes/seeded-random.ts';
 import { recordTypes, resolveName } from '../../../src/dns/resolve.ts';
 import { NameTable } from '../../../src/dns/table.ts';
 import { completeSet } from '../fixtures/needed-records.ts';

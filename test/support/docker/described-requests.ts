@@ -4,7 +4,8 @@
  *
  * Invariant: a seed and a description give the same requests.
  */
-import { type Random, seededRandom } from '../../../src/base/random.ts';
+import type { Random } from '../../../src/base/random.ts';
+import { seededRandom } from '../fakes/seeded-random.ts';
 
 interface Schema {
   readonly $ref?: string;

@@ -5,7 +5,8 @@
  * Invariants: objects carry increasing versions; a stale version is refused as the real API refuses it.
  */
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { randomBase36, seededRandom } from '../../../src/base/random.ts';
+import { randomBase36 } from '../../../src/base/random.ts';
+import { seededRandom } from './seeded-random.ts';
 import { LOCAL_ADMIN } from '../../../src/model/access/caller.ts';
 import type {
   ApiClient,

@@ -6,7 +6,8 @@
  * plans again on its own result plans nothing (asserted at every iteration).
  */
 import assert from 'node:assert/strict';
-import { seededRandom, type Random } from '../../../src/base/random.ts';
+import type { Random } from '../../../src/base/random.ts';
+import { seededRandom } from './seeded-random.ts';
 import { planRecovery } from '../../../src/manager/planning/replacement/recovery.ts';
 import { planStarts } from '../../../src/manager/planning/replacement/starts.ts';
 import type { NodeId, ServiceId } from '../../../src/model/ids.ts';

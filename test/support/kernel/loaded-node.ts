@@ -3,7 +3,7 @@
  * engine accept everything. The services have ten tasks each, and every tenth publishes a port.
  */
 import assert from 'node:assert/strict';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../fakes/manual-clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import {
   applyDiffs,

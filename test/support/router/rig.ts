@@ -13,7 +13,7 @@ import { type AddressInfo, connect, type Server, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../fakes/manual-clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { RouterLimits } from '../../../src/ingress/http/limits.ts';
 import { HttpRouter } from '../../../src/ingress/http/router.ts';

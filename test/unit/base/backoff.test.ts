@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { Backoff, backoffMs, CONNECT_BACKOFF_MAX_MS, withJitter } from '../../../src/base/backoff.ts';
-import { ManualClock } from '../../../src/base/clock.ts';
-import { seededRandom } from '../../../src/base/random.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 
 it('the delay doubles from the minimum up to the maximum, however many failures there are', () => {
   const delays = [0, 1, 2, 3, 4, 5, 6, 5_000].map((failures) => backoffMs(failures, 100, 1_000));

@@ -1,7 +1,7 @@
 /** Writes are retried once after an unknown outcome, with the same idempotency key. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { type ErrorCode, SwarmdError } from '../../../src/base/errors.ts';
 import type { ApiConnection } from '../../../src/cli/context.ts';
 import { RETRY_WAIT_MS, retryChanges } from '../../../src/cli/connection/idempotent-retry.ts';

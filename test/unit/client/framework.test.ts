@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { type ErrorCode, SwarmdError } from '../../../src/base/errors.ts';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { Framework, type FrameworkConnection } from '../../../src/client/framework.ts';
 import type { FrameworkEvent } from '../../../src/model/frameworks/api.ts';
 

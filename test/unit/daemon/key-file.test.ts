@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { decodeKeys, encodeKeys, UNLOCKED } from '../../../src/daemon/identity/key-file.ts';
 import { createUnlockKey, unlockText } from '../../../src/pki/unlock-key.ts';
 

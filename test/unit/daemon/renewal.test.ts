@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { beforeEach, describe, it } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { renewCertificate } from '../../../src/manager/cluster/membership/join.ts';
 import type { Credentials } from '../../../src/daemon/identity/identity.ts';
 import { CertificateRenewal } from '../../../src/daemon/identity/renewal.ts';

@@ -1,7 +1,7 @@
 /** Services with the same symptom get their own reasons on the dashboard's first page. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { explainOverview } from '../../../src/compat/dashboard/page-data.ts';
 import { overviewOf } from '../../../src/compat/dashboard/pages.ts';
 import { Reasons } from '../../../src/dashboard/shared/reasons.ts';

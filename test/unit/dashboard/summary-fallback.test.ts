@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { POLL_MS, withSummaries } from '../../../src/compat/dashboard/summary-fallback.ts';
 import type { ApiClient } from '../../../src/model/api.ts';

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { createLogger } from '../../../src/base/log.ts';
 import { CONTROL_SOCKET, isPlaneOf, PID_FILE, recordedPid } from '../../../src/data-plane/files.ts';
 import { HEALTH_INTERVAL_MS, SILENT_INTERVALS_MAX } from '../../../src/data-plane/link.ts';

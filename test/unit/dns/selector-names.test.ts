@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { encodeResponse, readQuery } from '../../../src/dns/codec.ts';
 import { type AnswerRecord, recordTypes, resolveName } from '../../../src/dns/resolve.ts';
 import { DnsServer } from '../../../src/dns/server.ts';

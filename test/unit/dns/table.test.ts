@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { type QueryClient, recordTypes, resolveName, type Resolution } from '../../../src/dns/resolve.ts';
 import { canonicalAddress } from '../../../src/dns/record-names.ts';
 import { NameTable } from '../../../src/dns/table.ts';

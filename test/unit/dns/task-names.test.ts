@@ -1,7 +1,7 @@
 /** The names that Docker's Swarm mode answers for single tasks and attached containers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { recordTypes, resolveName } from '../../../src/dns/resolve.ts';
 import { NameTable } from '../../../src/dns/table.ts';
 import type { NetworkId, NodeId } from '../../../src/model/ids.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { AddressChecks, CHECK_TTL_MS, CHECKS_MAX } from '../../../src/dns/address-checks.ts';
 import { UpstreamCache, CACHED_ANSWERS_MAX, copyForCache, ttlOf } from '../../../src/dns/upstream-cache.ts';
 

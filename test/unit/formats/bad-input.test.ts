@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { randomBelow, seededRandom } from '../../../src/base/random.ts';
+import { randomBelow } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import type { StackPlan } from '../../../src/stacks/compose/load-stack.ts';
 import {
   mapChildren,

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SUPPORTED_FEATURE_LEVEL } from '../../../src/base/feature-level.ts';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { settle } from '../../../src/manager/planning/forecast/settle.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import type { Store } from '../../../src/manager/state/store.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { PortBackends } from '../../../src/ingress/backends.ts';
 import { BackendDialer } from '../../../src/ingress/backend-dialer.ts';
 import type { Backend } from '../../../src/ingress/table.ts';

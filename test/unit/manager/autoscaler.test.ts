@@ -3,9 +3,10 @@
  */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type Clock, ManualClock } from '../../../src/base/clock.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { unpack } from '../../../src/manager/records/audit/records.ts';
 import { Autoscaler } from '../../../src/manager/controllers/autoscaling/autoscaler.ts';
 import { SAMPLE_INTERVAL_MS } from '../../../src/manager/planning/orchestrator/autoscale.ts';

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type Clock, ManualClock } from '../../../src/base/clock.ts';
-import { seededRandom } from '../../../src/base/random.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { ControlLoop } from '../../../src/manager/planning/control-loop.ts';
 import type { ServiceId } from '../../../src/model/ids.ts';
 import type { NamedPlanner } from '../../../src/manager/planning/forecast/planner-chain.ts';

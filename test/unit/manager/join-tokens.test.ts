@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { beforeEach, it } from 'node:test';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import type { NodeApiContext } from '../../../src/manager/calls/context.ts';
 import { runMethod } from '../../../src/manager/api/methods.ts';
 import { finishRotation } from '../../../src/manager/api/root-rotation.ts';

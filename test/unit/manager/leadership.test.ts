@@ -1,10 +1,10 @@
 /** Forwarding to the leader, Raft membership upkeep, and joins. */
 import assert from 'node:assert/strict';
 import { beforeEach, describe, it } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { runMethod, withKey } from '../../../src/manager/api/methods.ts';
 import { translateLeaderError, noLeaderError } from '../../../src/manager/calls/forwarding/errors.ts';
 import { admitNode, parseJoinRequest } from '../../../src/manager/cluster/membership/join.ts';

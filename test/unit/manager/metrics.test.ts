@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { DurationHistogram } from '../../../src/base/duration-stats.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import {

@@ -1,7 +1,7 @@
 /** The state changes for managers that moved or were force-removed. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import {
   type Announcement,

@@ -1,7 +1,7 @@
 /** Reverse connections: opened on demand, kept while in use, and reopened when half-open. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { LINK_IDLE_MS, ReverseConnections } from '../../../src/manager/api/streams/reverse-connections.ts';
 import type { TaskId } from '../../../src/model/ids.ts';

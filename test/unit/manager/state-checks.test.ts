@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { CHECK_INTERVAL_MS, StateChecks } from '../../../src/manager/cluster/state-checks.ts';
 import { ContentDigests, SLICES } from '../../../src/manager/state/digest.ts';

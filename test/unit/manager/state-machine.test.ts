@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { AssertionError } from '../../../src/base/assert.ts';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { type LogWriter, logProposer } from '../../../src/manager/state/proposer.ts';
 import { type Action, BATCH_BYTES_MAX } from '../../../src/manager/state/actions.ts';

@@ -1,9 +1,9 @@
 /** What a node with a worker's certificate can do at a manager. Every RPC method needs a rule here. */
 import assert from 'node:assert/strict';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { runMethod } from '../../../src/manager/api/methods.ts';
 import { DispatcherServer } from '../../../src/manager/cluster/dispatcher/server.ts';
 import { ReverseConnections } from '../../../src/manager/api/streams/reverse-connections.ts';

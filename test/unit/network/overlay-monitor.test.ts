@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
 import { OverlayMonitor, PROBE_INTERVAL_MS } from '../../../src/network/overlay-monitor.ts';

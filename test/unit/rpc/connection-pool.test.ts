@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { ConnectionPool } from '../../../src/rpc/connection-pool.ts';
 import { createRpcCounters } from '../../../src/rpc/counters.ts';
 import type { ServerCredentials } from '../../../src/rpc/types.ts';

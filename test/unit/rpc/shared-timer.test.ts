@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ManualClock } from '../../../src/base/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 import { SharedTimer } from '../../../src/rpc/shared-timer.ts';
 
 describe('ticks', () => {

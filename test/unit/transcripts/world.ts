@@ -2,7 +2,7 @@
  * A cluster of planners under a script: steps in, text out. Time stands still but where a step moves it; ids and
  * order follow from the script alone.
  */
-import { seededRandom } from '../../../src/base/random.ts';
+import { seededRandom } from '../../support/fakes/seeded-random.ts';
 import { explainService } from '../../../src/manager/planning/forecast/explain.ts';
 import { planners } from '../../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';

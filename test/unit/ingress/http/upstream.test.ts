@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { routerLimits } from '../../../../src/ingress/http/limits.ts';
 import { LeastRequest } from '../../../../src/ingress/http/tasks/least-request.ts';
 import type { Target } from '../../../../src/ingress/http/tasks/target.ts';

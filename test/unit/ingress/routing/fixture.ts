@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { Peer } from '../../../../src/ingress/routing/peer.ts';
 import { RouteTable, type RouteTableDependencies } from '../../../../src/ingress/routing/table.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { RATE_CLIENTS_MAX, RateLimiter } from '../../../../src/ingress/routing/rate-limiter.ts';
 import { decided, headersOf, outcome, route, routing, service, tableOf } from './fixture.ts';
 

@@ -1,7 +1,7 @@
 /** The router's counters, and the metrics made of them. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { MEASURED_ROUTES_MAX, trafficMetrics } from '../../../../src/data-plane/metrics.ts';
 import { Traffic } from '../../../../src/ingress/traffic/traffic.ts';
 import { metricsText } from '../../../../src/model/metrics-text.ts';

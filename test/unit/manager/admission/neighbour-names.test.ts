@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { recordTypes, resolveName } from '../../../../src/dns/resolve.ts';
 import { NameTable } from '../../../../src/dns/table.ts';
 import { stackOf } from '../../../../src/manager/admission/patterns.ts';

@@ -1,7 +1,7 @@
 /** Every way to a new spec passes the same checks, and a spec that fails them stops no task. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { CanaryAnalyzer } from '../../../../src/manager/controllers/canary/analyzer.ts';

@@ -1,7 +1,7 @@
 /** Ten thousand tasks that fail and are replaced on a network with hardly more addresses than tasks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { planners } from '../../../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { isLeaderMethod, leaderMethodNames, runMethod } from '../../../../src/manager/api/methods.ts';
 import { nearest } from '../../../../src/manager/calls/lookup.ts';
 import type { NodeApiContext } from '../../../../src/manager/calls/context.ts';

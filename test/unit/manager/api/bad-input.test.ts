@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../../src/base/errors.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { parseReports, parseSessionRequest } from '../../../../src/manager/cluster/dispatcher/requests.ts';
 import { planners } from '../../../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';

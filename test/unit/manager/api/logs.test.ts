@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { NODE_RETRY_MS, serviceLogs } from '../../../../src/manager/api/streams/logs.ts';
 import type { ChangeListener } from '../../../../src/manager/state/state-machine.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { writeEntries } from '../../../../src/manager/records/audit/delivery.ts';
 import { listAudit } from '../../../../src/manager/records/audit/list.ts';
 import { AuditPruner } from '../../../../src/manager/records/audit/pruner.ts';

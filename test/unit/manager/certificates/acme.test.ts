@@ -5,7 +5,7 @@ import type { ServerResponse } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { describe, it, type TestContext } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { AcmeOrders, ORDER_TIMEOUT_MS } from '../../../../src/manager/controllers/certificates/acme.ts';
 import { generatePrivateKey } from '../../../../src/pki/key-pair.ts';
 import { aChain } from './chains.ts';

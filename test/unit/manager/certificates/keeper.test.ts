@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { describe, it, type TestContext } from 'node:test';
-import { type Clock, ManualClock } from '../../../../src/base/clock.ts';
+import type { Clock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { ROUTES_LEVEL } from '../../../../src/base/feature-level.ts';
 import { refuse } from '../../../../src/base/result.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';

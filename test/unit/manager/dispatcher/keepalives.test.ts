@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { KeepaliveResponder } from '../../../../src/manager/cluster/dispatcher/keepalives.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { aWatch } from '../../../support/fixtures/manager.ts';

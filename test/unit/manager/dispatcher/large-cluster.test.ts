@@ -1,9 +1,9 @@
 /** What the dispatcher does differently in a cluster of many nodes. */
 import assert from 'node:assert/strict';
 import { it, type TestContext } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { DispatcherServer } from '../../../../src/manager/cluster/dispatcher/server.ts';
 import type { SessionMessage } from '../../../../src/model/session/messages.ts';
 import {

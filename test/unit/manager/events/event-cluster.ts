@@ -1,6 +1,6 @@
 /** A cluster in memory that records its events, and checks that a replica loaded from a snapshot derives the same. */
 import assert from 'node:assert/strict';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { deriveEvents } from '../../../../src/manager/records/events/core/derive.ts';
 import { planners } from '../../../../src/manager/planning/forecast/planner-chain.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { ok, refuse } from '../../../../src/base/result.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { unpack } from '../../../../src/manager/records/audit/records.ts';

@@ -1,7 +1,7 @@
 /** Explanations and forecasts follow affinities, preferences and strategies, as the scheduler does. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { forecastChange } from '../../../../src/manager/planning/forecast/forecast.ts';
 import type { Service } from '../../../../src/model/objects.ts';

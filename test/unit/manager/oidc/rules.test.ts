@@ -1,7 +1,7 @@
 /** The pure rules of sign-in: names, groups, roles, and what anonymous clients may call and how often. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { parseGroupMapping } from '../../../../src/cli/commands/access/oidc-actions.ts';
 import {
   SIGN_IN_BYTES_MAX,

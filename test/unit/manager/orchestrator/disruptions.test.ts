@@ -1,7 +1,7 @@
 /** Disruption budgets during drains, and growing restart delays. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { forecastNodes } from '../../../../src/manager/planning/forecast/forecast.ts';
 import { drainHold } from '../../../../src/manager/planning/replacement/budgets.ts';
 import { dirtySetOf } from '../../../../src/manager/state/dirty-set.ts';

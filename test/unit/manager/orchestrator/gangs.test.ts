@@ -1,8 +1,8 @@
 /** Gangs: their placement, their restarts, and their assignment in one log entry. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { proposeAll } from '../../../../src/manager/state/propose-all.ts';
 import { ControlLoop } from '../../../../src/manager/planning/control-loop.ts';
 import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';

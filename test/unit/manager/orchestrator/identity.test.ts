@@ -1,7 +1,7 @@
 /** Stable identity: ordinals, the order of starts, removals and updates, and one task in a slot. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { planEnforcement } from '../../../../src/manager/planning/orchestrator/constraint-enforcer.ts';
 import { planRebalancing } from '../../../../src/manager/planning/orchestrator/rebalance.ts';
 import { defaultRebalanceConfig } from '../../../../src/model/defaults.ts';

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { planners } from '../../../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { RebalanceConfig } from '../../../../src/model/spec.ts';
 import {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SCHEDULING_LEVEL } from '../../../../src/base/feature-level.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { forecastChange } from '../../../../src/manager/planning/forecast/forecast.ts';
 import { stopCause } from '../../../../src/manager/records/events/core/task-causes.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { planners } from '../../../../src/manager/planning/forecast/planner-chain.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';

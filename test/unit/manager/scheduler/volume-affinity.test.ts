@@ -1,7 +1,7 @@
 /** Tasks and the data of their local volumes, through everything that happens to services and nodes. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { eventsOf } from '../../../../src/manager/api/events.ts';
 import { explainService } from '../../../../src/manager/planning/forecast/explain.ts';
 import { forecastNodes } from '../../../../src/manager/planning/forecast/forecast.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { isNewerDataError } from '../../../../src/base/stored-format.ts';
 import { LevelRaiser } from '../../../../src/manager/cluster/membership/feature-level-raiser.ts';

@@ -1,7 +1,7 @@
 /** A replica with a fake clock, and watchers that keep a copy of what they are sent. */
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { ChangeListener } from '../../../../src/manager/state/state-machine.ts';

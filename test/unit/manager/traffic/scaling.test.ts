@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { it, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { ROUTES_LEVEL } from '../../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { Traffic } from '../../../../src/ingress/traffic/traffic.ts';
 import { Autoscaler } from '../../../../src/manager/controllers/autoscaling/autoscaler.ts';
 import { TRAFFIC_INTERVAL_MS } from '../../../../src/manager/planning/orchestrator/autoscale.ts';

@@ -1,7 +1,7 @@
 /** Updates with canaries: the wait, the old version meanwhile, promotion, rollback, failures and further changes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { readinessOf } from '../../../../src/manager/planning/dependencies/readiness.ts';
 import { endpointOf } from '../../../../src/manager/cluster/dispatcher/core/assignments.ts';
 import { forecastChange } from '../../../../src/manager/planning/forecast/forecast.ts';

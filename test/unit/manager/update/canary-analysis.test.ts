@@ -1,7 +1,7 @@
 /** The verdict on canaries, from their responses and those of the old tasks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { analyzeCanaries, type Verdict } from '../../../../src/manager/controllers/canary/verdict.ts';
 import { defaultCanaryAnalysis } from '../../../../src/model/canary/config.ts';
 import {

@@ -1,7 +1,7 @@
 /** Updates that are limited by surge and unavailability. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { startPromotion } from '../../../../src/manager/planning/update/canary-changes.ts';
 import { defaultServiceSpec, defaultUpdateConfig } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec.ts';

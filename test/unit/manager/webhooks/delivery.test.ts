@@ -1,7 +1,8 @@
 /** Webhooks from the API to a receiver on loopback, with a fake clock: signatures, retries, storms and new leaders. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
-import { type Clock, ManualClock } from '../../../../src/base/clock.ts';
+import type { Clock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { AlertBacklog } from '../../../../src/manager/controllers/webhooks/core/backlog.ts';
 import { RETRY_FOR_MS } from '../../../../src/manager/controllers/webhooks/core/queue.ts';
 import { signatureHeaders } from '../../../../src/manager/controllers/webhooks/message.ts';

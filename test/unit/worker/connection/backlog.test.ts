@@ -1,10 +1,10 @@
 /** A node of a large cluster keeps its place in a busy manager's queue, and retries seldom. */
 import assert from 'node:assert/strict';
 import { it, type TestContext } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import {
   backlogMsOf,
   CONNECT_TIMEOUT_MS,

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { backlogMsOf } from '../../../../src/model/session/reconnect.ts';
 import { LeaderSearch } from '../../../../src/worker/connection/leader-search.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { backlogMsOf } from '../../../../src/model/session/reconnect.ts';
 import type { KeepaliveConnection } from '../../../../src/rpc/types.ts';
 import { ManagerLink } from '../../../../src/worker/connection/manager-link.ts';

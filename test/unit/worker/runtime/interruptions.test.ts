@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type Dockerode from 'dockerode';
-import { ManualClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import type { TaskId } from '../../../../src/model/ids.ts';
 import type { DockerEngine } from '../../../../src/worker/runtime/docker/engine.ts';
 import {

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { ManualClock, systemClock } from '../../../../src/base/clock.ts';
+import { systemClock } from '../../../../src/base/clock.ts';
+import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import type { PortConfig } from '../../../../src/model/spec.ts';
 import {
   ACCEPT_WAIT_MS,
@@ -15,7 +16,7 @@ import { waitFor } from '../../../support/wait.ts';
 import { noAssignments } from '../../../../src/worker/core/assignments.ts';
 import type { WorkerEvent } from '../../../../src/worker/core/local-task.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../support/fakes/seeded-random.ts';
 import { OperationRunner } from '../../../../src/worker/operations.ts';
 import { FakeRuntime, noTaskNetworks } from '../../../support/fakes/runtime.ts';
 import { makeTask, plainDescription, plainSetup } from '../../../support/fixtures/worker.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { ManualClock } from '../../../../../src/base/clock.ts';
+import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import { silentLogger } from '../../../../../src/base/log.ts';
 import { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
 import { pullError } from '../../../../../src/worker/runtime/docker/errors.ts';

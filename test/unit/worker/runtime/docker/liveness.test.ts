@@ -1,7 +1,7 @@
 /** Containers that exit while their engine cannot be inspected. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ManualClock } from '../../../../../src/base/clock.ts';
+import { ManualClock } from '../../../../support/fakes/manual-clock.ts';
 import type { TaskId } from '../../../../../src/model/ids.ts';
 import type { ContainerStatus, TaskStatus } from '../../../../../src/model/objects.ts';
 import type { Observation, WorkerEvent } from '../../../../../src/worker/core/local-task.ts';
