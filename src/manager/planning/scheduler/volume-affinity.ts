@@ -16,9 +16,11 @@ import {
   sharesLocalVolume,
   VOLUME_WAIT_MS,
   volumeName,
+  writtenVolumes,
 } from '../../../model/placement/local-volumes.ts';
 import { isNodeUp, type Task, type VolumeLocation } from '../../../model/objects.ts';
-import { holdsPlace, isDesired } from '../../../model/task-state.ts';
+import { holdsPlace, isDesired, isReleased } from '../../../model/task-state.ts';
+import { claimIndex, claimKeys } from '../../state/claim-index.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import type { StateView } from '../../state/view.ts';
 import { constraintsOf, requiredOf } from './filters.ts';
@@ -224,7 +226,7 @@ function deadline({ meta }: Task, { nowMs, steadySinceMs = -Infinity }: PlanTime
   return VOLUME_WAIT_MS + (isAhead ? steadySinceMs : Math.max(meta.createdAt, steadySinceMs));
 }
 
-/** An earlier task of the slot that is stopping and may still write to the task's volumes on this node. */
+/** A stopping task, of the slot or with a claim, that may still write to the task's volumes on this node. */
 export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except = ''): Task | undefined {
   if (localVolumes(task).length === 0) return undefined;
   for (const old of view.tasksOfNode(info.node.id)) {
@@ -233,7 +235,13 @@ export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except
     if (old.serviceAnnotations.name === task.serviceAnnotations.name && sharesLocalVolume(task, old))
       return old;
   }
-  return undefined;
+  // A task that was released while this node was lost has not waited for the claims on it.
+  if (!isReleased(task)) return undefined;
+  return writtenVolumes(task)
+    .values()
+    .flatMap(({ name }) => view.derived(claimIndex).holdersOf(claimKeys.volume(name)))
+    .flatMap(([id, holders]) => (id === task.serviceId ? [] : holders.values()))
+    .find((old) => old.nodeId === info.node.id && !isDesired(old));
 }
 
 /** Describes what a restricted task is waiting for. */

@@ -317,3 +317,18 @@ it('an update in a recovered cluster keeps the fenced task until its successor m
   cluster.advance(60_000);
   assert.deepEqual(images(cluster), ['new']);
 });
+
+it("a task that was released while its volume's node was down waits there for another service's writer", () => {
+  const mounts = [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data' }];
+  const { cluster, started } = start({ ...member, task: makeTaskSpec({ container: { mounts } }) });
+  cluster.setNode('n2', 'ready', 'pause');
+  cluster.setNode('n1', 'down');
+  recreate(cluster, { name: 'other' });
+  cluster.settle();
+  cluster.setNode('n1', 'ready');
+  cluster.advance(60_000);
+  assert.equal(started.size, 1);
+  cluster.finishStopping();
+  cluster.settle();
+  assert.equal(cluster.up('next').length, 1);
+});
