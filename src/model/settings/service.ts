@@ -1,4 +1,7 @@
-/** The settings of a service. This is the root of the tables. */
+/**
+ * The settings of a service. This is the root of the tables.
+ * Invariant: released fields and members keep their order, because the digest of a plan hashes the JSON of parsed specs.
+ */
 import {
   DEPENDENCIES_LEVEL,
   ROUTES_LEVEL,
@@ -236,10 +239,10 @@ export const serviceSettings = {
         memory: { key: 'memory', value: target('bytes') },
         rps: { key: 'rps', value: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX) },
         concurrency: { key: 'concurrency', value: number(TRAFFIC_TARGET_MIN, TRAFFIC_TARGET_MAX) },
+        idleAfterMs: { key: 'idle_after', value: duration(IDLE_AFTER_MS_MIN, IDLE_AFTER_MS_MAX) },
         growMax: { key: 'grow_max', value: integer(1, REPLICAS_MAX) },
         shrinkMax: { key: 'shrink_max', value: integer(1, REPLICAS_MAX) },
         shrinkAfterMs: { key: 'shrink_after', value: duration(SHRINK_AFTER_MS_MIN, SHRINK_AFTER_MS_MAX) },
-        idleAfterMs: { key: 'idle_after', value: duration(IDLE_AFTER_MS_MIN, IDLE_AFTER_MS_MAX) },
       },
       defaults: defaultAutoscaleConfig,
     }),

@@ -105,3 +105,9 @@ test('a plain setting that has no hand-written line gets one after the others', 
     ],
   );
 });
+
+test('autoscaling is parsed in the order of 0.2.0, so managers of both versions agree on the digest of a plan', () => {
+  const autoscale = { min: 0, max: 9, rps: 5, idleAfterMs: 60_000, growMax: 1, shrinkAfterMs: 60_000 };
+  const parsed = serviceSpecSchema.parse({ ...stack.services[0], autoscale });
+  assert.equal(JSON.stringify(parsed.autoscale), JSON.stringify(autoscale));
+});
