@@ -81,7 +81,7 @@ function changedOptions(flag: string, given: string, type: Options, current: obj
   for (const part of given.split(',')) {
     const [first = '', ...rest] = part.split('=');
     const word = first.trim();
-    if (word === 'on' && short === 'boolean' && !replaces) continue;
+    if (/^on(=true)?$/.test(part.trim()) && short === 'boolean' && !replaces) continue;
     const named = members.find(({ name }) => name === word);
     const member = named ?? members.find(({ field }) => field === short);
     const value = member && parseScalar(flag, named ? rest.join('=') : word, member.value);

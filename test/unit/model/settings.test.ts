@@ -111,3 +111,13 @@ test('autoscaling is parsed in the order of 0.2.0, so managers of both versions 
   const parsed = serviceSpecSchema.parse({ ...stack.services[0], autoscale });
   assert.equal(JSON.stringify(parsed.autoscale), JSON.stringify(autoscale));
 });
+
+test('on=false is refused instead of turning a setting on', () => {
+  const spec = stack.services[0] as ServiceSpec;
+  for (const name of ['auto-update', 'rebalance', 'restart-backoff']) {
+    const change = (text: string): ServiceSpec =>
+      changeSpec({ ...surroundings, flags: flagsOf('update', `--${name}=${text}`), spec });
+    assert.throws(() => change('on=false'), /invalid (option|value) "on=false"/);
+    assert.notDeepEqual(change('on'), spec);
+  }
+});
