@@ -24,12 +24,14 @@ export class ProbeScheduler {
   readonly #dependencies: Dependencies;
   readonly #abort = new AbortController();
   readonly #running = new Set<ProbeKind>();
+  readonly #originMs: number;
   #state: ProbesState;
   #timer: Timer | null = null;
 
   constructor(state: ProbesState, dependencies: Dependencies) {
     this.#state = state;
     this.#dependencies = dependencies;
+    this.#originMs = dependencies.clock.nowMs() - Math.floor(dependencies.clock.monotonicMs());
     this.#schedule();
   }
 
@@ -43,10 +45,15 @@ export class ProbeScheduler {
     this.#abort.abort(new SwarmdError('CANCELLED', 'the task has ended'));
   }
 
+  /** The wall clock without its later jumps, which would suspend the runs or end a start period. */
+  #nowMs(): number {
+    return this.#originMs + Math.floor(this.#dependencies.clock.monotonicMs());
+  }
+
   #schedule(): void {
     if (this.#abort.signal.aborted) return;
     const { clock } = this.#dependencies;
-    const nowMs = clock.nowMs();
+    const nowMs = this.#nowMs();
     const { due, nextAtMs } = dueProbes(this.#state, nowMs);
     for (const kind of due) if (!this.#running.has(kind)) void this.#run(kind);
     this.#timer?.cancel();
@@ -57,14 +64,14 @@ export class ProbeScheduler {
   async #run(kind: ProbeKind): Promise<void> {
     const probe = this.#state.probes[kind];
     if (probe === undefined) return;
-    const { clock, run, changed } = this.#dependencies;
+    const { run, changed } = this.#dependencies;
     this.#running.add(kind);
-    const startedAtMs = clock.nowMs();
+    const startedAtMs = this.#nowMs();
     const result = await run(probe, this.#abort.signal);
     this.#running.delete(kind);
     if (this.#abort.signal.aborted) return;
     const before = probeHealth(this.#state);
-    this.#state = afterProbe(this.#state, kind, result, { startedAtMs, nowMs: clock.nowMs() });
+    this.#state = afterProbe(this.#state, kind, result, { startedAtMs, nowMs: this.#nowMs() });
     const hasJustStarted = kind === 'startup' && this.#state.states.startup === undefined;
     if (hasJustStarted || !deepEqual(before, probeHealth(this.#state))) changed();
     this.#schedule();
