@@ -40,12 +40,35 @@ function endedByItself(task: Task): boolean {
 
 /**
  * When the task counts as failed unless it progresses towards RUNNING. Pull progress reports extend the deadline.
- * @param turnAt see {@link lastTurn}.
+ * @param turnAt see {@link lastTurn} and {@link lastPreparation}.
  */
-function startDeadline({ status, meta }: Task, turnAt: number, context: PlanContext): number {
-  const withWorker = taskStateRank[status.state] >= taskStateRank.assigned;
-  const since = Math.max(meta.createdAt, withWorker ? meta.updatedAt : Math.min(turnAt, context.nowMs));
+function startDeadline(task: Task, turnAt: number, context: PlanContext): number {
+  const { meta } = task;
+  const since = Math.max(
+    meta.createdAt,
+    isWithWorker(task) ? meta.updatedAt : 0,
+    Math.min(turnAt, context.nowMs),
+  );
   return surelyDueAt(since, UPDATE_START_DEADLINE_MS, context);
+}
+
+function isWithWorker({ status }: Task): boolean {
+  return taskStateRank[status.state] >= taskStateRank.assigned;
+}
+
+/** When all slots stop at once, the prepared tasks wait for the slowest pull, which has its own deadline. */
+function lastPreparation(
+  created: readonly Task[],
+  { parallelism, order }: UpdateConfig,
+  nowMs: number,
+): number {
+  if (parallelism !== 0 || order !== 'stop-first') return 0;
+  const endAt = (task: Task): number => {
+    const { runningAt, failedAt } = task.update as TaskUpdateMark;
+    const isPreparing = isActive(task) && taskStateRank[task.status.state] < taskStateRank.ready;
+    return runningAt ?? failedAt ?? (isPreparing ? nowMs : task.meta.updatedAt);
+  };
+  return created.reduce((last, task) => Math.max(last, endAt(task)), 0);
 }
 
 /** A surge may have more tasks than there is room for. They take turns, so their wait restarts whenever one comes up. */
@@ -98,7 +121,8 @@ export function readProgress(
 ): UpdateProgress {
   const { nowMs } = builder.context;
   const created = [...tasks].filter((task) => isCreatedByUpdate(service, status, task)).sort(byCreation);
-  const turnAt = lastTurn(created, config, nowMs);
+  const roomAt = lastTurn(created, config, nowMs);
+  const preparedAt = lastPreparation(created, config, nowMs);
   const attempted = new Set<string>();
   let busy = 0;
   let resting = 0;
@@ -109,6 +133,8 @@ export function readProgress(
   for (const task of created) {
     attempted.add(slotKey(service, task));
     const mark = task.update as TaskUpdateMark;
+    let turnAt = isWithWorker(task) ? 0 : roomAt;
+    if (task.desiredState === 'ready' && task.status.state === 'ready') turnAt = preparedAt;
     const next =
       mayComplete && task.status.state === 'complete'
         ? succeeded(mark, nowMs)

@@ -258,3 +258,25 @@ it('an update goes on through a slot that was leaving a lost engine', () => {
   changeNode(cluster, 'n1', { description });
   finishOneByOne(cluster);
 });
+
+for (const outcome of ['ends', 'hangs'])
+  it(`prepared tasks do not fail while they wait for a long pull that ${outcome}`, () => {
+    const cluster = currentCluster();
+    cluster.create({ mode: replicated(3), update: { ...defaultUpdateConfig, parallelism: 0 } });
+    cluster.settle();
+    cluster.fate = ({ slot }) => (slot === 2 ? 'hang' : 'run');
+    cluster.updateImage('new');
+    cluster.settle();
+    const slow = cluster.active().find(({ slot, update }) => slot === 2 && update) ?? assert.fail();
+    for (const state of ['accepted', 'preparing'] as const) {
+      cluster.advance(480_000);
+      cluster.report(slow, state);
+    }
+    if (outcome === 'ends') cluster.fate = () => 'run';
+    cluster.advance(3_600_000);
+    const failed = cluster.tasks().filter(({ update }) => update?.failedAt !== undefined);
+    assert.deepEqual(
+      [cluster.service().updateStatus?.state, failed.map(({ slot }) => slot), cluster.up().length],
+      outcome === 'ends' ? ['completed', [], 3] : ['paused', [2], 3],
+    );
+  });
