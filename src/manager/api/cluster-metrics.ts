@@ -1,4 +1,5 @@
 /** Computes cluster metrics from the state. Nothing is kept between scrapes. */
+import { isPaused } from '../../model/status/service-status.ts';
 import type { AutoscaleView } from '../../model/api.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
@@ -111,7 +112,7 @@ function serviceMetrics(view: StateView, failures: ReadonlyMap<string, number>):
     desired.push([desiredNow(service, counts, done), name]);
     tasks.push([waiting, name, 'waiting'], [starting, name, 'starting'], [counts.running, name, 'running']);
     failed.push([failures.get(service.id) ?? 0, name]);
-    paused.push([isPaused(service) ? 1 : 0, name]);
+    paused.push([isPaused(service.updateStatus) ? 1 : 0, name]);
     const run = service.scheduleStatus?.lastRun;
     if (run === undefined) continue;
     lastRuns.push([run.startedAt / 1_000, name]);
@@ -145,10 +146,6 @@ function autoscaleMetrics(view: StateView, autoscaling: Autoscaling): MetricValu
     swarmd_service_autoscale_max_tasks: max,
     swarmd_service_autoscale_needed_tasks: needed,
   };
-}
-
-function isPaused({ updateStatus }: Service): boolean {
-  return updateStatus?.state === 'paused' || updateStatus?.state === 'rollback_paused';
 }
 
 interface Progress {

@@ -1,4 +1,5 @@
 /** Shows why a task does not stop or does not start. That follows from other tasks, so it is computed for each read. */
+import { isPaused } from '../../../model/status/service-status.ts';
 import { isCanary } from '../../../model/canary/status.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import { conditionsOf, type TaskCondition, type TaskView } from '../../../model/status/conditions.ts';
@@ -38,11 +39,11 @@ export function startCondition(view: StateView, task: Task): TaskCondition | nul
 
 function pauseCondition(view: StateView, task: Task): TaskCondition | null {
   if (!isHeldBack(task) || task.status.state !== 'ready') return null;
-  const state = view.get('service', task.serviceId)?.updateStatus?.state;
-  if (state !== 'paused' && state !== 'rollback_paused') return null;
+  const status = view.get('service', task.serviceId)?.updateStatus;
+  if (!isPaused(status)) return null;
   const old = view.get('task', task.delayedStart?.afterTask ?? '');
   if (old === undefined || !keepsRunning(old) || old.specVersion === task.specVersion) return null;
-  const subject = state === 'paused' ? 'update' : 'rollback';
+  const subject = status?.state === 'paused' ? 'update' : 'rollback';
   const message = `the ${subject} is paused until the service is updated again`;
   return { type: 'Waiting', reason: 'AwaitingPredecessor', message };
 }

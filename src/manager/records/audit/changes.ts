@@ -3,6 +3,7 @@
  * Invariant: a record is the last action of its change's log entry, so both are applied or neither is, and a retry with
  * the same idempotency key adds none.
  */
+import { isRollback } from '../../../model/objects.ts';
 import { ACCESS_LEVEL } from '../../../base/feature-level.ts';
 import { type Random, randomBase36 } from '../../../base/random.ts';
 import { type Caller, clusterCaller, type OwnName } from '../../../model/access/caller.ts';
@@ -93,14 +94,14 @@ const UPDATER = clusterCaller('updater');
 /** The control loop's proposer. Its only changes of a spec are the rollbacks of failed updates. */
 export function recordingRollbacks(context: Omit<AuditedContext, 'caller'>): Proposer {
   const { view, proposer } = context;
-  const isRollback = (action: Action): boolean =>
+  const rollsBack = (action: Action): boolean =>
     action.kind === 'update' &&
     action.table === 'service' &&
-    action.object.updateStatus?.state.startsWith('rollback') === true &&
+    isRollback(action.object.updateStatus) &&
     action.object.specVersion !== view.get('service', action.object.id)?.specVersion;
   return {
     propose(actions, signal, once) {
-      const records = (isAuditing(view) ? actions.filter(isRollback) : [])
+      const records = (isAuditing(view) ? actions.filter(rollsBack) : [])
         .map((action) => differenceOf(view, [action]))
         .filter(setsSomething)
         .map((difference) => changeRecord(context, UPDATER, 'service.rollback', difference));

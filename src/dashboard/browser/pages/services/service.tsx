@@ -1,4 +1,5 @@
 /** The page of a service. */
+import { isPaused } from '../../../../model/status/service-status.ts';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { counted } from '../../../../base/counted.ts';
@@ -134,7 +135,7 @@ function Update({
   if (updateStatus === undefined || title === undefined) return null;
   const facts =
     canaryStatus === undefined
-      ? [['Status', updateStatus.state.endsWith('paused') && updateStatus.message] as const]
+      ? [['Status', isPaused(updateStatus) && updateStatus.message] as const]
       : canaryFacts(service).map(([label, value]) => [label.replace(/:$/, ''), value] as const);
   const started = (
     <span class="soft">

@@ -1,7 +1,7 @@
 /** The events of services: changes of the spec, updates and rollbacks, and runs of jobs. */
 import { counted } from '../../../../base/counted.ts';
 import { type EventCause, roughDuration } from '../../../../model/history/event.ts';
-import type { Service, Task } from '../../../../model/objects.ts';
+import { isRollback, type Service, type Task } from '../../../../model/objects.ts';
 import { isPaused } from '../../../../model/status/service-status.ts';
 import { isJob } from '../../../../model/workload/service-mode.ts';
 import { isTerminalState } from '../../../../model/task-state.ts';
@@ -51,9 +51,7 @@ function modeText({ spec: { mode, schedule } }: Service): string {
 
 /** Whether this change begins a rollback, which swaps the spec. */
 function isRolledBack({ before, after }: Step): boolean {
-  return (
-    after.specVersion !== before.specVersion && after.updateStatus?.state.startsWith('rollback') === true
-  );
+  return after.specVersion !== before.specVersion && isRollback(after.updateStatus);
 }
 
 function specEvents(step: Step): void {
@@ -100,7 +98,7 @@ function updateEvents(step: Step): void {
       emit(entry, subject, 'update-resumed', `${name} update resumed`);
     return;
   }
-  const kind = now.state.startsWith('rollback') ? 'rollback' : 'update';
+  const kind = isRollback(now) ? 'rollback' : 'update';
   const isNew = now.startedAt !== was?.startedAt;
   const isPromoted = before.canaryStatus?.state === 'promoted' && after.specVersion === before.specVersion;
   if (isNew && !isRolledBack(step) && !isPromoted)
