@@ -1,7 +1,10 @@
 /** Writes files so that a crash leaves the old content or the new, never a part. */
 import { open, rename, rm, writeFile } from 'node:fs/promises';
 
-/** Replaces a file. The new one is certain to survive a power loss only after {@link syncDirectory}. */
+/**
+ * Replaces a file. The new one is certain to survive a power loss only after {@link syncDirectory}.
+ * Calls for one path must not overlap.
+ */
 export async function writeFileAtomically(
   path: string,
   content: string | Uint8Array,

@@ -180,7 +180,7 @@ export function saveOptions(options: NodeOptions, fromFile: readonly string[] = 
   const document = { format: FORMAT, dataDir: options.dataDir, ...saved };
   try {
     // Replace the file atomically: clients may read it at any time.
-    writeFileSync(`${path}.new`, `${JSON.stringify(document, null, 2)}\n`, { mode: 0o600 });
+    writeFileSync(`${path}.new`, `${JSON.stringify(document, null, 2)}\n`, { mode: 0o600, flush: true });
     renameSync(`${path}.new`, path);
   } catch {
     // Not fatal: the next start uses flags or defaults.
