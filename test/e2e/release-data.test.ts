@@ -260,7 +260,10 @@ async function dataTests(release: Release): Promise<void> {
     const objects = flatten((await readState(restored.dataDir, known, silentLogger)).contents(), release);
     const withoutNodes = (all: Objects): Objects =>
       Object.fromEntries(Object.entries(all).filter(([key]) => !key.startsWith('node ')));
-    assert.deepEqual(withoutNodes(objects), withoutNodes(written));
+    const key = Object.keys(written).find((one) => one.startsWith('cluster ')) ?? assert.fail();
+    // The one addition: fenced tasks wait for the leases of the former cluster.
+    const recovering = { ...written, [key]: { ...written[key], recovery: {} } };
+    assert.deepEqual(withoutNodes(objects), withoutNodes(recovering));
     await restored.start('daemon', '--engine-host', 'none', '--dns-addr', '127.0.0.1:0');
     assert.equal((await restored.call('node.list', {})).length, 2);
   });
