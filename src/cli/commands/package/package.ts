@@ -32,7 +32,7 @@ export function registerPackage(program: SwarmdCommand, run: Run): void {
   const withOptions = (command: SwarmdCommand): SwarmdCommand =>
     withRepository(command)
       .list('--set <NAME=VALUE>', 'set an option; NAME alone takes the value from the environment')
-      .list('--options <file>', 'file of literal NAME=VALUE lines; --set takes precedence')
+      .list('--options <file>', 'file of NAME=VALUE lines, read like .env; --set takes precedence')
       .value(...SHA256);
 
   const search = parent
