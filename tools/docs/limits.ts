@@ -561,7 +561,7 @@ const blocks: readonly string[] = [
   ]),
 
   '## Timeouts',
-  '[When a node is marked down](../operating/operations.md#when-a-node-is-marked-down) explains the first five.',
+  '[ADR 34](../internals/adr/0034-reconnect-and-grace.md) explains when nodes are marked down. Those times are for the default heartbeat.',
   table(
     ['wait', 'time', 'then'],
     [
