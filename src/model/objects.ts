@@ -285,6 +285,8 @@ export interface TaskStatus {
   readonly healthy?: boolean;
   /** Only while pending: the node whose room is kept for the task until others have stopped there. */
   readonly nominatedNodeId?: NodeId;
+  /** Only in a node's report, which is then about the task's `prepull`. */
+  readonly isPrepull?: true;
 }
 
 export interface Task {
@@ -337,6 +339,13 @@ export interface Task {
   readonly preemptedBy?: Preemptor;
   /** Why its node no longer suits it. Once the task has stopped, the node reports it as rejected with this error. */
   readonly eviction?: string;
+  /** Set on a successor that gets its place only once a ready task has stopped: the node that pulls its images first. */
+  readonly prepull?: {
+    readonly nodeId: NodeId;
+    /** The leader's time of the request, or of the last progress. */
+    readonly at: number;
+    readonly isDone: boolean;
+  };
 }
 
 export interface Network {

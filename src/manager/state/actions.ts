@@ -24,6 +24,7 @@ export type TaskPatch = Partial<
     | 'update'
     | 'preemptedBy'
     | 'eviction'
+    | 'prepull'
   >
 >;
 

@@ -26,6 +26,7 @@ const patchable = [
   'update',
   'preemptedBy',
   'eviction',
+  'prepull',
 ] as const satisfies (keyof TaskPatch)[];
 
 export type PatchAction = Extract<Action, { kind: 'patch-task' }>;

@@ -21,6 +21,7 @@ function isRelevant(before: Task, after: Task): boolean {
     before.desiredState !== after.desiredState ||
     before.nodeId !== after.nodeId ||
     before.specVersion !== after.specVersion ||
+    before.prepull?.isDone !== after.prepull?.isDone ||
     was.healthy !== is.healthy ||
     was.error !== is.error ||
     // An old task stops once its successor is prepared, or turns out to need its place.

@@ -69,6 +69,11 @@ export const features: readonly Feature[] = [
       action.kind === 'create' && action.table === 'task' && action.object.origin !== undefined,
   },
   {
+    name: 'a pull before the assignment',
+    level: LEVEL_0_3,
+    isUsedBy: (action) => action.kind === 'patch-task' && action.patch.prepull !== undefined,
+  },
+  {
     name: 'the cause of an eviction',
     level: LEVEL_0_3,
     isUsedBy: (action) => action.kind === 'patch-task' && action.patch.eviction !== undefined,

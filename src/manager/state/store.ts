@@ -28,6 +28,7 @@ import { coalesceActions, type PatchAction, patchedTask } from './coalesce-actio
 import { Outcomes } from './idempotency-keys.ts';
 import { type AnyObject, IndexedTables, nameOf, type Row } from './tables.ts';
 import type { Follower, NamedTable, StateView } from './view.ts';
+import { prepullPatch } from './prepulls.ts';
 
 /** Everything a checkpoint holds, in insertion order. */
 export interface StoreContents {
@@ -324,6 +325,12 @@ export class Store implements StateView {
       case 'report-task': {
         const { status } = action;
         const row = tables.of('task').get(action.id);
+        if (row !== undefined && status.isPrepull === true) {
+          const meta = stamp(row.object.meta.createdAt);
+          const patch = prepullPatch(row.object, action.nodeId, status, meta.updatedAt);
+          if (patch !== null) tables.replace(row, patchedTask(row.object, patch, meta));
+          return null;
+        }
         if (row === undefined || row.object.nodeId !== action.nodeId) return null;
         if (compareTaskStates(status.state, row.object.status.state) < 0) return null;
         if (status.state !== 'remove')

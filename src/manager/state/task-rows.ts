@@ -38,6 +38,7 @@ const taskMembers = [
   'awaitsTurn',
   'preemptedBy',
   'eviction',
+  'prepull',
 ] as const satisfies (keyof Task)[];
 
 /** Fails to compile when a task has a member that rows would lose. */

@@ -11,6 +11,8 @@ import type { StateView } from '../../state/view.ts';
 import { drainHold } from './budgets.ts';
 import { goneAt, isExclusive, lastRival, reachableVolume } from './claims.ts';
 import { recoveryCondition } from './recovery.ts';
+import { prepullingNode } from '../../state/prepulls.ts';
+import { AWAITS_PREPULL_MESSAGE } from '../../../model/status/texts.ts';
 
 export function withHolds(view: StateView, task: TaskView): TaskView {
   const message = drainHold(view, task);
@@ -31,10 +33,19 @@ export function withHolds(view: StateView, task: TaskView): TaskView {
   return { ...task, status, conditions: [...others, hold] };
 }
 
-/** The claim or the paused update that keeps the task from starting; null if none does. */
+/** The claim, the pull or the paused update that keeps the task from starting; null if none does. */
 export function startCondition(view: StateView, task: Task): TaskCondition | null {
   const claim = claimCondition(view, task);
-  return claim?.type === 'Blocked' ? claim : (pauseCondition(view, task) ?? claim);
+  return claim?.type === 'Blocked'
+    ? claim
+    : (pauseCondition(view, task) ?? prepullCondition(view, task) ?? claim);
+}
+
+function prepullCondition(view: StateView, task: Task): TaskCondition | null {
+  const node = view.get('node', prepullingNode(task) ?? '');
+  if (node === undefined) return null;
+  const message = `${AWAITS_PREPULL_MESSAGE} on ${node.description.hostname}`;
+  return { type: 'Waiting', reason: 'AwaitingPredecessor', message };
 }
 
 function pauseCondition(view: StateView, task: Task): TaskCondition | null {

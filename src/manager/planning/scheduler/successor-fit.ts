@@ -57,6 +57,21 @@ export function couldPlace(
   );
 }
 
+/** A node that could take the {@link draftSuccessor}; one of `preferred` if possible. */
+export function possibleNode(
+  view: StateView,
+  time: PlanTime,
+  service: Service,
+  task: Task,
+  preferred: readonly Task['nodeId'][],
+): NodeInfo | undefined {
+  const usage = view.derived(clusterUsage);
+  const among = (ids: readonly Task['nodeId'][]): NodeInfo[] => ids.flatMap((id) => usage.get(id) ?? []);
+  if (task.nodeId !== '') return among([task.nodeId]).find(fitCheck(view, service, task));
+  const fits = fitCheck(view, service, task, volumeBinding(view, task, time)?.nodes);
+  return among(preferred).find(fits) ?? usage.nodes.find(fits);
+}
+
 /** Whether one node could take a group of tasks that share. Those in `replaced` need a successor even on their own node. */
 export function couldPlaceGroup(
   view: StateView,
